@@ -56,6 +56,8 @@ const LEGEND = /** @type {const} */ ([
 
 /** @param {Visit} visit */
 export function open({ main, signal, query }) {
+    /** The address under which this page was opened, or which it has written since. */
+    let ownAddress = location.hash;
     const tracks = new Tracks();
     tracks.smooth = !still();
     /** @type {Waiting[]} */
@@ -224,11 +226,14 @@ export function open({ main, signal, query }) {
 
     /** Writes the place into the address, so that it can be sent to others. */
     function remember() {
+        // A link changes the address some time before `hashchange` closes this page.
+        if (location.hash !== ownAddress) return;
         const at = [latOf(view.y).toFixed(5), lngOf(view.x).toFixed(5), view.metres().toPrecision(3)].join(
             ',',
         );
         const car = chosen?.kind === 'car' ? `&car=${chosen.id}` : '';
         history.replaceState(history.state, '', `#/map?at=${at}${car}`);
+        ownAddress = location.hash;
     }
 
     /**

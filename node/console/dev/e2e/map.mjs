@@ -42,7 +42,11 @@ await scenario({}, async (stage) => {
     await showsGround(page);
     await page.audit('map');
 
-    await page.run("location.hash = '#/cluster'");
+    // The map must not write its own address over that of a link which was just followed.
+    const address = await page.run(`location.hash = '#/cluster';
+        document.querySelector('.surface').dispatchEvent(new KeyboardEvent('keydown', { key: 'Enter' }));
+        return location.hash;`);
+    assert.equal(address, '#/cluster');
     await page.gone('OpenStreetMap');
     await page.run(`return (${embed})(...arguments)`, PLACES.hotel);
     const chosen = (address) => page.until(`field.value?.address === ${JSON.stringify(address)}`);
