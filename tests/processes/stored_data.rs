@@ -185,10 +185,7 @@ async fn the_data_and_the_backup_of_every_release_are_served() {
     assert!(current.0.exists(), "{VERSION} has no fixtures; HANSOM_WRITE_RELEASE=1 writes them");
     for folder in fs::read_dir(RELEASES).unwrap() {
         let folder = folder.unwrap().path();
-        #[expect(clippy::print_stderr, reason = "a failed test shows which release it was reading")]
-        {
-            eprintln!("reading {}", folder.display());
-        }
+        eprintln!("reading {}", folder.display());
         let bytes: u64 = files(&folder).iter().map(|file| file.metadata().unwrap().len()).sum();
         assert!(bytes <= RELEASE_BYTES_MAX, "the fixtures take {bytes} bytes");
         Box::pin(Release(folder).is_served()).await;

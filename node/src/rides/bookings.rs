@@ -89,11 +89,11 @@ pub(crate) async fn create(
     let details = valid.details;
     // A refusal goes to the partition too, because only it knows whether an earlier try has made the
     // booking. A redirect goes as `RETRY`, which is not stored: the city can come back to this region.
-    let terms = agreed.as_ref().map(|(terms, _)| terms.clone());
-    let terms = terms.map_err(|problem| match problem.refusal.code {
-        Code::WrongRegion => Code::Retry,
-        code => code,
-    });
+    let terms = match &agreed {
+        Ok((terms, _)) => Ok(terms.clone()),
+        Err(problem) if problem.refusal.code == Code::WrongRegion => Err(Code::Retry),
+        Err(problem) => Err(problem.refusal.code),
+    };
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
     let view = |booking| views::zoned(&app, views::booking(booking));
