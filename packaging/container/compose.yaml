@@ -19,17 +19,17 @@ services:
     <<: *node
     environment: { HANSOM_PEER: "a:7101", HANSOM_HTTP_ADVERTISED: "a:8001" }
     ports: ["127.0.0.1:8001:8001"]
-    volumes: ["config:/etc/hansom:ro", "a:/var/lib/hansom"]
+    volumes: ["config:/etc/hansom:ro", "data-a:/var/lib/hansom"]
   b:
     <<: *node
     environment: { HANSOM_PEER: "b:7101", HANSOM_HTTP_ADVERTISED: "b:8001" }
     ports: ["127.0.0.1:8002:8001"]
-    volumes: ["config:/etc/hansom:ro", "b:/var/lib/hansom"]
+    volumes: ["config:/etc/hansom:ro", "data-b:/var/lib/hansom"]
   c:
     <<: *node
     environment: { HANSOM_PEER: "c:7101", HANSOM_HTTP_ADVERTISED: "c:8001" }
     ports: ["127.0.0.1:8003:8001"]
-    volumes: ["config:/etc/hansom:ro", "c:/var/lib/hansom"]
+    volumes: ["config:/etc/hansom:ro", "data-c:/var/lib/hansom"]
 
   # The command line, as in `docker compose run --rm hansom ring`. The profile keeps `up` from starting it.
   hansom:
@@ -38,9 +38,10 @@ services:
     environment: { HANSOM_NODE: "http://a:8001", HANSOM_TOKEN: "${HANSOM_TOKEN:-}" }
     volumes: ["config:/etc/hansom", "backups:/var/backups/hansom"]
 
+# A name of one letter would be read as a drive of Windows.
 volumes:
   config:
   backups:
-  a:
-  b:
-  c:
+  data-a:
+  data-b:
+  data-c:

@@ -2,7 +2,7 @@
 //! a node that has ended, brings the cluster back to three good replicas.
 
 use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom};
+use crate::nodes::{Cluster, eventually, free_address, hansom};
 use crate::people::{By, SQUARE};
 use serde_json::json;
 use std::fs;
@@ -142,4 +142,21 @@ async fn damaged_history_and_a_damaged_index_are_repaired() {
     let new = cluster.heals(2, "is damaged").await;
     cluster.kill(3);
     serves_all(&cluster, new).await;
+}
+
+#[tokio::test]
+async fn a_node_heals_although_all_its_seeds_are_gone() {
+    let mut cluster = Cluster::start(3, FLAGS).await;
+    // No other node has this one as a seed, so none calls it.
+    let node = cluster.join().await;
+    let members = cluster.data(node).join("last-members");
+    eventually("the node has stored an address", async || members.exists().then_some(())).await;
+    cluster.stop(node).await;
+    fs::remove_dir_all(cluster.data(node).join("log/pages")).unwrap();
+    cluster.set_own_flags(node, &[&format!("--seeds={}", free_address())]);
+
+    cluster.spawn(node);
+    let (_, log) = cluster.ends(node).await;
+    assert!(log.contains("Its files were moved"), "{log}");
+    cluster.start_as_new(node).await;
 }

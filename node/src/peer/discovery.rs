@@ -62,7 +62,7 @@ struct State {
     origin: Option<Origin>,
     /// When that port was opened.
     listens_since: MonoMs,
-    /// The members that this node has met while it was empty.
+    /// The members that this node has met while it was empty, or before it set its files aside.
     members_met: BTreeSet<SocketAddr>,
     /// Nodes of other clusters, with the time of the last contact.
     foreign: BTreeMap<Address, MonoMs>,
@@ -159,7 +159,7 @@ impl Discovery {
         self.state.lock().foreign.insert(at.clone(), self.clock.mono());
     }
 
-    fn note_member(&self, at: SocketAddr) {
+    pub(crate) fn note_member(&self, at: SocketAddr) {
         let mut state = self.state.lock();
         if state.members_met.len() < CALLERS_MAX {
             state.members_met.insert(at);
@@ -287,11 +287,12 @@ impl Discovery {
         }
     }
 
-    /// Returns the best strength of the cluster that a seed confirms.
-    pub(crate) async fn strength(&self) -> Strength {
+    /// Returns the best strength of the cluster that a seed or one of these members confirms.
+    pub(crate) async fn strength(&self, members: &[SocketAddr]) -> Strength {
         let resolved = join_all(self.config.seeds.iter().map(|seed| self.resolve(seed))).await;
-        let probes =
-            resolved.into_iter().flatten().flatten().map(|at| self.send(at, &Probe::Strength));
+        let seeds = resolved.into_iter().flatten().flatten();
+        let addresses: BTreeSet<SocketAddr> = seeds.chain(members.iter().copied()).collect();
+        let probes = addresses.into_iter().map(|at| self.send(at, &Probe::Strength));
         let strength = |it| if let Ok(ProbeResponse::Strength(it)) = it { Some(it) } else { None };
         join_all(probes).await.into_iter().filter_map(strength).max().unwrap_or(Strength::NoQuorum)
     }

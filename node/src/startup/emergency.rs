@@ -14,7 +14,7 @@ use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{DiskStore, ThisStart};
 use ledger::replicated::{Journal, SeededBugs};
-use ledger::{DirectoryError, DiskId, MemoryDisk, StorageKeys};
+use ledger::{DirectoryError, DiskId, MemoryDisk, StorageKeys, Store as _, StoreError};
 use proto::IncidentId;
 use proto::record::sos::incident::Incident;
 use std::error::Error;
@@ -29,6 +29,10 @@ use tokio::task::JoinSet;
 const THREADS: usize = 2;
 /// The users of the listener, for errors.
 const WHOM: &str = "emergencies";
+/// A file in the data directory that says that the store of incidents has failed while the node ran.
+const FAILED: &str = "incidents.failed";
+/// The rows that are verified at a time.
+const VERIFIED_ROWS: usize = 1_000;
 
 /// The running service.
 pub(super) struct Emergency {
@@ -139,6 +143,21 @@ fn refused(dir: &Path) -> impl Fn(DirectoryError) -> StartError {
     move |source| StartError::Directory { dir: dir.to_owned(), source }
 }
 
+/// Lets the next start read all rows. To be fast, a start otherwise reads only the summaries. It would
+/// miss damage elsewhere, and the node would stop at the same row again and again.
+pub(super) fn verify_at_next_start(data: &Path) {
+    let _disk_is_full = std::fs::write(data.join(FAILED), []);
+}
+
+/// Reads all rows, which checks their checksums.
+fn verify(store: &DiskStore) -> Result<(), StoreError> {
+    let mut after = Vec::new();
+    while let Some((last, _)) = store.scan(&[], &after, VERIFIED_ROWS)?.pop() {
+        after = last;
+    }
+    Ok(())
+}
+
 /// Opens the stored incidents. Damaged ones are set aside, because a node must accept emergencies
 /// first of all. It then fetches the incidents from other nodes.
 fn open_directory(
@@ -147,8 +166,12 @@ fn open_directory(
     generation: u64,
     keys: &StorageKeys,
 ) -> Result<Stored, StartError> {
+    let failed = dir.with_file_name(FAILED);
     let read = || -> Result<_, DirectoryError> {
         let store = DiskStore::open_directory(dir, disk, keys)?;
+        if failed.exists() {
+            verify(&store)?;
+        }
         let incidents = sos::load(&store)?;
         Ok((store, incidents))
     };
@@ -164,6 +187,7 @@ fn open_directory(
         opened => opened,
     };
     let (store, incidents) = opened.map_err(refused(dir))?;
+    let _had_not_failed = std::fs::remove_file(failed);
     let journal = Journal::on_thread("incidents", store, Duration::ZERO);
     Ok(Stored { journal: journal.map_err(StartError::PriorityThreads)?, incidents })
 }
@@ -171,7 +195,7 @@ fn open_directory(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{Batch, Store as _, StoreError};
+    use ledger::Batch;
 
     #[test]
     fn damaged_incidents_are_set_aside_and_foreign_ones_are_not() {
@@ -192,6 +216,24 @@ mod tests {
 
         assert_eq!(open_directory(&dir, me, 3, &keys).unwrap().incidents.len(), 0);
         assert!(data.path().join("incidents.damaged-3").exists());
+    }
+
+    #[test]
+    fn after_a_failure_the_start_finds_damage_outside_the_summaries() {
+        let data = tempfile::tempdir().unwrap();
+        let (dir, me, keys) = (data.path().join("incidents"), DiskId(1), StorageKeys::default());
+        drop(DiskStore::open_directory(&dir, me, &keys).unwrap());
+        let mut below_the_encryption = ledger::LogStore::open(&dir, me).unwrap();
+        let mut batch = Batch::default();
+        batch.put(b"entry".to_vec(), Vec::new());
+        below_the_encryption.write(batch).unwrap();
+        below_the_encryption.sync().unwrap();
+        drop(below_the_encryption);
+
+        verify_at_next_start(data.path());
+        open_directory(&dir, me, 2, &keys).unwrap();
+        assert!(data.path().join("incidents.damaged-2").exists());
+        assert!(!data.path().join(FAILED).exists());
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod deps;
 mod emergency;
 pub(crate) mod error;
 mod join;
+mod last_members;
 pub(crate) mod listeners;
 mod metrics;
 pub(crate) mod openapi;
@@ -278,7 +279,12 @@ async fn serve(mut config: Config, pace: Pace, hangups: Option<Hangups>) -> Resu
         started = starting => started?,
     };
     tokio::select! {
-        error = node.failed() => Err(error),
+        error = node.failed() => {
+            if matches!(error, StartError::Incidents) {
+                emergency::verify_at_next_start(&settings.data_dir);
+            }
+            Err(error)
+        }
         () = stop => {
             tracing::info!("stopping");
             node.resign().await;

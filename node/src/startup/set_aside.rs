@@ -6,6 +6,7 @@
 //! The files may hold the last copy of something. So this needs the word of another node that every partition
 //! has a quorum without them, and they are deleted only after the cluster has been whole for two days.
 
+use super::last_members;
 use crate::config::Config;
 use crate::peer::discovery::Discovery;
 use ledger::Replicated;
@@ -23,7 +24,7 @@ const UNFINISHED: &str = "unfinished";
 const INCIDENTS: &str = "incidents.damaged-";
 /// What belongs to a node's id. The operator may keep other files in the data directory.
 const FILES: [&str; 6] = ["log", "snapshots", "incidents", "pages", "stories", "generation"];
-/// How often the seeds are asked, once a second. They may be electing new leaders in place of this node.
+/// How often the other nodes are asked, once a second. They may be electing new leaders in place of this node.
 const TRIES: u32 = 5;
 const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 /// The cluster must be whole at this many looks in a row: two days.
@@ -61,7 +62,7 @@ pub(super) async fn heal(config: &Config, seeds: &Discovery, now: WallMs) -> Str
         return format!("This is the second time within --set-aside-every-ms. {by_hand}");
     }
     if !is_spare(config, seeds).await {
-        return "Nothing was changed, because no seed confirms that every partition has a quorum without this \
+        return "Nothing was changed, because no other node confirms that every partition has a quorum without this \
                 node. Start the other nodes, and then this one. If no majority is left, restore a backup \
                 (`hansom backup restore`), or see `hansom ledger unsafe-recover`"
             .to_owned();
@@ -77,8 +78,9 @@ pub(super) async fn heal(config: &Config, seeds: &Discovery, now: WallMs) -> Str
 }
 
 async fn is_spare(config: &Config, seeds: &Discovery) -> bool {
+    let members = last_members::read(&config.data_dir);
     for _ in (0..TRIES).filter(|_| !config.seeds.is_empty()) {
-        if seeds.strength().await >= Strength::Quorum {
+        if seeds.strength(&members).await >= Strength::Quorum {
             return true;
         }
         sleep(Duration::from_secs(1)).await;

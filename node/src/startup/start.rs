@@ -1,6 +1,6 @@
 //! The steps of the start, in order.
 
-use super::{Node, NodeDeps, PriorityThreads, Storage, join, set_aside};
+use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
 use crate::admin::cluster::Facts;
 use crate::admin::console::Site;
@@ -94,6 +94,9 @@ pub(super) async fn start(
     emergency.sos.links.set_address(http);
     let discovery =
         Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
+    if set_aside::last(&config.data_dir).is_some() {
+        last_members::read(&config.data_dir).into_iter().for_each(|at| discovery.note_member(at));
+    }
     let deps = join::JoinDeps {
         net,
         clock: Arc::clone(clock),
@@ -377,6 +380,8 @@ impl NodeParts {
         if let Some(dir) = &self.data_dir {
             let deleting = set_aside::delete_when_whole(dir.clone(), self.ledger.clone());
             tasks.spawn(monitor.must_not_panic("directories that were set aside", deleting));
+            let storing = last_members::store(dir.clone(), self.membership.clone());
+            tasks.spawn(monitor.must_not_panic("addresses of the members", storing));
         }
         keep(tasks, "explanations", &self.explanations, ExplanationStore::run);
         if let Some(traces) = &self.traces {

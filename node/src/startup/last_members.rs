@@ -1,0 +1,50 @@
+//! Where a node last saw the other members. After years, each machine in its seed list may have been
+//! replaced. A damaged node then needs these addresses to [heal](super::set_aside). Its log has them too,
+//! but may be unreadable, so they are in a file of their own, one on each line.
+//!
+//! They are only hints: the file is not synced, and whoever responds must still have the cluster key.
+
+use membership::Membership;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+const FILE: &str = "last-members";
+const DRAFT: &str = "last-members.draft";
+/// One address that responds is enough.
+const ADDRESSES_MAX: usize = 8;
+
+/// Returns the addresses in a data directory, those seen last first.
+pub(super) fn read(dir: &Path) -> Vec<SocketAddr> {
+    let bytes = fs::read(dir.join(FILE)).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    text.lines().filter_map(|line| line.parse().ok()).take(ADDRESSES_MAX).collect()
+}
+
+/// Keeps the file up to date. Members that are out of sight stay in it until live ones need their place.
+pub(super) async fn store(dir: PathBuf, membership: Membership) {
+    let mut views = membership.watch();
+    let mut stored = read(&dir);
+    loop {
+        let view = membership.view();
+        let others = view.members().iter().filter(|member| member.id != view.me());
+        let live: Vec<SocketAddr> = others.map(|member| member.peer).collect();
+        let missing = stored.iter().filter(|at| !live.contains(at));
+        let last: Vec<SocketAddr> =
+            live.iter().chain(missing).take(ADDRESSES_MAX).copied().collect();
+        if last.iter().any(|at| !stored.contains(at)) {
+            let lines: Vec<String> = last.iter().map(ToString::to_string).collect();
+            let (draft, file) = (dir.join(DRAFT), dir.join(FILE));
+            let write =
+                move || fs::write(&draft, lines.join("\n")).and_then(|()| fs::rename(draft, file));
+            match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::other).flatten()
+            {
+                Ok(()) => stored = last,
+                Err(error) => tracing::warn!(%error, "cannot store the addresses of the members"),
+            }
+        }
+        if views.changed().await.is_err() {
+            return;
+        }
+    }
+}
