@@ -160,8 +160,7 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     let tap = json!({ "entries": [{ "n": 0, "at_ms": 1_700_000_000_000_u64, "raised": { "lat": 40.7, "lng": -73.9 } }] });
     cluster.post(&incident, By::Nobody, &tap).await;
     // The riders of the load have no cards.
-    let cash = json!({ "version": 1, "set": { "payment_methods": ["CASH", "CARD"] } });
-    cluster.request(1, "PATCH /v1/policy").json(&cash).send().await.expect(200);
+    cluster.set_payment_methods(1, json!(["CASH", "CARD"])).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         for url in [&folder].into_iter().chain(&s3) {
             load.goes_on(20).await;

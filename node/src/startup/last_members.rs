@@ -2,7 +2,7 @@
 //! replaced. A damaged node then needs these addresses to [heal](super::set_aside). Its log has them too,
 //! but may be unreadable, so they are in a file of their own, one on each line.
 //!
-//! They are only hints: the file is not synced, and whoever responds must still have the cluster key.
+//! They are only hints: the file is not synced, and a node that responds must still have the cluster key.
 
 use membership::Membership;
 use std::fs;
