@@ -173,8 +173,8 @@ impl Machine {
         }
         // A party that does not exist has no table. The refusal of an unauthorized caller is not
         // stored in another party's table, so that only the party itself can fill it. After
-        // `RETRY`, the same key is executed again. So it is when a closed city has opened, or an app
-        // is updated.
+        // `RETRY`, the same key is executed again. The same holds for a closed city and an old app,
+        // because the city can open and the app can be updated.
         let stranger = matches!(outcome, Err(Code::Unauthorized | Code::UnauthorizedDriver));
         let is_temporary =
             matches!(outcome, Err(Code::Retry | Code::CityClosed | Code::UpdateRequired));
