@@ -320,7 +320,8 @@ impl Ride {
 #[tokio::test]
 async fn every_operation_is_for_the_roles_of_its_row() {
     let issuer = Issuer::new();
-    let cluster = tokens::cluster(&issuer).await;
+    // The rate limit comes before the check of the role, and a fast machine would reach it.
+    let cluster = tokens::cluster_with(&issuer, &["--rate-per-subject=10000"]).await;
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
     let booking = cluster.book(&ada, SQUARE).await;

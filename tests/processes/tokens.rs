@@ -82,8 +82,7 @@ pub(crate) async fn cluster(issuer: &Issuer) -> Cluster {
 pub(crate) async fn cluster_with(issuer: &Issuer, flags: &[&str]) -> Cluster {
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let headers = authorization(&issuer.token("operator", None));
-    let own: [&str; 2] = [&keys, "--rate-per-subject=40"];
-    Cluster::start_for(3, &[&own[..], flags].concat(), headers).await
+    Cluster::start_for(3, &[&[keys.as_str()], flags].concat(), headers).await
 }
 
 #[tokio::test]
@@ -218,7 +217,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
 #[tokio::test]
 async fn who_calls_too_often_is_told_when_to_come_again_and_nobody_else_suffers() {
     let issuer = Issuer::new();
-    let cluster = cluster(&issuer).await;
+    let cluster = cluster_with(&issuer, &["--rate-per-subject=40"]).await;
     let ada = proto::RiderId::of_name("ada").to_string();
     let bob = proto::RiderId::of_name("bob").to_string();
     let of_ada = issuer.token("rider", Some(&ada));
