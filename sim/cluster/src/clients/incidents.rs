@@ -55,6 +55,8 @@ pub struct Emergencies {
     reach: RefCell<Reach>,
     /// When a phone last broke.
     broke: Cell<Option<Duration>>,
+    /// When a node last lost its disk.
+    disk_lost: Cell<Option<Duration>>,
     /// All phones have finished.
     over: Cell<bool>,
 }
@@ -63,6 +65,18 @@ impl Emergencies {
     /// Whether a phone has broken right now.
     pub fn has_phone_just_broken(&self) -> bool {
         self.broke.get().is_some_and(|at| libc_overrides::now() <= at + JUST)
+    }
+
+    /// Notes that a node has lost its disk right now.
+    pub fn note_lost_disk(&self) {
+        self.disk_lost.set(Some(libc_overrides::now()));
+    }
+
+    /// Whether support may yet find that a closing is gone. A node that is alone confirms it with
+    /// one disk. If that disk is lost, the incident is back in the list, and is closed again.
+    fn may_reappear(&self) -> bool {
+        let noticed_within = Duration::from_millis(Agent::LOST_AFTER_MS) + 2 * LOOK_EVERY;
+        self.disk_lost.get().is_some_and(|at| libc_overrides::now() < at + noticed_within)
     }
 }
 
@@ -191,7 +205,7 @@ async fn support(city: Rc<City>) {
     let mut look_at = Duration::ZERO;
     let is_over = || {
         let is_idle = city.emergencies.agent.borrow().is_idle();
-        is_late(&city) || city.emergencies.over.get() && is_idle
+        is_late(&city) || city.emergencies.over.get() && is_idle && !city.emergencies.may_reappear()
     };
     while !is_over() {
         let now = libc_overrides::now();

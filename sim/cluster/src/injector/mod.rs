@@ -216,10 +216,12 @@ impl FaultInjector {
             }
             Fault::Wipe(_) => {
                 cluster.lose(targets.sim, victims[0]);
+                targets.city.emergencies.note_lost_disk();
                 targets.city.lines.set_known(victims[0], false);
             }
             Fault::Blank(_) => {
                 cluster.blank(targets.sim, victims[0]);
+                targets.city.emergencies.note_lost_disk();
                 targets.city.lines.set_known(victims[0], false);
             }
             Fault::RegionLoss => {

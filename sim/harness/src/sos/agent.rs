@@ -18,9 +18,6 @@ const OPEN_MS: u64 = 12_000;
 const THINKS_MS: u64 = 1_000;
 /// The pause after a failed request.
 const PAUSE_MS: u64 = 500;
-/// If a node shows a closed incident as open after this time, the agent closes it again. The only
-/// disk that had the closing may have been replaced.
-const LOST_AFTER_MS: u64 = 15_000;
 /// The task of calling the emergency number.
 const CALL_CENTRE: u8 = 3;
 
@@ -79,6 +76,10 @@ pub struct Agent {
 }
 
 impl Agent {
+    /// If a node shows a closed incident as open after this time, the agent closes it again. The only
+    /// disk that had the closing may have been replaced.
+    pub const LOST_AFTER_MS: u64 = 15_000;
+
     /// Removes and returns what happened.
     pub fn take_seen(&mut self) -> Vec<IncidentObservation> {
         std::mem::take(&mut self.seen)
@@ -102,7 +103,7 @@ impl Agent {
         let case = self.cases.entry(incident).or_insert_with(|| Case::new(row.clone(), now));
         let was_closed = case.row.state == IncidentState::Closed;
         let is_open = row.state != IncidentState::Closed;
-        let is_lost = now.since(case.since) >= LOST_AFTER_MS && row.taps == case.row.taps;
+        let is_lost = now.since(case.since) >= Self::LOST_AFTER_MS && row.taps == case.row.taps;
         if was_closed && is_open && (row.taps > case.row.taps || is_lost) {
             *case = Case::new(row, now);
         } else if (row.taps, rank(row.state)) < (case.row.taps, rank(case.row.state)) {
