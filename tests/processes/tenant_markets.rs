@@ -324,3 +324,46 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_tenant_fills_neither_the_revocations_nor_the_disks_of_the_others() {
+    let issuer = Issuer::new();
+    let keys = format!("--auth-keys={}", issuer.keys().display());
+    let [platform, amber, birch] = ["*", "amber", "birch"]
+        .map(|name| issuer.sign(&format!("--tenant={name}"), "operator", None));
+    let flags = ["--tenants", "--partitions=1", &keys];
+    let cluster = Cluster::start_for(1, &flags, authorization(&platform)).await;
+    set(&cluster, "tenants", 0, &json!({ "amber": { "number": 1 }, "birch": { "number": 2 } }))
+        .await;
+    let request = |token: &str, what: &str| {
+        cluster.request(1, what).header("authorization", format!("Bearer {token}"))
+    };
+    let register = async |token: &str, number: u32| {
+        let rider = json!({ "name": "Ada", "external_id": format!("ada-{number}") });
+        request(token, "POST /v1/riders").json(&rider).send().await.expect(201).text("rider_id")
+    };
+    let revoke = async |token: &str, rider: &str| {
+        request(token, &format!("DELETE /v1/logins/{rider}")).send().await
+    };
+
+    // A rider's requests do not count against the 120 changes an hour.
+    let first = register(&amber, 0).await;
+    let of_rider = issuer.sign("--tenant=amber", "rider", Some(&first));
+    let (what, change) = put("city.1", 0, &city("amber", 500));
+    for _ in 0..50 {
+        request(&of_rider, &what).json(&change).send().await.problem(403, "FORBIDDEN");
+    }
+    revoke(&amber, &first).await.expect(204);
+    for number in 1..100 {
+        revoke(&amber, &register(&amber, number).await).await.expect(204);
+    }
+    let one_more = register(&amber, 100).await;
+    revoke(&amber, &one_more).await.problem(409, "TOO_MANY_REVOCATIONS");
+    revoke(&platform, &one_more).await.expect(204);
+    revoke(&amber, &first).await.expect(204);
+    eventually("amber is refused", async || {
+        (revoke(&amber, &first).await.status == 429).then_some(())
+    })
+    .await;
+    revoke(&birch, &register(&birch, 0).await).await.expect(204);
+}

@@ -5,8 +5,9 @@
 
 use super::{BadToken, GATEWAY_HOURS_MAX, Identity, LEEWAY_MS, VerifiedToken, Verifier};
 use arc_swap::ArcSwap;
+use proto::code::{Code, Refusal};
 use proto::record::logins::Person;
-use proto::{Scope, WallMs};
+use proto::{DriverId, RiderId, Scope, WallMs};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -15,7 +16,9 @@ use std::sync::Arc;
 /// The name of the document.
 pub(crate) const NAME: &str = "revoked";
 /// The most revocations in force. Each takes up to 55 bytes, so they fit into a document.
-pub(crate) const REVOCATIONS_MAX: usize = 1_000;
+const REVOCATIONS_MAX: usize = 1_000;
+/// How many of them the staff of one tenant may use for its riders and drivers.
+const OF_TENANT_MAX: usize = 100;
 
 /// The document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,8 +37,37 @@ impl Revoked {
         Self([(holder, (before, until))].into())
     }
 
-    pub(crate) fn count(&self) -> usize {
-        self.0.len()
+    /// Counts the riders and drivers of a scope. The keys of staff show no tenant, but only the platform adds staff.
+    fn parties_of(&self, scope: Scope) -> usize {
+        let slot = |key: &String| {
+            let of_rider = key.parse::<RiderId>().map(|id| id.slot()).ok();
+            of_rider.or_else(|| key.parse::<DriverId>().map(|id| id.slot()).ok())
+        };
+        self.0.keys().filter_map(slot).filter(|slot| scope.owns(*slot)).count()
+    }
+
+    /// Adds revocations for staff of the scope `by`, and drops those that have expired.
+    ///
+    /// # Errors
+    /// `TOO_MANY_REVOCATIONS` if a further holder has no room. Known holders can always be revoked again.
+    pub(crate) fn with(self, new: Self, by: Scope, now: WallMs) -> Result<Self, Refusal> {
+        let known = self.union(Self::default(), now);
+        let (holders, parties) = (known.0.len(), known.parties_of(by));
+        let all = known.union(new, now);
+        let detail = if all.0.len() > holders.max(REVOCATIONS_MAX) {
+            format!(
+                "{REVOCATIONS_MAX} revocations are in force, so these tokens stay valid; rotate the \
+                 key of the tokens to end them"
+            )
+        } else if by != Scope::All && all.parties_of(by) > parties.max(OF_TENANT_MAX) {
+            format!(
+                "{OF_TENANT_MAX} revocations of this tenant are in force, so these tokens stay valid; \
+                 ask the platform to revoke them"
+            )
+        } else {
+            return Ok(all);
+        };
+        Err(Refusal::new(Code::TooManyRevocations, detail))
     }
 
     /// Returns the revocations of both that are in force.

@@ -198,6 +198,7 @@ pub(crate) async fn set_document(
 ) -> Reply {
     may_use(&app, &call, &name)?;
     for_operators(&name)?;
+    app.tenant_limits.admit_document(call.scope())?;
     let DocumentIn { version, why, body } = sent.value;
     let edit = Edit { version, by: call.author().to_owned(), why, body };
     let document = match dry_run {

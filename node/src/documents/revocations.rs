@@ -2,29 +2,29 @@
 
 use super::kinds::bad;
 use super::{Documents, Edit};
-use crate::auth::revoked::{NAME, REVOCATIONS_MAX, Revoked};
-use proto::WallMs;
+use crate::auth::revoked::{NAME, Revoked};
 use proto::code::{Code, Refusal};
+use proto::{Scope, WallMs};
 
 /// How often the document is written at most, while others change it at the same time.
 const TRIES_MAX: usize = 4;
 
 impl Documents {
     /// Adds revocations, and drops those that have expired. Returns once this node applies them.
-    pub(crate) async fn revoke(&self, new: Revoked, by: &str, now: WallMs) -> Result<(), Refusal> {
+    /// `by` and `scope` are those of the author.
+    pub(crate) async fn revoke(
+        &self,
+        new: Revoked,
+        by: &str,
+        scope: Scope,
+        now: WallMs,
+    ) -> Result<(), Refusal> {
         for _ in 0..TRIES_MAX {
             let (version, known) = match self.find(NAME)? {
                 Some(it) => (it.version, serde_json::from_slice(&it.body).map_err(bad)?),
                 None => (0, Revoked::default()),
             };
-            let all = known.union(new.clone(), now);
-            if all.count() > REVOCATIONS_MAX {
-                let detail = format!(
-                    "{REVOCATIONS_MAX} revocations are in force, so these tokens stay valid; rotate \
-                     the key of the tokens to end them"
-                );
-                return Err(Refusal::new(Code::TooManyRevocations, detail));
-            }
+            let all = known.with(new.clone(), scope, now)?;
             let body = serde_json::to_value(all).map_err(bad)?;
             let edit = Edit { version: Some(version), by: by.to_owned(), why: String::new(), body };
             match self.set(NAME, edit).await {

@@ -60,6 +60,17 @@ impl TenantLimits {
         Self { clock, in_flight_max, budgets: Mutex::default(), documents }
     }
 
+    /// Counts a new version of a document, also of `revoked`. Check the author's role first, or any rider
+    /// could use up the budget of their tenant.
+    pub(crate) fn admit_document(&self, author: Scope) -> Result<(), Refusal> {
+        let detail =
+            "this tenant changes documents or revokes tokens too often; wait, or ask the platform";
+        match author {
+            Scope::All => Ok(()),
+            Scope::Tenant(_) => self.documents.admit_one(&author, detail),
+        }
+    }
+
     /// Counts a request until the permit is dropped. A burst may use the requests of one second.
     fn admit(
         &self,
@@ -97,10 +108,6 @@ fn counts(method: &str, route: &str) -> bool {
 pub(crate) fn enter(app: &App, request: &Request) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
     let scope = request.extensions().get::<Caller>().map_or(Scope::All, |caller| caller.scope);
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    if scope != Scope::All && request.method() == "PUT" && route == "/v1/documents/{name}" {
-        let detail = "this tenant changes documents too often; nothing was changed";
-        app.tenant_limits.documents.admit_one(&scope, detail)?;
-    }
     if scope == Scope::All || !counts(request.method().as_str(), route) {
         return Ok(None);
     }

@@ -113,5 +113,6 @@ async fn revoke(
     let now = app.clock.wall();
     let until = now.plus_ms(verifier.longest_ms(who));
     let new = Revoked::one(revoked::holder(who, scope, subject), now, until);
-    app.documents.revoke(new, call.author(), now).await
+    app.tenant_limits.admit_document(call.scope())?;
+    app.documents.revoke(new, call.author(), call.scope(), now).await
 }
