@@ -110,19 +110,6 @@ impl Emulator {
 impl Cluster {
     /// Lets all nodes charge riders' cards. A booking may also name `CASH`.
     pub(crate) async fn charges_cards(&self) {
-        self.set_payment_methods(0, json!(["CARD", "CASH"])).await;
-    }
-
-    /// Changes this version of the policy, and waits until all nodes have the change.
-    pub(crate) async fn set_payment_methods(&self, version: u64, methods: Value) {
-        let set = json!({ "version": version, "set": { "payment_methods": methods } });
-        self.request(1, "PATCH /v1/policy").json(&set).send().await.expect(200);
-        for node in self.running() {
-            eventually("a node has the policy", async || {
-                let policy = self.get(node, "/v1/policy").await.expect(200).json;
-                (policy["policy"]["payment_methods"] == methods).then_some(())
-            })
-            .await;
-        }
+        self.set_policy(json!({ "payment_methods": ["CARD", "CASH"] })).await;
     }
 }

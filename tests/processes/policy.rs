@@ -6,6 +6,21 @@ use crate::people::{SQUARE, north_of};
 use serde_json::{Value, json};
 
 impl Cluster {
+    /// Changes settings of the policy, and waits until all nodes have them.
+    pub(crate) async fn set_policy(&self, set: Value) {
+        let read = async |node| self.get(node, "/v1/policy").await.expect(200).json;
+        let change = json!({ "version": read(1).await["version"], "set": set });
+        self.request(1, "PATCH /v1/policy").json(&change).send().await.expect(200);
+        for node in self.running() {
+            for (name, value) in set.as_object().unwrap() {
+                eventually("a node has the policy", async || {
+                    (read(node).await["policy"][name] == *value).then_some(())
+                })
+                .await;
+            }
+        }
+    }
+
     async fn has_policy(&self, version: u64, name: &str, value: Value) {
         for node in 1..=3 {
             eventually("the node has the policy", async || {

@@ -55,9 +55,7 @@ async fn is_in_force(cluster: &Cluster, name: &str) {
 #[tokio::test]
 async fn who_cancels_or_refuses_too_often_is_banned_unless_an_operator_prevents_it() {
     let cluster = Cluster::start(3, &[]).await;
-    let limits = json!({ "version": 0, "set": { "strikes_max": 2 } });
-    cluster.request(1, "PATCH /v1/policy").json(&limits).send().await.expect(200);
-    is_in_force(&cluster, "policy").await;
+    cluster.set_policy(json!({ "strikes_max": 2 })).await;
 
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;

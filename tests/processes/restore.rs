@@ -160,7 +160,7 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     let tap = json!({ "entries": [{ "n": 0, "at_ms": 1_700_000_000_000_u64, "raised": { "lat": 40.7, "lng": -73.9 } }] });
     cluster.post(&incident, By::Nobody, &tap).await;
     // The riders of the load have no cards.
-    cluster.set_payment_methods(1, json!(["CASH", "CARD"])).await;
+    cluster.set_policy(json!({ "payment_methods": ["CASH", "CARD"] })).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         for url in [&folder].into_iter().chain(&s3) {
             load.goes_on(20).await;

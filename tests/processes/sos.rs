@@ -208,8 +208,7 @@ async fn a_rider_learns_that_a_driver_who_has_arrived_is_elsewhere() {
 #[tokio::test]
 async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     let cluster = Cluster::start(3, &[]).await;
-    let on = json!({ "version": 0, "set": { "safety_answer_ms": 1_000 } });
-    cluster.request(1, "PATCH /v1/policy").json(&on).send().await.expect(200);
+    cluster.set_policy(json!({ "safety_answer_ms": 1_000 })).await;
     let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start"]).await;
     let mut stream = Follower::open(&cluster, 3, &booking, None).await;

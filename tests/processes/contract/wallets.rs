@@ -2,24 +2,13 @@
 
 use super::Contract;
 use crate::client::Request;
-use crate::nodes::eventually;
 use crate::people::{By, booking_body, unknown};
 use serde_json::json;
 
 impl Contract {
     /// The errors at a cluster that accepts wallets from here on.
     pub(super) async fn wallets(&mut self) {
-        let methods = json!(["WALLET"]);
-        let version = self.cluster.get(1, "/v1/policy").await.json["version"].clone();
-        let set = json!({ "version": version, "set": { "payment_methods": methods } });
-        self.cluster.request(1, "PATCH /v1/policy").json(&set).send().await.expect(200);
-        for node in self.cluster.running() {
-            eventually("a node accepts wallets", async || {
-                let policy = self.cluster.get(node, "/v1/policy").await.json;
-                (policy["policy"]["payment_methods"] == methods).then_some(())
-            })
-            .await;
-        }
+        self.cluster.set_policy(json!({ "payment_methods": ["WALLET"] })).await;
         let (driver, rider, at) = self.pair(22).await;
         let (nobody, book) = (unknown(7), booking_body(at));
         let currency =

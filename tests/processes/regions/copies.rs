@@ -75,6 +75,7 @@ async fn a_region_serves_the_people_and_prices_of_another_and_both_keep_changes_
     send(one, "POST /v1/revocations", json!({ "role": "rider", "subject": eve })).await;
     agreed(&regions, "/v1/documents/policy", &["body", "by", "why", "set_at_ms"]).await;
     agreed(&regions, &max_path, &["banned_until_ms"]).await;
+    agreed(&regions, &moe_path, &["kyc_verified"]).await;
     responds(two, &eve_path, 404).await;
     responds(two, "/v1/documents/revoked", 200).await;
     eprintln!("region 2 had all changes after {:?}", now() - began);
