@@ -37,6 +37,7 @@ tolerations: []
 podAnnotations: {}
 
 service:
+  # Nodes limit strangers by their address. So other types get externalTrafficPolicy: Local, which keeps it.
   type: ClusterIP
   annotations: {}
 

@@ -6,6 +6,9 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if ne .Values.service.type "ClusterIP" }}
+  externalTrafficPolicy: Local
+  {{- end }}
   selector: {{- include "hansom.nodes" . | nindent 4 }}
   ports:
     - { name: http, port: 8001 }
@@ -18,6 +21,9 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if ne .Values.service.type "ClusterIP" }}
+  externalTrafficPolicy: Local
+  {{- end }}
   publishNotReadyAddresses: true
   selector: {{- include "hansom.nodes" . | nindent 4 }}
   ports:
