@@ -11,6 +11,7 @@ pub mod people;
 pub mod phone;
 pub mod position_probe;
 pub mod prices;
+pub mod read_probe;
 pub mod rush;
 pub mod wallets;
 pub mod write_probe;
@@ -311,6 +312,9 @@ impl City {
             others = write_probe::all(&self);
             others.push(spawn_local(position_probe::scout(Rc::clone(&self))));
             others.push(spawn_local(Rc::clone(&self).operate()));
+            if self.plan.regions == 1 {
+                others.push(spawn_local(read_probe::run(Rc::clone(&self))));
+            }
             if self.plan.pays && self.plan.regions == 1 {
                 others.push(spawn_local(backups::run(Rc::clone(&self))));
             }

@@ -30,6 +30,14 @@ impl Replicas {
         of.filter(|(_, status)| status.leads).max_by_key(|(_, status)| status.term)
     }
 
+    /// The leader of a partition and a former one, if that still claims to lead.
+    pub fn rival_leaders(&self, group: GroupId) -> Option<(usize, usize)> {
+        let (leader, _) = self.leader(group)?;
+        let mut others = self.0.iter().filter(|(index, _)| **index != leader);
+        let (former, _) = others.find(|(_, all)| all.get(&group).is_some_and(|it| it.leads))?;
+        Some((leader, *former))
+    }
+
     /// The partitions that a machine leads. Group 0 is left out, because it serves no client
     /// requests.
     pub fn led_by(&self, index: usize) -> BTreeSet<u16> {
