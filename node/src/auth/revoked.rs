@@ -46,7 +46,7 @@ impl Revoked {
         self.0.keys().filter_map(slot).filter(|slot| scope.owns(*slot)).count()
     }
 
-    /// Adds revocations for staff of the scope `by`, and drops those that have expired.
+    /// Adds revocations, and drops those that have expired. `by` is the scope of their author.
     ///
     /// # Errors
     /// `TOO_MANY_REVOCATIONS` if a further holder has no room. Known holders can always be revoked again.
