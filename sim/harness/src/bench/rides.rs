@@ -50,7 +50,7 @@ use tokio::sync::watch as channel;
 /// The flags of `hansom bench rides`.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
-A run takes about ten minutes, and about five with --rate.
+A run takes about a quarter of an hour, and half of that with --rate.
 
 Examples:
   hansom bench rides --plot rides.svg
@@ -280,7 +280,7 @@ impl Report {
              of the nodes' CPU ({client_cpu_ms:.2} of the clients'),\n\
              {commands:.1} commands, {reads:.1} reads, {forwards:.1} forwarded requests, {frames:.1} ledger \
              frames, {syncs:.1} syncs, {switches:.0} thread switches; a step of a trip takes {step_ms:.1} ms\n{}",
-            table(header, rows)
+            if self.rows.is_empty() { String::new() } else { table(header, rows) }
         )
     }
 }

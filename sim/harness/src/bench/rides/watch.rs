@@ -168,7 +168,8 @@ impl Watch<'_> {
             nodes.filter_map(|(before, now)| Some([before.as_ref()?, now.as_ref()?])).collect();
         let counted = |name: &str| {
             let grown = nodes.iter().filter_map(|[old, new]| Some(new.sum(name)? - old.sum(name)?));
-            grown.filter(|grown| *grown > 0.0).sum()
+            // `sum` of no floats is -0.0, which prints with its sign.
+            grown.fold(0.0, |sum, grown: f64| sum + grown.max(0.0))
         };
         let same_nodes = before.processes == now.processes;
         let cpu = now.usage.iter().enumerate().map(|(node, Usage { cpu_us, .. })| {
