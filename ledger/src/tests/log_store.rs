@@ -247,6 +247,10 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
+fn is_journal(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending == "jnl")
+}
+
 /// The result of reading a damaged store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
@@ -285,8 +289,7 @@ fn a_damaged_log_is_refused_or_right() {
     for file in files(whole.path()) {
         let name = file.strip_prefix(whole.path()).unwrap();
         let length = fs::metadata(&file).unwrap().len();
-        let journal = name.extension().is_some_and(|ending| ending == "jnl");
-        for _ in 0..length.min(if journal { PLACES_A_JOURNAL } else { PLACES_A_FILE }) {
+        for _ in 0..length.min(if is_journal(name) { PLACES_A_JOURNAL } else { PLACES_A_FILE }) {
             rng = rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             let place = usize::try_from((rng >> 16) % length).unwrap();
             let damaged = tempfile::tempdir().unwrap();
@@ -304,6 +307,29 @@ fn a_damaged_log_is_refused_or_right() {
     let refused = |verdict: &Verdict| matches!(verdict, Verdict::NotOpened | Verdict::NotRead);
     assert!(verdicts.keys().any(|(_, verdict)| refused(verdict)), "no damage was reported");
     assert!(verdicts.keys().all(|(_, verdict)| *verdict != Verdict::Panicked), "{verdicts:?}");
+}
+
+/// fjall's journal has the length of each value twice, and a debug assertion compares the two. With that
+/// assertion, tests would not reach the check that protects a release build. So `Cargo.toml` turns it off.
+#[test]
+fn a_damaged_length_in_the_journal_is_reported_as_lost_writes() {
+    const VALUE: [u8; 77] = [b'v'; 77];
+    const LENGTHS: [u8; 8] = [77, 0, 0, 0, 77, 0, 0, 0];
+    let directory = tempfile::tempdir().unwrap();
+    let mut store = open(directory.path()).unwrap();
+    put(&mut store, b"key", &VALUE);
+    store.sync().unwrap();
+    drop(store);
+    drop(open(directory.path()).unwrap()); // removes the empty end of the journal
+
+    let journal = files(directory.path()).into_iter().find(|file| is_journal(file)).unwrap();
+    let mut bytes = fs::read(&journal).unwrap();
+    let at = bytes.windows(LENGTHS.len()).position(|it| it == LENGTHS).unwrap();
+    bytes[at + 6] ^= 1; // the second length grows by 64 KiB
+    fs::write(journal, bytes).unwrap();
+
+    let refused = open(directory.path());
+    assert!(matches!(refused, Err(DirectoryError::LostWrites { .. })), "{refused:?}");
 }
 
 /// The directory to which a second process of this test binary writes until it is killed.
