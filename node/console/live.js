@@ -161,8 +161,8 @@ export class Live {
             }
             this.#changed = new AbortController();
             const ended = AbortSignal.any([whileHidden ? signal : whileSeen(signal), this.#changed.signal]);
+            const began = performance.now();
             try {
-                const began = performance.now();
                 const empty = await this.#follow(ended);
                 const short = performance.now() - began < PAUSE_MS;
                 if (empty || short) await sleep(empty ? EMPTY_MS : PAUSE_MAX_MS, ended);
@@ -172,6 +172,8 @@ export class Live {
                 if (ended.aborted) continue;
                 const problem = error instanceof Refusal ? error.problem : {};
                 this.why = problem.detail ?? 'No node responds.';
+                // A stream that has worked for a while broke because its node died. Another node is ready.
+                if (this.heard - began > PAUSE_MAX_MS) pause = PAUSE_MS;
                 await sleep(Math.max(pause, problem.retry_after_ms ?? 0), signal);
                 pause = Math.min(2 * pause, PAUSE_MAX_MS);
             }

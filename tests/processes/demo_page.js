@@ -32,15 +32,15 @@ new EventSource('/demo/events').addEventListener('fault', ({ data }) => {
 window.test = {
     /**
      * Pauses the page at the first frame in which `wanted` is true. If `lost` is given, it first
-     * waits for the kill of a node that has this. Passes that node and the milliseconds since then
-     * to `done`.
+     * waits for the kill of a node that has this, and `NODE` in `wanted` stands for it. Passes that
+     * node and the milliseconds since then to `done`.
      */
     pauseAt(wanted, lost, done) {
         since = Date.now();
         held = lost ?? 'false()';
         kill = null;
         const look = () => {
-            if ((lost && !kill) || !is(wanted)) {
+            if ((lost && !kill) || !is(wanted.replaceAll('NODE', kill?.node))) {
                 requestAnimationFrame(look);
                 return;
             }

@@ -139,12 +139,15 @@ async fn the_city_goes_on_while_the_cells_and_partitions_of_killed_nodes_are_mar
     })
     .await;
 
+    // If the killed node served the page's stream, its cells may have new owners before the next
+    // stream opens. They are then never hatched, and that kill must count too.
+    let shows_the_kill = format!("{HATCHED} or not({CELLS})");
     let mut took_ms = Vec::new();
     for _ in 0..kills {
         let is_whole = format!("not({HATCHED})");
         browser.run("test.pauseAt(...arguments);", json!([is_whole, null])).await;
         browser.run("test.resume(); arguments[0]();", json!([])).await;
-        let kill = browser.run("test.pauseAt(...arguments);", json!([HATCHED, CELLS])).await;
+        let kill = browser.run("test.pauseAt(...arguments);", json!([shows_the_kill, CELLS])).await;
         browser.run("test.resume(); arguments[0]();", json!([])).await;
         println!("{} of {kills}: {kill}", took_ms.len() + 1);
         took_ms.push(kill["after_ms"].as_u64().unwrap());
@@ -155,7 +158,7 @@ async fn the_city_goes_on_while_the_cells_and_partitions_of_killed_nodes_are_mar
     let times = format!(
         "The map hatched the cells of {owner} {} ms after its kill.\n\
          The cluster page marked the partitions of {leader} {} ms after its kill.\n\
-         The map hatched the cells of further nodes after these times, in ms: {took_ms:?}\n",
+         The map showed further kills after these times, in ms: {took_ms:?}\n",
         on_map["after_ms"], in_table["after_ms"]
     );
     print!("{times}");

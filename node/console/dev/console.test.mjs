@@ -14,7 +14,7 @@ const { owners } = await import('../draw.js');
 const { distance, duration, money, pageOf, time } = await import('../format.js');
 const { Box, pointOf } = await import('../geo.js');
 const { byUrgency, delivered, placeOf } = await import('../incidents.js');
-const { next, readWarnings, warningCount } = await import('../live.js');
+const { Live, next, readWarnings, warningCount } = await import('../live.js');
 const { loadNames } = await import('../names.js');
 const { actions, anotherDriver, endOf } = await import('../pages/booking-actions.js');
 const { attention, members, together } = await import('../pages/cluster.js');
@@ -104,6 +104,36 @@ test('the tab reads the number of warnings with one short stream, and not again 
     await ended;
     await readWarnings();
     assert.deepEqual([requests, warningCount()], [['/v1/live?layers=nodes'], 2]);
+});
+
+test('the backoff grows while streams break at once, and begins anew after one that worked', async (t) => {
+    const STEP_MS = 50;
+    const lifetimes_ms = [0, 0, 0, 0, 0, 3_000, 3_000, 0];
+    const pauses_ms = [];
+    let now = 0;
+    let broke = null;
+    t.mock.timers.enable({ apis: ['setTimeout'] });
+    t.mock.method(performance, 'now', () => now);
+    const settle = () => new Promise(setImmediate);
+    // Each stream has one event at the end of its life. Then its node dies.
+    const start = async (stream) => {
+        if (broke !== null) pauses_ms.push(now - broke);
+        broke = now += lifetimes_ms[pauses_ms.length] ?? 0;
+        stream.enqueue(new TextEncoder().encode('event: jobs\ndata: {}\n\n'));
+        await settle();
+        stream.error(new TypeError('network error'));
+    };
+    const fetch = async () => new Response(new ReadableStream({ start }));
+    Object.assign(globalThis, { sessionStorage: { getItem: () => null }, fetch });
+    const page = new AbortController();
+    new Live({ box: null, layers: ['jobs'] }, {}, page.signal);
+    while (pauses_ms.length < lifetimes_ms.length && now < 60_000) {
+        await settle().then(settle);
+        now += STEP_MS;
+        t.mock.timers.tick(STEP_MS);
+    }
+    page.abort();
+    assert.deepEqual(pauses_ms, [250, 500, 1_000, 2_000, 2_000, 250, 250, 500]);
 });
 
 test('positions in a box are places on the map', () => {
