@@ -476,11 +476,12 @@ fn way(evidence: Evidence) -> BilledDistance {
     }
 }
 
-/// Returns true if a meter covers enough of a trip to measure its distance.
+/// Returns true if a meter covers enough of a trip to measure its distance. It reaches up to the last
+/// position that it believed: those that it rejected as jumps have measured nothing.
 fn covers(meter: &Meter, trip: &Trip, ended_at: WallMs) -> bool {
     let Some(started_at) = started_at(trip) else { return false };
     let whole_ms = ended_at.since(started_at);
-    let known_ms = meter.settled_at.since(started_at);
+    let known_ms = meter.anchor.map_or(0, |last| last.recorded_at.since(started_at));
     meter.taken >= TRAIL_MIN
         && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(COVERED_PCT)
 }

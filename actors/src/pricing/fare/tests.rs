@@ -1,6 +1,7 @@
 use super::*;
 use proptest::prelude::*;
 use proto::record::pricing::fare::Extra;
+use proto::record::rides::trail::TrailPoint;
 use proto::record::rides::trip::Ending;
 
 fn tariff() -> Tariff {
@@ -191,14 +192,44 @@ fn driven(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
     };
     let end_ms = u64::from(quote.duration_s) * 1_000;
     let settled_mm = u64::from(quote.distance_m) * 1_000;
+    let trip = samples::trip(&samples::nth_offer(1));
+    let settled_at = WallMs(end_ms);
+    let last = TrailPoint { point: trip.dropoff().point, recorded_at: settled_at, accuracy_m: 5 };
     Trip {
         state: TripState::Completed,
         transitions: vec![step(1, TripState::InProgress, 0), step(2, TripState::Completed, end_ms)],
-        meter: Meter { settled_mm, settled_at: WallMs(end_ms), taken: 9, ..Meter::default() },
+        meter: Meter { settled_mm, settled_at, anchor: Some(last), taken: 9, ..Meter::default() },
         quote,
         ending: Some(ending),
         waited_ms,
-        ..samples::trip(&samples::nth_offer(1))
+        ..trip
+    }
+}
+
+#[test]
+fn positions_that_are_rejected_as_jumps_count_as_missing() {
+    // A car drives 111 m every 10 s. From some time on, its positions jump by a degree.
+    // That time in seconds, top speed => billed metres, their source, doubt
+    let rows = [
+        ((10, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
+        ((10, 0), (13_000, Measure::Quote, None)),
+        ((500, 150), (13_000, Measure::Quote, Some(Doubt::Unmeasured))),
+        ((1_110, 150), (12_231, Measure::Trail, None)),
+    ];
+    for ((jumps_from_s, top_speed_kmh), expected) in rows {
+        let honest = driven(quote(tariff(), ONE_BP, 13_000, 1_200), Ending::default(), None);
+        let mut trip = Trip { meter: Meter::default(), top_speed_kmh, ..honest };
+        for s in (0..1_200_u32).step_by(10) {
+            let lng = if s < jumps_from_s { 0.0 } else { f64::from(s / 10) };
+            let point = Point::from_degrees(f64::from(s) * 1e-4, lng).unwrap();
+            let recorded_at = WallMs(u64::from(s) * 1_000 + 1);
+            let position = TrailPoint { point, recorded_at, accuracy_m: 5 };
+            meter::add_live(&mut trip.live, position, top_speed_kmh);
+        }
+        let Some(Bill::Ride { distance_m, measure, doubt, .. }) = bill(&trip) else {
+            panic!("{trip:?}")
+        };
+        assert_eq!((distance_m, measure, doubt), expected, "{jumps_from_s} s");
     }
 }
 
