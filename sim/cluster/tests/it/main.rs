@@ -60,6 +60,7 @@ const FOUND: &[(u64, &str)] = &[
     (1235, "a replaced leader kept another from handing over a partition without its vote"),
     (1283, "a leader tried forever to hand over to a replica that had been removed meanwhile"),
     (1536, "a booking made by a clock an hour ahead outlived the leader that should have ended it"),
+    (9078, "in a partition an hour ahead, a booking without offers was new to each leader"),
     (
         87_177_597,
         "a node that was restarted during a cut, and reached no other node, refused positions",
