@@ -36,6 +36,9 @@ const keysOf = async (copies) =>
 /** Returns the trips whose end the phone has a copy of. @param {Copies} copies */
 export const finishedTrips = async (copies) => new Set((await keysOf(copies)).filter(isOver).map(tripOf));
 
+/** Returns the trips that the phone has any copy of. @param {Copies} copies */
+export const copiedTrips = async (copies) => new Set((await keysOf(copies)).map(tripOf));
+
 /**
  * @param {Copies} copies
  * @param {string[]} wanted the trips whose values the last response has asked for

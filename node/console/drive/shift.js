@@ -6,7 +6,7 @@ import { me } from '../phone/account.js';
 import { background, call, codeOf, network, unlessRetryable } from '../phone/network.js';
 import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
-import { exchange, finishedTrips, forgetOld } from './backup.js';
+import { copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -16,6 +16,7 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @typedef {object} Job
  * @property {Trip} trip
  * @property {(Command & { sequence: number })[]} steps those that were applied, for a region that lacks them
+ * @property {Command} [cash] the report of cash that was applied
  * @property {AllowedExtra[]} [extras] what `end` may name
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
@@ -29,13 +30,16 @@ const EXCHANGE_LATER_MS = 30_000;
 
 /**
  * `chosen` is a trip that the driver serves out of the planned order, and `line` the way of the current one.
- * @type {{ driver?: Driver, jobs: Job[], stops: ItineraryStop[], chosen?: string | null, line?: LatLng[] }}
+ * `dismissed` has ended jobs that have left the screen, while their sealed copies still say that they are under way.
+ * @type {{ driver?: Driver, jobs: Job[], dismissed: Job[], stops: ItineraryStop[], chosen?: string | null, line?: LatLng[] }}
  */
-export const shift = { jobs: [], stops: [] };
+export const shift = { jobs: [], dismissed: [], stops: [] };
 /** The open offer, and the times between which it is shown. @type {(Offer & { from_ms: number, until_ms: number }) | null} */
 export let offer = null;
 
 const copies = new Table('copies');
+/** The trips whose end the phone had a copy of after the last exchange. @type {Set<string>} */
+let finished = new Set();
 /** True from a move to another region until it has all that the phone has. */
 let isNewRegion = false;
 /** @type {Promise<void> | null} */
@@ -53,6 +57,8 @@ export const isCashDue = (trip) =>
     trip.status === 'COMPLETED' && trip.payment_method === 'CASH' && trip.payment_status === 'PENDING';
 /** @param {string | null | undefined} id of a trip */
 export const jobOf = (id) => shift.jobs.find(({ trip }) => trip.trip_id === id);
+/** @param {string} id of a trip */
+const isDismissed = (id) => shift.dismissed.some(({ trip }) => trip.trip_id === id);
 
 /** Returns the stops of the itinerary, without those that a step has served since it was read. */
 export function stopsAhead() {
@@ -108,8 +114,9 @@ export function applied(command, response) {
     changes += 1;
     if (command.name === 'duty') shift.driver = response;
     if (['accept', 'step', 'cash'].includes(command.name)) {
-        const { steps } = take(response);
-        if (command.name === 'step') steps.push({ ...command, sequence: response.transitions.length });
+        const job = take(response);
+        if (command.name === 'step') job.steps.push({ ...command, sequence: response.transitions.length });
+        if (command.name === 'cash') job.cash = command;
         if (response.status !== 'DRIVER_ARRIVED' && response.status !== 'PAUSED') shift.chosen = null;
         shift.stops = response.itinerary?.stops ?? shift.stops;
     }
@@ -117,9 +124,14 @@ export function applied(command, response) {
     return save();
 }
 
-/** Takes an ended trip from the screen. @param {Job} job */
+/**
+ * Takes an ended trip from the screen. Until the phone has the copy of its end, a new region would restore it
+ * as under way, so its steps and its trail are kept.
+ * @param {Job} job
+ */
 export function dismiss(job) {
     changes += 1;
+    if (!finished.has(job.trip.trip_id)) shift.dismissed.push(job);
     shift.jobs = shift.jobs.filter((other) => other !== job);
     readShift();
     return save();
@@ -142,6 +154,11 @@ async function read() {
         [...new Set(named)].filter(Boolean).map((id) => call('GET', `/v1/trips/${id}`)),
     );
     if (before !== changes) return;
+    // An exchange can also restore a trip without a move, in a region that has lost its disks.
+    if (trips.some((trip) => !isOver(trip) && isDismissed(trip.trip_id))) {
+        isNewRegion = true;
+        return readShift();
+    }
     Object.assign(shift, { driver, stops });
     for (const trip of trips) if (jobOf(trip.trip_id) || !isOver(trip) || isCashDue(trip)) take(trip);
     if (offer && !driver.current_offer_id && Date.now() > offer.until_ms) setOffer(null);
@@ -183,8 +200,15 @@ async function runExchange() {
     try {
         await exchange(APP, copies, post);
         await forgetOld(copies);
-        const finished = await finishedTrips(copies);
-        await prune((trip) => !finished.has(trip) && !!jobOf(trip));
+        finished = await finishedTrips(copies);
+        const copied = await copiedTrips(copies);
+        if (shift.dismissed.length && !isNewRegion) {
+            shift.dismissed = shift.dismissed.filter(
+                ({ trip }) => copied.has(trip.trip_id) && !finished.has(trip.trip_id),
+            );
+            await save();
+        }
+        await prune((trip) => !finished.has(trip) && (!!jobOf(trip) || isDismissed(trip)));
     } catch (error) {
         if (!(error instanceof DOMException)) throw error;
         say('The storage of this phone is full, so your ride has no backup.');
@@ -203,24 +227,30 @@ export function settle() {
     return restoring ?? Promise.resolve();
 }
 
+/** Returns `null` if the region refuses it. @param {Command} command @returns {Promise<Trip | null>} */
+const repeat = ({ method, path, body, key }) => call(method, path, { body, key }).catch(unlessRetryable);
+
 /** Follows docs/guides/apps/phone-backup.md, "Continue in a new region". */
 async function restore() {
     await runExchange().catch(unlessRetryable);
     uploadAgain();
-    for (const job of shift.jobs) {
+    for (const job of [...shift.dismissed, ...shift.jobs]) {
         const { trip_id } = job.trip;
         /** @type {Trip | null} */
-        const trip = await call('GET', `/v1/trips/${trip_id}`).catch(unlessRetryable);
+        let trip = await call('GET', `/v1/trips/${trip_id}`).catch(unlessRetryable);
         if (!trip) {
             if (!isOver(job.trip)) say('A ride was lost in a failure of our system. Please call the office.');
             shift.jobs = shift.jobs.filter((other) => other !== job);
             continue;
         }
-        for (const { method, path, body, key, sequence } of job.steps) {
-            if (sequence <= trip.transitions.length) continue;
-            if (path.endsWith('/end')) await upload(trip_id).catch(unlessRetryable);
-            await call(method, path, { body, key }).catch(unlessRetryable);
+        const known = trip.transitions.length;
+        for (const step of job.steps.filter(({ sequence }) => sequence > known)) {
+            if (step.path.endsWith('/end')) await upload(trip_id).catch(unlessRetryable);
+            trip = (await repeat(step)) ?? trip;
         }
+        if (job.cash && isCashDue(trip)) await repeat(job.cash);
+        // If the driver's steps do not end it, as after a rider's cancellation, it returns to the screen.
+        if (!isOver(trip)) shift.dismissed = shift.dismissed.filter((other) => other !== job);
         if (hasBegun(job.trip)) await upload(trip_id).catch(unlessRetryable);
     }
     if (isOnDuty() && !shift.jobs.some(({ trip }) => !isOver(trip)))

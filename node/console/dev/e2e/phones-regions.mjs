@@ -1,5 +1,5 @@
 // The driver's page passes the script for all phones, and brings a trip to a second region after the first has
-// died. That includes a step which its sealed copy lacks.
+// died. That includes a step which its sealed copy lacks, and the end of a trip that has left the screen.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -7,6 +7,8 @@ import { choosePlace, driveTo, loseResponses, openPhone, PATIENT, setPolicy } fr
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const SCRIPT = new URL('../../../../api/fixtures/phone-backup.json', import.meta.url);
+/** An expression for the module with the page's tables. */
+const STORE = `import(new URL('../phone/store.js', document.querySelector('script').src))`;
 
 /** Runs in the page, on its real table. Returns each request of a case, and what is stored after its response. */
 async function runCase({ stored, exchanges }) {
@@ -54,11 +56,54 @@ async function runCase({ stored, exchanges }) {
     return seen;
 }
 
+/** Waits until a phone has a version of its trip, and lets it get no later one. Returns the path of the trip. */
+async function lastCopy(stage, page, driver, version) {
+    const copy = await eventually(`the phone has the copy ${version}`, async () => {
+        const { keys } = await stage.api('GET', `/v1/drivers/${driver.id}/backup`);
+        return keys.find((key) => key.endsWith(version));
+    });
+    await loseResponses(page, '/backup', { sent: false });
+    return `/v1/trips/${copy.split('@')[0]}`;
+}
+
+/** Returns the first position of the first trail that a page has sent for the trip with this address. */
+async function firstPosition(page, trip) {
+    await page.check();
+    const sent = page.requests.find(({ method, url }) => method === 'POST' && url === `${trip}/location`);
+    return sent && JSON.parse(sent.postData).locations[0];
+}
+
+/** A driver ends a ride by taximeter and dismisses it, but their phone gets no copy of the end. */
+async function dismissRide(stage) {
+    const bo = await stage.rider({ name: 'Bo Berg' });
+    const eli = await stage.driver({ name: 'Eli Koski', vehicle: { type: 'SUV' } });
+    const page = await openPhone(stage, eli, PLACES.cafe);
+    await page.click('Go online');
+    await driveTo(stage, page, eli, PLACES.cafe);
+    const [pickup, destination] = [PLACES.cafe, PLACES.airport].map(({ lat, lng }) => ({ lat, lng }));
+    await stage.api(
+        'POST',
+        '/v1/bookings',
+        { pickup, destination, vehicle_type: 'SUV' },
+        { token: bo.token },
+    );
+    for (const label of ['Accept', 'I have arrived', 'Start the ride']) await page.click(label);
+    const path = await lastCopy(stage, page, eli, '@1.3');
+    await page.until(`${STORE}.then(({ Table }) => new Table('trail').keys()).then((keys) => keys.length)`);
+    await page.click('End the ride');
+    await page.fill('Taximeter', '6,40');
+    for (const label of ['Confirm', 'Cash received', 'Done']) await page.click(label);
+    await page.until(`${STORE}.then(({ recall }) => recall('shift')).then(({ jobs }) => !jobs.length)`);
+    for (const person of [`riders/${bo.id}`, `drivers/${eli.id}`]) await stage.copied(`/v1/${person}`);
+    return { page, path, fare: (await stage.api('GET', path)).fare };
+}
+
 const settings = (stage) => ({ web_origins: [stage.url] });
 
 await scenario({ secondRegion: true, settings }, async (stage) => {
     const { second } = stage;
-    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] });
+    const taximeter = { where: { vehicles: ['SUV'] }, set: { tariff: { taximeter: true } } };
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [taximeter]);
     const [ada, dee] = [await stage.rider(), await stage.driver()];
     const driver = await openPhone(stage, dee, PLACES.hotel);
 
@@ -87,20 +132,17 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
     await rider.click('Book');
     await driver.click('Accept');
     await driver.click('I have arrived');
-    const copy = await eventually('the phone has the copy of the arrival', async () => {
-        const { keys } = await stage.api('GET', `/v1/drivers/${dee.id}/backup`);
-        return keys.find((key) => key.endsWith('@1.2'));
-    });
-    const path = `/v1/trips/${copy.split('@')[0]}`;
-    await loseResponses(driver, '/backup', { sent: false });
+    const path = await lastCopy(stage, driver, dee, '@1.2');
     await driver.click('Start the ride');
     await driver.see('Drop off Ada');
     await rider.see('On your way');
+    const dismissed = await dismissRide(stage);
 
     for (const copied of ['documents/policy', `riders/${ada.id}`, `drivers/${dee.id}`])
         await stage.copied(`/v1/${copied}`);
     await stage.nodes[0].kill();
     await second.api('POST', '/v1/regions/cities/1/take');
+    await dismissed.page.reload();
     await driver.reload();
     await driver.see('Drop off Ada');
     await driver.see('No connection');
@@ -119,12 +161,19 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
         transitions.map(({ region }) => region),
         [1, 1, 2, 2],
     );
-    await driver.check();
-    const { postData } = driver.requests.find(
-        ({ method, url }) => method === 'POST' && url === `${second.url}${path}/location`,
-    );
-    assert(
-        JSON.parse(postData).locations[0].recorded_at_ms < transitions[2].at_ms,
-        'the whole trail was sent',
+    const { recorded_at_ms } = await firstPosition(driver, second.url + path);
+    assert(recorded_at_ms < transitions[2].at_ms, 'the whole trail was sent');
+
+    const ended = await eventually('the dismissed trip is paid in the second region', async () => {
+        const trip = await second.api('GET', dismissed.path);
+        assert.deepEqual([trip.status, trip.payment_status], ['COMPLETED', 'PAID']);
+        return trip;
+    });
+    assert.equal(ended.transitions.at(-1).region, 2);
+    assert.deepEqual(ended.fare, dismissed.fare);
+    assert(await firstPosition(dismissed.page, second.url + dismissed.path), 'its trail was kept');
+    await dismissed.page.see('You are online');
+    await dismissed.page.until(
+        `${STORE}.then(({ recall }) => recall('shift')).then((it) => !it.dismissed.length)`,
     );
 });
