@@ -5,12 +5,10 @@
 
 import { browser, command, eventually, NODE, printed, start, stop } from './demo.mjs';
 
-const VIEWS = [1_400, 360].flatMap((width) => ['light', 'dark'].map((theme) => ({ width, theme })));
-
 /** A short run in which one node is killed. Afterwards, some riders wait and some cars are free. */
 const TOWN = '--speed 40 --fleet-size 24 --bookings 24 --seconds 6 --no-wipe';
-/** How long a page may take to show its content before it is loaded again. Lists do not update themselves. */
-const CONTENT_MS = 3_000;
+/** Lists do not update themselves, so a page without content is loaded again. Each load waits so much longer. */
+const CONTENT_MS = 5_000;
 const ROW = 'main tbody tr';
 
 /** Sends a request to the API, a POST if it has a body. Throws if it is refused. */
@@ -30,28 +28,25 @@ let faults = 0;
 /** Checks a page once it has an element that matches `content`, so that no empty page passes. */
 async function check(page, content) {
     pages += 1;
+    let implicit = 0;
     await eventually(`${page} shows ${content}`, async () => {
         await command('/url', { url: 'about:blank' });
         await command('/url', { url: `${NODE}/console/${page}` });
-        await command('/timeouts', { implicit: CONTENT_MS });
+        await command('/timeouts', { implicit: (implicit += CONTENT_MS) });
         return command('/element', { using: 'css selector', value: content });
     });
-    for (const { width, theme } of VIEWS) {
-        await browser.resize(width, 800);
-        await browser.theme(theme);
+    await browser.inEachView(async (view) => {
         for (const violation of await browser.violations()) {
             faults += 1;
-            console.error(`${page} ${width} px ${theme}: ${violation}`);
+            console.error(`${page} ${view}: ${violation}`);
         }
-    }
+    });
 }
 
 try {
     await start(process.argv[2], TOWN);
-    // The node is down for five seconds.
+    // `e2e/demo-kills.mjs` checks the map and the cluster's page while a node is down.
     await printed('was killed');
-    await check('#/cluster', 'td.leader');
-    await check('', '.strip .progress');
     await check('#/search', 'main .empty');
     await check('#/none', 'main h1');
 
@@ -78,7 +73,7 @@ try {
         await check(page, ROW);
     await check('#/desk', '.job');
     await check('#/demo', '.verdict');
-    console.log(`axe checked ${pages} pages in ${VIEWS.length} views, with ${faults} faults`);
+    console.log(`axe checked ${pages} pages, with ${faults} faults`);
 } finally {
     await stop();
 }

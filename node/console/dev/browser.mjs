@@ -4,10 +4,29 @@
 import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { Child, eventually, freePort, Hopeless } from './processes.mjs';
+import { Child, eventually, freePort, Hopeless, WAIT_MS } from './processes.mjs';
 
 const SCREENSHOTS = new URL('../../../target/screenshots/', import.meta.url);
 const AXE_RULES = ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice'];
+const FLAGS = [
+    '--headless=new',
+    '--no-sandbox',
+    '--disable-gpu',
+    '--lang=en-GB',
+    // Chromium's own toolbar and menus are web pages. Loading them costs each browser a second of CPU.
+    '--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,WebUIReloadButton',
+];
+/** The windows of a desk and of a phone. */
+const SIZES = [
+    [1_400, 900],
+    [360, 740],
+];
+/** Ends when the page has drawn itself in its new size. */
+const DRAWN =
+    'const frame = () => new Promise(requestAnimationFrame); return frame().then(frame).then(frame)';
+/** Returns by how many pixels the page is wider and higher than the window. */
+const OVERFLOW = `const { scrollWidth, clientWidth, scrollHeight, clientHeight } = document.documentElement;
+    return [scrollWidth - clientWidth, scrollHeight - clientHeight];`;
 /** The key under which WebDriver names an element. */
 const ELEMENT = 'element-6066-11e4-a52e-4f735466cecf';
 /** The characters that stand for keys in WebDriver. */
@@ -79,6 +98,8 @@ export class Page {
     #base;
     #origins = new Set();
     #theme;
+    #size;
+    #watched;
     #faults = [];
 
     /**
@@ -88,15 +109,16 @@ export class Page {
     static async open(base, options = {}) {
         const { width = 1440, height = 900, theme = 'light', at, watched = true } = options;
         const url = await (driver ??= startDriver());
-        const chrome = { args: ['--headless=new', '--no-sandbox', '--disable-gpu', '--lang=en-GB'] };
         const alwaysMatch = {
-            'goog:chromeOptions': chrome,
+            'goog:chromeOptions': { args: FLAGS },
+            timeouts: { script: WAIT_MS },
             'goog:loggingPrefs': { browser: 'SEVERE', ...(watched && { performance: 'INFO' }) },
         };
         const { sessionId } = await send('POST', `${url}/session`, { capabilities: { alwaysMatch } });
         const page = new this();
         page.#session = `${url}/session/${sessionId}`;
         page.#base = base;
+        page.#watched = watched;
         page.allow(base);
         await page.resize(width, height);
         await page.theme(theme);
@@ -117,6 +139,7 @@ export class Page {
     allow = (url) => void this.#origins.add(new URL(url).host);
 
     resize(width, height) {
+        this.#size = [width, height];
         const metrics = { width, height, deviceScaleFactor: 1, mobile: false };
         return this.tool('Emulation.setDeviceMetricsOverride', metrics);
     }
@@ -244,9 +267,9 @@ export class Page {
 
     /** Writes `target/screenshots/NAME.png`. */
     async screenshot(name) {
-        const picture = await send('GET', `${this.#session}/screenshot`);
+        const { data } = await this.tool('Page.captureScreenshot', { optimizeForSpeed: true });
         await mkdir(SCREENSHOTS, { recursive: true });
-        await writeFile(new URL(`${name}.png`, SCREENSHOTS), picture, 'base64');
+        await writeFile(new URL(`${name}.png`, SCREENSHOTS), data, 'base64');
     }
 
     /** Returns what axe finds wrong with the page as it is now, as one text for each rule. */
@@ -271,9 +294,37 @@ export class Page {
         assert(!found.length, found.join('\n'));
     }
 
+    /** Runs a step in four views: wide and narrow, light and dark. It gets a name such as `360-dark`. */
+    async inEachView(step) {
+        const [size, theme] = [this.#size, this.#theme];
+        for (const [width, height] of SIZES) {
+            await this.resize(width, height);
+            for (const theme of ['light', 'dark']) {
+                await this.theme(theme);
+                await this.run(DRAWN);
+                await step(`${width}-${theme}`);
+            }
+        }
+        await this.resize(...size);
+        await this.theme(theme);
+    }
+
+    /**
+     * Fails if the console is larger than the window in any view, because only its parts may scroll. Writes
+     * `NAME-VIEW.png`. With `axe: true`, axe also checks each view.
+     */
+    checkLayout(name, { axe = false } = {}) {
+        return this.inEachView(async (view) => {
+            await this.screenshot(`${name}-${view}`);
+            assert.deepEqual(await this.run(OVERFLOW), [0, 0], `${name}-${view} is larger than the window`);
+            const found = axe ? await this.violations() : [];
+            assert(!found.length, `${name}-${view}: ${found.join('\n')}`);
+        });
+    }
+
     /** Fails if there has been a script error, a violation of the CSP, or a request to another host. */
     async check() {
-        await this.#check('performance');
+        if (this.#watched) await this.#check('performance');
         await this.#check('browser');
     }
 

@@ -26,6 +26,11 @@ export class Driver {
         return this.#api('POST', `/v1/drivers/${this.id}/location`, fix);
     }
 
+    #jumpTo(at) {
+        this.at = at;
+        return this.#ping();
+    }
+
     /** Goes on duty, and sends positions from then on. */
     async online() {
         await this.#api('POST', `/v1/drivers/${this.id}/online`);
@@ -57,8 +62,7 @@ export class Driver {
         const from = this.at;
         for (let n = 1; n <= DRIVE_PINGS; n += 1) {
             const between = (axis) => from[axis] + ((to[axis] - from[axis]) * n) / DRIVE_PINGS;
-            this.at = { lat: between('lat'), lng: between('lng') };
-            await this.#ping();
+            await this.#jumpTo({ lat: between('lat'), lng: between('lng') });
             await sleep(PING_MS);
         }
     }
@@ -75,10 +79,10 @@ export class Driver {
     /** Accepts the next offer, drives it to its end, and collects any cash. `body` is that of `end`. */
     async serve(body) {
         const { pickup, destination } = await this.accept();
-        await this.driveTo(pickup);
+        await this.#jumpTo(pickup);
         await this.arrive();
         await this.start();
-        await this.driveTo(destination);
+        await this.#jumpTo(destination);
         const { payment_method } = await this.end(body);
         return payment_method === 'CASH' ? this.step('cash', { paid: true }) : this.trip;
     }

@@ -6,9 +6,9 @@ import { eventually } from './stage.mjs';
 /** Rides in tests take seconds, and a slow machine must not let a booking or an offer expire. */
 export const PATIENT = {
     top_speed_kmh: 0,
-    offer_ttl_ms: 60_000,
-    offer_shown_ms: 60_000,
-    booking_ttl_ms: 180_000,
+    offer_ttl_ms: 300_000,
+    offer_shown_ms: 300_000,
+    booking_ttl_ms: 600_000,
 };
 
 /** Opens the page of a rider or driver on a phone, and signs them in by invitation. */

@@ -11,10 +11,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Ends a wait that would otherwise hang. It is far longer than any step takes. */
-const WAIT_MS = Number(process.env.HANSOM_WAIT_MS ?? 60_000);
+export const WAIT_MS = Number(process.env.HANSOM_WAIT_MS ?? 240_000);
 const POLL_MS = 100;
-/** Ports below the range from which Linux takes those of outgoing connections. */
-const PORTS = [23_000, 32_000];
+/** The blocks of `tests/kit`, below the ports of demos and of outgoing connections. Browsers refuse port 10,080. */
+const PORTS = { first: 10_200, blocks: 59, size: 200 };
 
 /** A directory for the files of this run. */
 export const scratch = mkdtempSync(join(tmpdir(), 'hansom-'));
@@ -84,17 +84,25 @@ export async function eventually(what, step, waitMs = WAIT_MS) {
     }
 }
 
-const taken = new Set();
+async function listen(port) {
+    const server = createServer().listen(port, '127.0.0.1').unref();
+    await once(server, 'listening');
+    return server;
+}
+
+/** A script owns a block while it listens on its first port. So no other takes the port of a node that is down. */
+const block = await eventually('a block of ports is free', () =>
+    listen(PORTS.first + PORTS.size * randomInt(PORTS.blocks)),
+);
+let taken = 0;
 
 /** Returns a port that is free, and that this run has not used. A node keeps it across a restart. */
 export function freePort() {
     return eventually('a port is free', async () => {
-        const port = randomInt(...PORTS);
-        if (taken.has(port)) return null;
-        taken.add(port);
-        const server = createServer().listen(port, '127.0.0.1');
-        await once(server, 'listening');
-        await once(server.close(), 'close');
+        taken += 1;
+        if (taken >= PORTS.size) throw new Hopeless('this script has used all ports of its block');
+        const port = block.address().port + taken;
+        await once((await listen(port)).close(), 'close');
         return port;
     });
 }

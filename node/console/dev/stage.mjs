@@ -327,6 +327,5 @@ export async function scenario(options, test) {
         console.error(`${name} FAILED:`, error);
         process.exit(1);
     }
-    console.log(`${name} passed in ${Math.round(performance.now() / 1_000)} s`);
     process.exit(0);
 }

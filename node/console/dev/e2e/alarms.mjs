@@ -1,11 +1,14 @@
-// Checks with axe the pages that have content only if something has gone wrong: an emergency that no dispatch
-// centre confirms, and held earnings. The demo of `accessibility.mjs` has neither for certain.
+// Support releases held earnings, and takes over an emergency that no dispatch centre confirms. Axe checks both
+// pages here, because the demo of `accessibility.mjs` has neither for certain.
 
+import assert from 'node:assert/strict';
 import { eventually, PLACES, scenario } from '../stage.mjs';
+
+const CALLER = { name: 'Noa Berg', phone: '+358405550142' };
 
 await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (stage) => {
     const [{ token }, dee] = [await stage.rider(), await stage.driver()];
-    const [pickup, destination] = [PLACES.station, PLACES.hotel].map(({ lat, lng }) => ({ lat, lng }));
+    const [pickup, destination] = [PLACES.station, PLACES.airport].map(({ lat, lng }) => ({ lat, lng }));
     await dee.online();
     await stage.api('POST', '/v1/bookings', { pickup, destination }, { token });
     await dee.accept();
@@ -21,17 +24,43 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await dee.step('cash', { paid: false });
     await eventually('earnings are held', async () => (await stage.api('GET', '/v1/holds')).holds.length);
 
+    await stage.api('POST', '/v1/sos/2', { entries: [{ n: 0, raised: { ...pickup, caller: CALLER } }] });
+
+    // The Escape key does not end the question for a token, however often it is pressed.
     const page = await stage.browser();
-    await page.signIn('operator');
-    for (const [name, address, content] of [
-        ['holds', 'holds', '.page-holds tbody tr'],
-        ['emergency', `emergencies/${incident_id}`, '.call a'],
-    ]) {
-        await page.open(`/console/#/${address}`);
-        await page.until(`document.querySelector('${content}')`);
-        for (const width of [360, 1_400]) {
-            await page.resize(width, 800);
-            await page.audit(`${name}-${width}`);
-        }
+    await page.open('/console/');
+    for (let n = 0; n < 3; n += 1) {
+        await page.click('[name=token]');
+        await page.keys('Escape');
+        await page.until('document.querySelector("dialog[open]")');
     }
+    await page.fill('Token', stage.token('support', 'eve'));
+    await page.click('Sign in');
+
+    await page.click('Held earnings');
+    await page.see('No car drives this way in this time. The rider has not paid.');
+    await page.checkLayout('holds', { axe: true });
+    await page.click('Release');
+    await page.see('Release', 'dialog');
+    await page.click('Release');
+    await page.see('No earnings are held.');
+
+    await page.open(`/console/#/emergencies/${incident_id}`);
+    await page.until('document.querySelector(".call a")');
+    await page.checkLayout('emergency', { axe: true });
+
+    await page.click('Emergencies');
+    await page.click(CALLER.name);
+    await page.see(CALLER.phone);
+    await page.click('Take over');
+    await page.see('Taken over');
+    await page.checkLayout('emergency-taken');
+    assert.doesNotMatch(await page.text('nav a'), /Cluster/, 'support sees no nodes');
+    const incident = () => stage.api('GET', '/v1/sos/2');
+    await eventually('it is acknowledged', async () => (await incident()).state === 'ACKNOWLEDGED');
+    assert.equal((await incident()).agent, 'eve');
+
+    // An old position must not look new.
+    await stage.nodes[0].kill();
+    await page.see('This page may be old. No node responds.');
 });

@@ -52,5 +52,4 @@ try {
 }
 demo.signal('SIGTERM');
 await eventually('the demo ends', () => demo.hasEnded);
-console.log('demo-osm passed');
 process.exit(0);

@@ -2,6 +2,7 @@
 // its leader, and goes to a driver who comes on duty later. Then the desk's other ways to get a car.
 
 import assert from 'node:assert/strict';
+import { PATIENT } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
 /** Runs in the page, and counts the notes that it plays. */
@@ -17,7 +18,7 @@ const LOSE_RESPONSES = `window.realFetch = fetch.bind(window);
         return path === '/v1/bookings' ? Response.json(lost, { status: 503 }) : response;
     };`;
 
-await scenario({ nodes: 3, settings: { policy: { booking_ttl_ms: 4_000 } } }, async (stage) => {
+await scenario({ nodes: 3, settings: { policy: { ...PATIENT, booking_ttl_ms: 4_000 } } }, async (stage) => {
     // The page's own node must stay, so the caller is one whose partition another node leads.
     const nameOf = async (node) => (await stage.api('GET', '/v1/cluster', undefined, { node })).node;
     const names = await Promise.all(stage.nodes.map(nameOf));
