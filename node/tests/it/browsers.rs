@@ -1,58 +1,59 @@
 //! Tests of web apps on other hosts: what a node permits them, and that it refuses all others.
 
-use crate::support::{Disks, alone, insist, request, start, until_ready};
+use crate::support::solo;
 use proto::RiderId;
-use serde_json::Value;
-use std::net::SocketAddr;
+use testkit::{Client, Response};
 
 const APP: &str = "https://app.example.com";
 const OTHER: &str = "https://evil.example";
 
-async fn preflight(at: SocketAddr, origin: &str) -> reqwest::Response {
-    let headers = [
-        ("origin", origin),
-        ("access-control-request-method", "POST"),
-        ("access-control-request-headers", "authorization,idempotency-key"),
-    ];
-    request(at, "OPTIONS", "/v1/riders", &headers, "").await
+async fn preflight(node: &Client, origin: &str) -> Response {
+    node.request("OPTIONS /v1/riders")
+        .header("origin", origin)
+        .header("access-control-request-method", "POST")
+        .header("access-control-request-headers", "authorization,idempotency-key")
+        .send()
+        .await
 }
 
 #[tokio::test]
 async fn only_listed_apps_get_permission_also_to_read_errors() {
-    let node = start(alone(&format!("--web-origins {APP}")), &Disks::default(), 1).await;
-    let at = node.http();
-    until_ready(at).await;
+    let node = solo(&format!("--web-origins {APP}")).await;
 
-    let permitted = preflight(at, APP).await;
-    assert_eq!(permitted.status(), 200);
-    let header = |name: &str| permitted.headers()[name].to_str().unwrap();
+    let permitted = preflight(&node, APP).await;
+    assert_eq!(permitted.status, 200);
+    let header = |name: &str| permitted.header(name);
     assert_eq!(header("access-control-allow-origin"), APP);
     assert_eq!(header("access-control-max-age"), "7200");
     assert!(header("access-control-allow-methods").contains("PATCH"));
     assert!(header("access-control-allow-headers").contains("idempotency-key"));
     assert!(header("vary").contains("origin"));
-    assert!(!permitted.headers().contains_key("access-control-allow-credentials"));
-    let refused = preflight(at, OTHER).await;
-    assert!(!refused.headers().contains_key("access-control-allow-origin"));
+    assert!(!permitted.headers.contains_key("access-control-allow-credentials"));
+    let refused = preflight(&node, OTHER).await;
+    assert!(!refused.headers.contains_key("access-control-allow-origin"));
 
     let nobody = format!("/v1/riders/{}", RiderId::of_name("ada"));
-    let missing = request(at, "GET", &nobody, &[("origin", APP)], "").await;
-    assert_eq!(missing.status(), 404);
-    assert_eq!(missing.headers()["access-control-allow-origin"], APP);
-    let shown = missing.headers()["access-control-expose-headers"].to_str().unwrap();
+    let missing = node.with_header("origin", APP).get(&nobody).await;
+    assert_eq!(missing.status, 404);
+    assert_eq!(missing.header("access-control-allow-origin"), APP);
+    let shown = missing.header("access-control-expose-headers");
     assert!(shown.contains("retry-after") && shown.contains("x-trace-id"), "{shown}");
 
     // Browsers send some requests of foreign pages without a preflight request.
     let ada = r#"{"name":"ada","external_id":"ada"}"#;
-    let foreign = request(at, "POST", "/v1/riders", &[("origin", OTHER)], ada).await;
-    assert_eq!(foreign.status(), 403);
-    let detail: Value = foreign.json().await.unwrap();
-    assert!(detail["detail"].as_str().unwrap().contains("--web-origins"), "{detail}");
-    assert_eq!(insist(at, "GET", &nobody, &[], Value::Null).await.0, 404, "nothing has changed");
-    let own = format!("http://{at}");
+    let foreign =
+        node.with_header("origin", OTHER).request("POST /v1/riders").body(ada).send_as_is().await;
+    foreign.refused(403, "--web-origins");
+    assert_eq!(node.get(&nobody).await.status, 404, "nothing has changed");
+    let own = format!("http://{}", node.address);
     for origin in [APP, &own] {
-        let made = request(at, "POST", "/v1/riders", &[("origin", origin)], ada).await;
-        assert_eq!(made.status(), 201, "{origin}");
+        let made = node
+            .with_header("origin", origin)
+            .request("POST /v1/riders")
+            .body(ada)
+            .send_as_is()
+            .await;
+        assert_eq!(made.status, 201, "{origin}");
     }
     node.stop().await;
 }

@@ -1,29 +1,24 @@
 //! The fares of rides whose driver lies, and of honest rides with untidy positions. The node's clock
 //! is set forward, so that a ride of minutes takes none.
 
-use crate::backup::{accepted, steps};
-use crate::support::{
-    ClockAhead, accept, driver, get, insist, new_booking, rider, solo_by, text, until,
-};
-use node::Node;
+use crate::support::{ClockAhead, TestNode, solo_with_clock};
 use proto::record::pricing::fare::Tariff;
 use proto::units::Clock;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use testkit::{Ride, booking_body, merged, place, until};
 
 /// The pickup. The destination is 2,224 m north of it.
 const HERE: (f64, f64) = (40.7501, -73.98);
 const RIDE_M: f64 = 2_224.0;
 const DEGREE_M: f64 = 111_195.0;
 
-/// A ride that its driver has accepted.
-struct Ride {
-    node: Node,
+/// A node with a ride that its driver has accepted.
+struct Scene {
+    node: TestNode,
     clock: Arc<ClockAhead>,
-    ada: String,
-    dee: String,
-    trip: String,
+    ride: Ride,
     began_ms: u64,
 }
 
@@ -39,7 +34,7 @@ fn line(from: Fix, to: Fix) -> Vec<Fix> {
     (from.0..=to.0).step_by(5).map(at).collect()
 }
 
-impl Ride {
+impl Scene {
     /// The driver accepts so many metres south of the pickup.
     async fn accepted(away_m: f64) -> Self {
         Self::booked(away_m, json!({}), json!({})).await
@@ -47,22 +42,18 @@ impl Ride {
 
     /// The same with changes to the policy, and further fields of the booking.
     async fn booked(away_m: f64, set: Value, fields: Value) -> Self {
-        let clock = Arc::new(ClockAhead::default());
-        let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
+        let (node, clock) = solo_with_clock("").await;
         if set != json!({}) {
             let change = json!({ "version": 0, "set": set });
-            let (status, policy) = insist(node.http(), "PATCH", "/v1/policy", &[], change).await;
-            assert_eq!(status, 200, "{policy}");
+            node.patch("/v1/policy", &change).await.expect(200);
         }
-        let ada = rider(node.http(), "ada").await;
-        let dee = driver(node.http(), "dee", HERE.0 - away_m / DEGREE_M, HERE.1).await;
-        let mut body = new_booking(HERE.0, HERE.1);
-        body.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-        let (status, booking) =
-            insist(node.http(), "POST", "/v1/bookings", &[("x-user-id", &ada)], body).await;
-        assert_eq!(status, 201, "{booking}");
-        let trip = text(&accept(node.http(), &dee).await["trip_id"]);
-        Self { node, clock, ada, dee, trip, began_ms: 0 }
+        let has_account = fields["payment_method"] == "ACCOUNT";
+        let ada =
+            node.register_rider("ada", json!({ "account": has_account })).await.text("rider_id");
+        let dee = node.free_driver("dee", (HERE.0 - away_m / DEGREE_M, HERE.1)).await;
+        let way = json!({ "pickup": place(HERE), "destination": place((HERE.0 + 0.02, HERE.1)) });
+        let ride = node.ride(&ada, &dee, &merged(way, fields)).await;
+        Self { node, clock, ride, began_ms: 0 }
     }
 
     async fn started() -> Self {
@@ -70,48 +61,24 @@ impl Ride {
     }
 
     async fn start(self) -> Self {
-        self.step("start").await;
+        self.ride.step(&["start"]).await;
         Self { began_ms: self.clock.wall().0, ..self }
     }
 
     /// Drives the straight way to the destination in five minutes.
     async fn drive(&self) {
-        self.pass(300);
+        self.clock.pass(300);
         self.upload(&line((0, 0.0, 0.0), (300, RIDE_M, 0.0))).await;
     }
 
     /// Sends a live position so many metres south of the pickup.
     async fn stand(&self, away_m: f64) {
-        let path = format!("/v1/drivers/{}/location", self.dee);
-        until("a position is applied", || async {
-            let (lat, ts) = (HERE.0 - away_m / DEGREE_M, self.clock.wall().0);
-            let ping = json!({ "lat": lat, "lng": HERE.1, "ts": ts });
-            insist(self.node.http(), "POST", &path, &[], ping).await.1["applied"] == 1
-        })
-        .await;
+        self.node.ping(&self.ride.driver, (HERE.0 - away_m / DEGREE_M, HERE.1)).await;
     }
 
     /// Returns why the driver cannot end the ride like this.
     async fn refused_end(&self, body: Value) -> String {
-        let (path, by_dee) = (format!("/v1/trips/{}/end", self.trip), ("x-driver-id", &*self.dee));
-        let (status, problem) = insist(self.node.http(), "POST", &path, &[by_dee], body).await;
-        assert_eq!(status, 400, "{problem}");
-        text(&problem["detail"])
-    }
-
-    async fn step(&self, step: &str) {
-        steps(self.node.http(), &self.dee, &self.trip, &[step]).await;
-    }
-
-    fn pass(&self, seconds: u64) {
-        self.clock.wall_by_ms.fetch_add(seconds * 1_000, Ordering::Relaxed);
-    }
-
-    async fn post(&self, what: &str, by: (&str, &str), body: Value) -> Value {
-        let path = format!("/v1/trips/{}/{what}", self.trip);
-        let (status, response) = insist(self.node.http(), "POST", &path, &[by], body).await;
-        assert!(status < 300, "{what}: {response}");
-        response
+        self.ride.by_driver("end").json(&body).send().await.expect(400).text("detail")
     }
 
     async fn upload(&self, way: &[Fix]) {
@@ -122,24 +89,24 @@ impl Ride {
         };
         for part in way.chunks(100) {
             let locations: Vec<Value> = part.iter().map(location).collect();
-            self.post("location", ("x-driver-id", &self.dee), json!({ "locations": locations }))
-                .await;
+            let body = json!({ "locations": locations });
+            self.ride.by_driver("location").json(&body).send().await.ok();
         }
     }
 
     /// Ends the ride. Returns the trip.
     async fn end(self, body: Value) -> Value {
-        let trip = self.post("end", ("x-driver-id", &self.dee), body).await;
+        let trip = self.ride.by_driver("end").json(&body).send().await.ok();
         self.node.stop().await;
         trip
     }
 
     /// Lets time pass, uploads a way, and ends the ride. Returns the billed metres and the doubt.
     async fn billed(seconds: u64, way: &[Fix]) -> (f64, Value) {
-        let ride = Self::started().await;
-        ride.pass(seconds);
-        ride.upload(way).await;
-        let trip = ride.end(json!({})).await;
+        let scene = Self::started().await;
+        scene.clock.pass(seconds);
+        scene.upload(way).await;
+        let trip = scene.end(json!({})).await;
         (billed_m(&trip), trip["trip_summary"]["doubt"].clone())
     }
 }
@@ -155,32 +122,32 @@ fn reach_m(trip: &Value) -> f64 {
 
 #[tokio::test]
 async fn a_ride_that_did_not_happen_costs_what_its_time_allows() {
-    let trip = Ride::started().await.end(json!({})).await;
+    let trip = Scene::started().await.end(json!({})).await;
     assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["for_review"], true);
 
     // The car has not moved, and the driver says so.
-    let ride = Ride::started().await;
-    ride.pass(180);
+    let scene = Scene::started().await;
+    scene.clock.pass(180);
     let trip =
-        ride.end(json!({ "dropoff": { "lat": HERE.0, "lng": HERE.1 }, "odometer_km": 0 })).await;
+        scene.end(json!({ "dropoff": { "lat": HERE.0, "lng": HERE.1 }, "odometer_km": 0 })).await;
     assert_eq!((billed_m(&trip), &trip["trip_summary"]["doubt"]), (0.0, &json!("TOO_SHORT")));
 }
 
 #[tokio::test]
 async fn an_invented_way_is_cut_to_the_top_speed_and_held() {
     // 217 km/h for a minute.
-    let ride = Ride::started().await;
-    ride.pass(60);
-    ride.upload(&line((0, 0.0, 0.0), (60, 3_620.0, 0.0))).await;
-    let trip = ride.end(json!({})).await;
+    let scene = Scene::started().await;
+    scene.clock.pass(60);
+    scene.upload(&line((0, 0.0, 0.0), (60, 3_620.0, 0.0))).await;
+    let trip = scene.end(json!({})).await;
     assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["for_review"], true, "{trip}");
 
     // A way whose times have not come yet.
-    let ride = Ride::started().await;
-    ride.upload(&line((0, 0.0, 0.0), (55, 2_200.0, 0.0))).await;
-    let trip = ride.end(json!({})).await;
+    let scene = Scene::started().await;
+    scene.upload(&line((0, 0.0, 0.0), (55, 2_200.0, 0.0))).await;
+    let trip = scene.end(json!({})).await;
     assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
 }
@@ -188,7 +155,7 @@ async fn an_invented_way_is_cut_to_the_top_speed_and_held() {
 #[tokio::test]
 async fn an_uploaded_way_must_begin_at_the_pickup() {
     let elsewhere = line((0, 90_000.0, 0.0), (300, 90_000.0 + RIDE_M, 0.0));
-    assert_eq!(Ride::billed(300, &elsewhere).await.1, "STARTED_AWAY");
+    assert_eq!(Scene::billed(300, &elsewhere).await.1, "STARTED_AWAY");
 }
 
 #[tokio::test]
@@ -199,34 +166,34 @@ async fn a_tunnel_and_a_detour_are_billed_as_driven() {
     };
     let before = line((0, 0.0, 0.0), (60, 400.0, 0.0));
     let tunnel = [before, line((240, 1_800.0, 0.0), (300, RIDE_M, 0.0))].concat();
-    assert_eq!(near(Ride::billed(300, &tunnel).await, RIDE_M), Value::Null);
+    assert_eq!(near(Scene::billed(300, &tunnel).await, RIDE_M), Value::Null);
 
     let around = |east_m| {
         let turn = (300, RIDE_M / 2.0, east_m);
         [line((0, 0.0, 0.0), turn), line(turn, (600, RIDE_M, 0.0))].concat()
     };
-    assert_eq!(near(Ride::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
+    assert_eq!(near(Scene::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
     // A closed bridge is billed as well, but staff look at the ride.
-    assert_eq!(near(Ride::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
+    assert_eq!(near(Scene::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
 }
 
 #[tokio::test]
 async fn a_ride_whose_phone_dies_costs_its_quote() {
-    let ride = Ride::started().await;
-    ride.pass(30);
-    ride.upload(&line((0, 0.0, 0.0), (30, 200.0, 0.0))).await;
-    ride.pass(2 * 3_600);
-    let trip = ride.end(json!({})).await;
+    let scene = Scene::started().await;
+    scene.clock.pass(30);
+    scene.upload(&line((0, 0.0, 0.0), (30, 200.0, 0.0))).await;
+    scene.clock.pass(2 * 3_600);
+    let trip = scene.end(json!({})).await;
     assert_eq!(trip["fare"]["total_minor"], trip["estimated_fare_minor"], "{trip}");
     assert_eq!(trip["trip_summary"]["doubt"], "UNMEASURED");
 }
 
 #[tokio::test]
 async fn a_pause_of_a_silent_phone_is_cut_as_driving_time_is() {
-    let ride = Ride::started().await;
-    ride.step("pause").await;
-    ride.pass(11 * 60);
-    let trip = ride.end(json!({})).await;
+    let scene = Scene::started().await;
+    scene.ride.step(&["pause"]).await;
+    scene.clock.pass(11 * 60);
+    let trip = scene.end(json!({})).await;
     let paused_s = trip["trip_summary"]["paused_sec"].as_u64().unwrap();
     assert!(paused_s <= trip["estimated_duration_sec"].as_u64().unwrap(), "{trip}");
 }
@@ -234,34 +201,30 @@ async fn a_pause_of_a_silent_phone_is_cut_as_driving_time_is() {
 #[tokio::test]
 async fn a_rider_pays_for_a_late_cancellation_only_if_the_car_is_there() {
     for (away_m, pays) in [(0.0, true), (700.0, false)] {
-        let ride = Ride::accepted(away_m).await;
-        ride.step("arrive").await;
-        ride.pass(600);
-        let at = ride.node.http();
-        ride.stand(away_m).await;
-        let by_ada = ("x-user-id", ride.ada.as_str());
-        let path = format!("/v1/policies/cancellation-fee?trip_id={}", ride.trip);
-        let (_, told) = insist(at, "GET", &path, &[by_ada], Value::Null).await;
-        let trip = ride.post("cancel", by_ada, json!({})).await;
+        let scene = Scene::accepted(away_m).await;
+        scene.ride.step(&["arrive"]).await;
+        scene.clock.pass(600);
+        scene.stand(away_m).await;
+        let path = format!("/v1/policies/cancellation-fee?trip_id={}", scene.ride.trip);
+        let told = scene.node.as_rider(&scene.ride.rider).get(&path).await.json;
+        let trip = scene.ride.by_rider("cancel").send().await.ok();
         let fee_minor = trip["cancellation_fee_minor"].as_u64().unwrap_or(0);
         assert_eq!((fee_minor > 0, &told["fee_minor"]), (pays, &json!(fee_minor)), "{told} {trip}");
-        ride.node.stop().await;
+        scene.node.stop().await;
     }
 }
 
 #[tokio::test]
 async fn a_driver_cannot_call_the_rider_long_after_the_ride() {
-    let clock = Arc::new(ClockAhead::default());
-    let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
-    let at = node.http();
-    let ada = rider(at, "ada").await;
+    let (node, clock) = solo_with_clock("").await;
+    let ada = node.rider("ada").await;
     let phone = json!({ "phone": "+12025550100" });
-    assert_eq!(insist(at, "PATCH", &format!("/v1/riders/{ada}"), &[], phone).await.0, 200);
-    let dee = driver(at, "dee", HERE.0, HERE.1).await;
-    let trip = accepted(at, &ada, &dee).await;
-    steps(at, &dee, &trip, &["start", "end"]).await;
-    let (path, by_dee) = (format!("/v1/trips/{trip}"), [("x-driver-id", dee.as_str())]);
-    let shown = async || insist(at, "GET", &path, &by_dee, Value::Null).await.1["rider"].clone();
+    node.patch(&format!("/v1/riders/{ada}"), &phone).await.expect(200);
+    let dee = node.free_driver("dee", HERE).await;
+    let trip = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    node.step(&dee, &trip, &["start", "end"]).await;
+    let (path, by_dee) = (format!("/v1/trips/{trip}"), node.as_driver(&dee));
+    let shown = async || by_dee.get(&path).await.json["rider"].clone();
     assert_eq!(shown().await["phone"], "+12025550100");
     clock.wall_by_ms.store(31 * 60_000, Ordering::Relaxed);
     let later = shown().await;
@@ -281,7 +244,7 @@ fn extra(name: &str, amount_minor: u32) -> Value {
 async fn an_agreed_price_with_its_additions_is_earned_by_driving_only() {
     let fields = json!({ "agreed_minor": 2_500, "tip_minor": 200 });
     let with_toll = json!({ "extras": [extra("Toll", 310)] });
-    let honest = Ride::booked(0.0, extras(), fields.clone()).await.start().await;
+    let honest = Scene::booked(0.0, extras(), fields.clone()).await.start().await;
     honest.drive().await;
     let trip = honest.end(with_toll.clone()).await;
     assert_eq!(trip["fare"]["total_minor"], 2_500 + 310 + 200, "{trip}");
@@ -291,44 +254,44 @@ async fn an_agreed_price_with_its_additions_is_earned_by_driving_only() {
     );
 
     // The ride takes no time, so it costs the minimum, without toll and tip.
-    let trip = Ride::booked(0.0, extras(), fields).await.start().await.end(with_toll).await;
+    let trip = Scene::booked(0.0, extras(), fields).await.start().await.end(with_toll).await;
     assert_eq!((&trip["fare"]["total_minor"], &trip["extras"]), (&json!(642), &Value::Null));
     assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
 }
 
 #[tokio::test]
 async fn extras_are_those_of_the_policy_and_large_ones_are_held() {
-    let ride = Ride::booked(0.0, extras(), json!({})).await.start().await;
-    ride.drive().await;
-    let allowed = get(ride.node.http(), &format!("/v1/trips/{}/extras", ride.trip)).await;
+    let scene = Scene::booked(0.0, extras(), json!({})).await.start().await;
+    scene.drive().await;
+    let allowed = scene.node.read(&format!("/v1/trips/{}/extras", scene.ride.trip)).await;
     assert_eq!(allowed, extras());
     for (wrong, says) in [
         (vec![extra("Snacks", 1)], "once: Toll, Ferry"),
         (vec![extra("Toll", 400), extra("Toll", 400)], "once: Toll, Ferry"),
         (vec![extra("Toll", 401)], "Toll: must be 0 to 400"),
     ] {
-        let detail = ride.refused_end(json!({ "extras": wrong })).await;
+        let detail = scene.refused_end(json!({ "extras": wrong })).await;
         assert!(detail.contains(says), "{detail}");
     }
-    let trip = ride.end(json!({ "extras": [extra("Ferry", 9_000)] })).await;
+    let trip = scene.end(json!({ "extras": [extra("Ferry", 9_000)] })).await;
     assert_eq!(trip["trip_summary"]["doubt"], "EXTRAS", "{trip}");
 }
 
 #[tokio::test]
 async fn only_staff_end_a_ride_whose_taximeter_shows_over_twice_the_quote() {
     let set = json!({ "tariff": Tariff { taximeter: true, ..samples::quote().tariff } });
-    let ride = Ride::booked(0.0, set, json!({})).await.start().await;
-    ride.drive().await;
+    let scene = Scene::booked(0.0, set, json!({})).await.start().await;
+    scene.drive().await;
     let reading = json!({ "meter_minor": 3_900 });
-    let detail = ride.refused_end(reading.clone()).await;
+    let detail = scene.refused_end(reading.clone()).await;
     assert!(detail.starts_with("meter_minor: must be 0 to "), "{detail}");
-    let path = format!("/v1/trips/{}/end", ride.trip);
+    let path = format!("/v1/trips/{}/end", scene.ride.trip);
     let absurd = json!({ "meter_minor": 4_000_000_000_u32 });
-    assert_eq!(insist(ride.node.http(), "POST", &path, &[], absurd).await.0, 400);
-    let (_, trip) = insist(ride.node.http(), "POST", &path, &[], reading).await;
+    scene.node.post(&path, &absurd).await.expect(400);
+    let trip = scene.node.post(&path, &reading).await.json;
     assert_eq!(trip["fare"]["total_minor"], 3_900, "{trip}");
     assert_eq!(trip["trip_summary"]["doubt"], "TAXIMETER");
-    ride.node.stop().await;
+    scene.node.stop().await;
 }
 
 #[tokio::test]
@@ -337,13 +300,13 @@ async fn a_rider_pays_for_half_an_hour_of_waiting_at_most_and_only_if_the_car_is
     for (away_m, waited_s, minutes) in
         [(0.0, 240, 0), (0.0, 900, 10), (0.0, 3_000, 30), (700.0, 900, 0)]
     {
-        let ride = Ride::accepted(away_m).await;
-        ride.step("arrive").await;
-        ride.pass(waited_s);
-        ride.stand(away_m).await;
-        let ride = ride.start().await;
-        ride.drive().await;
-        let trip = ride.end(json!({})).await;
+        let scene = Scene::accepted(away_m).await;
+        scene.ride.step(&["arrive"]).await;
+        scene.clock.pass(waited_s);
+        scene.stand(away_m).await;
+        let scene = scene.start().await;
+        scene.drive().await;
+        let trip = scene.end(json!({})).await;
         let waiting_minor = trip["fare"]["waiting_minor"].as_u64().unwrap();
         assert_eq!(waiting_minor / 30, minutes, "{away_m} m away for {waited_s} s: {trip}");
     }
@@ -352,32 +315,27 @@ async fn a_rider_pays_for_half_an_hour_of_waiting_at_most_and_only_if_the_car_is
 #[tokio::test]
 async fn a_ride_on_account_pays_its_driver_only_if_it_is_not_doubted() {
     for is_driven in [true, false] {
-        let clock = Arc::new(ClockAhead::default());
-        let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
-        let at = node.http();
-        let (hotel, dee) =
-            (crate::prices::hotel(at).await, driver(at, "dee", HERE.0, HERE.1).await);
-        crate::prices::book(at, &hotel, json!({ "payment_method": "ACCOUNT" })).await;
-        let trip = text(&accept(at, &dee).await["trip_id"]);
-        let ride =
-            Ride { node, clock, ada: hotel, dee: dee.clone(), trip, began_ms: 0 }.start().await;
+        let on_account = json!({ "payment_method": "ACCOUNT" });
+        let scene = Scene::booked(0.0, json!({}), on_account).await.start().await;
+        let (node, dee) = (&scene.node, &scene.ride.driver);
         if is_driven {
-            ride.drive().await;
+            scene.drive().await;
         }
-        let trip = ride.post("end", ("x-driver-id", &dee), json!({})).await;
+        let trip = scene.ride.by_driver("end").send().await.ok();
         assert_eq!(
             (&trip["payment_method"], &trip["payment_status"]),
             (&json!("ACCOUNT"), &json!("PAID"))
         );
         let earned =
-            get(at, &format!("/v1/trips/{}/receipt", ride.trip)).await["driver_minor"].clone();
+            node.read(&format!("/v1/trips/{}/receipt", scene.ride.trip)).await["driver_minor"]
+                .clone();
         let (place, path) =
             (if is_driven { "balance_minor" } else { "held_minor" }, format!("/v1/drivers/{dee}"));
-        until("the driver has the earnings", || async {
-            get(at, &path).await["balances"][0][place] == earned
+        until("the driver has the earnings", async || {
+            node.read(&path).await["balances"][0][place] == earned
         })
         .await;
-        let books = get(at, "/v1/books").await;
+        let books = node.complete("GET /v1/books", &Value::Null).await;
         let sums = books["partitions"]
             .as_array()
             .unwrap()
@@ -386,6 +344,6 @@ async fn a_ride_on_account_pays_its_driver_only_if_it_is_not_doubted() {
         let invoiced: Vec<&Value> =
             sums.filter(|it| it["account"] == "invoiced").map(|it| &it["sum_minor"]).collect();
         assert_eq!(invoiced, [&trip["fare"]["total_minor"]], "{books}");
-        ride.node.stop().await;
+        scene.node.stop().await;
     }
 }

@@ -1,32 +1,25 @@
 //! The files of the operators' console, as a browser loads them.
 
-use crate::support::{Disks, alone, request, solo, start};
-use reqwest::Response;
-use serde_json::Value;
-
-fn header<'a>(response: &'a Response, name: &str) -> &'a str {
-    response.headers().get(name).map_or("", |value| value.to_str().unwrap())
-}
+use crate::support::{Disks, alone, solo, start};
 
 #[tokio::test]
 async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else() {
-    let node = solo().await;
-    let at = node.http();
-    let get = async |path: &str| request(at, "GET", path, &[], "").await;
-    let config: Value = get("/console/config.json").await.json().await.unwrap();
+    let node = solo("").await;
+    let config = node.get("/console/config.json").await.json;
     assert_eq!(config["tokens"], false, "{config}");
     assert_eq!(config["demo"], false, "{config}");
     let build = config["build"].as_str().unwrap();
 
-    let page = get("/console").await;
-    assert_eq!((page.status().as_u16(), page.url().path()), (200, "/console/"));
-    assert_eq!(header(&page, "content-type"), "text/html; charset=utf-8");
-    assert_eq!(header(&page, "cache-control"), "no-cache");
-    let policy = header(&page, "content-security-policy").to_owned();
+    let page = node.get("/console").await;
+    let redirected = node.request("GET /console").stream().await;
+    assert_eq!((page.status, redirected.url().path()), (200, "/console/"));
+    assert_eq!(page.header("content-type"), "text/html; charset=utf-8");
+    assert_eq!(page.header("cache-control"), "no-cache");
+    let policy = page.header("content-security-policy").to_owned();
     for rule in ["default-src 'none'", "script-src 'self'", "require-trusted-types-for 'script'"] {
         assert!(policy.contains(rule), "{policy}");
     }
-    let page = page.text().await.unwrap();
+    let page = page.text;
     let files: Vec<&str> = page.split('"').filter(|text| text.starts_with(build)).collect();
     assert!(files.len() > 5 && !page.contains("BUILD"), "{page}");
     for file in files {
@@ -35,19 +28,19 @@ async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else()
             "css" => "text/css; charset=utf-8",
             _ => "image/svg+xml",
         };
-        let response = get(&format!("/console/{file}")).await;
-        assert_eq!((response.status().as_u16(), header(&response, "content-type")), (200, kind));
-        assert!(header(&response, "cache-control").contains("immutable"), "{file}");
-        assert_eq!(header(&response, "content-security-policy"), policy);
+        let response = node.get(&format!("/console/{file}")).await;
+        assert_eq!((response.status, response.header("content-type")), (200, kind));
+        assert!(response.header("cache-control").contains("immutable"), "{file}");
+        assert_eq!(response.header("content-security-policy"), policy);
     }
 
     // Another node may have sent the page of another build. The first script loads it again.
-    let first = get("/console/00000000/start.js").await;
-    assert_eq!((first.status().as_u16(), header(&first, "cache-control")), (200, "no-store"));
+    let first = node.get("/console/00000000/start.js").await;
+    assert_eq!((first.status, first.header("cache-control")), (200, "no-store"));
     for path in ["/console/00000000/app.js".to_owned(), format!("/console/{build}/other.js")] {
-        let missing = get(&path).await;
-        assert_eq!(missing.status(), 404, "{path}");
-        let problem: Value = missing.json().await.unwrap();
+        let missing = node.get(&path).await;
+        assert_eq!(missing.status, 404, "{path}");
+        let problem = missing.json;
         assert_eq!(problem["code"], "NO_SUCH_PATH", "{path}");
     }
     node.stop().await;
@@ -55,19 +48,18 @@ async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else()
 
 #[tokio::test]
 async fn each_page_has_its_files_below_its_own_path() {
-    let node = solo().await;
-    let get = async |path: &str| request(node.http(), "GET", path, &[], "").await;
+    let node = solo("").await;
     for page in ["ride", "drive", "track"] {
-        let config: Value = get(&format!("/{page}/config.json")).await.json().await.unwrap();
+        let config = node.get(&format!("/{page}/config.json")).await.json;
         let (build, files) = (config["build"].as_str().unwrap(), config["files"].to_string());
         assert!(files.contains("\"session.js\"") && !files.contains("dev/"), "{files}");
         let script = format!("{build}/{page}/app.js");
-        assert!(get(&format!("/{page}")).await.text().await.unwrap().contains(&script));
-        assert_eq!(get(&format!("/{page}/{script}")).await.status(), 200);
+        assert!(node.get(&format!("/{page}")).await.text.contains(&script));
+        node.get(&format!("/{page}/{script}")).await.expect(200);
     }
-    let manifest = get("/ride/manifest.webmanifest").await;
-    assert_eq!(header(&manifest, "content-type"), "application/manifest+json");
-    assert_eq!(header(&get("/ride/worker.js").await, "cache-control"), "no-cache");
+    let manifest = node.get("/ride/manifest.webmanifest").await;
+    assert_eq!(manifest.header("content-type"), "application/manifest+json");
+    assert_eq!(node.get("/ride/worker.js").await.header("cache-control"), "no-cache");
     node.stop().await;
 }
 
@@ -80,17 +72,16 @@ async fn a_directory_replaces_the_files_and_nothing_outside_it_is_read() {
     std::os::unix::fs::symlink(&secret, console.join("link.js")).unwrap();
     let config = alone(&format!("--console-dir {}", console.display()));
     let node = start(config, &Disks::default(), 1).await;
-    let get = async |path: &str| request(node.http(), "GET", path, &[], "").await;
-    let config: Value = get("/console/config.json").await.json().await.unwrap();
+    let config = node.get("/console/config.json").await.json;
     let files = format!("/console/{}", config["build"].as_str().unwrap());
     for text in ["first", "edited"] {
         std::fs::write(console.join("new.js"), text).unwrap();
-        let response = get(&format!("{files}/new.js")).await;
-        assert_eq!(header(&response, "cache-control"), "no-store");
-        assert_eq!(response.text().await.unwrap(), text);
+        let response = node.get(&format!("{files}/new.js")).await;
+        assert_eq!(response.header("cache-control"), "no-store");
+        assert_eq!(response.text, text);
     }
     for name in ["link.js", "..%2Fkeys.json", secret.to_str().unwrap()] {
-        assert_eq!(get(&format!("{files}/{name}")).await.status(), 404, "{name}");
+        node.get(&format!("{files}/{name}")).await.expect(404);
     }
     node.stop().await;
 }

@@ -1,10 +1,11 @@
 //! Tests of the data directory: it belongs to one node, and keeps acknowledged changes.
 
-use crate::support::{alone, insist, rider, solo, text, until};
+use crate::support::{TestNode, alone, solo};
 use ledger::replicated::NewDocument;
 use node::{Config, Node, NodeDeps};
 use serde_json::{Value, json};
 use std::path::Path;
+use testkit::until;
 
 fn in_directory(directory: &Path, flags: &str) -> Config {
     alone(&format!("--data-dir {} {flags}", directory.display()))
@@ -14,15 +15,15 @@ fn in_directory(directory: &Path, flags: &str) -> Config {
 async fn a_node_that_starts_again_knows_what_it_knew_and_counts_its_starts() {
     let directory = tempfile::tempdir().unwrap();
     let config = in_directory(directory.path(), "");
-    let node = Node::start(config.clone(), NodeDeps::real().unwrap()).await.unwrap();
-    let rider = rider(node.http(), "ada").await;
+    let node = TestNode::start(config.clone(), NodeDeps::real().unwrap()).await;
+    let rider = node.rider("ada").await;
     node.stop().await;
 
-    let node = Node::start(config, NodeDeps::real().unwrap()).await.unwrap();
+    let node = TestNode::start(config, NodeDeps::real().unwrap()).await;
     let path = format!("/v1/riders/{rider}");
-    let (status, body) = insist(node.http(), "GET", &path, &[], Value::Null).await;
-    assert_eq!((status, text(&body["name"])), (200, "ada".to_owned()));
-    let view = node.membership().view();
+    let body = node.read(&path).await;
+    assert_eq!(body["name"], "ada");
+    let view = node.inner.membership().view();
     assert_eq!(view.members()[0].generation, 2);
     node.stop().await;
 }
@@ -42,20 +43,18 @@ fn newer_policy(body: &Value) -> NewDocument {
 
 #[tokio::test]
 async fn a_change_of_the_policy_keeps_the_values_of_a_newer_build() {
-    let node = solo().await;
-    let at = node.http();
+    let node = solo("").await;
     let set = json!({ "version": 0, "set": { "pickup_cap_ms": 240_000 } });
-    assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
+    node.patch("/v1/policy", &set).await.expect(200);
     let path = "/v1/documents/policy";
-    let (_, mut first) = insist(at, "GET", path, &[], Value::Null).await;
+    let mut first = node.get(path).await.json;
     let mut policy = first["body"].take();
     policy["base"]["weather"] = json!({ "rain_pct": 7 });
-    node.ledger().set_document(newer_policy(&policy)).await.unwrap().unwrap();
+    node.inner.ledger().set_document(newer_policy(&policy)).await.unwrap().unwrap();
     let set = json!({ "version": 2, "set": { "seats": 6 } });
-    let (status, response) = insist(at, "PATCH", "/v1/policy", &[], set).await;
-    assert_eq!(status, 200, "{response}");
+    node.patch("/v1/policy", &set).await.expect(200);
     policy["base"]["seats"] = json!(6);
-    let (_, stored) = insist(at, "GET", path, &[], Value::Null).await;
+    let stored = node.get(path).await.json;
     assert_eq!((&stored["version"], &stored["body"]), (&json!(3), &policy));
     node.stop().await;
 }
@@ -65,21 +64,19 @@ async fn a_change_of_the_policy_keeps_the_values_of_a_newer_build() {
 async fn a_node_that_cannot_read_the_policy_at_its_start_uses_the_version_before() {
     let directory = tempfile::tempdir().unwrap();
     let config = in_directory(directory.path(), "");
-    let node = Node::start(config.clone(), NodeDeps::real().unwrap()).await.unwrap();
+    let node = TestNode::start(config.clone(), NodeDeps::real().unwrap()).await;
     let set = json!({ "version": 0, "set": { "pickup_cap_ms": 240_000 } });
-    let (status, response) = insist(node.http(), "PATCH", "/v1/policy", &[], set).await;
-    assert_eq!(status, 200, "{response}");
+    node.patch("/v1/policy", &set).await.expect(200);
     let rule = json!({ "where": { "weather": "rain" }, "set": {} });
     let body = json!({ "base": { "pickup_cap_ms": 120_000 }, "rules": [rule] });
-    let stored = node.ledger().set_document(newer_policy(&body)).await.unwrap();
+    let stored = node.inner.ledger().set_document(newer_policy(&body)).await.unwrap();
     assert_eq!(stored.unwrap().version, 2);
     node.stop().await;
 
-    let node = Node::start(config, NodeDeps::real().unwrap()).await.unwrap();
-    let at = node.http();
-    until("the version before applies", || async move {
+    let node = TestNode::start(config, NodeDeps::real().unwrap()).await;
+    until("the version before applies", async || {
         let path = "/v1/policy/at?lat=40.75&lng=-73.98";
-        let (_, policy) = insist(at, "GET", path, &[], Value::Null).await;
+        let policy = node.get(path).await.json;
         let mut settings = policy["settings"].as_array().into_iter().flatten();
         settings.any(|it| it["name"] == "pickup_cap_ms" && it["value"] == 240_000)
     })

@@ -1,28 +1,27 @@
 //! Tests of a node that loses a task. It must fail, but a stop must raise no false alarm.
 
-use crate::support::{Disks, TIMEOUT, alone, environment, until_ready};
+use crate::support::{Disks, environment, solo_in};
 use ledger::TaskMonitor;
 use node::Node;
-use node::clock::SystemClock;
 use node::startup::StartError;
-use std::sync::Arc;
 use std::time::Duration;
+use testkit::WITHIN;
 use tokio::time::timeout;
+
+pub(crate) const ON_PURPOSE: &str = "a panic for a test";
 
 /// Returns a node that serves clients, and what watches its tasks.
 async fn watched() -> (Node, TaskMonitor) {
-    let environment = environment(Arc::new(SystemClock::new()), None, &Disks::default(), 1);
+    let environment = environment(&Disks::default(), 1);
     let monitor = environment.monitor.clone();
-    let node = Node::start(alone(""), environment).await.unwrap();
-    until_ready(node.http()).await;
-    (node, monitor)
+    (solo_in("", environment).await.inner, monitor)
 }
 
 #[tokio::test]
 async fn a_node_fails_if_one_of_its_tasks_panics() {
     let (mut node, monitor) = watched().await;
-    tokio::spawn(monitor.must_run("sweep", async { panic!("for this test") }));
-    let failure = timeout(TIMEOUT, node.failed()).await.unwrap();
+    tokio::spawn(monitor.must_run("sweep", async { panic!("{ON_PURPOSE}") }));
+    let failure = timeout(WITHIN, node.failed()).await.unwrap();
     assert!(matches!(failure, StartError::Task("sweep")), "{failure}");
     node.stop().await;
 }

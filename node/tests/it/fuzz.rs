@@ -4,11 +4,7 @@
 //!
 //! `PROPTEST_CASES=1000000 cargo test --release --workspace fuzz` runs a long search.
 
-use crate::backup::seal_keys;
-use crate::support::{
-    Disks, TIMEOUT, alone, driver, insist, new_booking, request, rider, start, text, until,
-    until_ready,
-};
+use crate::support::solo;
 use fuzz::corrupted;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -18,8 +14,8 @@ use proto::{Code, ZoneId};
 use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use testkit::{Client, Keys, Ride, WITHIN, booking_body, now_ms};
 
 /// The number of cases, if `PROPTEST_CASES` is not set.
 const CASES: u32 = 2_000;
@@ -203,43 +199,25 @@ fn almost_good(good: Vec<Good>) -> impl Strategy<Value = Sent> {
 
 /// Returns one request for each endpoint with a body, and some for others. They name riders and
 /// drivers that exist.
-async fn good_requests(at: SocketAddr) -> Vec<Good> {
-    let rider = rider(at, "ada").await;
-    let driver = driver(at, "bob", 40.75, -73.98).await;
+async fn good_requests(node: &Client) -> Vec<Good> {
+    let rider = node.rider("ada").await;
+    let driver = node.free_driver("bob", (40.75, -73.98)).await;
     let r = ("x-user-id", rider.clone());
     let d = ("x-driver-id", driver.clone());
-    let me = [(r.0, rider.as_str())];
-    let (status, booking) =
-        insist(at, "POST", "/v1/bookings", &me, new_booking(40.7501, -73.98)).await;
-    assert_eq!(status, 201, "{booking}");
-    let booking = text(&booking["booking_id"]);
-    let offers = format!("/v1/drivers/{driver}/offers");
-    let seen = parking_lot::Mutex::new(Value::Null);
-    until("an offer comes", || async {
-        let offer =
-            insist(at, "GET", &offers, &[(d.0, d.1.as_str())], Value::Null).await.1["offers"][0]
-                .clone();
-        *seen.lock() = offer.clone();
-        offer.is_object()
-    })
-    .await;
-    let offer = text(&seen.into_inner()["offer_id"]);
+    let Ride { booking, offer, trip, .. } =
+        node.ride(&rider, &driver, &booking_body((40.7501, -73.98))).await;
     let accept = json!({ "offer_id": offer });
-    let (status, trip) =
-        insist(at, "POST", "/v1/trips/accept", &[(d.0, d.1.as_str())], accept.clone()).await;
-    assert_eq!(status, 201, "{trip}");
-    let trip = text(&trip["trip_id"]);
 
     let mut good = Vec::new();
     let mut add = |method, path: String, party: &(&'static str, String), body: Value| {
         good.push(Good { method, path, party: party.clone(), body });
     };
     let spot = json!({ "lat": 40.75, "lng": -73.98 });
-    let fix = json!({ "lat": 40.75, "lng": -73.98, "speed_kmh": 30.5, "heading_deg": 359.9, "accuracy_m": 4, "ts": 1_700_000_000_000_u64 });
+    let fix = json!({ "lat": 40.75, "lng": -73.98, "speed_kmh": 30.5, "heading_deg": 359.9, "accuracy_m": 4, "ts": now_ms() });
     let mut named = fix.clone();
     named["driver_id"] = driver.clone().into();
     let vehicle = json!({ "type": "SUV", "seats": 4, "capabilities": ["child_seat"], "plate": "B 7", "make": "m", "model": "o", "color": "red" });
-    let mut booked = new_booking(40.75, -73.98);
+    let mut booked = booking_body((40.75, -73.98));
     booked["vehicle_type"] = "SEDAN".into();
     booked["capabilities"] = json!(["wheelchair"]);
     booked["quote"] = "AZ".into();
@@ -263,9 +241,9 @@ async fn good_requests(at: SocketAddr) -> Vec<Good> {
     let details = json!({ "name": "dan", "phone": "+49 1", "vehicle": vehicle, "city_id": 1 });
     add("PATCH", format!("/v1/drivers/{driver}"), &d, details);
     add("PUT", format!("/v1/drivers/{driver}/kyc"), &nobody, json!({ "for_s": 3_600 }));
-    let mut quoted = new_booking(40.75, -73.98);
+    let mut quoted = booking_body((40.75, -73.98));
     quoted["pickup_at"] = "2030-05-17T06:30".into();
-    let mut goods = new_booking(40.75, -73.98);
+    let mut goods = booking_body((40.75, -73.98));
     goods["delivery"] = json!({ "recipient": { "name": "bo", "phone": "1" }, "boxes": 2, "note": "x", "proof": "CODE" });
     add("POST", "/v1/bookings".into(), &r, goods);
     quoted["seats"] = 2.into();
@@ -440,10 +418,8 @@ fn is_of(path: &str, template: &str) -> bool {
 }
 
 /// Returns the endpoints with a body in the API document for which there is no request.
-async fn forgotten(at: SocketAddr, good: &[Good]) -> BTreeSet<String> {
-    let document: Value =
-        request(at, "GET", "/v1/openapi.json", &[], "").await.json().await.unwrap();
-    let paths = document["paths"].as_object().unwrap();
+fn forgotten(good: &[Good]) -> BTreeSet<String> {
+    let paths = testkit::document::DOCUMENT["paths"].as_object().unwrap();
     let with_body = paths.iter().flat_map(|(path, of)| {
         let of = of.as_object().unwrap().iter();
         of.filter(|(_, it)| it["requestBody"].is_object())
@@ -456,9 +432,9 @@ async fn forgotten(at: SocketAddr, good: &[Good]) -> BTreeSet<String> {
 }
 
 /// Returns what is wrong with the response to a request; `None` if a client can rely on it.
-async fn wrong(client: &reqwest::Client, at: SocketAddr, sent: &Sent) -> Option<String> {
+async fn wrong(client: &reqwest::Client, node: &Client, sent: &Sent) -> Option<String> {
     let method = sent.method.parse().unwrap();
-    let mut request = client.request(method, format!("http://{at}{}", sent.path));
+    let mut request = client.request(method, format!("http://{}{}", node.address, sent.path));
     if sent.method != "GET" {
         request = request.body(sent.body.clone());
     }
@@ -468,7 +444,7 @@ async fn wrong(client: &reqwest::Client, at: SocketAddr, sent: &Sent) -> Option<
             request = request.header(HeaderName::from_static(name), value);
         }
     }
-    let response = match request.timeout(TIMEOUT).send().await {
+    let response = match request.timeout(WITHIN).send().await {
         Ok(response) => response,
         Err(error) if error.is_builder() => return None,
         Err(error) => return Some(format!("no response: {error:?}")),
@@ -494,40 +470,40 @@ async fn wrong(client: &reqwest::Client, at: SocketAddr, sent: &Sent) -> Option<
 fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_means_nothing() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
-        PANICS.fetch_add(1, Ordering::Relaxed);
+        // A test that runs beside this one panics on purpose.
+        if info.payload_as_str() != Some(crate::failures::ON_PURPOSE) {
+            PANICS.fetch_add(1, Ordering::Relaxed);
+        }
         before(info);
     }));
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.unwrap();
-    let keys = seal_keys();
+    let keys = Keys::default();
     let flags = format!(
         "--rate-per-subject 1000000 --backups-per-minute 60000000 --seal-keys {}",
         keys.path().display()
     );
     let (node, good) = runtime.block_on(async {
-        let node = start(alone(&flags), &Disks::default(), 1).await;
-        let at = node.http();
-        until_ready(at).await;
-        let good = good_requests(at).await;
-        assert_eq!(forgotten(at, &good).await, BTreeSet::new(), "endpoints without a request");
+        let node = solo(&flags).await;
+        let good = good_requests(&node).await;
+        assert_eq!(forgotten(&good), BTreeSet::new(), "endpoints without a request");
         (node, good)
     });
-    let at = node.http();
     let client = reqwest::Client::new();
     let cases = match std::env::var("PROPTEST_CASES") {
         Ok(_) => ProptestConfig::default(),
         Err(_) => ProptestConfig::with_cases(CASES),
     };
     let ran = TestRunner::new(cases).run(&almost_good(good), |sent| {
-        let wrong = runtime.block_on(wrong(&client, at, &sent));
+        let wrong = runtime.block_on(wrong(&client, &node, &sent));
         prop_assert!(wrong.is_none(), "{}", wrong.unwrap_or_default());
         Ok(())
     });
     ran.unwrap();
     assert_eq!(PANICS.load(Ordering::Relaxed), 0, "something in the node panicked");
     runtime.block_on(async {
-        rider(at, "still here").await;
+        node.rider("still here").await;
         node.stop().await;
     });
 }

@@ -1,17 +1,13 @@
 //! Shared rides, stops, no-shows, bookings for later and deliveries, through the API. The node's wall clock is set
 //! forward, so that waiting takes no time.
 
-use crate::backup::{becomes_free, exchange, seal_keys, steps};
-use crate::support::{
-    ClockAhead, Disks, accept, alone, get, insist, rider, start_by, text, until, until_ready,
-};
+use crate::backup::exchange;
+use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo_in};
 use futures_util::future::join_all;
-use node::Node;
 use proto::units::Clock;
 use serde_json::{Value, json};
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use testkit::{Client, Keys, Response, column, free_address, text, until};
 
 /// Returns the place so many metres north of a corner.
 fn north(metres: u32) -> Value {
@@ -33,20 +29,14 @@ fn parcel(from_m: u32, proof: &Value) -> Value {
     )
 }
 
-fn code((status, problem): (u16, Value)) -> String {
+fn code(Response { status, json: problem, .. }: Response) -> String {
     format!("{status} {}", problem["code"].as_str().unwrap_or_default())
-}
-
-/// Returns one field of each item of a list.
-fn each(list: &Value, field: &str) -> Value {
-    list.as_array().into_iter().flatten().map(|item| item[field].clone()).collect()
 }
 
 /// A cluster of one node.
 struct Town {
-    node: Node,
+    node: TestNode,
     clock: Arc<ClockAhead>,
-    at: SocketAddr,
 }
 
 impl Town {
@@ -55,17 +45,8 @@ impl Town {
     }
 
     async fn on(disks: &Disks, generation: u64, clock: Arc<ClockAhead>, flags: &str) -> Self {
-        let config = alone(&format!(
-            "--set policy.fresh_ms=600000 --set policy.booking_ttl_ms=600000 {flags}"
-        ));
-        let node =
-            start_by(Arc::clone(&clock) as Arc<dyn Clock>, None, config, disks, generation).await;
-        until_ready(node.http()).await;
-        Self { at: node.http(), node, clock }
-    }
-
-    fn pass(&self, seconds: u64) {
-        self.clock.wall_by_ms.fetch_add(seconds * 1_000, Ordering::Relaxed);
+        let flags = format!("--set policy.booking_ttl_ms=600000 {flags}");
+        Self { node: solo_in(&flags, environment_by(&clock, disks, generation)).await, clock }
     }
 
     fn in_minutes(&self, minutes: u64) -> String {
@@ -73,78 +54,50 @@ impl Town {
         jiff::Timestamp::from_millisecond(ms.try_into().unwrap()).unwrap().to_string()
     }
 
-    /// Sends a request such as `POST /v1/quotes` for a rider or a driver, or with an empty id for an operator.
-    async fn send(&self, by: &str, what: &str, body: Value) -> (u16, Value) {
-        let (method, path) = what.split_once(' ').unwrap();
-        let party = [(if by.starts_with("drv_") { "x-driver-id" } else { "x-user-id" }, by)];
-        insist(self.at, method, path, if by.is_empty() { &[] } else { &party }, body).await
-    }
-
-    async fn ok(&self, by: &str, what: &str, body: Value) -> Value {
-        let (status, response) = self.send(by, what, body).await;
-        assert!(status < 300, "{what}: {response}");
-        response
-    }
-
-    async fn step(&self, driver: &str, trip: &str, step: &str, body: Value) -> (u16, Value) {
-        self.send(driver, &format!("POST /v1/trips/{trip}/{step}"), body).await
-    }
-
-    async fn book(&self, rider: &str, body: Value) -> String {
-        text(&self.ok(rider, "POST /v1/bookings", body).await["booking_id"])
-    }
-
     async fn booking(&self, id: &str) -> Value {
-        get(self.at, &format!("/v1/bookings/{id}")).await
+        self.node.read(&format!("/v1/bookings/{id}")).await
     }
 
     async fn becomes(&self, id: &str, status: &str) {
-        until(status, || async { self.booking(id).await["status"] == status }).await;
+        self.node.becomes(&format!("/v1/bookings/{id}"), "status", status).await;
     }
 
     /// Registers a driver who takes all kinds of bookings, and has four seats and four boxes.
     async fn driver(&self, name: &str, at_m: u32) -> String {
         let vehicle = json!({ "type": "SEDAN", "boxes": 4, "capabilities": ["shared"] });
-        let body =
-            json!({ "name": name, "external_id": name, "vehicle": vehicle, "kyc_verified": true });
-        let id = text(&self.ok("", "POST /v1/drivers", body).await["driver_id"]);
-        self.ok(&id, &format!("POST /v1/drivers/{id}/online"), Value::Null).await;
+        let id =
+            self.node.register_driver(name, json!({ "vehicle": vehicle })).await.text("driver_id");
+        self.node.as_driver(&id).post(&format!("/v1/drivers/{id}/online"), &Value::Null).await.ok();
         self.moves(&id, at_m).await;
         id
     }
 
     async fn moves(&self, driver: &str, to_m: u32) {
-        until("a position is applied", || async {
-            let mut fix = north(to_m);
-            fix["ts"] = json!(self.clock.wall().0);
-            self.ok(driver, &format!("POST /v1/drivers/{driver}/location"), fix).await["applied"]
-                == 1
-        })
-        .await;
+        let sent = north(to_m)["lat"].as_f64().unwrap();
+        self.node.ping(driver, (sent, -73.98)).await;
         // The driver's partition learns of their new cell a moment later.
         let meta = format!("GET /v1/drivers/{driver}/meta");
-        until("the position is known", || async {
-            let lat = self.send("", &meta, Value::Null).await.1["lat"].as_f64();
-            lat.zip(north(to_m)["lat"].as_f64()).is_some_and(|(is, sent)| (is - sent).abs() < 1e-5)
+        until("the position is known", async || {
+            let lat = self.node.send(&meta, &Value::Null).await.json["lat"].as_f64();
+            lat.is_some_and(|is| (is - sent).abs() < 1e-5)
         })
         .await;
     }
 
     /// Books a ride that the driver accepts. Returns the trip.
     async fn trip(&self, rider: &str, driver: &str, body: Value) -> String {
-        self.book(rider, body).await;
-        text(&accept(self.at, driver).await["trip_id"])
+        self.node.ride(rider, driver, &body).await.trip
     }
 
     async fn itinerary(&self, driver: &str) -> Value {
-        get(self.at, &format!("/v1/drivers/{driver}/itinerary")).await["stops"].take()
+        self.node.read(&format!("/v1/drivers/{driver}/itinerary")).await["stops"].take()
     }
 }
 
 #[tokio::test]
 async fn kinds_that_do_not_go_together_are_refused_by_their_field() {
     let town = Town::new("").await;
-    let ada = rider(town.at, "ada").await;
+    let ada = town.node.rider("ada").await;
     let (stop, goods) = (north(500), parcel(0, &Value::Null)["delivery"].take());
     for (more, field) in [
         (json!({ "share": true, "stops": [stop] }), "stops"),
@@ -158,14 +111,25 @@ async fn kinds_that_do_not_go_together_are_refused_by_their_field() {
         (json!({ "pickup_at": town.in_minutes(31 * 24 * 60) }), "pickup_at"),
     ] {
         for what in ["POST /v1/quotes", "POST /v1/bookings"] {
-            let (status, problem) = town.send(&ada, what, ride(0, 2_000, more.clone())).await;
+            let problem = town
+                .node
+                .as_rider(&ada)
+                .send(what, &ride(0, 2_000, more.clone()))
+                .await
+                .expect(400)
+                .json;
             assert!(
-                status == 400 && text(&problem["detail"]).starts_with(&format!("{field}:")),
+                text(&problem["detail"]).starts_with(&format!("{field}:")),
                 "{more}: {problem}"
             );
         }
     }
-    let quotes = town.ok(&ada, "POST /v1/quotes", ride(0, 2_000, json!({ "share": true }))).await;
+    let quotes = town
+        .node
+        .as_rider(&ada)
+        .post("/v1/quotes", &ride(0, 2_000, json!({ "share": true })))
+        .await
+        .ok();
     let shared = quotes["rides"]
         .as_array()
         .unwrap()
@@ -174,16 +138,18 @@ async fn kinds_that_do_not_go_together_are_refused_by_their_field() {
         .unwrap();
     assert_eq!(shared["low_minor"], shared["high_minor"]);
     let private = ride(0, 2_000, json!({ "quote": shared["quote"] }));
-    assert_eq!(code(town.send(&ada, "POST /v1/bookings", private).await), "409 PRICE_CHANGED");
-    town.ok(
-        "",
-        "PUT /v1/documents/off.sharing",
-        json!({ "version": 0, "why": "a test", "body": true }),
-    )
-    .await;
-    until("sharing is off", || async {
-        code(town.send(&ada, "POST /v1/quotes", ride(0, 2_000, json!({ "share": true }))).await)
-            == "422 NOT_SERVED"
+    town.node.try_book(&ada, &private).await.problem(409, "PRICE_CHANGED");
+    town.node
+        .put("/v1/documents/off.sharing", &json!({ "version": 0, "why": "a test", "body": true }))
+        .await
+        .ok();
+    until("sharing is off", async || {
+        code(
+            town.node
+                .as_rider(&ada)
+                .post("/v1/quotes", &ride(0, 2_000, json!({ "share": true })))
+                .await,
+        ) == "422 NOT_SERVED"
     })
     .await;
     town.node.stop().await;
@@ -193,50 +159,49 @@ async fn kinds_that_do_not_go_together_are_refused_by_their_field() {
 async fn riders_share_a_car_pay_their_quotes_and_learn_nothing_of_each_other() {
     let town = Town::new("").await;
     let dee = town.driver("dee", 0).await;
-    let (ada, bob) = (rider(town.at, "ada").await, rider(town.at, "bob").await);
+    let (ada, bob) = (town.node.rider("ada").await, town.node.rider("bob").await);
     let first = town.trip(&ada, &dee, ride(0, 6_000, json!({ "share": true }))).await;
-    steps(town.at, &dee, &first, &["start"]).await;
+    town.node.step(&dee, &first, &["start"]).await;
     let mut wish = ride(500, 4_000, json!({ "share": true }));
     wish["pickup"]["address"] = json!("7 Secret Lane");
-    let booking = town.book(&bob, wish).await;
+    let booking = town.node.book_with(&bob, &wish).await;
     let offers = format!("/v1/drivers/{dee}/offers");
-    until("an offer with its cost", || async {
-        get(town.at, &offers).await["offers"][0]["adds_sec"].is_u64()
+    until("an offer with its cost", async || {
+        town.node.read(&offers).await["offers"][0]["adds_sec"].is_u64()
     })
     .await;
-    let accepted = accept(town.at, &dee).await;
+    let accepted = town.node.accepted_trip(&dee).await;
     let second = text(&accepted["trip_id"]);
-    assert_eq!(each(&accepted["itinerary"]["stops"], "trip_id"), json!([second, second, first]));
-    assert_eq!(town.ok(&dee, "GET /v1/trips/active", Value::Null).await["trip_id"], *second);
+    assert_eq!(column(&accepted["itinerary"]["stops"], "trip_id"), json!([second, second, first]));
+    assert_eq!(town.node.as_driver(&dee).read("/v1/trips/active").await["trip_id"], *second);
 
-    let seen = town.ok(&ada, "GET /v1/trips/active", Value::Null).await;
+    let seen = town.node.as_rider(&ada).read("/v1/trips/active").await;
     assert_eq!(seen["stops_before"], 2, "{seen}");
     for secret in [&second, &booking, &bob, "bob", "Secret"] {
         assert!(!seen.to_string().contains(secret), "{secret} in {seen}");
     }
-    assert_eq!(
-        town.send(&ada, &format!("GET /v1/drivers/{dee}/itinerary"), Value::Null).await.0,
-        403
-    );
+    town.node.as_rider(&ada).get(&format!("/v1/drivers/{dee}/itinerary")).await.expect(403);
     let change = json!({ "destination": north(100), "stops_version": 0 });
-    assert_eq!(
-        code(town.send(&ada, &format!("PUT /v1/trips/{first}/stops"), change).await),
-        "409 STOPS_FIXED"
-    );
+    town.node
+        .as_rider(&ada)
+        .put(&format!("/v1/trips/{first}/stops"), &change)
+        .await
+        .problem(409, "STOPS_FIXED");
 
-    steps(town.at, &dee, &second, &["start"]).await;
-    town.pass(900);
-    let (_, short) = town.step(&dee, &second, "end", json!({ "dropoff": north(2_000) })).await;
+    town.node.step(&dee, &second, &["start"]).await;
+    town.clock.pass(900);
+    let short =
+        town.node.try_step(&dee, &second, "end", &json!({ "dropoff": north(2_000) })).await.json;
     assert!(
         short["fare"]["total_minor"].as_u64() <= short["estimated_fare_minor"].as_u64(),
         "{short}"
     );
     assert_eq!(short["trip_summary"]["doubt"], "TOO_SHORT", "far from its destination");
 
-    let (_, ended) = town.step(&dee, &first, "end", json!({})).await;
+    let ended = town.node.try_step(&dee, &first, "end", &json!({})).await.json;
     assert_eq!(ended["fare"]["total_minor"], ended["estimated_fare_minor"], "{ended}");
     assert!(ended["fare"]["discount_minor"].as_u64() > Some(0), "{ended}");
-    becomes_free(town.at, &dee).await;
+    town.node.becomes_free(&dee).await;
     town.node.stop().await;
 }
 
@@ -255,19 +220,26 @@ async fn two_riders_race_for_the_last_seat_and_never_both_get_it() {
         let (dee, at_m) = (town.driver(&format!("dee {n}"), n * 30_000).await, n * 30_000);
         let wish = |seats: u8| ride(at_m, at_m + 3_000, json!({ "share": true, "seats": seats }));
         for seats in [2, 1] {
-            town.trip(&rider(town.at, &format!("aboard {n} {seats}")).await, &dee, wish(seats))
+            town.trip(&town.node.rider(&format!("aboard {n} {seats}")).await, &dee, wish(seats))
                 .await;
         }
-        let (ada, bob) =
-            (rider(town.at, &format!("ada {n}")).await, rider(town.at, &format!("bob {n}")).await);
+        let (ada, bob) = (
+            town.node.rider(&format!("ada {n}")).await,
+            town.node.rider(&format!("bob {n}")).await,
+        );
         for _ in 0..races().div_ceil(CARS) {
             town.moves(&dee, at_m).await;
-            let (one, other) = tokio::join!(town.book(&ada, wish(1)), town.book(&bob, wish(1)));
-            let won = text(&accept(town.at, &dee).await["booking_id"]);
+            let seat = wish(1);
+            let (one, other) =
+                tokio::join!(town.node.book_with(&ada, &seat), town.node.book_with(&bob, &seat));
+            let won = text(&town.node.accepted_trip(&dee).await["booking_id"]);
             let lost = if won == one { other } else { one };
             for (booking, offers) in [(lost, 0), (won, 1)] {
-                let ended =
-                    town.ok("", &format!("POST /v1/bookings/{booking}/cancel"), json!({})).await;
+                let ended = town
+                    .node
+                    .post(&format!("/v1/bookings/{booking}/cancel"), &json!({}))
+                    .await
+                    .ok();
                 let accepted = ended["offers"]
                     .as_array()
                     .unwrap()
@@ -285,23 +257,28 @@ async fn a_change_of_stops_races_with_pause_and_end_and_one_order_wins() {
     let town = &Town::new("--set policy.top_speed_kmh=0 --set policy.claim_window_ms=1 --set policy.offer_ttl_ms=60000").await;
     let district = async |n: u32| {
         let (dee, at_m) = (town.driver(&format!("dee {n}"), n * 30_000).await, n * 30_000);
-        let ada = rider(town.at, &format!("ada {n}")).await;
+        let ada = town.node.rider(&format!("ada {n}")).await;
+        let (as_ada, empty) = (town.node.as_rider(&ada), json!({}));
         for _ in 0..races().div_ceil(4 * CARS) {
             town.moves(&dee, at_m).await;
             let stops = json!([north(at_m + 100), north(at_m + 200), north(at_m + 300)]);
             let trip =
                 town.trip(&ada, &dee, ride(at_m, at_m + 900, json!({ "stops": stops }))).await;
-            steps(town.at, &dee, &trip, &["start"]).await;
+            town.node.step(&dee, &trip, &["start"]).await;
             let (put, mut next) = (format!("PUT /v1/trips/{trip}/stops"), 1);
             let change = |version| json!({ "stops": stops, "destination": north(at_m + 800), "stops_version": version });
             for version in 0..3 {
                 let pause = json!({ "stop": next, "stops_version": version });
+                let change = change(version);
                 let (changed, paused) = tokio::join!(
-                    town.send(&ada, &put, change(version)),
-                    town.step(&dee, &trip, "pause", pause)
+                    as_ada.send(&put, &change),
+                    town.node.try_step(&dee, &trip, "pause", &pause)
                 );
-                let (won, lost) =
-                    if changed.0 == 200 { (changed.1, paused.1) } else { (paused.1, changed.1) };
+                let (won, lost) = if changed.status == 200 {
+                    (changed.json, paused.json)
+                } else {
+                    (paused.json, changed.json)
+                };
                 assert_eq!(
                     (&lost["code"], &lost["route"]["stops"]),
                     (&json!("STOPS_CHANGED"), &won["stops"]),
@@ -309,13 +286,15 @@ async fn a_change_of_stops_races_with_pause_and_end_and_one_order_wins() {
                 );
                 if won["status"] == "PAUSED" {
                     next += 1;
-                    steps(town.at, &dee, &trip, &["resume"]).await;
+                    town.node.step(&dee, &trip, &["resume"]).await;
                 }
             }
             let mut last = change(3);
             last["destination"] = north(at_m + 700);
-            let (changed, (_, ended)) =
-                tokio::join!(town.send(&ada, &put, last), town.step(&dee, &trip, "end", json!({})));
+            let (changed, Response { json: ended, .. }) = tokio::join!(
+                as_ada.send(&put, &last),
+                town.node.try_step(&dee, &trip, "end", &empty)
+            );
             let expected =
                 if ended["stops_version"] == 4 { "200 " } else { "409 TRIP_ALREADY_ENDED" };
             assert_eq!((code(changed), &ended["status"]), (expected.into(), &json!("COMPLETED")));
@@ -327,85 +306,87 @@ async fn a_change_of_stops_races_with_pause_and_end_and_one_order_wins() {
 #[tokio::test]
 async fn a_stop_and_a_no_show_count_only_where_the_car_is_and_after_the_wait() {
     let town = Town::new("").await;
-    let (dee, ada) = (town.driver("dee", 0).await, rider(town.at, "ada").await);
+    let (dee, ada) = (town.driver("dee", 0).await, town.node.rider("ada").await);
     let trip = town
         .trip(&ada, &dee, ride(0, 4_000, json!({ "stops": [north(1_000), north(2_000)] })))
         .await;
-    steps(town.at, &dee, &trip, &["start"]).await;
-    assert_eq!(each(&town.itinerary(&dee).await, "action"), json!(["STOP", "STOP", "DROPOFF"]));
-    assert_eq!(
-        code(town.step(&dee, &trip, "pause", json!({ "stop": 2 })).await),
-        "409 NOT_AT_PLACE"
-    );
-    town.pass(300);
+    town.node.step(&dee, &trip, &["start"]).await;
+    assert_eq!(column(&town.itinerary(&dee).await, "action"), json!(["STOP", "STOP", "DROPOFF"]));
+    town.node
+        .try_step(&dee, &trip, "pause", &json!({ "stop": 2 }))
+        .await
+        .problem(409, "NOT_AT_PLACE");
+    town.clock.pass(300);
     town.moves(&dee, 2_000).await;
-    let (_, paused) = town.step(&dee, &trip, "pause", json!({ "stop": 2 })).await;
-    assert_eq!(each(&paused["stops"], "status"), json!(["SKIPPED", "REACHED"]), "{paused}");
+    let paused = town.node.try_step(&dee, &trip, "pause", &json!({ "stop": 2 })).await.json;
+    assert_eq!(column(&paused["stops"], "status"), json!(["SKIPPED", "REACHED"]), "{paused}");
     // A change keeps the way that was driven, because the quote bounds the bill.
     let home = json!({ "destination": north(100), "stops_version": 1 });
-    let changed = town.ok(&ada, &format!("PUT /v1/trips/{trip}/stops"), home).await;
+    let changed =
+        town.node.as_rider(&ada).put(&format!("/v1/trips/{trip}/stops"), &home).await.ok();
     assert!(changed["estimated_distance_m"].as_u64() > Some(3_900), "{changed}");
-    steps(town.at, &dee, &trip, &["end"]).await;
+    town.node.step(&dee, &trip, &["end"]).await;
 
     let trip = town.trip(&ada, &dee, ride(3_000, 4_000, json!({}))).await;
-    let no_show = || town.step(&dee, &trip, "no-show", json!({}));
+    let no_show = async || town.node.try_step(&dee, &trip, "no-show", &json!({})).await;
     assert_eq!(code(no_show().await), "409 WAIT_LONGER");
-    steps(town.at, &dee, &trip, &["arrive"]).await;
-    town.pass(200);
+    town.node.step(&dee, &trip, &["arrive"]).await;
+    town.clock.pass(200);
     town.moves(&dee, 2_000).await;
-    assert_eq!(code(no_show().await), "409 NOT_AT_PLACE");
+    no_show().await.problem(409, "NOT_AT_PLACE");
     town.moves(&dee, 3_000).await;
-    let (_, early) = no_show().await;
+    let early = no_show().await.json;
     assert!(
         early["code"] == "WAIT_LONGER" && early["retry_after_ms"].as_u64() <= Some(100_000),
         "{early}"
     );
-    town.pass(300);
+    town.clock.pass(300);
     town.moves(&dee, 3_000).await;
-    let (_, ended) = no_show().await;
+    let ended = no_show().await.json;
     assert!(
         ended["cancellation_fee_minor"].as_u64() > Some(0) && ended["replaced_by"].is_null(),
         "{ended}"
     );
-    becomes_free(town.at, &dee).await;
+    town.node.becomes_free(&dee).await;
     town.node.stop().await;
 }
 
 #[tokio::test]
 async fn a_booking_for_later_opens_once_whenever_the_cluster_is_down() {
     let (disks, clock) = (Disks::default(), Arc::new(ClockAhead::default()));
-    let flags = format!("--peer {}", crate::support::own_address());
+    let flags = format!("--peer {}", free_address());
     let town = Town::on(&disks, 1, Arc::clone(&clock), &flags).await;
-    let ada = rider(town.at, "ada").await;
+    let ada = town.node.rider("ada").await;
     let later = |minutes| ride(0, 2_000, json!({ "pickup_at": town.in_minutes(minutes) }));
     let mut bookings = Vec::new();
     for hours in 1..=10 {
-        bookings.push(town.book(&ada, later(60 * hours)).await);
+        bookings.push(town.node.book_with(&ada, &later(60 * hours)).await);
     }
-    assert_eq!(
-        code(town.send(&ada, "POST /v1/bookings", later(30)).await),
-        "409 TOO_MANY_BOOKINGS"
-    );
+    town.node.try_book(&ada, &later(30)).await.problem(409, "TOO_MANY_BOOKINGS");
     let first = town.booking(&bookings[0]).await;
     assert_eq!((&first["status"], &first["time_zone"]), (&json!("SCHEDULED"), &json!("UTC")));
 
     // They do not keep the rider from booking a ride for now.
-    let now = town.book(&ada, ride(0, 2_000, json!({}))).await;
-    town.ok(&ada, &format!("POST /v1/bookings/{now}/cancel"), json!({})).await;
-    town.pass(51 * 60);
+    let now = town.node.book_with(&ada, &ride(0, 2_000, json!({}))).await;
+    town.node.as_rider(&ada).post(&format!("/v1/bookings/{now}/cancel"), &json!({})).await.ok();
+    town.clock.pass(51 * 60);
     town.becomes(&bookings[0], "PENDING").await;
-    town.ok(&ada, &format!("POST /v1/bookings/{}/cancel", bookings[0]), json!({})).await;
+    town.node
+        .as_rider(&ada)
+        .post(&format!("/v1/bookings/{}/cancel", bookings[0]), &json!({}))
+        .await
+        .ok();
     town.node.stop().await;
 
     // The second is missed altogether, and the third is due.
     disks.crash();
-    clock.wall_by_ms.fetch_add(2 * 60 * 60_000, Ordering::Relaxed);
+    clock.pass(2 * 3_600);
     let town = Town::on(&disks, 2, clock, &flags).await;
     town.becomes(&bookings[1], "REQUEST_EXPIRED").await;
     town.becomes(&bookings[2], "PENDING").await;
     let dee = town.driver("dee", 0).await;
-    let trip = text(&accept(town.at, &dee).await["trip_id"]);
-    let (_, arrived) = town.step(&dee, &trip, "arrive", json!({})).await;
+    let trip = town.node.accept(&dee).await;
+    let arrived = town.node.try_step(&dee, &trip, "arrive", &json!({})).await.json;
     assert_eq!(
         arrived["wait_until_ms"].as_u64(),
         arrived["pickup_at_ms"].as_u64().map(|ms| ms + 300_000)
@@ -417,23 +398,23 @@ async fn a_booking_for_later_opens_once_whenever_the_cluster_is_down() {
 #[tokio::test]
 async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
     let town = Town::new("").await;
-    let (dee, shop) = (town.driver("dee", 0).await, rider(town.at, "shop").await);
+    let (dee, shop) = (town.driver("dee", 0).await, town.node.rider("shop").await);
     let mut trips = Vec::new();
     for proof in [json!("CODE"), json!("REFERENCE"), json!("CODE"), json!("CODE")] {
         trips.push(town.trip(&shop, &dee, parcel(0, &proof)).await);
     }
     // Riders never join goods.
-    let waits = town.book(&shop, ride(0, 2_000, json!({ "share": true }))).await;
+    let waits = town.node.book_with(&shop, &ride(0, 2_000, json!({ "share": true }))).await;
     for trip in &trips {
-        steps(town.at, &dee, trip, &["start"]).await;
+        town.node.step(&dee, trip, &["start"]).await;
     }
-    town.pass(600);
+    town.clock.pass(600);
     town.moves(&dee, 2_000).await;
-    let read = async |by: &str| {
-        town.ok(by, &format!("GET /v1/trips/{}", trips[0]), Value::Null).await["delivery"]["code"]
-            .take()
+    let read = async |by: Client| {
+        by.read(&format!("/v1/trips/{}", trips[0])).await["delivery"]["code"].take()
     };
-    let (otp, hidden) = (text(&read(&shop).await), read(&dee).await);
+    let (otp, hidden) =
+        (text(&read(town.node.as_rider(&shop)).await), read(town.node.as_driver(&dee)).await);
     assert_eq!(hidden, Value::Null);
     let wrong = if otp == "0000" { "0001" } else { "0000" };
     for (trip, body, result) in [
@@ -443,23 +424,23 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
         (1, json!({ "otp": otp }), "400 BAD_REQUEST"),
         (1, json!({ "reference": "photo 7" }), "200 "),
     ] {
-        assert_eq!(code(town.step(&dee, &trips[trip], "end", body).await), result);
+        assert_eq!(code(town.node.try_step(&dee, &trips[trip], "end", &body).await), result);
     }
-    steps(town.at, &dee, &trips[2], &["pause"]).await;
+    town.node.step(&dee, &trips[2], &["pause"]).await;
     assert_eq!(
-        code(town.step(&dee, &trips[2], "undeliverable", json!({})).await),
+        code(town.node.try_step(&dee, &trips[2], "undeliverable", &json!({})).await),
         "409 WAIT_LONGER"
     );
-    town.pass(300);
+    town.clock.pass(300);
     town.moves(&dee, 2_000).await;
-    steps(town.at, &dee, &trips[2], &["undeliverable"]).await;
-    assert_eq!(each(&town.itinerary(&dee).await, "action"), json!(["DROPOFF", "RETURN"]));
-    let (_, by_staff) = town.step("", &trips[3], "end", json!({})).await;
+    town.node.step(&dee, &trips[2], &["undeliverable"]).await;
+    assert_eq!(column(&town.itinerary(&dee).await, "action"), json!(["DROPOFF", "RETURN"]));
+    let by_staff = town.node.post(&format!("/v1/trips/{}/end", trips[3]), &json!({})).await.json;
     assert_eq!(by_staff["transitions"][2]["reason"], "WITHOUT_PROOF", "{by_staff}");
     assert_eq!(town.booking(&waits).await["offers"], json!([]));
-    town.pass(600);
+    town.clock.pass(600);
     town.moves(&dee, 0).await;
-    let (_, back) = town.step(&dee, &trips[2], "end", json!({})).await;
+    let back = town.node.try_step(&dee, &trips[2], "end", &json!({})).await.json;
     assert_eq!(
         back["fare"]["total_minor"].as_u64(),
         back["estimated_fare_minor"].as_u64().map(|minor| 2 * minor)
@@ -470,7 +451,7 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
 
 #[tokio::test]
 async fn another_region_gets_three_shared_trips_and_a_changed_destination_from_the_phones() {
-    let keys = seal_keys();
+    let keys = Keys::default();
     let region =
         async |n| Town::new(&format!("--region {n} --seal-keys {}", keys.path().display())).await;
     let first = region(1).await;
@@ -478,20 +459,21 @@ async fn another_region_gets_three_shared_trips_and_a_changed_destination_from_t
     let mut trips = Vec::new();
     for name in ["ada", "bob", "cal"] {
         let trip = first
-            .trip(&rider(first.at, name).await, &dee, ride(0, 3_000, json!({ "share": true })))
+            .trip(&first.node.rider(name).await, &dee, ride(0, 3_000, json!({ "share": true })))
             .await;
         trips.push(trip);
     }
-    steps(first.at, &dee, &trips[0], &["start"]).await;
-    let fay = rider(first.at, "fay").await;
+    first.node.step(&dee, &trips[0], &["start"]).await;
+    let fay = first.node.rider("fay").await;
     let private = first.trip(&fay, &eve, ride(50_000, 52_000, json!({}))).await;
     let change =
         json!({ "stops": [north(51_000)], "destination": north(55_000), "stops_version": 0 });
-    let changed = first.ok(&fay, &format!("PUT /v1/trips/{private}/stops"), change).await;
+    let changed =
+        first.node.as_rider(&fay).put(&format!("/v1/trips/{private}/stops"), &change).await.ok();
     let mut phones = Vec::new();
     for (driver, trips) in [(&dee, &trips[..]), (&eve, std::slice::from_ref(&private))] {
         let nothing: Value = trips.iter().map(|trip| (trip.clone(), json!({}))).collect();
-        let (_, mut orders) = exchange(first.at, driver, &[], nothing).await;
+        let mut orders = exchange(&first.node, driver, &[], nothing).await.json;
         phones.push((driver, orders["set"].take()));
     }
     first.node.stop().await;
@@ -503,12 +485,11 @@ async fn another_region_gets_three_shared_trips_and_a_changed_destination_from_t
         let values = copies
             .iter()
             .map(|(key, value)| (key.split('@').next().unwrap(), json!({ key: value })));
-        let (status, orders) = exchange(second.at, driver, &keys, values.collect()).await;
-        assert_eq!(status, 200, "{orders}");
+        exchange(&second.node, driver, &keys, values.collect()).await.expect(200);
     }
-    let actions = each(&second.itinerary(&dee).await, "action");
+    let actions = column(&second.itinerary(&dee).await, "action");
     assert_eq!(actions, json!(["PICKUP", "PICKUP", "DROPOFF", "DROPOFF", "DROPOFF"]));
-    let back = get(second.at, &format!("/v1/trips/{private}")).await;
+    let back = second.node.read(&format!("/v1/trips/{private}")).await;
     for field in ["destination", "stops", "stops_version", "estimated_fare_minor"] {
         assert_eq!(back[field], changed[field], "{field}");
     }

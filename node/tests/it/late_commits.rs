@@ -1,9 +1,6 @@
 //! Tests of changes that are committed late, most of them after their node has given up on them.
 
-use crate::support::{
-    Disks, config, driver, insist, new_booking, own_address, peer_pool, ping, request, rider,
-    solo_on, start, text, until,
-};
+use crate::support::{Disks, alone, environment, peer_pool, solo_in, start};
 use node::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_response};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse, Rpc};
@@ -12,6 +9,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::{Client, booking_body, until};
 use tokio::time::sleep;
 
 /// How long the disk still hangs after the response. The time limits of a request and of its
@@ -22,21 +20,16 @@ const MOMENT: Duration = Duration::from_millis(300);
 const GIVEN_UP: Duration = Duration::from_secs(8);
 
 /// Books a ride for a new rider, and returns the id of the booking.
-async fn book(at: SocketAddr) -> String {
-    let rider = rider(at, "ada").await;
-    let headers = [("x-user-id", rider.as_str())];
-    let (status, booking) =
-        insist(at, "POST", "/v1/bookings", &headers, new_booking(40.75, -73.98)).await;
-    assert_eq!(status, 201, "{booking}");
-    text(&booking["booking_id"])
+async fn book(node: &Client) -> String {
+    node.book(&node.rider("ada").await, (40.75, -73.98)).await
 }
 
 /// Waits until a driver at a place has an offer.
-async fn gets_an_offer(at: SocketAddr, driver: &str, lat: f64) {
+async fn gets_an_offer(node: &Client, driver: &str, lat: f64) {
     let offers = format!("/v1/drivers/{driver}/offers");
-    until("an offer", || async {
-        ping(at, driver, lat, -73.98).await;
-        let (_, found) = insist(at, "GET", &offers, &[], Value::Null).await;
+    until("an offer", async || {
+        node.ping(driver, (lat, -73.98)).await;
+        let found = node.get(&offers).await.json;
         found["offers"][0].is_object()
     })
     .await;
@@ -45,20 +38,18 @@ async fn gets_an_offer(at: SocketAddr, driver: &str, lat: f64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_booking_that_is_committed_late_gets_its_search_when_the_rider_repeats_it() {
     let disks = Disks::default();
-    let node = solo_on(&disks).await;
-    let at = node.http();
-    let rider = rider(at, "ada").await;
-    let driver = driver(at, "dee", 40.75, -73.98).await;
-    let headers = [("x-user-id", rider.as_str()), ("idempotency-key", "late")];
-    let body = new_booking(40.75, -73.98);
+    let node = solo_in("", environment(&disks, 1)).await;
+    let rider = node.rider("ada").await;
+    let driver = node.free_driver("dee", (40.75, -73.98)).await;
+    let keyed = node.as_rider(&rider).with_key("late");
+    let body = booking_body((40.75, -73.98));
     disks.stand_still(true);
-    let late = request(at, "POST", "/v1/bookings", &headers, &body.to_string()).await;
-    assert_eq!(late.status(), 503);
+    let late = keyed.request("POST /v1/bookings").body(body.to_string()).send_once().await;
+    assert_eq!(late.status, 503);
     sleep(MOMENT).await;
     disks.stand_still(false);
-    let (status, booking) = insist(at, "POST", "/v1/bookings", &headers, body).await;
-    assert_eq!(status, 201, "{booking}");
-    gets_an_offer(at, &driver, 40.75).await;
+    keyed.post("/v1/bookings", &body).await.expect(201);
+    gets_an_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -66,18 +57,17 @@ async fn a_booking_that_is_committed_late_gets_its_search_when_the_rider_repeats
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_driver_who_went_online_late_gets_offers_without_a_repeat() {
     let disks = Disks::default();
-    let node = solo_on(&disks).await;
-    let at = node.http();
-    let driver = driver(at, "dee", 40.75, -73.98).await;
+    let node = solo_in("", environment(&disks, 1)).await;
+    let driver = node.free_driver("dee", (40.75, -73.98)).await;
     let offline = format!("/v1/drivers/{driver}/offline");
-    assert_eq!(insist(at, "POST", &offline, &[], Value::Null).await.0, 200);
+    node.post(&offline, &Value::Null).await.expect(200);
     disks.stand_still(true);
-    let late = request(at, "POST", &format!("/v1/drivers/{driver}/online"), &[], "").await;
-    assert_eq!(late.status(), 503);
+    let late = node.request(&format!("POST /v1/drivers/{driver}/online")).send_once().await;
+    assert_eq!(late.status, 503);
     sleep(MOMENT).await;
     disks.stand_still(false);
-    book(at).await;
-    gets_an_offer(at, &driver, 40.75).await;
+    book(&node).await;
+    gets_an_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -85,15 +75,14 @@ async fn a_driver_who_went_online_late_gets_offers_without_a_repeat() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_offer_that_is_committed_after_its_search_has_given_up_reaches_the_driver() {
     let disks = Disks::default();
-    let node = solo_on(&disks).await;
-    let at = node.http();
-    let driver = driver(at, "dee", 40.95, -73.98).await;
-    book(at).await;
+    let node = solo_in("", environment(&disks, 1)).await;
+    let driver = node.free_driver("dee", (40.95, -73.98)).await;
+    book(&node).await;
     disks.stand_still(true);
-    ping(at, &driver, 40.75, -73.98).await;
+    node.ping(&driver, (40.75, -73.98)).await;
     sleep(GIVEN_UP).await;
     disks.stand_still(false);
-    gets_an_offer(at, &driver, 40.75).await;
+    gets_an_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -101,34 +90,34 @@ async fn an_offer_that_is_committed_after_its_search_has_given_up_reaches_the_dr
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it() {
     let disks = Disks::default();
-    let node = solo_on(&disks).await;
-    let at = node.http();
+    let node = solo_in("", environment(&disks, 1)).await;
     // No search goes that far.
-    let driver = driver(at, "dee", 40.95, -73.98).await;
-    until("the driver's position is known", || async {
-        request(at, "GET", &format!("/v1/drivers/{driver}/meta"), &[], "").await.status() == 200
+    let driver = node.free_driver("dee", (40.95, -73.98)).await;
+    until("the driver's position is known", async || {
+        node.get(&format!("/v1/drivers/{driver}/meta")).await.status == 200
     })
     .await;
-    let path = format!("/v1/bookings/{}/offers", book(at).await);
-    let headers = [("idempotency-key", "late")];
+    let path = format!("/v1/bookings/{}/offers", book(&node).await);
+    let keyed = node.with_key("late");
     let body = json!({ "driver_id": driver });
     disks.stand_still(true);
-    let text = body.to_string();
-    let (late, ()) = tokio::join!(request(at, "POST", &path, &headers, &text), sleep(GIVEN_UP));
-    assert_eq!(late.status(), 503);
+    let (late, ()) = tokio::join!(
+        keyed.request(&format!("POST {path}")).body(body.to_string()).send_once(),
+        sleep(GIVEN_UP)
+    );
+    assert_eq!(late.status, 503);
     disks.stand_still(false);
-    let (status, offered) = insist(at, "POST", &path, &headers, body).await;
-    assert_eq!(status, 201, "{offered}");
-    gets_an_offer(at, &driver, 40.95).await;
+    keyed.post(&path, &body).await.expect(201);
+    gets_an_offer(&node, &driver, 40.95).await;
     node.stop().await;
 }
 
 /// Sends a request to node 1, as another node does.
-async fn call<A: Rpc>(pool: &Arc<Pool>, at: SocketAddr, request: A) -> A::Response {
+async fn call<A: Rpc>(pool: &Arc<Pool>, peer: SocketAddr, request: A) -> A::Response {
     let route = request.route();
     let payload = codec::encode(&request.wrap()).into();
     let envelope = Envelope::seal(route, Subject::Anonymous, 1, 10_000, payload).unwrap();
-    let reply = pool.call(NodeId(1), at, envelope).await.unwrap();
+    let reply = pool.call(NodeId(1), peer, envelope).await.unwrap();
     decode_response(&reply.open().unwrap()).unwrap()
 }
 
@@ -136,13 +125,11 @@ async fn call<A: Rpc>(pool: &Arc<Pool>, at: SocketAddr, request: A) -> A::Respon
 /// it took as long for the next booking, nobody got the driver.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking() {
-    let peer = own_address();
-    let flags =
-        format!("--single --http 127.0.0.1:0 --peer {peer} --set policy.claim_reserve_ms=60000");
-    let config = config(&flags).unwrap();
+    let config = alone("--set policy.claim_reserve_ms=60000");
+    let peer = config.peer;
     let node = start(config.clone(), &Disks::default(), 1).await;
     let pool = peer_pool(&config, &node);
-    let driver = driver(node.http(), "dee", 40.75, -73.98).await.parse().unwrap();
+    let driver = node.free_driver("dee", (40.75, -73.98)).await.parse().unwrap();
     let [first, next] = [1, 2].map(|n| BookingId::generate(Slot(1), WallMs(1), n));
     let claim = Claim {
         driver,

@@ -1,21 +1,21 @@
 //! Tests of the live map on one node.
 
-use crate::support::{driver, request, solo, text, told};
+use crate::support::solo;
 use serde_json::Value;
+use testkit::told;
 
 #[tokio::test]
 async fn a_tab_gets_the_events_that_it_names() {
-    let node = solo().await;
-    let at = node.http();
-    driver(at, "bob", 40.75, -73.98).await;
+    let node = solo("").await;
+    node.free_driver("bob", (40.75, -73.98)).await;
     let city = "/v1/live?box=40.70,-74.02,40.80,-73.93&layers=cars,bookings";
-    let mut map = request(at, "GET", city, &[], "").await;
+    let mut map = node.request(&format!("GET {city}")).stream().await;
     assert_eq!(map.status(), 200);
     assert_eq!(map.headers()["content-type"], "text/event-stream");
     let events = told(&mut map, "\"state\":\"F\"").await;
     assert!(events.contains("event: extent") && !events.contains("event: nodes"), "{events}");
     // Without a box there is no map.
-    let mut nodes = request(at, "GET", "/v1/live", &[], "").await;
+    let mut nodes = node.request("GET /v1/live").stream().await;
     let events = told(&mut nodes, "event: nodes").await;
     let extent = events.lines().find_map(|line| line.strip_prefix("data: ")).unwrap();
     let extent: Value = serde_json::from_str(extent).unwrap();
@@ -29,8 +29,7 @@ async fn a_tab_gets_the_events_that_it_names() {
 
 #[tokio::test]
 async fn a_map_needs_a_valid_box_and_known_layers() {
-    let node = solo().await;
-    let at = node.http();
+    let node = solo("").await;
     let paths = [
         "/v1/live?box=1,2,3",
         "/v1/live?box=2,1,1,2",
@@ -38,10 +37,7 @@ async fn a_map_needs_a_valid_box_and_known_layers() {
         "/v1/live?zoom=3",
     ];
     for path in paths {
-        let response = request(at, "GET", path, &[], "").await;
-        assert_eq!(response.status(), 400, "{path}");
-        let problem: Value = response.json().await.unwrap();
-        assert_eq!(text(&problem["code"]), "BAD_REQUEST", "{path}");
+        node.get(path).await.problem(400, "BAD_REQUEST");
     }
     node.stop().await;
 }

@@ -1,9 +1,9 @@
 //! Sign-in by invitation, and the attacks of strangers and of dishonest staff on it.
 
 use crate::firm::{Firm, PUBLIC_URL, untraced};
-use crate::support::{TIMEOUT, request, text};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use testkit::{Client, Response, WITHIN, booking_body, text};
 
 const PHONE: &str = "+358401230001";
 const THIEF: &str = "+358401230666";
@@ -21,28 +21,26 @@ fn redeeming(link: &str, device: u32) -> Value {
 impl Firm {
     async fn reveal(&self, person: &str) -> String {
         let new = json!({ "person": person, "reveal": true });
-        text(&self.operate("POST /v1/invitations", new).await["link"])
+        self.operator().post("/v1/invitations", &new).await.text("link")
     }
 
-    /// Signs a device in, and returns its token.
-    async fn sign_in(&self, person: &str, device: u32) -> String {
+    /// Signs a device in, and returns a client with its token.
+    async fn sign_in(&self, person: &str, device: u32) -> Client {
         let body = redeeming(&self.reveal(person).await, device);
-        text(&self.ok("", "POST /v1/tokens", body).await["token"])
+        self.node.with_token(&self.node.post("/v1/tokens", &body).await.text("token"))
     }
 
-    async fn renew(&self, person: &str, device: u32) -> (u16, Value) {
-        self.send("", "POST /v1/tokens", json!({ "person": person, "secret": secret(device) }))
-            .await
+    async fn renew(&self, person: &str, device: u32) -> Response {
+        self.node.post("/v1/tokens", &json!({ "person": person, "secret": secret(device) })).await
     }
 
     /// Replaces the staff by members with these ids and roles.
     async fn employ(&self, members: &[(&str, &str)]) {
-        let operator = self.token("operator", "root");
-        let read = self.send(&operator, "GET /v1/documents/staff", json!(null));
-        let version = read.await.1["version"].as_u64().unwrap_or(0);
+        let version =
+            self.operator().get("/v1/documents/staff").await.json["version"].as_u64().unwrap_or(0);
         let member = |(id, role): &(&str, &str)| json!({ "id": id, "name": id, "role": role, "phone": PHONE });
         let body = json!({ "members": members.iter().map(member).collect::<Vec<_>>() });
-        self.operate("PUT /v1/documents/staff", json!({ "version": version, "body": body })).await;
+        self.operator().set_document("staff", version, &body).await.ok();
     }
 }
 
@@ -50,28 +48,31 @@ impl Firm {
 async fn of_many_devices_that_race_for_an_invitation_one_signs_in() {
     let firm = Firm::open("").await;
     let (ada, bob) = (firm.rider("ada", PHONE).await, firm.rider("bob", THIEF).await);
-    let dispatcher = firm.token("dispatcher", "pat");
-    let invitation = firm.ok(&dispatcher, "POST /v1/invitations", json!({ "person": ada })).await;
+    let dispatcher = firm.user("dispatcher", "pat");
+    let invitation = dispatcher.post("/v1/invitations", &json!({ "person": ada })).await.ok();
     assert_eq!(invitation.get("link"), None);
     let sms = firm.sms(PHONE, &format!("{PUBLIC_URL}/ride/#invite={ada}.")).await;
 
-    let tries = (0..16).map(|n| firm.send("", "POST /v1/tokens", redeeming(&sms, n)));
+    let tries = (0..16).map(async |n| firm.node.post("/v1/tokens", &redeeming(&sms, n)).await);
     let mut results: Vec<_> = join_all(tries).await.into_iter().zip(0..).collect();
-    results.retain(|((status, _), _)| *status != 401);
-    let [((201, issued), winner)] = &results[..] else { panic!("{results:?}") };
+    results.retain(|(response, _)| response.status != 401);
+    let [(Response { status: 201, json: issued, .. }, winner)] = &results[..] else {
+        panic!("{results:?}")
+    };
     assert_eq!((&issued["role"], &issued["name"]), (&json!("rider"), &json!("ada")));
     let hours = (issued["expires_at_ms"].as_u64().unwrap() - firm.now_ms()).div_ceil(3_600_000);
     assert_eq!(hours, 12);
-    assert_eq!(firm.status("", "POST /v1/tokens", redeeming(&sms, *winner)).await, 201, "a repeat");
+    assert_eq!(
+        firm.node.post("/v1/tokens", &redeeming(&sms, *winner)).await.status,
+        201,
+        "a repeat"
+    );
 
-    let token = text(&issued["token"]);
+    let user = firm.node.with_token(&text(&issued["token"]));
     for (rider, status) in [(&ada, 200), (&bob, 403)] {
-        assert_eq!(
-            firm.status(&token, &format!("GET /v1/riders/{rider}"), json!(null)).await,
-            status
-        );
+        user.get(&format!("/v1/riders/{rider}")).await.expect(status);
     }
-    let logins = firm.operate(&format!("GET /v1/logins/{ada}"), json!(null)).await;
+    let logins = firm.operator().read(&format!("/v1/logins/{ada}")).await;
     assert_eq!(logins["devices"].as_array().unwrap().len(), 1);
     assert_eq!(logins["invited_until_ms"], json!(null));
     firm.node.stop().await;
@@ -81,7 +82,7 @@ async fn of_many_devices_that_race_for_an_invitation_one_signs_in() {
 async fn all_that_does_not_sign_in_gets_the_same_refusal() {
     let firm = Firm::open("").await;
     let (ada, bob) = (firm.rider("ada", PHONE).await, firm.customer("bob", THIEF).await);
-    let try_with = async |body| untraced(firm.send("", "POST /v1/tokens", body).await);
+    let try_with = async |body| untraced(firm.node.post("/v1/tokens", &body).await);
     let refusal = try_with(redeeming("#invite=nobody.invented", 1)).await;
     assert_eq!((refusal.0, &refusal.1["code"]), (401, &json!("UNAUTHENTICATED")));
 
@@ -105,23 +106,23 @@ async fn all_that_does_not_sign_in_gets_the_same_refusal() {
     assert_eq!(try_with(redeeming(&link, 2)).await, refusal, "used");
 
     let expired = firm.reveal(&ada).await;
-    firm.pass(24 * 3_600);
+    firm.clock.pass(24 * 3_600);
     assert_eq!(try_with(redeeming(&expired, 2)).await, refusal, "expired");
 
     firm.sign_in(&ada, 3).await;
     for device in [1, 77] {
         let body = json!({ "person": ada, "secret": secret(device) });
-        assert_eq!(firm.status("", "POST /v1/tokens/revoke", body).await, 204);
+        firm.node.post("/v1/tokens/revoke", &body).await.expect(204);
     }
     assert_eq!(untraced(firm.renew(&ada, 1).await), refusal, "signed out");
-    assert_eq!(firm.renew(&ada, 3).await.0, 201, "the other device stays");
+    assert_eq!(firm.renew(&ada, 3).await.status, 201, "the other device stays");
     let open = firm.reveal(&ada).await;
-    firm.ok(&firm.token("support", "sam"), &format!("DELETE /v1/logins/{ada}"), json!(null)).await;
+    firm.user("support", "sam").delete(&format!("/v1/logins/{ada}")).await.ok();
     assert_eq!(untraced(firm.renew(&ada, 3).await), refusal, "removed");
     assert_eq!(try_with(redeeming(&open, 4)).await, refusal, "withdrawn");
 
     firm.sign_in(&bob, 5).await;
-    firm.operate(&format!("DELETE /v1/riders/{bob}"), json!(null)).await;
+    firm.operator().delete(&format!("/v1/riders/{bob}")).await.ok();
     assert_eq!(firm.customer("bob", PHONE).await, bob);
     assert_eq!(untraced(firm.renew(&bob, 5).await), refusal, "erased, and registered again");
     firm.node.stop().await;
@@ -133,7 +134,7 @@ async fn a_stolen_phone_loses_its_token_and_its_device_but_can_call_for_help() {
     firm.employ(&[("pat", "dispatcher")]).await;
     let (ada, bob) = (firm.customer("ada", PHONE).await, firm.rider("bob", THIEF).await);
     let of_bob = firm.sign_in(&bob, 1).await;
-    let reads = async |token: &str| firm.status(token, "GET /v1/vehicles", json!(null)).await;
+    let reads = async |user: &Client| user.get("/v1/vehicles").await.status;
     let revoke = |role, subject| {
         ("POST /v1/revocations".to_owned(), json!({ "role": role, "subject": subject }))
     };
@@ -146,20 +147,20 @@ async fn a_stolen_phone_loses_its_token_and_its_device_but_can_call_for_help() {
     ] {
         let stolen = firm.sign_in(person, 2).await;
         assert_eq!(reads(&stolen).await, 200, "a new device works before {what}");
-        firm.pass(1);
-        firm.operate(&what, body).await;
-        assert_eq!([reads(&stolen).await, firm.renew(person, 2).await.0], [401; 2], "{what}");
-        firm.pass(1);
+        firm.clock.pass(1);
+        firm.operator().send(&what, &body).await.ok();
+        assert_eq!([reads(&stolen).await, firm.renew(person, 2).await.status], [401; 2], "{what}");
+        firm.clock.pass(1);
     }
-    let without_iat = firm.token("rider", "ada");
+    let without_iat = firm.user("rider", "ada");
     assert_eq!([reads(&without_iat).await, reads(&of_bob).await], [401, 200]);
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
-    firm.ok(&without_iat, "POST /v1/sos/help", tap).await;
-    let raised = firm.operate("GET /v1/sos/help", json!(null)).await;
+    without_iat.post("/v1/sos/help", &tap).await.ok();
+    let raised = firm.operator().read("/v1/sos/help").await;
     assert!(raised.to_string().contains(&ada), "the caller is known: {raised}");
 
     let (what, body) = revoke("operator", "root");
-    assert_eq!(firm.status(&firm.token("support", "sam"), &what, body).await, 403);
+    firm.user("support", "sam").send(&what, &body).await.expect(403);
     firm.node.stop().await;
 }
 
@@ -169,16 +170,15 @@ async fn beyond_a_thousand_revocations_the_response_advises_a_new_key() {
     let times = json!([firm.now_ms(), firm.now_ms() + 600_000]);
     let full: serde_json::Map<_, _> =
         (0..1_000).map(|n| (format!("staff.{n:016x}"), times.clone())).collect();
-    firm.operate("PUT /v1/documents/revoked", json!({ "version": 0, "body": full })).await;
-    let (operator, new) =
-        (firm.token("operator", "root"), json!({ "role": "rider", "subject": "ada" }));
-    let (status, problem) = firm.send(&operator, "POST /v1/revocations", new.clone()).await;
-    assert_eq!((status, text(&problem["code"]).as_str()), (409, "TOO_MANY_REVOCATIONS"));
+    firm.operator().set_document("revoked", 0, &json!(full)).await.ok();
+    let (operator, new) = (firm.operator(), json!({ "role": "rider", "subject": "ada" }));
+    let problem = operator.post("/v1/revocations", &new).await.expect(409).json;
+    assert_eq!(problem["code"], "TOO_MANY_REVOCATIONS");
     assert!(text(&problem["detail"]).contains("rotate the key"), "{problem}");
     let remove = format!("DELETE /v1/logins/{}", firm.rider("bob", PHONE).await);
-    assert_eq!(firm.status(&operator, &remove, json!(null)).await, 409);
-    firm.pass(600);
-    firm.operate("POST /v1/revocations", new).await;
+    operator.send(&remove, &json!(null)).await.expect(409);
+    firm.clock.pass(600);
+    firm.operator().post("/v1/revocations", &new).await.ok();
     firm.node.stop().await;
 }
 
@@ -186,10 +186,10 @@ async fn beyond_a_thousand_revocations_the_response_advises_a_new_key() {
 async fn a_ban_acts_on_a_token_that_is_still_valid() {
     let firm = Firm::open("").await;
     let ada = firm.rider("ada", PHONE).await;
-    let token = firm.sign_in(&ada, 1).await;
-    firm.operate(&format!("PUT /v1/riders/{ada}/ban"), json!({ "for_s": 600 })).await;
-    let booking = crate::support::new_booking(40.75, -73.98);
-    assert_eq!(firm.send(&token, "POST /v1/bookings", booking).await.1["code"], "RIDER_BANNED");
+    let user = firm.sign_in(&ada, 1).await;
+    firm.operator().put(&format!("/v1/riders/{ada}/ban"), &json!({ "for_s": 600 })).await.ok();
+    let booking = booking_body((40.75, -73.98));
+    assert_eq!(user.post("/v1/bookings", &booking).await.json["code"], "RIDER_BANNED");
     firm.node.stop().await;
 }
 
@@ -197,34 +197,33 @@ async fn a_ban_acts_on_a_token_that_is_still_valid() {
 async fn the_token_of_staff_follows_the_document_at_once() {
     let firm = Firm::open("").await;
     firm.employ(&[("pat", "operator")]).await;
-    let token = firm.sign_in("pat", 1).await;
+    let user = firm.sign_in("pat", 1).await;
     let unused = firm.reveal("pat").await;
     assert!(unused.starts_with(&format!("{PUBLIC_URL}/console/#invite=pat.")), "{unused}");
-    let bearer = format!("Bearer {token}");
-    let headers = [("authorization", bearer.as_str())];
-    let stream = request(firm.node.http(), "GET", "/v1/live?layers=nodes", &headers, "").await;
+
+    let stream = user.request("GET /v1/live?layers=nodes").stream().await;
     assert_eq!(stream.status(), 200);
 
     firm.employ(&[("pat", "dispatcher")]).await;
-    assert_eq!(firm.status(&token, "GET /v1/cluster", json!(null)).await, 401);
-    assert_eq!(request(firm.node.sos(), "GET", "/v1/sos", &headers, "").await.status(), 401);
-    assert!(tokio::time::timeout(TIMEOUT, stream.text()).await.is_ok(), "the stream goes on");
-    let (_, renewed) = firm.renew("pat", 1).await;
+    user.get("/v1/cluster").await.expect(401);
+    user.at(firm.node.sos.address).get("/v1/sos").await.expect(401);
+    assert!(tokio::time::timeout(WITHIN, stream.text()).await.is_ok(), "the stream goes on");
+    let renewed = firm.renew("pat", 1).await.json;
     assert_eq!(renewed["role"], "dispatcher");
     let minutes = (renewed["expires_at_ms"].as_u64().unwrap() - firm.now_ms()).div_ceil(60_000);
     assert_eq!(minutes, 15);
-    let token = text(&renewed["token"]);
-    assert_eq!(firm.status(&token, "GET /v1/cluster", json!(null)).await, 200);
+    let user = firm.node.with_token(&text(&renewed["token"]));
+    user.get("/v1/cluster").await.expect(200);
 
     firm.employ(&[]).await;
-    assert_eq!(firm.status(&token, "GET /v1/cluster", json!(null)).await, 401);
-    assert_eq!(firm.renew("pat", 1).await.0, 401);
+    user.get("/v1/cluster").await.expect(401);
+    firm.renew("pat", 1).await.expect(401);
     // Long after, another person gets the id.
     for role in ["support", "accountant", "support", "accountant", "operator"] {
         firm.employ(&[("pat", role)]).await;
     }
-    assert_eq!(firm.renew("pat", 1).await.0, 401);
-    assert_eq!(firm.status("", "POST /v1/tokens", redeeming(&unused, 2)).await, 401);
+    firm.renew("pat", 1).await.expect(401);
+    firm.node.post("/v1/tokens", &redeeming(&unused, 2)).await.expect(401);
     firm.sign_in("pat", 3).await;
     firm.node.stop().await;
 }
@@ -244,9 +243,8 @@ async fn the_staff_has_only_the_roles_of_people_and_plain_ids() {
         ),
     ] {
         let new = json!({ "version": 0, "body": { "members": members } });
-        let operator = firm.token("operator", "root");
-        let (status, problem) = firm.send(&operator, "PUT /v1/documents/staff", new).await;
-        assert!(status == 400 && text(&problem["detail"]).contains(field), "{problem}");
+        let operator = firm.operator();
+        operator.put("/v1/documents/staff", &new).await.refused(400, field);
     }
     firm.node.stop().await;
 }
@@ -258,7 +256,7 @@ async fn no_role_below_the_operator_can_sign_in_as_another_person() {
     let ada = firm.rider("ada", PHONE).await;
     let (pat, sam) = (firm.sign_in("pat", 1).await, firm.sign_in("sam", 2).await);
     let promotion = json!({ "members": [{ "id": "pat", "name": "Pat", "role": "operator" }] });
-    for token in [&pat, &sam, &firm.token("gateway", "edge"), &firm.token("rider", &ada)] {
+    for user in [&pat, &sam, &firm.user("gateway", "edge"), &firm.user("rider", &ada)] {
         for (what, body) in [
             ("POST /v1/invitations", json!({ "person": ada, "reveal": true })),
             ("POST /v1/invitations", json!({ "person": "boss", "reveal": true })),
@@ -271,25 +269,24 @@ async fn no_role_below_the_operator_can_sign_in_as_another_person() {
             ("GET /v1/documents/staff/history", json!(null)),
             ("PUT /v1/documents/staff", json!({ "version": 1, "body": promotion })),
         ] {
-            assert_eq!(firm.status(token, what, body).await, 403, "{what}");
+            user.send(what, &body).await.expect(403);
         }
     }
 
     // A dispatcher invites, and support changes numbers. Neither does both.
     let change = format!("PATCH /v1/riders/{ada}");
-    for headers in [&[][..], &[("x-user-id", ada.as_str())]] {
+    for user in [&pat, &pat.as_rider(&ada)] {
         for phone in [json!(THIEF), json!(null)] {
-            let (status, _) =
-                firm.send_with(&pat, headers, &change, json!({ "phone": phone })).await;
-            assert_eq!(status, 403, "{phone} with {headers:?}");
+            user.send(&change, &json!({ "phone": phone })).await.expect(403);
         }
     }
-    firm.ok(&pat, &change, json!({ "name": "Ada Lind", "phone": PHONE })).await;
-    let foreign = [("x-forwarded-host", "evil.example"), ("host", "evil.example")];
-    firm.send_with(&pat, &foreign, "POST /v1/invitations", json!({ "person": ada })).await;
+    pat.send(&change, &json!({ "name": "Ada Lind", "phone": PHONE })).await.ok();
+    let foreign =
+        pat.with_header("x-forwarded-host", "evil.example").with_header("host", "evil.example");
+    foreign.post("/v1/invitations", &json!({ "person": ada })).await;
     firm.sms(PHONE, &format!(" {PUBLIC_URL}/ride/")).await;
-    firm.ok(&sam, &change, json!({ "phone": THIEF })).await;
-    assert_eq!(firm.status(&sam, "POST /v1/invitations", json!({ "person": ada })).await, 403);
+    sam.send(&change, &json!({ "phone": THIEF })).await.ok();
+    sam.post("/v1/invitations", &json!({ "person": ada })).await.expect(403);
     assert_eq!(firm.sent.lock().len(), 1);
     firm.node.stop().await;
 }
@@ -298,24 +295,24 @@ async fn no_role_below_the_operator_can_sign_in_as_another_person() {
 async fn a_phone_number_leads_to_no_account_but_that_of_its_owner() {
     let firm = Firm::open("").await;
     // A dispatcher registers the subject of a future customer with their own number.
-    let pat = firm.token("dispatcher", "pat");
+    let pat = firm.user("dispatcher", "pat");
     let early = json!({ "name": "bob", "external_id": "bob", "phone": THIEF });
-    let bob = text(&firm.ok(&pat, "POST /v1/riders", early).await["rider_id"]);
-    assert_eq!(firm.status(&pat, "POST /v1/invitations", json!({ "person": bob })).await, 403);
+    let bob = pat.post("/v1/riders", &early).await.text("rider_id");
+    pat.post("/v1/invitations", &json!({ "person": bob })).await.expect(403);
     assert!(firm.sent.lock().is_empty());
 
     // A rider takes the number of another caller, to get their bookings.
     let eve = firm.rider("eve", THIEF).await;
-    let (token, change) = (firm.sign_in(&eve, 1).await, format!("PATCH /v1/riders/{eve}"));
-    assert_eq!(firm.status(&token, &change, json!({ "phone": PHONE })).await, 403);
-    firm.ok(&token, &change, json!({ "name": "Eve", "phone": THIEF })).await;
+    let (user, change) = (firm.sign_in(&eve, 1).await, format!("PATCH /v1/riders/{eve}"));
+    user.send(&change, &json!({ "phone": PHONE })).await.expect(403);
+    user.send(&change, &json!({ "name": "Eve", "phone": THIEF })).await.ok();
 
     // An invitation has gone to a mistyped number, which the office then corrects.
     let ada = firm.rider("ada", THIEF).await;
-    firm.ok(&pat, "POST /v1/invitations", json!({ "person": ada })).await;
+    pat.post("/v1/invitations", &json!({ "person": ada })).await.ok();
     let astray = firm.sms(THIEF, &ada).await;
-    firm.operate(&format!("PATCH /v1/riders/{ada}"), json!({ "phone": PHONE })).await;
-    assert_eq!(firm.status("", "POST /v1/tokens", redeeming(&astray, 2)).await, 401);
+    firm.operator().patch(&format!("/v1/riders/{ada}"), &json!({ "phone": PHONE })).await.ok();
+    firm.node.post("/v1/tokens", &redeeming(&astray, 2)).await.expect(401);
     firm.node.stop().await;
 }
 
@@ -324,28 +321,27 @@ async fn a_cluster_without_the_document_has_no_staff() {
     // Both have the same keys, as regions do.
     let (home, other) = tokio::join!(Firm::open(""), Firm::open(""));
     home.employ(&[("pat", "operator")]).await;
-    let token = home.sign_in("pat", 1).await;
-    assert_eq!(other.status(&token, "GET /v1/cluster", json!(null)).await, 401);
-    home.operate("PUT /v1/documents/off.surge", json!({ "body": true })).await;
-    assert_eq!(home.status(&token, "GET /v1/cluster", json!(null)).await, 200);
+    let user = home.sign_in("pat", 1).await;
+    user.at(other.node.address).get("/v1/cluster").await.expect(401);
+    home.operator().put("/v1/documents/off.surge", &json!({ "body": true })).await.ok();
+    user.get("/v1/cluster").await.expect(200);
     tokio::join!(home.node.stop(), other.node.stop());
 }
 
 #[tokio::test]
 async fn invitations_cannot_pump_sms() {
     let firm = Firm::open("").await;
-    let pat = firm.token("dispatcher", "pat");
-    let invite =
-        async |rider| firm.send(&pat, "POST /v1/invitations", json!({ "person": rider })).await;
+    let pat = firm.user("dispatcher", "pat");
+    let invite = async |rider| pat.post("/v1/invitations", &json!({ "person": rider })).await;
     let ada = firm.rider("ada", PHONE).await;
     for _ in 0..5 {
-        assert_eq!(invite(ada.clone()).await.0, 201);
+        invite(ada.clone()).await.expect(201);
     }
-    firm.operate(&format!("DELETE /v1/logins/{ada}"), json!(null)).await;
-    let (status, sixth) = invite(ada.clone()).await;
-    assert!(status == 429 && sixth["retry_after_ms"].as_u64() > Some(23 * 3_600_000), "{sixth}");
+    firm.operator().delete(&format!("/v1/logins/{ada}")).await.ok();
+    let sixth = invite(ada.clone()).await.expect(429).json;
+    assert!(sixth["retry_after_ms"].as_u64() > Some(23 * 3_600_000), "{sixth}");
     let satellite = firm.rider("far", "+881612345678").await;
-    assert_eq!(invite(satellite).await.0, 400);
+    invite(satellite).await.expect(400);
     assert_eq!(firm.sent.lock().len(), 5);
 
     // A dispatcher can register any number of riders.

@@ -1,18 +1,17 @@
 //! Tests of host names that move, with a name server that the test controls.
 
-use crate::support::{Disks, config, environment, insist, own_address, request, rider, until};
+use crate::support::{Disks, SLOW_ELECTIONS, TestNode, config, environment};
 use connectors::stream::BoxStream;
 use futures_util::future::{BoxFuture, join_all};
 use membership::{Address, Datagrams};
-use node::clock::SystemClock;
+use node::NodeDeps;
 use node::net::{Listener, Net, Tcp};
-use node::{Node, NodeDeps};
 use parking_lot::Mutex;
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use testkit::{free_address, until};
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 
@@ -32,14 +31,14 @@ impl NameServer {
         at: SocketAddr,
         disks: &Disks,
         generation: u64,
-    ) -> Node {
+    ) -> TestNode {
         let flags = format!(
             "--seeds a:1,b:1,c:1 --peer {at} --peer-advertised {host}:1 --http 127.0.0.1:0 \
-             --partitions 4 --cluster-key 0123456789abcdef"
+             --partitions 4 --cluster-key 0123456789abcdef {SLOW_ELECTIONS}"
         );
-        let usual = environment(Arc::new(SystemClock::new()), None, disks, generation);
+        let usual = environment(disks, generation);
         let deps = NodeDeps { net: Arc::clone(self) as Arc<dyn Net>, ..usual };
-        Node::start(config(&flags).unwrap(), deps).await.unwrap()
+        TestNode::start(config(&flags).unwrap(), deps).await
     }
 }
 
@@ -63,11 +62,11 @@ impl Net for NameServer {
 }
 
 /// Waits until every node is ready, and has each member at its present address.
-async fn until_together(nodes: &[Node], places: [SocketAddr; 3]) {
+async fn until_together(nodes: &[TestNode], places: [SocketAddr; 3]) {
     for node in nodes {
-        until("all know the addresses", || async {
-            node.membership().view().members().iter().map(|member| member.peer).eq(places)
-                && request(node.http(), "GET", "/readyz", &[], "").await.status() == 200
+        until("all know the addresses", async || {
+            node.inner.membership().view().members().iter().map(|member| member.peer).eq(places)
+                && node.get("/readyz").await.status == 200
         })
         .await;
     }
@@ -80,30 +79,29 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
     let start_all = async |places: [SocketAddr; 3], generation| {
         join_all((0..3).map(|n| names.start(HOSTS[n], places[n], &disks[n], generation))).await
     };
-    let first = HOSTS.map(|_| own_address());
+    let first = HOSTS.map(|_| free_address());
     HOSTS.iter().zip(first).for_each(|(host, at)| names.set(host, at));
     let nodes = start_all(first, 1).await;
     until_together(&nodes, first).await;
-    let path = format!("/v1/riders/{}", rider(nodes[0].http(), "ada").await);
-    join_all(nodes.into_iter().map(Node::stop)).await;
+    let path = format!("/v1/riders/{}", nodes[0].rider("ada").await);
+    join_all(nodes.into_iter().map(TestNode::stop)).await;
 
     // All three move. Their names follow only after they have started, as with a cache.
-    let second = HOSTS.map(|_| own_address());
+    let second = HOSTS.map(|_| free_address());
     let nodes = start_all(second, 2).await;
-    let ready: Value =
-        request(nodes[0].http(), "GET", "/readyz", &[], "").await.json().await.unwrap();
+    let ready = nodes[0].get("/readyz").await.json;
     assert!(ready["reasons"][0].as_str().unwrap().contains("misses n2, n3"), "{ready}");
     HOSTS.iter().zip(second).for_each(|(host, at)| names.set(host, at));
     until_together(&nodes, second).await;
-    assert_eq!(insist(nodes[1].http(), "GET", &path, &[], Value::Null).await.0, 200);
+    nodes[1].get(&path).await.expect(200);
     for disks in &disks {
-        until("the addresses are stored", || async { disks.last_addresses() == second }).await;
+        until("the addresses are stored", async || disks.last_addresses() == second).await;
     }
-    join_all(nodes.into_iter().map(Node::stop)).await;
+    join_all(nodes.into_iter().map(TestNode::stop)).await;
 
     names.0.lock().clear();
     let nodes = start_all(second, 3).await;
     until_together(&nodes, second).await;
-    assert_eq!(insist(nodes[2].http(), "GET", &path, &[], Value::Null).await.0, 200);
-    join_all(nodes.into_iter().map(Node::stop)).await;
+    nodes[2].get(&path).await.expect(200);
+    join_all(nodes.into_iter().map(TestNode::stop)).await;
 }

@@ -1,25 +1,20 @@
 //! Rides that are paid by card or in cash, from the booking to the accounts. The payment service is
 //! in memory.
 
-use crate::backup::{accepted, steps};
-use crate::support::{
-    ClockAhead, accept, complete, driver, get, insist, new_booking, rider, solo_by, solo_with,
-    text, until,
-};
+use crate::support::{Disks, TestNode, environment, solo_in, solo_with_clock};
 use actors::payments::provider::{
     Checkout, Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError,
     Setup, StatementPage, StatementQuery,
 };
 use ledger::BoxFuture;
-use node::Node;
+use node::NodeDeps;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, Failure, RefundState, Returned};
-use proto::units::Clock;
 use proto::{PaymentId, RiderId};
 use serde_json::{Value, json};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use testkit::{Client, Response, booking_body, text, until};
 
 const HERE: (f64, f64) = (40.7501, -73.98);
 
@@ -176,8 +171,8 @@ impl Provider for Bank {
 
 /// A city whose rides are paid by card or in cash, with a driver and a rider.
 struct City {
-    node: Node,
-    at: SocketAddr,
+    node: TestNode,
+    as_ada: Client,
     bank: Arc<Bank>,
     ada: String,
     dee: String,
@@ -186,50 +181,41 @@ struct City {
 impl City {
     async fn start() -> Self {
         let bank = Arc::new(Bank::default());
-        let node = solo_with(Arc::clone(&bank) as Arc<dyn Provider>).await;
-        let at = node.http();
+        let provider = Some(Arc::clone(&bank) as Arc<dyn Provider>);
+        let node = solo_in("", NodeDeps { provider, ..environment(&Disks::default(), 1) }).await;
         // Rides end as soon as they begin, which staff would have to review.
         let set = json!({ "payment_methods": ["CARD", "CASH"], "top_speed_kmh": 0 });
         let set = json!({ "version": 0, "set": set });
-        assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
-        let ada = rider(at, "ada").await;
-        let dee = driver(at, "dee", HERE.0, HERE.1).await;
-        Self { node, at, bank, ada, dee }
-    }
-
-    async fn get(&self, path: &str) -> Value {
-        get(self.at, path).await
-    }
-
-    /// Sends a change for ada. Returns the status, and the code of a refusal.
-    async fn change(&self, method: &str, path: &str, body: Value) -> (u16, Value) {
-        insist(self.at, method, path, &[("x-user-id", &self.ada)], body).await
+        node.patch("/v1/policy", &set).await.expect(200);
+        let ada = node.rider("ada").await;
+        let dee = node.free_driver("dee", HERE).await;
+        Self { as_ada: node.as_rider(&ada), node, bank, ada, dee }
     }
 
     async fn save_card(&self) {
         let path = format!("/v1/riders/{}/card", self.ada);
-        let (status, setup) = self.change("POST", &path, Value::Null).await;
-        assert_eq!((status, &setup["client_secret"]), (201, &json!("secret")));
-        let early = self.change("PUT", &path, json!({ "setup": "seti_2" })).await;
-        assert_eq!((early.0, &early.1["code"]), (409, &json!("CARD_NOT_READY")));
-        let (status, ada) = self.change("PUT", &path, json!({ "setup": setup["setup"] })).await;
-        assert_eq!((status, &ada["card"]["last4"]), (200, &json!("4242")));
+        let setup = self.as_ada.post(&path, &Value::Null).await.expect(201).json;
+        assert_eq!(setup["client_secret"], "secret");
+        self.as_ada.put(&path, &json!({ "setup": "seti_2" })).await.problem(409, "CARD_NOT_READY");
+        let ada =
+            self.as_ada.put(&path, &json!({ "setup": setup["setup"] })).await.expect(200).json;
+        assert_eq!(ada["card"]["last4"], "4242");
     }
 
-    async fn book(&self) -> (u16, Value) {
-        self.change("POST", "/v1/bookings", new_booking(HERE.0, HERE.1)).await
+    async fn book(&self) -> Response {
+        self.as_ada.post("/v1/bookings", &booking_body(HERE)).await
     }
 
-    async fn book_in_cash(&self) -> (u16, Value) {
-        let mut new_booking = new_booking(HERE.0, HERE.1);
+    async fn book_in_cash(&self) -> Response {
+        let mut new_booking = booking_body(HERE);
         new_booking["payment_method"] = "CASH".into();
-        self.change("POST", "/v1/bookings", new_booking).await
+        self.as_ada.post("/v1/bookings", &new_booking).await
     }
 
     /// Drives ada, who pays by card. Returns the ended trip.
     async fn ride(&self) -> Value {
-        let (status, booking) = self.book().await;
-        assert_eq!((status, &booking["payment_method"]), (201, &json!("CARD")), "{booking}");
+        let booking = self.book().await.expect(201).json;
+        assert_eq!(booking["payment_method"], "CARD", "{booking}");
         let trip = self.drive().await;
         assert_eq!(trip["payment_status"], "PROCESSING", "{trip}");
         trip
@@ -237,8 +223,8 @@ impl City {
 
     /// Drives ada, who pays in cash. Returns the ended trip.
     async fn ride_in_cash(&self) -> Value {
-        let (status, booking) = self.book_in_cash().await;
-        assert_eq!((status, &booking["payment_method"]), (201, &json!("CASH")), "{booking}");
+        let booking = self.book_in_cash().await.expect(201).json;
+        assert_eq!(booking["payment_method"], "CASH", "{booking}");
         let trip = self.drive().await;
         let due = (&trip["payment_method"], &trip["payment_status"], &trip["payment_id"]);
         assert_eq!(due, (&json!("CASH"), &json!("PENDING"), &Value::Null));
@@ -246,28 +232,23 @@ impl City {
     }
 
     /// Reports whether the driver got the cash for a trip.
-    async fn reports(&self, trip: &Value, paid: bool) -> (u16, Value) {
-        let path = format!("/v1/trips/{}/cash", text(&trip["trip_id"]));
-        let me = [("x-driver-id", self.dee.as_str())];
-        insist(self.at, "POST", &path, &me, json!({ "paid": paid })).await
+    async fn reports(&self, trip: &Value, paid: bool) -> Response {
+        self.node
+            .try_step(&self.dee, &text(&trip["trip_id"]), "cash", &json!({ "paid": paid }))
+            .await
     }
 
     /// Accepts the offer of ada's booking, and drives.
     async fn drive(&self) -> Value {
-        let mut trip = accept(self.at, &self.dee).await;
-        let me = [("x-driver-id", self.dee.as_str())];
-        for step in ["start", "end"] {
-            let path = format!("/v1/trips/{}/{step}", text(&trip["trip_id"]));
-            (_, trip) = insist(self.at, "POST", &path, &me, json!({})).await;
-        }
-        trip
+        let trip = self.node.accept(&self.dee).await;
+        self.node.step(&self.dee, &trip, &["start"]).await;
+        self.node.try_step(&self.dee, &trip, "end", &json!({})).await.ok()
     }
 
     /// Waits until a payment has this status.
     async fn payment(&self, trip: &Value, status: &str) -> (String, Value) {
         let path = format!("/v1/payments/{}", text(&trip["payment_id"]));
-        until(status, || async { self.get(&path).await["status"] == status }).await;
-        let payment = self.get(&path).await;
+        let payment = self.node.becomes(&path, "status", status).await;
         (path, payment)
     }
 }
@@ -277,19 +258,16 @@ async fn a_rider_whose_card_the_service_refuses_is_not_asked_to_try_again() {
     let city = City::start().await;
     city.bank.0.lock().refuses = true;
     let path = format!("/v1/riders/{}/card", city.ada);
-    let (status, problem) = city.change("POST", &path, Value::Null).await;
-    let said = (status, &problem["code"], &problem["retryable"]);
-    assert_eq!(said, (409, &json!("CARD_NOT_READY"), &json!(false)), "{problem}");
+    city.as_ada.post(&path, &Value::Null).await.problem(409, "CARD_NOT_READY");
     city.node.stop().await;
 }
 
 #[tokio::test]
 async fn a_ride_is_charged_once_although_the_response_is_lost() {
     let city = City::start().await;
-    let City { at, bank, ada, dee, .. } = &city;
-    let (status, problem) = city.book().await;
-    assert_eq!((status, &problem["code"]), (402, &json!("CARD_MISSING")));
-    assert_eq!(city.get(&format!("/v1/riders/{ada}/can_book")).await["code"], "CARD_MISSING");
+    let City { node, bank, ada, dee, .. } = &city;
+    city.book().await.problem(402, "CARD_MISSING");
+    assert_eq!(city.node.read(&format!("/v1/riders/{ada}/can_book")).await["code"], "CARD_MISSING");
     city.save_card().await;
     let trip = city.ride().await;
     let total = trip["fare"]["total_minor"].as_u64().unwrap();
@@ -298,59 +276,54 @@ async fn a_ride_is_charged_once_although_the_response_is_lost() {
     assert_eq!(bank.0.lock().charges, [total]);
 
     let trip_path = format!("/v1/trips/{}", text(&trip["trip_id"]));
-    assert_eq!(city.get(&trip_path).await["payment_status"], "PAID");
-    let receipt = city.get(&format!("{trip_path}/receipt")).await;
+    assert_eq!(city.node.read(&trip_path).await["payment_status"], "PAID");
+    let receipt = city.node.read(&format!("{trip_path}/receipt")).await;
     assert_eq!(receipt["payment_status"], "PAID");
     let booking = format!("/v1/bookings/{}", text(&trip["booking_id"]));
-    assert_eq!(city.get(&booking).await["status"], "PAID");
+    assert_eq!(city.node.read(&booking).await["status"], "PAID");
     // A busy node lists a booking without what it cost.
     let bookings = format!("/v1/riders/{ada}/bookings");
-    until("the list has what the ride cost", || async {
-        city.get(&bookings).await["bookings"][0]["total_minor"] == total
+    until("the list has what the ride cost", async || {
+        city.node.read(&bookings).await["bookings"][0]["total_minor"] == total
     })
     .await;
-    assert_eq!(city.get(&bookings).await["bookings"][0]["status"], "PAID");
+    assert_eq!(city.node.read(&bookings).await["bookings"][0]["status"], "PAID");
 
     // The driver is paid when they are free again.
     let driver = format!("/v1/drivers/{dee}");
-    let balance = || async { city.get(&driver).await["balances"][0]["balance_minor"].clone() };
-    until("the driver has the earnings", || async { balance().await == receipt["driver_minor"] })
-        .await;
+    let balance = async || city.node.read(&driver).await["balances"][0]["balance_minor"].clone();
+    until("the driver has the earnings", async || balance().await == receipt["driver_minor"]).await;
     for (who, sum) in
         [(&driver, &receipt["driver_minor"]), (&format!("/v1/riders/{ada}"), &json!(total))]
     {
-        let days = city.get(&format!("{who}/totals?days=2&time_zone=Europe/Berlin")).await;
+        let days = city.node.read(&format!("{who}/totals?days=2&time_zone=Europe/Berlin")).await;
         assert_eq!(&days["days"][1]["totals"][0]["total_minor"], sum, "{days}");
     }
 
     let refunds = format!("{payment}/refunds");
     let part = json!({ "amount_minor": 100, "reason": "late" });
-    let (status, _) = insist(*at, "POST", &refunds, &[], part.clone()).await;
-    assert_eq!(status, 400, "a refund needs a key");
+    let without_key = node.request(&format!("POST {refunds}")).json(&part);
+    without_key.send_as_is().await.refused(400, "Idempotency-Key");
     for _ in 0..2 {
-        let key = [("idempotency-key", "one")];
-        let (status, refund) = insist(*at, "POST", &refunds, &key, part.clone()).await;
-        assert_eq!(
-            (status, &refund["refund"], &refund["status"]),
-            (201, &json!(1), &json!("REFUNDED"))
-        );
+        let refund = node.with_key("one").post(&refunds, &part).await.expect(201).json;
+        assert_eq!((&refund["refund"], &refund["status"]), (&json!(1), &json!("REFUNDED")));
     }
     let all = json!({ "amount_minor": total });
-    let (status, problem) = insist(*at, "POST", &refunds, &[("idempotency-key", "two")], all).await;
-    assert_eq!((status, &problem["code"]), (409, &json!("REFUND_TOO_LARGE")));
+    node.with_key("two").post(&refunds, &all).await.problem(409, "REFUND_TOO_LARGE");
     assert_eq!(bank.0.lock().refunds, [(1, 100)]);
-    assert_eq!(city.get(&payment).await["refunded_minor"], 100);
-    assert_eq!(city.get(&format!("{trip_path}/receipt")).await["refunded_minor"], 100);
-    let days = city.get(&format!("/v1/riders/{ada}/totals?days=2&time_zone=Europe/Berlin")).await;
+    assert_eq!(city.node.read(&payment).await["refunded_minor"], 100);
+    assert_eq!(city.node.read(&format!("{trip_path}/receipt")).await["refunded_minor"], 100);
+    let days =
+        city.node.read(&format!("/v1/riders/{ada}/totals?days=2&time_zone=Europe/Berlin")).await;
     assert_eq!(days["days"][1]["totals"][0]["refunded_minor"], 100, "{days}");
 
     let payout = json!({ "kind": "PAYOUT", "amount_minor": 50, "currency": "EUR" });
     let path = format!("{driver}/adjustments");
-    let (status, after) = insist(*at, "POST", &path, &[("idempotency-key", "x")], payout).await;
+    let Response { status, json: after, .. } = node.with_key("x").post(&path, &payout).await;
     let left = receipt["driver_minor"].as_i64().unwrap() - 50;
     assert_eq!((status, &after["balances"][0]["balance_minor"]), (201, &json!(left)));
 
-    let accounts = complete(*at, "GET", "/v1/books", Value::Null).await;
+    let accounts = node.complete("GET /v1/books", &Value::Null).await;
     let sums = |partition: &Value| -> i64 {
         let sums = partition["sums"].as_array().unwrap().iter();
         sums.map(|sum| sum["sum_minor"].as_i64().unwrap()).sum()
@@ -375,10 +348,8 @@ async fn a_repeated_request_gets_the_result_of_its_own_refund_after_later_ones()
     let (payment, _) = city.payment(&trip, "PAID").await;
     let path = format!("{payment}/refunds");
     let refund = async |key: &str, minor: u64| {
-        let key = [("idempotency-key", key)];
         let part = json!({ "amount_minor": minor });
-        let (status, refund) = insist(city.at, "POST", &path, &key, part).await;
-        assert_eq!(status, 201, "{refund}");
+        let refund = city.node.with_key(key).post(&path, &part).await.expect(201).json;
         json!([refund["refund"], refund["amount_minor"], refund["status"]])
     };
     city.bank.0.lock().refuses = true;
@@ -401,30 +372,31 @@ async fn after_a_decline_the_rider_pays_before_the_next_booking() {
     let trip = city.ride().await;
     let (payment, failed) = city.payment(&trip, "FAILED").await;
     assert_eq!(failed["reason"], "CARD_DECLINED");
-    let (status, problem) = city.book().await;
-    assert_eq!((status, &problem["code"]), (402, &json!("PAYMENT_DUE")));
-    let ada = city.get(&format!("/v1/riders/{}", city.ada)).await;
+    city.book().await.problem(402, "PAYMENT_DUE");
+    let ada = city.node.read(&format!("/v1/riders/{}", city.ada)).await;
     assert_eq!(ada["unpaid_payment_ids"], json!([trip["payment_id"]]));
 
-    let bob = rider(city.at, "bob").await;
+    let bob = city.node.rider("bob").await;
     let pay = format!("{payment}/pay");
-    let (status, _) = insist(city.at, "POST", &pay, &[("x-user-id", &bob)], json!({})).await;
-    assert_eq!(status, 403, "another rider does not pay with ada's card");
+    assert_eq!(
+        city.node.as_rider(&bob).post(&pay, &json!({})).await.status,
+        403,
+        "another rider does not pay with ada's card"
+    );
     for (method, path) in [("GET", payment.clone()), ("POST", format!("{payment}/look-up"))] {
-        let seen = insist(city.at, method, &path, &[("x-user-id", &bob)], Value::Null).await;
-        assert_eq!(seen.0, 403, "another rider does not see {}", seen.1);
+        let seen = city.node.as_rider(&bob).send(&format!("{method} {path}"), &Value::Null).await;
+        assert_eq!(seen.status, 403, "another rider does not see {}", seen.text);
     }
-    let (status, declined) = city.change("POST", &pay, json!({})).await;
-    assert_eq!((status, &declined["status"]), (200, &json!("FAILED")));
+    let declined = city.as_ada.post(&pay, &json!({})).await.expect(200).json;
+    assert_eq!(declined["status"], "FAILED");
 
     city.bank.0.lock().declines = false;
     // The response to this charge is lost, so the payment may still be processing.
-    assert_eq!(city.change("POST", &pay, json!({})).await.0, 200);
+    city.as_ada.post(&pay, &json!({})).await.expect(200);
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges.len(), 1);
-    let (status, problem) = city.change("POST", &pay, json!({})).await;
-    assert_eq!((status, &problem["code"]), (409, &json!("PAYMENT_SETTLED")));
-    assert_eq!(city.book().await.0, 201);
+    city.as_ada.post(&pay, &json!({})).await.problem(409, "PAYMENT_SETTLED");
+    city.book().await.expect(201);
     city.node.stop().await;
 }
 
@@ -437,13 +409,13 @@ async fn a_lost_response_after_an_authentication_delays_the_result_by_seconds() 
     let (payment, _) = city.payment(&trip, "FAILED").await;
     city.bank.0.lock().declines = false;
     city.bank.0.lock().authenticates = true;
-    let (status, requested) = city.change("POST", &format!("{payment}/pay"), json!({})).await;
-    assert_eq!((status, &requested["client_secret"]), (200, &json!("secret")), "{requested}");
+    let requested = city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200).json;
+    assert_eq!(requested["client_secret"], "secret", "{requested}");
 
     city.bank.0.lock().intents[0].1 = IntentState::Succeeded;
     city.bank.0.lock().loses_look_up = true;
-    let (status, shown) = city.change("POST", &format!("{payment}/look-up"), json!({})).await;
-    assert_eq!((status, &shown["status"]), (200, &json!("PROCESSING")), "{shown}");
+    let shown = city.as_ada.post(&format!("{payment}/look-up"), &json!({})).await.expect(200).json;
+    assert_eq!(shown["status"], "PROCESSING", "{shown}");
     // While the payer authenticates, the node itself looks every five minutes only.
     city.payment(&trip, "PAID").await;
     city.node.stop().await;
@@ -457,10 +429,10 @@ async fn a_rider_who_has_removed_the_declined_card_pays_with_a_new_one() {
     let trip = city.ride().await;
     let (payment, _) = city.payment(&trip, "FAILED").await;
     let card = format!("/v1/riders/{}/card", city.ada);
-    assert_eq!(city.change("DELETE", &card, Value::Null).await.0, 200);
+    city.as_ada.delete(&card).await.expect(200);
     city.save_card().await;
     city.bank.0.lock().declines = false;
-    assert_eq!(city.change("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
+    city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200);
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges.len(), 1);
     city.node.stop().await;
@@ -469,48 +441,40 @@ async fn a_rider_who_has_removed_the_declined_card_pays_with_a_new_one() {
 #[tokio::test]
 async fn a_driver_collects_cash_and_owes_the_part_of_the_platform() {
     let city = City::start().await;
-    let City { at, ada, dee, .. } = &city;
+    let City { node, ada, dee, .. } = &city;
     let trip = city.ride_in_cash().await;
     let driver = format!("/v1/drivers/{dee}");
-    let me = [("x-driver-id", dee.as_str())];
-    let active = || insist(*at, "GET", "/v1/trips/active", &me, Value::Null);
-    until("the trip waits for the report", || async {
-        active().await.1["trip_id"] == trip["trip_id"]
+    let active = async || node.as_driver(dee).get("/v1/trips/active").await;
+    until("the trip waits for the report", async || {
+        active().await.json["trip_id"] == trip["trip_id"]
     })
     .await;
-    let (status, paid) = city.reports(&trip, true).await;
-    assert_eq!((status, &paid["payment_status"]), (200, &json!("PAID")), "{paid}");
-    let (status, problem) = city.reports(&trip, false).await;
-    assert_eq!((status, &problem["code"]), (409, &json!("CASH_NOT_DUE")));
+    let paid = city.reports(&trip, true).await.expect(200).json;
+    assert_eq!(paid["payment_status"], "PAID", "{paid}");
+    city.reports(&trip, false).await.problem(409, "CASH_NOT_DUE");
 
-    let receipt = city.get(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
+    let receipt = city.node.read(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
     let said = (&receipt["payment_method"], &receipt["payment_status"]);
     assert_eq!(said, (&json!("CASH"), &json!("PAID")));
-    let booking = city.get(&format!("/v1/bookings/{}", text(&trip["booking_id"]))).await;
+    let booking = city.node.read(&format!("/v1/bookings/{}", text(&trip["booking_id"]))).await;
     assert_eq!(booking["status"], "PAID");
     let total = receipt["total_minor"].as_i64().unwrap();
     let part = receipt["driver_minor"].as_i64().unwrap();
-    let balance = || async { city.get(&driver).await["balances"][0]["balance_minor"].clone() };
-    until("the driver owes the rest", || async { balance().await == part - total }).await;
+    let balance = async || city.node.read(&driver).await["balances"][0]["balance_minor"].clone();
+    until("the driver owes the rest", async || balance().await == part - total).await;
     for (who, sum) in [(&driver, part), (&format!("/v1/riders/{ada}"), total)] {
-        let days = city.get(&format!("{who}/totals?days=1")).await;
+        let days = city.node.read(&format!("{who}/totals?days=1")).await;
         assert_eq!(days["days"][0]["totals"][0]["total_minor"], sum, "{days}");
     }
-    let past = city.get(&format!("{driver}/bookings")).await;
+    let past = city.node.read(&format!("{driver}/bookings")).await;
     assert_eq!(past["bookings"][0]["payment_method"], "CASH", "{past}");
 
     let (payment, _) = city.payment(&paid, "PAID").await;
     let refunds = format!("{payment}/refunds");
-    let key = [("idempotency-key", "one")];
     let part = json!({ "amount_minor": 100 });
-    for (key, body, number) in
-        [(key, &part, 1), ([("idempotency-key", "two")], &json!({}), 2), (key, &part, 1)]
-    {
-        let (status, refund) = insist(*at, "POST", &refunds, &key, body.clone()).await;
-        assert_eq!(
-            (status, &refund["status"], &refund["refund"]),
-            (201, &json!("REFUNDED"), &json!(number))
-        );
+    for (key, body, number) in [("one", &part, 1), ("two", &json!({}), 2), ("one", &part, 1)] {
+        let refund = node.with_key(key).post(&refunds, body).await.expect(201).json;
+        assert_eq!((&refund["status"], &refund["refund"]), (&json!("REFUNDED"), &json!(number)));
     }
     assert!(city.bank.0.lock().intents.is_empty(), "the payment service has no part in it");
     city.node.stop().await;
@@ -519,18 +483,18 @@ async fn a_driver_collects_cash_and_owes_the_part_of_the_platform() {
 #[tokio::test]
 async fn a_driver_collects_no_cash_for_a_ride_that_costs_nothing() {
     let city = City::start().await;
-    let known = city.get("/v1/policy").await;
+    let known = city.node.read("/v1/policy").await;
     let mut tariff = known["policy"]["tariff"].clone();
     for price in ["base_minor", "per_km_minor", "per_minute_minor", "minimum_minor"] {
         tariff[price] = 0.into();
     }
     let free = json!({ "version": known["version"], "set": { "tariff": tariff } });
-    assert_eq!(insist(city.at, "PATCH", "/v1/policy", &[], free).await.0, 200);
-    assert_eq!(city.book_in_cash().await.0, 201);
+    city.node.patch("/v1/policy", &free).await.expect(200);
+    city.book_in_cash().await.expect(201);
     let trip = city.drive().await;
     let due = (&trip["fare"]["total_minor"], &trip["payment_status"], &trip["payment_id"]);
     assert_eq!(due, (&json!(0), &json!("NOTHING_TO_PAY"), &Value::Null), "{trip}");
-    let receipt = city.get(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
+    let receipt = city.node.read(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
     assert_eq!(receipt["payment_status"], "NOTHING_TO_PAY", "{receipt}");
     city.node.stop().await;
 }
@@ -540,35 +504,30 @@ async fn a_rider_who_does_not_pay_in_cash_pays_by_card_before_the_next_booking()
     let city = City::start().await;
     city.save_card().await;
     let trip = city.ride_in_cash().await;
-    let (status, unpaid) = city.reports(&trip, false).await;
-    assert_eq!((status, &unpaid["payment_method"]), (200, &json!("CASH")), "{unpaid}");
+    let unpaid = city.reports(&trip, false).await.expect(200).json;
+    assert_eq!(unpaid["payment_method"], "CASH", "{unpaid}");
     let (payment, failed) = city.payment(&unpaid, "FAILED").await;
     assert_eq!(failed["reason"], "CASH_NOT_PAID");
-    let (status, problem) = city.book_in_cash().await;
-    assert_eq!((status, &problem["code"]), (402, &json!("PAYMENT_DUE")));
+    city.book_in_cash().await.problem(402, "PAYMENT_DUE");
     assert!(city.bank.0.lock().intents.is_empty(), "a driver's word charges no card");
-    assert_eq!(city.change("POST", &format!("{payment}/pay"), json!({})).await.0, 200);
+    city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200);
     city.payment(&unpaid, "PAID").await;
-    assert_eq!(city.book_in_cash().await.0, 201);
+    city.book_in_cash().await.expect(201);
     city.node.stop().await;
 }
 
 #[tokio::test]
 async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_after_a_day() {
-    let clock = Arc::new(ClockAhead::default());
-    let node = solo_by(Arc::clone(&clock) as Arc<dyn Clock>).await;
-    let at = node.http();
+    let (node, clock) = solo_with_clock("").await;
     let set = json!({ "version": 0, "set": { "payment_methods": ["CASH"] } });
-    assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
+    node.patch("/v1/policy", &set).await.expect(200);
     let ada = json!({ "name": "ada", "external_id": "ada", "phone": "+49 30 555 0142" });
-    let ada = text(&insist(at, "POST", "/v1/riders", &[], ada).await.1["rider_id"]);
-    let dee = driver(at, "dee", HERE.0, HERE.1).await;
-    let trip = accepted(at, &ada, &dee).await;
-    steps(at, &dee, &trip, &["start", "end"]).await;
-    let me = [("x-driver-id", dee.as_str())];
+    let ada = node.post("/v1/riders", &ada).await.text("rider_id");
+    let dee = node.free_driver("dee", HERE).await;
+    let trip = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    node.step(&dee, &trip, &["start", "end"]).await;
     let shown = async || {
-        let (status, trip) = insist(at, "GET", "/v1/trips/active", &me, Value::Null).await;
-        assert_eq!(status, 200, "{trip}");
+        let trip = node.as_driver(&dee).read("/v1/trips/active").await;
         (trip["rider"]["phone"].clone(), trip["pickup"]["lat"].clone())
     };
     assert_eq!(shown().await, (json!("+49 30 555 0142"), json!(HERE.0)));
@@ -581,23 +540,22 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
 async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
     let city = City::start().await;
     let trip = city.ride_in_cash().await;
-    assert_eq!(city.reports(&trip, false).await.0, 200);
+    city.reports(&trip, false).await.expect(200);
     let driver = format!("/v1/drivers/{}", city.dee);
-    let money = || async { city.get(&driver).await["balances"][0].clone() };
-    until("the earnings are held", || async { money().await["held_minor"].as_u64() > Some(0) })
-        .await;
+    let money = async || city.node.read(&driver).await["balances"][0].clone();
+    until("the earnings are held", async || money().await["held_minor"].as_u64() > Some(0)).await;
     let held = money().await["held_minor"].clone();
     assert_eq!(money().await["balance_minor"], 0);
-    let holds = complete(city.at, "GET", "/v1/holds", Value::Null).await;
+    let holds = city.node.complete("GET /v1/holds", &Value::Null).await;
     let hold = &holds["holds"][0];
     assert_eq!(
         (&hold["trip_id"], &hold["collected"]),
         (&trip["trip_id"], &json!(false)),
         "{holds}"
     );
-    let unpaid = complete(city.at, "GET", "/v1/payments", Value::Null).await;
+    let unpaid = city.node.complete("GET /v1/payments", &Value::Null).await;
     assert_eq!(unpaid["payments"][0]["trip_id"], trip["trip_id"], "{unpaid}");
-    let past = &city.get(&format!("{driver}/bookings")).await["bookings"][0];
+    let past = &city.node.read(&format!("{driver}/bookings")).await["bookings"][0];
     assert_eq!(
         (&past["payment_method"], &past["cash_paid"]),
         (&json!("CASH"), &json!(false)),
@@ -605,18 +563,15 @@ async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
     );
 
     let adjustments = format!("{driver}/adjustments");
-    let adjust = async |key: &str, body: &Value| {
-        let key = [("idempotency-key", key)];
-        let (status, response) = insist(city.at, "POST", &adjustments, &key, body.clone()).await;
-        (status, response["code"].clone())
-    };
+    let adjust =
+        async |key: &str, body: &Value| city.node.with_key(key).post(&adjustments, body).await;
     let payout = json!({ "kind": "PAYOUT", "amount_minor": held, "currency": "EUR" });
     let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"], "reason": "on camera" });
-    assert_eq!(adjust("1", &payout).await, (409, json!("PAYOUT_TOO_LARGE")));
-    assert_eq!(adjust("2", &release).await.0, 201);
-    assert_eq!(adjust("3", &release).await.1, "HOLD_NOT_FOUND");
-    assert_eq!(adjust("4", &payout).await.0, 201);
-    let listed = city.get(&adjustments).await;
+    adjust("1", &payout).await.problem(409, "PAYOUT_TOO_LARGE");
+    adjust("2", &release).await.expect(201);
+    assert_eq!(adjust("3", &release).await.json["code"], "HOLD_NOT_FOUND");
+    adjust("4", &payout).await.expect(201);
+    let listed = city.node.read(&adjustments).await;
     let kinds: Vec<_> =
         listed["adjustments"].as_array().unwrap().iter().map(|it| &it["kind"]).collect();
     assert_eq!(kinds, ["PAYOUT", "RELEASE"], "{listed}");
@@ -627,13 +582,13 @@ async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
 async fn the_card_of_the_booking_pays_although_the_rider_has_removed_it() {
     let city = City::start().await;
     city.save_card().await;
-    assert_eq!(city.book().await.0, 201);
+    city.book().await.expect(201);
     let card = format!("/v1/riders/{}/card", city.ada);
-    assert_eq!(city.change("DELETE", &card, Value::Null).await.0, 200);
+    city.as_ada.delete(&card).await.expect(200);
     let trip = city.drive().await;
     city.payment(&trip, "PAID").await;
     assert_eq!(city.bank.0.lock().charges, [trip["fare"]["total_minor"].as_u64().unwrap()]);
-    let paid = complete(city.at, "GET", "/v1/bookings?state=PAID", Value::Null).await;
+    let paid = city.node.complete("GET /v1/bookings?state=PAID", &Value::Null).await;
     assert_eq!(paid["bookings"][0]["booking_id"], trip["booking_id"], "{paid}");
     city.node.stop().await;
 }

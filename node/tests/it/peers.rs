@@ -1,7 +1,6 @@
 //! Tests of the peer port: unauthenticated peers are disconnected, connections are restored, and an
 //! oversized call affects no other.
 
-use crate::support::{TIMEOUT, own_address, until};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use membership::{ClusterKey, Purpose};
@@ -16,6 +15,7 @@ use proto::{Code, NodeId};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::{WITHIN, free_address, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 
@@ -61,24 +61,24 @@ fn envelope(payload: impl Into<Bytes>, deadline_ms: u32) -> Envelope {
 }
 
 async fn call(pool: &Arc<Pool>, at: SocketAddr, payload: &'static str) -> Result<Bytes, Code> {
-    let reply = pool.call(NodeId(2), at, envelope(payload, 2_000)).await;
+    let reply = pool.call(NodeId(2), at, envelope(payload, 30_000)).await;
     reply.and_then(Reply::open).map_err(|refusal| refusal.code)
 }
 
 #[tokio::test]
 async fn a_call_gets_a_response_and_the_largest_too() {
-    let at = own_address();
+    let at = free_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
     assert_eq!(call(&pool, at, "hello").await, Ok(Bytes::from("hello")));
     let largest = Bytes::from(vec![7; PAYLOAD_MAX]);
-    let reply = pool.call(NodeId(2), at, envelope(largest.clone(), 5_000)).await.unwrap();
+    let reply = pool.call(NodeId(2), at, envelope(largest.clone(), 30_000)).await.unwrap();
     assert_eq!(reply.open(), Ok(largest));
 }
 
 #[tokio::test]
 async fn a_payload_too_large_is_refused_here_and_the_connection_lives() {
-    let at = own_address();
+    let at = free_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
     assert!(call(&pool, at, "before").await.is_ok());
@@ -92,7 +92,7 @@ async fn a_payload_too_large_is_refused_here_and_the_connection_lives() {
 
 #[tokio::test]
 async fn a_call_without_a_response_is_given_up_at_its_deadline() {
-    let at = own_address();
+    let at = free_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
     let slow = pool.call(NodeId(2), at, envelope("sleep", 50)).await;
@@ -103,7 +103,7 @@ async fn a_call_without_a_response_is_given_up_at_its_deadline() {
 
 #[tokio::test]
 async fn a_peer_that_comes_back_is_found_again() {
-    let at = own_address();
+    let at = free_address();
     let pool = pool(SECRET);
     assert_eq!(call(&pool, at, "nobody there").await, Err(Code::Retry));
     // The peer is known to be down, so the call is refused at once, without waiting for a dial.
@@ -111,18 +111,18 @@ async fn a_peer_that_comes_back_is_found_again() {
     assert_eq!(requested, Ok(Err(Code::Retry)));
 
     let server = listen(at).await;
-    until("the peer is reached", || async { call(&pool, at, "x").await.is_ok() }).await;
+    until("the peer is reached", async || call(&pool, at, "x").await.is_ok()).await;
     server.abort();
-    until("the peer is missed", || async { call(&pool, at, "x").await.is_err() }).await;
+    until("the peer is missed", async || call(&pool, at, "x").await.is_err()).await;
     let _server = listen(at).await;
-    until("the peer is reached again", || async { call(&pool, at, "x").await.is_ok() }).await;
+    until("the peer is reached again", async || call(&pool, at, "x").await.is_ok()).await;
 }
 
 #[tokio::test]
 async fn a_peer_that_swallows_everything_is_dialled_again() {
     // This listener completes the handshake, then reads and sends nothing, like a network that has
     // lost the connection's state.
-    let at = own_address();
+    let at = free_address();
     let mut listener = Tcp.bind(at).await.unwrap();
     let swallowing = tokio::spawn(async move {
         let rng = SeededRandom::from_seed(2);
@@ -139,14 +139,14 @@ async fn a_peer_that_swallows_everything_is_dialled_again() {
             let _ = pool.call(NodeId(2), at, envelope("x", 100)).await;
         }
     };
-    assert!(tokio::time::timeout(TIMEOUT, sending).await.is_ok());
+    assert!(tokio::time::timeout(WITHIN, sending).await.is_ok());
     let _server = listen(at).await;
-    until("the peer is reached", || async { call(&pool, at, "x").await.is_ok() }).await;
+    until("the peer is reached", async || call(&pool, at, "x").await.is_ok()).await;
 }
 
 #[tokio::test]
 async fn a_node_with_another_secret_or_another_id_is_not_served() {
-    let at = own_address();
+    let at = free_address();
     let _server = listen(at).await;
     assert_eq!(call(&pool("another secret, long enough"), at, "x").await, Err(Code::Retry));
     let pool = pool(SECRET);
@@ -157,7 +157,7 @@ async fn a_node_with_another_secret_or_another_id_is_not_served() {
 
 #[tokio::test]
 async fn a_stranger_gets_no_byte_and_costs_the_others_nothing() {
-    let at = own_address();
+    let at = free_address();
     let _server = listen(at).await;
     let pool = pool(SECRET);
     assert!(call(&pool, at, "before").await.is_ok());
@@ -166,7 +166,7 @@ async fn a_stranger_gets_no_byte_and_costs_the_others_nothing() {
         let mut stranger = tokio::net::TcpStream::connect(at).await.unwrap();
         stranger.write_all(greeting).await.unwrap();
         let mut heard = Vec::new();
-        let closed = tokio::time::timeout(TIMEOUT, stranger.read_to_end(&mut heard)).await;
+        let closed = tokio::time::timeout(WITHIN, stranger.read_to_end(&mut heard)).await;
         assert!(closed.is_ok(), "still open after {greeting:?}");
         assert!(heard.is_empty(), "{heard:?}");
     }

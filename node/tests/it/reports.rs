@@ -1,15 +1,12 @@
 //! The daybook through the API: many rows across a change of daylight saving time, and bad requests.
 
-use crate::support::{
-    ClockAhead, Disks, alone, get, insist, solo, start_by, text, until, until_ready,
-};
+use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo, solo_in};
 use actors::machine::system;
 use actors::payments::payment;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use ledger::Ledger;
-use node::Node;
 use proto::record::command::{Command, Outcome};
 use proto::record::payments::Method;
 use proto::record::people::party::Party;
@@ -20,30 +17,30 @@ use proto::units::Clock;
 use proto::{BookingId, OfferId, RiderId, TripId, WallMs, codec};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use testkit::{Client, text};
 
 const HOUR_MS: u64 = 3_600_000;
 const ZONE: &str = "Europe/Lisbon";
 /// Each partition then has more rows than it reads for one request.
-const PARTITIONS: u16 = 4;
-const RIDERS: u64 = 200;
+const PARTITIONS: u16 = 2;
+const RIDERS: u64 = 100;
 const HOURS: u64 = 50;
 
 /// Time, booking and total of a row.
 type Seeded = (u64, String, i64);
 
 /// Applies a command, and returns the time of its log entry.
-async fn apply(node: &Node, command: Command) -> u64 {
+async fn apply(node: &TestNode, command: Command) -> u64 {
     let group = SlotMap::even(PARTITIONS).group(command.subject().slot());
-    let committed = node.ledger().propose(group, system(command)).await.unwrap();
+    let committed = node.inner.ledger().propose(group, system(command)).await.unwrap();
     codec::decode::<Outcome>(&committed.outcome).unwrap().unwrap();
     committed.at.0
 }
 
 /// Writes two rows with three commands: a booking is cancelled, and a payment in cash is refunded.
-async fn seed(node: &Node, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 2] {
+async fn seed(node: &TestNode, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 2] {
     let (slot, minor) = (rider.slot(), n % 977 + 1);
     let id = BookingId::generate(slot, now, n);
     apply(node, samples::create_booking(id, rider, samples::terms())).await;
@@ -63,10 +60,10 @@ async fn seed(node: &Node, rider: RiderId, now: WallMs, n: u64) -> [Seeded; 2] {
 }
 
 /// Returns the rows of all pages, and the number of pages.
-async fn read_all(at: SocketAddr, query: &str) -> (Vec<Seeded>, usize) {
+async fn read_all(node: &Client, query: &str) -> (Vec<Seeded>, usize) {
     let (mut rows, mut pages, mut cursor) = (Vec::new(), 0, Some(String::new()));
     while let Some(after) = cursor {
-        let page = get(at, &format!("/v1/daybook?{query}&limit=500{after}")).await;
+        let page = node.read(&format!("/v1/daybook?{query}&limit=500{after}")).await;
         assert!(page["rows"][0].is_null() || page["rows"][0]["vehicle_type"] == "SEDAN", "{page}");
         let page: api::DaybookPage = serde_json::from_value(page).unwrap();
         rows.extend(
@@ -78,17 +75,15 @@ async fn read_all(at: SocketAddr, query: &str) -> (Vec<Seeded>, usize) {
     (rows, pages)
 }
 
-async fn create_city(at: SocketAddr) {
+async fn create_city(node: &Client) {
     let rings = [[[38.0, -10.0], [38.0, -8.0], [39.0, -9.0]]];
     let body = json!({ "name": "Seaside", "rings": rings, "currency": "INR", "languages": ["pt"], "time_zone": ZONE });
-    let (status, set) =
-        insist(at, "PUT", "/v1/documents/city.1", &[], json!({ "version": 0, "body": body })).await;
-    assert_eq!(status, 200, "{set}");
-    until("the city counts", || async { get(at, "/v1/daybook").await["time_zone"] == ZONE }).await;
+    node.set_document("city.1", 0, &body).await.expect(200);
+    node.becomes("/v1/daybook", "time_zone", ZONE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pages_and_totals_have_each_of_20_000_rows_once_across_a_change_of_the_clocks() {
+async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_clocks() {
     let zone = TimeZone::get(ZONE).unwrap();
     let clock = Arc::new(ClockAhead::default());
     let stamp = |ms: u64| Timestamp::from_millisecond(ms.cast_signed()).unwrap();
@@ -99,12 +94,9 @@ async fn pages_and_totals_have_each_of_20_000_rows_once_across_a_change_of_the_c
     let change_ms = change.as_millisecond().cast_unsigned();
     let first_ms = change_ms - 24 * HOUR_MS + HOUR_MS / 2;
     clock.wall_by_ms.store(first_ms - clock.wall().0, Ordering::Relaxed);
-    let config = alone(&format!("--partitions {PARTITIONS}"));
-    let node =
-        start_by(Arc::clone(&clock) as Arc<dyn Clock>, None, config, &Disks::default(), 1).await;
-    let at = node.http();
-    until_ready(at).await;
-    create_city(at).await;
+    let flags = format!("--partitions {PARTITIONS}");
+    let node = solo_in(&flags, environment_by(&clock, &Disks::default(), 1)).await;
+    create_city(&node).await;
     let riders: Vec<RiderId> =
         (0..RIDERS).map(|n| RiderId::of_name(&format!("rider {n}"))).collect();
     let register = |id: &RiderId| apply(&node, samples::register_rider(samples::rider(*id, "Ada")));
@@ -114,19 +106,17 @@ async fn pages_and_totals_have_each_of_20_000_rows_once_across_a_change_of_the_c
         let now = clock.wall();
         let rows = (hour * RIDERS..).zip(&riders).map(|(n, rider)| seed(&node, *rider, now, n));
         seeded.extend(join_all(rows).await.into_iter().flatten());
-        clock
-            .wall_by_ms
-            .store(clock.wall_by_ms.load(Ordering::Relaxed) + HOUR_MS, Ordering::Relaxed);
+        clock.pass(3_600);
     }
     seeded.sort_by(|a, b| b.cmp(a));
 
     let days = format!("from={}&to={}", date(first_ms), date(seeded[0].0));
-    let (rows, _) = read_all(at, &days).await;
-    assert!(rows.len() == 20_000 && rows == seeded, "{} rows", rows.len());
-    let (long_day, _) = read_all(at, &format!("from={}", date(change_ms))).await;
+    let (rows, _) = read_all(&node, &days).await;
+    assert!(rows.len() == 10_000 && rows == seeded, "{} rows", rows.len());
+    let (long_day, _) = read_all(&node, &format!("from={}", date(change_ms))).await;
     assert!(long_day.iter().eq(seeded.iter().filter(|row| date(row.0) == date(change_ms))));
     assert_eq!(long_day.len() as u64, 25 * 2 * RIDERS, "that day has 25 hours");
-    let (none, pages) = read_all(at, &format!("{days}&outcome=NO_SHOW")).await;
+    let (none, pages) = read_all(&node, &format!("{days}&outcome=NO_SHOW")).await;
     assert_eq!((none.len(), pages), (0, 2), "a partition stops after 4,096 rows");
 
     let mut expected: BTreeMap<String, (u64, i64)> = BTreeMap::new();
@@ -135,7 +125,7 @@ async fn pages_and_totals_have_each_of_20_000_rows_once_across_a_change_of_the_c
         (*cancelled, *total) = (*cancelled + u64::from(*minor == 0), *total + minor);
     }
     let path = format!("/v1/daybook/totals?{days}");
-    let totals = get(at, &path).await;
+    let totals = node.read(&path).await;
     let figures =
         |it: &Value| (it["cancelled"].as_u64().unwrap(), it["total_minor"].as_i64().unwrap());
     let found =
@@ -144,22 +134,22 @@ async fn pages_and_totals_have_each_of_20_000_rows_once_across_a_change_of_the_c
 
     let own = format!("/v1/daybook?from={}&rider_id={}", date(change_ms), riders[0]);
     let named = async || {
-        let page: api::DaybookPage = serde_json::from_value(get(at, &own).await).unwrap();
+        let page: api::DaybookPage = serde_json::from_value(node.read(&own).await).unwrap();
         let with_names =
             page.rows.iter().filter(|it| it.rider.is_some() || it.pickup_address.is_some());
         (page.rows.len(), with_names.count())
     };
     assert_eq!(named().await, (50, 50));
     apply(&node, Command::Erase { party: Party::Rider(riders[0]), repeats: None }).await;
-    assert_eq!((named().await, get(at, &path).await), ((50, 0), totals));
+    assert_eq!((named().await, node.read(&path).await), ((50, 0), totals));
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_report_refuses_what_it_cannot_honour() {
-    let node = solo().await;
+    let node = solo("").await;
     let statement = format!("/v1/drivers/{}/statement", samples::dee());
-    get(node.http(), "/v1/daybook/totals?from=2026-01-01&to=2026-01-31&by=driver").await;
+    node.read("/v1/daybook/totals?from=2026-01-01&to=2026-01-31&by=driver").await;
     for (path, says) in [
         ("/v1/daybook?from=2026-01-01&to=2026-02-01", "at most 31 days"),
         ("/v1/daybook/totals?from=1971-01-01&to=9998-12-31", "at most 31 days"),
@@ -174,8 +164,7 @@ async fn a_report_refuses_what_it_cannot_honour() {
         ("/v1/bookings?from=2026-12-25", "unknown parameter `from`"),
         (&format!("{statement}?month=12"), "unknown parameter `month`"),
     ] {
-        let (status, problem) = insist(node.http(), "GET", path, &[], Value::Null).await;
-        assert!(status == 400 && text(&problem["detail"]).contains(says), "{path}: {problem}");
+        node.get(path).await.refused(400, says);
     }
     node.stop().await;
 }

@@ -1,34 +1,29 @@
 //! Tests of the search for people, bookings and trips, and of what operators see and do.
 
-use crate::support::{complete, insist, new_booking, request, solo, text, until};
+use crate::support::solo;
 use serde_json::{Value, json};
-use std::net::SocketAddr;
+use testkit::{Client, booking_body, text, until};
 
 /// Returns the results of all partitions.
-async fn search(at: SocketAddr, text: &str) -> Value {
-    complete(at, "POST", "/v1/search", json!({ "text": text })).await["results"].take()
+async fn search(node: &Client, text: &str) -> Value {
+    node.complete("POST /v1/search", &json!({ "text": text })).await["results"].take()
 }
 
-async fn register(at: SocketAddr, kind: &str, person: Value) -> String {
-    let (status, person) = insist(at, "POST", &format!("/v1/{kind}s"), &[], person).await;
-    assert_eq!(status, 201, "{person}");
+async fn register(node: &Client, kind: &str, person: Value) -> String {
+    let person = node.post(&format!("/v1/{kind}s"), &person).await.expect(201).json;
     text(&person[format!("{kind}_id")])
 }
 
 #[tokio::test]
 async fn an_operator_finds_people_by_what_they_know_of_them() {
-    let node = solo().await;
-    let at = node.http();
+    let node = solo("").await;
     let ada = json!({ "name": "Ada Lovelace", "external_id": "18151210", "phone": "+1 555 0142" });
-    let ada = register(at, "rider", ada).await;
+    let ada = register(&node, "rider", ada).await;
     let car = json!({ "type": "SEDAN", "plate": "B MW 1234" });
     let dee = json!({ "name": "Dee Lovett", "phone": "+1 815 1210", "vehicle": car });
-    let dee = register(at, "driver", dee).await;
-    let fang = register(at, "rider", json!({ "name": "王芳" })).await;
-    let me = [("x-user-id", ada.as_str())];
-    let (status, booking) =
-        insist(at, "POST", "/v1/bookings", &me, new_booking(40.75, -73.98)).await;
-    assert_eq!(status, 201, "{booking}");
+    let dee = register(&node, "driver", dee).await;
+    let fang = register(&node, "rider", json!({ "name": "王芳" })).await;
+    let booking = node.try_book(&ada, &booking_body((40.75, -73.98))).await.expect(201).json;
     let booking = text(&booking["booking_id"]);
 
     let ada =
@@ -52,7 +47,7 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
         ("rdr_0000000000000", vec![]),
         ("lace", vec![]),
     ] {
-        assert_eq!(search(at, text).await, json!(results), "{text}");
+        assert_eq!(search(&node, text).await, json!(results), "{text}");
     }
 
     for (text, part) in [
@@ -62,28 +57,23 @@ async fn an_operator_finds_people_by_what_they_know_of_them() {
         ("rdr_142", "13 digits"),
         ("trp_142", "26 digits"),
     ] {
-        let body = json!({ "text": text }).to_string();
-        let response = request(at, "POST", "/v1/search", &[], &body).await;
-        assert_eq!(response.status(), 400, "{text}");
-        let problem: Value = response.json().await.unwrap();
-        assert!(problem["detail"].as_str().unwrap().contains(part), "{text}: {problem}");
+        node.post("/v1/search", &json!({ "text": text })).await.refused(400, part);
     }
     node.stop().await;
 }
 
 #[tokio::test]
 async fn a_search_that_finds_too_many_shows_the_first_ones() {
-    let node = solo().await;
-    let at = node.http();
+    let node = solo("").await;
     for n in (0..21).rev() {
-        register(at, "rider", json!({ "name": format!("Robert {n:02}") })).await;
+        register(&node, "rider", json!({ "name": format!("Robert {n:02}") })).await;
     }
     let expected: Vec<String> = (0..20).map(|n| format!("Robert {n:02}")).collect();
     let body = json!({ "text": "robert" });
     // The response says that it lacks results, also if a partition was late.
-    until("the first ones of all partitions are shown", || async {
-        let (status, found) = insist(at, "POST", "/v1/search", &[], body.clone()).await;
-        assert_eq!((status, &found["partial"]), (200, &json!(true)), "{found}");
+    until("the first ones of all partitions are shown", async || {
+        let found = node.post("/v1/search", &body).await.expect(200).json;
+        assert_eq!(found["partial"], true, "{found}");
         let results = found["results"].as_array().unwrap().iter();
         results.map(|result| text(&result["label"])).eq(expected.iter().cloned())
     })
@@ -93,22 +83,21 @@ async fn a_search_that_finds_too_many_shows_the_first_ones() {
 
 #[tokio::test]
 async fn an_operator_sees_why_a_person_is_banned_and_the_person_does_not() {
-    let node = solo().await;
-    let at = node.http();
-    let ada = register(at, "rider", json!({ "name": "ada" })).await;
+    let node = solo("").await;
+    let ada = register(&node, "rider", json!({ "name": "ada" })).await;
     let car = json!({ "type": "SEDAN" });
-    let dee = register(at, "driver", json!({ "name": "dee", "vehicle": car })).await;
+    let dee = register(&node, "driver", json!({ "name": "dee", "vehicle": car })).await;
     for (party, may, header, id) in [
         ("riders", "can_book", "x-user-id", &ada),
         ("drivers", "can_accept_bookings", "x-driver-id", &dee),
     ] {
         let ban = json!({ "for_s": 60, "reason": "rude to Bob" });
         let path = format!("/v1/{party}/{id}/ban");
-        assert_eq!(insist(at, "PUT", &path, &[], ban).await.0, 200);
+        node.put(&path, &ban).await.expect(200);
         let path = format!("/v1/{party}/{id}/{may}");
-        let (_, office) = insist(at, "GET", &path, &[], Value::Null).await;
+        let office = node.get(&path).await.json;
         assert_eq!(office["ban_reason"], "rude to Bob", "{office}");
-        let (_, own) = insist(at, "GET", &path, &[(header, id.as_str())], Value::Null).await;
+        let own = node.with_header(header, id).get(&path).await.json;
         assert_eq!((&own["allowed"], &own["ban_reason"]), (&json!(false), &Value::Null), "{own}");
     }
     node.stop().await;
@@ -116,34 +105,28 @@ async fn an_operator_sees_why_a_person_is_banned_and_the_person_does_not() {
 
 #[tokio::test]
 async fn a_booking_that_an_operator_cancels_is_no_strike_for_its_rider() {
-    let node = solo().await;
-    let at = node.http();
+    let node = solo("").await;
     let set = json!({ "version": 0, "set": { "strikes_max": 1 } });
-    assert_eq!(insist(at, "PATCH", "/v1/policy", &[], set).await.0, 200);
-    until("the policy is in force", || async {
-        let (_, listed) = insist(at, "GET", "/v1/documents", &[], Value::Null).await;
+    node.patch("/v1/policy", &set).await.expect(200);
+    until("the policy is in force", async || {
+        let listed = node.get("/v1/documents").await.json;
         let documents = listed["documents"].as_array();
         documents.is_some_and(|all| all.iter().any(|it| it["name"] == "policy"))
     })
     .await;
-    let ada = register(at, "rider", json!({ "name": "ada" })).await;
-    let me = [("x-user-id", ada.as_str())];
-    let nobody: &[(&str, &str)] = &[];
-    for (by, headers) in [("SYSTEM", nobody), ("RIDER", &me[..])] {
+    let ada = register(&node, "rider", json!({ "name": "ada" })).await;
+    let me = node.as_rider(&ada);
+    for (by, client) in [("SYSTEM", &*node), ("RIDER", &me)] {
         // A banned rider could not book again.
-        let (status, booking) =
-            insist(at, "POST", "/v1/bookings", &me, new_booking(40.75, -73.98)).await;
-        assert_eq!(status, 201, "{booking}");
+        let booking =
+            me.post("/v1/bookings", &booking_body((40.75, -73.98))).await.expect(201).json;
         let path = format!("/v1/bookings/{}/cancel", text(&booking["booking_id"]));
         let reason = json!({ "reason": "no car came" });
-        let (status, cancelled) = insist(at, "POST", &path, headers, reason).await;
-        assert_eq!((status, &cancelled["cancelled_by"]), (200, &json!(by)), "{cancelled}");
+        let cancelled = client.post(&path, &reason).await.expect(200).json;
+        assert_eq!(cancelled["cancelled_by"], by, "{cancelled}");
         assert_eq!(cancelled["cancellation_reason"], "no car came", "{cancelled}");
     }
     let may = format!("/v1/riders/{ada}/can_book");
-    until("the rider is banned for the booking that they cancelled", || async {
-        insist(at, "GET", &may, &[], Value::Null).await.1["code"] == "RIDER_BANNED"
-    })
-    .await;
+    node.becomes(&may, "code", "RIDER_BANNED").await;
     node.stop().await;
 }

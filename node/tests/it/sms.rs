@@ -1,12 +1,12 @@
 //! Bookings by SMS, and what a forged sender gains.
 
 use crate::firm::{Firm, PUBLIC_URL};
-use crate::support::{TIMEOUT, new_booking, request, text};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
 use ring::hmac;
 use serde_json::{Value, json};
+use testkit::{Response, booking_body, eventually, text};
 
 const ADA: &str = "+12025550142";
 
@@ -14,44 +14,47 @@ async fn firm() -> Firm {
     let firm = Firm::open(r#"--set=policy.payment_methods=["CARD","CASH"]"#).await;
     let place = |name, lat| json!({ "name": name, "lat": lat, "lng": -73.98 });
     let places = [place("Station", 40.75), place("Station Hotel", 40.76), place("B&B Iris", 40.77)];
-    firm.operate("PUT /v1/documents/places", json!({ "version": 0, "body": { "places": places } }))
-        .await;
+    firm.operator()
+        .put("/v1/documents/places", &json!({ "version": 0, "body": { "places": places } }))
+        .await
+        .ok();
     firm
 }
 
 /// Sends a webhook that this token has signed, and again while it is unavailable, as Twilio can.
-async fn signed(firm: &Firm, token: &str, (id, from, body): (&str, &str, &str)) -> (u16, String) {
+async fn signed(firm: &Firm, token: &str, (id, from, body): (&str, &str, &str)) -> Response {
     let pairs = [("Body", body), ("From", from), ("MessageSid", id)];
     let url = reqwest::Url::parse_with_params(PUBLIC_URL, pairs).unwrap();
     let covered = format!("{PUBLIC_URL}/v1/smsBody{body}From{from}MessageSid{id}");
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, token.as_bytes());
     let tag = STANDARD.encode(hmac::sign(&key, covered.as_bytes()));
-    let sending = async {
-        loop {
-            let (headers, form) = ([("x-twilio-signature", &*tag)], url.query().unwrap());
-            let response = request(firm.node.http(), "POST", "/v1/sms", &headers, form).await;
-            let status = response.status().as_u16();
-            if status != 503 && status != 429 {
-                return (status, response.text().await.unwrap());
-            }
-        }
-    };
-    tokio::time::timeout(TIMEOUT, sending).await.unwrap()
+    let twilio = firm.node.with_header("x-twilio-signature", &tag);
+    eventually("the webhook is served", async || {
+        let request = twilio
+            .request("POST /v1/sms")
+            .header("content-type", "application/x-www-form-urlencoded");
+        Some(request.body(url.query().unwrap()).send_once().await)
+            .filter(|it| ![429, 503].contains(&it.status))
+    })
+    .await
 }
 
 async fn reply(firm: &Firm, id: &str, body: &str) -> String {
-    let (status, reply) = signed(firm, "stub", (id, ADA, body)).await;
-    assert_eq!(status, 200, "{reply}");
-    reply
+    signed(firm, "stub", (id, ADA, body)).await.expect(200).text
 }
 
 /// Returns the bookings of all riders with ada's number.
 async fn bookings(firm: &Firm) -> Vec<Value> {
     let mut all = Vec::new();
-    let found = firm.operate("POST /v1/search", json!({ "text": ADA })).await;
+    let found = firm.operator().complete("POST /v1/search", &json!({ "text": ADA })).await;
     for rider in found["results"].as_array().unwrap() {
         let what = format!("GET /v1/riders/{}/bookings", text(&rider["id"]));
-        all.extend(firm.operate(&what, Value::Null).await["bookings"].as_array().unwrap().clone());
+        all.extend(
+            firm.operator().send(&what, &Value::Null).await.ok()["bookings"]
+                .as_array()
+                .unwrap()
+                .clone(),
+        );
     }
     all
 }
@@ -61,7 +64,7 @@ async fn a_webhook_that_arrives_three_times_books_one_ride() {
     let firm = firm().await;
     assert!(reply(&firm, "SM1", "hello").await.contains("Station to Mill Road 4"));
     assert!(reply(&firm, "SM2", "stat to iris").await.contains("Station Hotel"));
-    assert_eq!(signed(&firm, "guess", ("SM3", ADA, "station to iris")).await.0, 401);
+    signed(&firm, "guess", ("SM3", ADA, "station to iris")).await.expect(401);
     assert_eq!(bookings(&firm).await, [] as [Value; 0]);
 
     for reply in join_all([(); 3].map(|()| reply(&firm, "SM4", "Station to iris"))).await {
@@ -84,14 +87,13 @@ async fn a_webhook_that_arrives_three_times_books_one_ride() {
 async fn a_forged_sender_reaches_no_app_user_and_cancels_no_call() {
     let firm = firm().await;
     let (user, caller) = (firm.customer("ada", ADA).await, firm.rider("Ada", ADA).await);
-    let mut by_phone = new_booking(40.75, -73.98);
+    let mut by_phone = booking_body((40.75, -73.98));
     (by_phone["by_staff"], by_phone["payment_method"]) = (true.into(), "CASH".into());
-    let (token, party) = (firm.token("dispatcher", "pat"), [("x-user-id", &*caller)]);
-    let (_, booking) = firm.send_with(&token, &party, "POST /v1/bookings", by_phone).await;
+    let booking = firm.user("dispatcher", "pat").book_with(&caller, &by_phone).await;
     assert!(reply(&firm, "SM1", "cancel ride").await.contains("Please call us"));
     assert!(reply(&firm, "SM2", "station to iris").await.contains("Please call us"));
-    let cancel = format!("POST /v1/bookings/{}/cancel", text(&booking["booking_id"]));
-    firm.operate(&cancel, json!({})).await;
+    let cancel = format!("POST /v1/bookings/{booking}/cancel");
+    firm.operator().send(&cancel, &json!({})).await.ok();
     assert!(reply(&firm, "SM3", "station to iris").await.contains("in cash"));
     let riders: Vec<_> = bookings(&firm).await.iter().map(|it| text(&it["rider_id"])).collect();
     assert_eq!(riders, [&*caller; 2], "{user} has none");

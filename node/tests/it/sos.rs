@@ -1,70 +1,60 @@
 //! The emergency service of one node: what phones send, whom it informs, and what support sees.
 
-use crate::support::{
-    Disks, TIMEOUT, TS, accept, alone, driver, environment, insist, new_booking, request, rider,
-    solo, start, text, told, until,
-};
+use crate::support::{Disks, TestNode, alone, environment, environment_by, solo, start};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use ledger::BoxFuture;
+use node::NodeDeps;
 use node::clock::SystemClock;
-use node::{Node, NodeDeps};
 use parking_lot::Mutex;
 use proto::WallMs;
 use proto::record::Phone;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::future::ready;
-use std::net::SocketAddr;
 use std::sync::Arc;
+use testkit::{Response, WITHIN, booking_body, text, told, until};
 use tokio::time::timeout;
-
-/// Sends a request, and returns the status and the body.
-async fn say(at: SocketAddr, what: &str, body: &Value) -> (u16, Value) {
-    let (method, path) = what.split_once(' ').unwrap();
-    insist(at, method, path, &[], body.clone()).await
-}
 
 #[tokio::test]
 async fn whatever_a_phone_sends_is_accepted_and_counts_once() {
     let node = start(alone(""), &Disks::default(), 1).await;
-    for at in [node.sos(), node.http()] {
+    for port in [&node.sos, &node] {
         for body in ["help", "help", "help"] {
-            let receipt = request(at, "POST", "/v1/sos/ada's%20phone", &[], body).await;
-            assert!([200, 201].contains(&receipt.status().as_u16()), "{receipt:?}");
+            let receipt = port.request("POST /v1/sos/ada's%20phone").body(body).send_as_is().await;
+            assert!([200, 201].contains(&receipt.status), "{receipt:?}");
         }
     }
-    let (status, page) = say(node.sos(), "GET /v1/sos", &Value::Null).await;
+    let page = node.sos.read("/v1/sos").await;
     let incident = &page["incidents"][0];
-    assert_eq!((status, &incident["taps"], &incident["state"]), (200, &json!(1), &json!("OPEN")));
+    assert_eq!((&incident["taps"], &incident["state"]), (&json!(1), &json!("OPEN")));
     assert_eq!(page["incidents"].as_array().unwrap().len(), 1, "{page}");
     let path = format!("GET /v1/sos/{}", incident["incident_id"].as_str().unwrap());
-    let (_, details) = say(node.http(), &path, &Value::Null).await;
+    let details = node.send(&path, &Value::Null).await.json;
     assert_eq!(details["notes"][0]["text"], "help", "{details}");
 
-    let foreign = [("origin", "https://evil.example")];
-    let refused = request(node.sos(), "POST", "/v1/sos/1", &foreign, "help").await;
-    assert_eq!(refused.status(), 403);
+    let foreign = node.sos.with_header("origin", "https://evil.example");
+    let refused = foreign.request("POST /v1/sos/1").body("help").send_as_is().await;
+    assert_eq!(refused.status, 403);
     node.stop().await;
 }
 
 #[tokio::test]
 async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
     let node = start(alone(""), &Disks::default(), 1).await;
-    let at = node.sos();
     let place = |n: u32| json!({ "lat": 41.0 + f64::from(n) / 1e5, "lng": -8.0 });
     let position = |n: u32| json!({ "n": n, "at_ms": n + 1, "position": place(n) });
     let entries: Vec<Value> = (1..1_101).map(position).collect();
     let first = json!({ "n": 0, "at_ms": 1, "raised": place(0) });
     let all = [&[first][..], &entries[..]].concat();
     for some in all.chunks(120) {
-        let (_, receipt) = say(at, "POST /v1/sos/7", &json!({ "entries": some })).await;
+        let receipt = node.sos.post("/v1/sos/7", &json!({ "entries": some })).await.json;
         assert_eq!(receipt["missing"], json!([]), "{receipt}");
         assert!(receipt["address"]["plus_code"].is_string(), "{receipt}");
     }
-    let (_, page) = say(at, "GET /v1/sos/7/trail", &Value::Null).await;
+    let page = node.sos.get("/v1/sos/7/trail").await.json;
     assert_eq!(page["points"].as_array().unwrap().len(), 1_000);
     let next = format!("GET /v1/sos/7/trail?cursor={}", page["next_cursor"].as_str().unwrap());
-    let (_, rest) = say(at, &next, &Value::Null).await;
+    let rest = node.sos.send(&next, &Value::Null).await.json;
     let last = rest["points"].as_array().unwrap();
     assert_eq!(
         (last.len(), &last[100]["n"], &rest["next_cursor"]),
@@ -85,13 +75,10 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
         ("DELETE /v1/sos/7", json!(null), 405),
         ("GET /v1/riders", json!(null), 404),
     ] {
-        let (method, path) = what.split_once(' ').unwrap();
-        let response = request(at, method, path, &[], &body.to_string()).await;
-        let responded = response.status();
-        let problem: Value = response.json().await.unwrap();
-        assert_eq!(responded, status, "{what} {body}: {problem}");
+        let problem = node.sos.request(what).json(&body).send_once().await.expect(status);
+        assert!(problem.json.is_object(), "{problem:?}");
     }
-    let (_, details) = say(at, "GET /v1/sos/7", &Value::Null).await;
+    let details = node.sos.get("/v1/sos/7").await.json;
     assert_eq!((&details["state"], &details["notes"]), (&json!("OPEN"), &json!([])));
     node.stop().await;
 }
@@ -99,16 +86,15 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
 #[tokio::test]
 async fn a_stream_begins_with_open_incidents_and_continues_with_changes() {
     let node = start(alone(""), &Disks::default(), 1).await;
-    let at = node.sos();
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
-    assert_eq!(say(at, "POST /v1/sos/1", &tap).await.0, 201);
-    let mut stream = request(at, "GET", "/v1/sos/stream", &[], "").await;
+    node.sos.post("/v1/sos/1", &tap).await.expect(201);
+    let mut stream = node.sos.request("GET /v1/sos/stream").stream().await;
     told(&mut stream, r#""state":"OPEN""#).await;
-    assert_eq!(say(at, "POST /v1/sos/1/acknowledge", &json!({})).await.0, 201);
+    node.sos.post("/v1/sos/1/acknowledge", &json!({})).await.expect(201);
     told(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
     drop(stream);
-    assert_eq!(say(at, "POST /v1/sos/1/close", &json!({ "taps": 1 })).await.0, 201);
-    let mut next = request(at, "GET", "/v1/sos/stream", &[], "").await;
+    node.sos.post("/v1/sos/1/close", &json!({ "taps": 1 })).await.expect(201);
+    let mut next = node.sos.request("GET /v1/sos/stream").stream().await;
     told(&mut next, r#""state":"CLOSED""#).await;
     node.stop().await;
 }
@@ -118,16 +104,16 @@ async fn an_accepted_emergency_survives_a_crash() {
     let disks = Disks::default();
     let node = start(alone(""), &disks, 1).await;
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
-    until("the disk has the tap", || async {
-        say(node.sos(), "POST /v1/sos/1", &tap).await.1["copies"] == 1
+    until("the disk has the tap", async || {
+        node.sos.post("/v1/sos/1", &tap).await.json["copies"] == 1
     })
     .await;
     disks.crash();
     drop(node);
     // It has another port, because gossip of the first one goes on in this process.
     let node = start(alone(""), &disks, 2).await;
-    let (status, details) = say(node.sos(), "GET /v1/sos/1", &Value::Null).await;
-    assert_eq!((status, &details["taps"]), (200, &json!(1)), "{details}");
+    let details = node.sos.read("/v1/sos/1").await;
+    assert_eq!(details["taps"], 1, "{details}");
     node.stop().await;
 }
 
@@ -138,83 +124,80 @@ async fn a_node_stops_although_the_disk_of_its_emergencies_hangs() {
     let disks = Disks::default();
     let node = start(alone(""), &disks, 1).await;
     disks.hang_emergencies();
-    timeout(TIMEOUT, node.stop()).await.expect("it stops");
+    timeout(WITHIN, node.stop()).await.expect("it stops");
 }
 
 #[tokio::test]
 async fn a_closed_emergency_leaves_after_its_time_and_a_new_tap_is_heard() {
     let disks = Disks::default();
     let start_on = async |day: u64, generation| {
-        let clock = SystemClock::starting_at(WallMs(TS + day * 24 * 60 * 60 * 1_000));
-        let environment = environment(Arc::new(clock), None, &disks, generation);
-        Node::start(alone(""), environment).await.unwrap()
+        let clock =
+            SystemClock::starting_at(WallMs(1_700_000_000_000 + day * 24 * 60 * 60 * 1_000));
+        let environment = environment_by(&Arc::new(clock), &disks, generation);
+        TestNode::start(alone(""), environment).await
     };
     let node = start_on(0, 1).await;
     let tap =
         |n: u32| json!({ "entries": [{ "n": n, "raised": { "caller": { "name": "ada" } } }] });
-    assert_eq!(say(node.sos(), "POST /v1/sos/1", &tap(0)).await.0, 201);
-    assert_eq!(say(node.sos(), "POST /v1/sos/1/close", &json!({ "taps": 1 })).await.0, 201);
+    node.sos.post("/v1/sos/1", &tap(0)).await.expect(201);
+    node.sos.post("/v1/sos/1/close", &json!({ "taps": 1 })).await.expect(201);
     node.stop().await;
     let node = start_on(89, 2).await;
-    let (_, details) = say(node.sos(), "GET /v1/sos/1", &Value::Null).await;
+    let details = node.sos.get("/v1/sos/1").await.json;
     assert_eq!((&details["state"], &details["name"]), (&json!("CLOSED"), &json!("ada")));
     node.stop().await;
 
     let node = start_on(91, 3).await;
     for what in ["GET /v1/sos/1", "GET /v1/sos/1/trail", "POST /v1/sos/1/acknowledge"] {
-        assert_eq!(say(node.sos(), what, &json!({})).await.0, 404, "{what}");
+        node.sos.send(what, &json!({})).await.expect(404);
     }
-    let (_, page) = say(node.sos(), "GET /v1/sos?state=CLOSED", &Value::Null).await;
+    let page = node.sos.get("/v1/sos?state=CLOSED").await.json;
     assert_eq!(page["incidents"], json!([]), "{page}");
-    let metrics = request(node.http(), "GET", "/metrics", &[], "").await.text().await.unwrap();
+    let metrics = node.get("/metrics").await.text;
     assert!(metrics.contains("hansom_sos_stored_incidents 0"), "{metrics}");
     // The phone was away too. It learns that it can stop.
-    let (_, receipt) = say(node.sos(), "POST /v1/sos/1", &tap(0)).await;
+    let receipt = node.sos.post("/v1/sos/1", &tap(0)).await.json;
     assert_eq!((&receipt["state"], &receipt["missing"]), (&json!("CLOSED"), &json!([])));
-    let (_, receipt) = say(node.sos(), "POST /v1/sos/1", &tap(1)).await;
+    let receipt = node.sos.post("/v1/sos/1", &tap(1)).await.json;
     assert_eq!(receipt["state"], "OPEN", "{receipt}");
-    let (status, details) = say(node.sos(), "GET /v1/sos/1", &Value::Null).await;
-    assert_eq!((status, &details["taps"]), (200, &json!(2)), "{details}");
+    let details = node.sos.read("/v1/sos/1").await;
+    assert_eq!(details["taps"], 2, "{details}");
     node.stop().await;
 }
 
 #[tokio::test]
 async fn a_phone_that_requests_the_state_does_not_open_a_closed_emergency() {
     let node = start(alone(""), &Disks::default(), 1).await;
-    let at = node.sos();
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
-    assert_eq!(say(at, "POST /v1/sos/1", &tap).await.0, 201);
-    assert_eq!(say(at, "POST /v1/sos/1/close", &json!({ "taps": 1 })).await.0, 201);
-    let (status, receipt) = say(at, "POST /v1/sos/1", &json!({ "entries": [] })).await;
-    assert_eq!((status, &receipt["state"]), (200, &json!("CLOSED")), "{receipt}");
+    node.sos.post("/v1/sos/1", &tap).await.expect(201);
+    node.sos.post("/v1/sos/1/close", &json!({ "taps": 1 })).await.expect(201);
+    let receipt = node.sos.post("/v1/sos/1", &json!({ "entries": [] })).await.expect(200).json;
+    assert_eq!(receipt["state"], "CLOSED", "{receipt}");
     node.stop().await;
 }
 
 #[tokio::test]
 async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() {
-    let node = solo().await;
-    let at = node.http();
-    let ada = rider(at, "ada").await;
-    let dee = driver(at, "dee", 40.0, -73.0).await;
-    let by_ada = [("x-user-id", ada.as_str())];
+    let node = solo("").await;
+    let ada = node.rider("ada").await;
+    let dee = node.free_driver("dee", (40.0, -73.0)).await;
+    let by_ada = node.as_rider(&ada);
     let contacts = json!({ "emergency_contacts": [{ "name": "bob", "phone": "+351 4" }] });
     let path = format!("/v1/riders/{ada}/contact");
-    assert_eq!(insist(at, "PUT", &path, &by_ada, contacts).await.0, 200);
-    let (status, booking) =
-        insist(at, "POST", "/v1/bookings", &by_ada, new_booking(40.0, -73.0)).await;
-    assert_eq!(status, 201, "{booking}");
-    let trip = text(&accept(at, &dee).await["trip_id"]);
+    by_ada.put(&path, &contacts).await.expect(200);
+    by_ada.post("/v1/bookings", &booking_body((40.0, -73.0))).await.expect(201);
+    let trip = node.accept(&dee).await;
 
     let path = format!("/v1/trips/{trip}/safety-check");
-    let respond =
-        async |safe: Value| insist(at, "POST", &path, &by_ada, json!({ "safe": safe })).await;
-    assert_eq!(respond(json!("yes")).await.0, 400);
-    assert_eq!(respond(json!(true)).await, (200, json!({})));
-    let (status, outcome) = respond(json!(false)).await;
-    assert_eq!(status, 200, "{outcome}");
-    assert_eq!(respond(json!(false)).await.1, outcome, "one emergency for a repeated request");
+    let respond = async |safe: Value| {
+        by_ada.request(&format!("POST {path}")).json(&json!({ "safe": safe })).send_as_is().await
+    };
+    respond(json!("yes")).await.expect(400);
+    assert_eq!(respond(json!(true)).await.expect(200).json, json!({}));
+    let outcome = respond(json!(false)).await.expect(200).json;
+    assert_eq!(respond(json!(false)).await.json, outcome, "one emergency for a repeated request");
     let incident = format!("GET /v1/sos/{}", text(&outcome["incident_id"]));
-    let (_, details) = say(node.sos(), &incident, &Value::Null).await;
+    let details = node.sos.send(&incident, &Value::Null).await.json;
     let caller = &details["caller"];
     assert_eq!((&caller["name"], &caller["trip_id"]), (&json!("ada"), &json!(trip)), "{details}");
     assert_eq!(caller["contacts"][0]["name"], "bob", "{details}");
@@ -223,11 +206,10 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
 
     // An agent has closed it, and the rider needs help again.
     let close = format!("POST /v1/sos/{}/close", text(&outcome["incident_id"]));
-    assert_eq!(say(node.sos(), &close, &json!({ "taps": 1 })).await.0, 201);
-    let (status, again) = respond(json!(false)).await;
-    assert_eq!(status, 200, "{again}");
+    node.sos.send(&close, &json!({ "taps": 1 })).await.expect(201);
+    let again = respond(json!(false)).await.expect(200).json;
     let incident = format!("GET /v1/sos/{}", text(&again["incident_id"]));
-    let (_, details) = say(node.sos(), &incident, &Value::Null).await;
+    let details = node.sos.send(&incident, &Value::Null).await.json;
     assert_eq!((&details["state"], &details["name"]), (&json!("OPEN"), &json!("ada")), "{details}");
     node.stop().await;
 }
@@ -263,17 +245,17 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
     });
     std::fs::write(&file, settings.to_string()).unwrap();
     let desk = Arc::new(Desk::default());
-    let environment = environment(Arc::new(SystemClock::new()), None, &Disks::default(), 1);
+    let environment = environment(&Disks::default(), 1);
     let channel = Some(Arc::clone(&desk) as Arc<dyn Channel>);
     let config = alone(&format!("--set emergencies.json_file={}", file.display()));
-    let node = Node::start(config, NodeDeps { channel, ..environment }).await.unwrap();
+    let node = TestNode::start(config, NodeDeps { channel, ..environment }).await;
 
     let caller = json!({ "name": "ada", "contacts": [{ "phone": "+351 4" }] });
     let tap = json!({ "lat": 41.0, "lng": -8.0, "caller": caller });
     let tap = json!({ "entries": [{ "n": 0, "raised": tap }] });
-    assert_eq!(say(node.sos(), "POST /v1/sos/1", &tap).await.0, 201);
-    until("the centre has confirmed", || async {
-        let (_, details) = say(node.sos(), "GET /v1/sos/1", &Value::Null).await;
+    node.sos.post("/v1/sos/1", &tap).await.expect(201);
+    until("the centre has confirmed", async || {
+        let details = node.sos.get("/v1/sos/1").await.json;
         let deliveries = details["deliveries"].as_array().unwrap();
         let outcomes = deliveries.iter().filter(|it| it["recipient"] == "city");
         let outcomes: Vec<&Value> = outcomes.map(|it| &it["outcome"]).collect();
@@ -298,15 +280,16 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
 #[tokio::test]
 async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
     let desk = Arc::new(Desk::default());
-    let environment = environment(Arc::new(SystemClock::new()), None, &Disks::default(), 1);
+    let environment = environment(&Disks::default(), 1);
     let channel = Some(Arc::clone(&desk) as Arc<dyn Channel>);
-    let node = Node::start(alone(""), NodeDeps { channel, ..environment }).await.unwrap();
+    let node = TestNode::start(alone(""), NodeDeps { channel, ..environment }).await;
     let press = async |incident: &str, tap: u32| {
         let phone = |n: u32| json!({ "phone": format!("+351 {incident} {tap} {n}") });
         let contacts: Vec<Value> = (0..5).map(phone).collect();
         let raised = json!({ "caller": { "contacts": contacts } });
         let body = json!({ "entries": [{ "n": tap, "raised": raised }] });
-        let (status, receipt) = say(node.sos(), &format!("POST /v1/sos/{incident}"), &body).await;
+        let Response { status, json: receipt, .. } =
+            node.sos.post(&format!("/v1/sos/{incident}"), &body).await;
         assert!([200, 201].contains(&status), "{receipt}");
     };
     let informed = |incident: &str| {
@@ -321,14 +304,14 @@ async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
     for tap in 0..2 {
         press("1", tap).await;
         let wanted = (tap as usize + 1) * 5;
-        until("the contacts have a message", || async { informed("1") == wanted }).await;
+        until("the contacts have a message", async || informed("1") == wanted).await;
     }
     for tap in 2..9 {
         press("1", tap).await;
     }
     // The node looks at all emergencies at once.
     press("2", 0).await;
-    until("another caller is not affected", || async { informed("2") == 5 }).await;
+    until("another caller is not affected", async || informed("2") == 5).await;
     assert_eq!(informed("1"), 10);
     node.stop().await;
 }

@@ -1,22 +1,21 @@
 //! Tracking links, the SMS that carry them, and what their holders must not get.
 
 use crate::firm::{Firm, PUBLIC_URL, untraced};
-use crate::support::{request, text, until};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use std::time::Duration;
+use testkit::{At, Response, eventually, place, text, until};
 
 const RIDER: &str = "+358401230001";
 const PASSENGER: &str = "+358401230002";
 const DRIVER: &str = "+358401230003";
 
 /// Returns the place so many metres north of a corner.
-fn north(metres: u32) -> Value {
-    json!({ "lat": 40.75 + f64::from(metres) / 100_000.0, "lng": -73.98 })
+fn north(metres: u32) -> At {
+    (40.75 + f64::from(metres) / 100_000.0, -73.98)
 }
 
 pub(crate) fn ride(from_m: u32, to_m: u32, mut more: Value) -> Value {
-    (more["pickup"], more["destination"]) = (north(from_m), north(to_m));
+    (more["pickup"], more["destination"]) = (place(north(from_m)), place(north(to_m)));
     more
 }
 
@@ -31,62 +30,34 @@ impl Firm {
         let vehicle = json!({ "type": "SEDAN", "plate": "ABC-123", "capabilities": ["shared"] });
         let new =
             json!({ "name": name, "phone": DRIVER, "vehicle": vehicle, "kyc_verified": true });
-        let id = text(&self.operate("POST /v1/drivers", new).await["driver_id"]);
-        let token = self.token("driver", &id);
-        self.ok(&token, &format!("POST /v1/drivers/{id}/online"), json!(null)).await;
-        until("a position is applied", || async {
-            let mut fix = north(at_m);
-            fix["ts"] = json!(self.now_ms());
-            self.operate(&format!("POST /v1/drivers/{id}/location"), fix).await["applied"] == 1
-        })
-        .await;
+        let id = self.operator().post("/v1/drivers", &new).await.text("driver_id");
+        self.user("driver", &id).go_online(&id, north(at_m)).await;
         id
-    }
-
-    /// Accepts the next offer of a driver, and returns the trip.
-    pub(crate) async fn accept(&self, driver: &str) -> String {
-        let offers = format!("GET /v1/drivers/{driver}/offers");
-        let offer =
-            async || self.operate(&offers, json!(null)).await["offers"][0]["offer_id"].clone();
-        until("an offer", || async { offer().await.is_string() }).await;
-        let (token, body) = (self.token("driver", driver), json!({ "offer_id": offer().await }));
-        text(&self.ok(&token, "POST /v1/trips/accept", body).await["trip_id"])
-    }
-
-    pub(crate) async fn step(&self, driver: &str, trip: &str, step: &str) {
-        self.ok(&self.token("driver", driver), &format!("POST /v1/trips/{trip}/{step}"), json!({}))
-            .await;
-    }
-
-    pub(crate) async fn book(&self, rider: &str, body: Value) -> String {
-        text(&self.ok(&self.token("rider", rider), "POST /v1/bookings", body).await["booking_id"])
     }
 
     async fn book_at_desk(&self, rider: &str, mut body: Value) -> String {
         body["by_staff"] = json!(true);
-        let (pat, named) = (self.token("dispatcher", "pat"), [("x-user-id", rider)]);
-        text(&self.send_with(&pat, &named, "POST /v1/bookings", body).await.1["booking_id"])
+        self.user("dispatcher", "pat").book_with(rider, &body).await
     }
 
     async fn link(&self, booking: &str) -> String {
-        let link = self.operate(&format!("POST /v1/bookings/{booking}/link"), json!(null)).await;
+        let link =
+            self.operator().post(&format!("/v1/bookings/{booking}/link"), &json!(null)).await.ok();
         token_in(&text(&link["url"]))
     }
 
     /// Polls a link as fast as it may.
-    async fn track(&self, link: &str) -> (u16, Value) {
-        loop {
-            match self.send(link, "GET /v1/track", json!(null)).await {
-                (429, _) => tokio::time::sleep(Duration::from_millis(200)).await,
-                response => return response,
-            }
-        }
+    async fn track(&self, link: &str) -> Response {
+        let holder = if link.is_empty() { self.node.clone() } else { self.node.with_token(link) };
+        let poll = async || Some(holder.get("/v1/track").await).filter(|seen| seen.status != 429);
+        eventually("the link may be polled", poll).await
     }
 
     /// Waits until a link shows a car, and returns all that it shows.
     async fn car(&self, link: &str) -> Value {
-        until("the car", || async { self.track(link).await.1["position"].is_object() }).await;
-        self.track(link).await.1
+        let seen =
+            async || Some(self.track(link).await.json).filter(|it| it["position"].is_object());
+        eventually("the car", seen).await
     }
 }
 
@@ -97,7 +68,7 @@ async fn the_passenger_follows_a_ride_and_its_replacement_until_a_while_after_it
     let more =
         json!({ "passenger": { "name": "Pia Guest", "phone": PASSENGER }, "note": "room 7" });
     let booking = firm.book_at_desk(&hotel, ride(0, 2_000, more)).await;
-    let trip = firm.accept(&dee).await;
+    let trip = firm.user("driver", &dee).accept(&dee).await;
     let link = token_in(&firm.sms(PASSENGER, "ABC-123").await);
     let seen = firm.car(&link).await;
     assert_eq!([&seen["status"], &seen["driver"], &seen["plate"]], ["COMING", "Dee", "ABC-123"]);
@@ -107,22 +78,22 @@ async fn the_passenger_follows_a_ride_and_its_replacement_until_a_while_after_it
         assert!(!seen.to_string().contains(secret), "{secret} in {seen}");
     }
 
-    firm.step(&dee, &trip, "cancel").await;
-    assert_eq!(firm.track(&link).await.1["status"], "SEARCHING");
+    firm.user("driver", &dee).step(&dee, &trip, &["cancel"]).await;
+    assert_eq!(firm.track(&link).await.json["status"], "SEARCHING");
     let eve = firm.driver("Eve", 0).await;
-    let trip = firm.accept(&eve).await;
+    let trip = firm.user("driver", &eve).accept(&eve).await;
     assert_eq!(firm.car(&link).await["driver"], "Eve");
-    firm.step(&eve, &trip, "arrive").await;
+    firm.user("driver", &eve).step(&eve, &trip, &["arrive"]).await;
     assert!(!firm.sms(PASSENGER, "waits").await.contains('#'), "the passenger has the link");
-    firm.step(&eve, &trip, "start").await;
+    firm.user("driver", &eve).step(&eve, &trip, &["start"]).await;
     assert_eq!(firm.car(&link).await["stops"].as_array().unwrap().len(), 1);
 
-    firm.step(&eve, &trip, "end").await;
-    let (_, seen) = firm.track(&link).await;
+    firm.user("driver", &eve).step(&eve, &trip, &["end"]).await;
+    let seen = firm.track(&link).await.json;
     assert_eq!(seen, json!(api::Tracking::of(api::TrackingStatus::Completed)));
     let revoke = format!("DELETE /v1/bookings/{booking}/link");
-    assert_eq!(firm.status(&firm.token("rider", &hotel), &revoke, json!(null)).await, 409);
-    firm.pass(15 * 60);
+    firm.user("rider", &hotel).send(&revoke, &json!(null)).await.expect(409);
+    firm.clock.pass(15 * 60);
     assert_eq!(untraced(firm.track(&link).await), untraced(firm.track("forged").await));
     assert!(firm.sent.lock().iter().all(|(to, _)| to == PASSENGER), "the hotel gets no SMS");
     firm.node.stop().await;
@@ -134,13 +105,13 @@ async fn a_link_that_went_to_a_mistyped_number_ends_with_its_correction() {
     let (hotel, dee) = (firm.rider("hotel", RIDER).await, firm.driver("Dee", 0).await);
     let passenger = |phone| json!({ "passenger": { "name": "Pia", "phone": phone } });
     let booking = firm.book_at_desk(&hotel, ride(0, 2_000, passenger("+358401230666"))).await;
-    firm.accept(&dee).await;
+    firm.user("driver", &dee).accept(&dee).await;
     let astray = token_in(&firm.sms("+358401230666", "ABC-123").await);
     let change = format!("PATCH /v1/bookings/{booking}");
-    firm.operate(&change, json!({ "note": "at the side door" })).await;
-    assert_eq!(firm.track(&astray).await.0, 200);
-    firm.operate(&change, passenger(PASSENGER)).await;
-    assert_eq!(firm.track(&astray).await.0, 404);
+    firm.operator().send(&change, &json!({ "note": "at the side door" })).await.ok();
+    firm.track(&astray).await.expect(200);
+    firm.operator().send(&change, &passenger(PASSENGER)).await.ok();
+    firm.track(&astray).await.expect(404);
     firm.node.stop().await;
 }
 
@@ -150,7 +121,7 @@ async fn a_caller_learns_that_no_car_was_found() {
     let ada = firm.rider("ada", RIDER).await;
     let booking = firm.book_at_desk(&ada, ride(0, 2_000, json!({}))).await;
     firm.sms(RIDER, "No driver").await;
-    assert_eq!(firm.track(&firm.link(&booking).await).await.1["status"], "EXPIRED");
+    assert_eq!(firm.track(&firm.link(&booking).await).await.json["status"], "EXPIRED");
     firm.node.stop().await;
 }
 
@@ -159,21 +130,18 @@ async fn a_link_opens_nothing_else_and_no_link_survives_a_revocation() {
     let firm = Firm::open("").await;
     let (ada, bob) = (firm.rider("ada", RIDER).await, firm.rider("bob", PASSENGER).await);
     let dee = firm.driver("Dee", 0).await;
-    let booking = firm.book(&ada, ride(0, 2_000, json!({}))).await;
-    let trip = firm.accept(&dee).await;
+    let booking = firm.user("rider", &ada).book_with(&ada, &ride(0, 2_000, json!({}))).await;
+    let trip = firm.user("driver", &dee).accept(&dee).await;
     let link = firm.link(&booking).await;
     let path = format!("/v1/bookings/{booking}");
     for what in [format!("GET {path}"), format!("POST {path}/cancel"), format!("POST {path}/link")]
     {
-        assert_eq!(firm.status(&link, &what, json!(null)).await, 401, "{what}");
+        firm.node.with_token(&link).send(&what, &json!(null)).await.expect(401);
     }
-    assert_eq!(firm.status(&link, "GET /v1/sos", json!(null)).await, 401);
-    for token in [firm.token("rider", &bob), firm.token("driver", &dee)] {
+    firm.node.with_token(&link).get("/v1/sos").await.expect(401);
+    for other in [firm.user("rider", &bob), firm.user("driver", &dee)] {
         for method in ["POST", "DELETE"] {
-            assert_eq!(
-                firm.status(&token, &format!("{method} {path}/link"), json!(null)).await,
-                403
-            );
+            other.send(&format!("{method} {path}/link"), &json!(null)).await.expect(403);
         }
     }
 
@@ -189,22 +157,22 @@ async fn a_link_opens_nothing_else_and_no_link_survives_a_revocation() {
     }
 
     // A replacement must not bring a revoked link back, and its own revocation reaches older links.
-    let rider = firm.token("rider", &ada);
-    firm.ok(&rider, &format!("DELETE {path}/link"), json!(null)).await;
+    let rider = firm.user("rider", &ada);
+    rider.delete(&format!("{path}/link")).await.ok();
     let second = firm.link(&booking).await;
-    firm.step(&dee, &trip, "cancel").await;
+    firm.user("driver", &dee).step(&dee, &trip, &["cancel"]).await;
     assert_eq!(untraced(firm.track(&link).await), refusal);
-    assert_eq!(firm.track(&second).await.0, 200);
-    firm.ok(&rider, &format!("DELETE {path}/link"), json!(null)).await;
+    firm.track(&second).await.expect(200);
+    rider.delete(&format!("{path}/link")).await.ok();
     assert_eq!(untraced(firm.track(&second).await), refusal);
 
     let (flooded, other) = (firm.link(&booking).await, firm.link(&booking).await);
-    until("a flood is refused", || async {
-        let flood = (0..12).map(|_| firm.status(&flooded, "GET /v1/track", json!(null)));
-        join_all(flood).await.contains(&429)
+    until("a flood is refused", async || {
+        let holder = firm.node.with_token(&flooded);
+        join_all((0..12).map(|_| holder.get("/v1/track"))).await.iter().any(|it| it.status == 429)
     })
     .await;
-    assert_eq!(firm.status(&other, "GET /v1/track", json!(null)).await, 200);
+    firm.node.with_token(&other).get("/v1/track").await.expect(200);
     firm.node.stop().await;
 }
 
@@ -217,8 +185,11 @@ async fn a_link_of_a_shared_ride_has_no_place_of_the_other_rider() {
     let places = [[110, 6_000], [520, 4_000]];
     let (mut links, mut trips) = (Vec::new(), Vec::new());
     for (rider, [from, to]) in [&ada, &bob].into_iter().zip(places) {
-        let booking = firm.book(rider, ride(from, to, json!({ "share": true }))).await;
-        trips.push(firm.accept(&dee).await);
+        let booking = firm
+            .user("rider", rider)
+            .book_with(rider, &ride(from, to, json!({ "share": true })))
+            .await;
+        trips.push(firm.user("driver", &dee).accept(&dee).await);
         links.push(firm.link(&booking).await);
     }
     // Whether each link shows the car and the route, before the pickups and after each.
@@ -228,13 +199,13 @@ async fn a_link_of_a_shared_ride_has_no_place_of_the_other_rider() {
         (Some(1), [(true, false), (true, true)]),
     ] {
         if let Some(n) = started {
-            firm.step(&dee, &trips[n], "start").await;
+            firm.user("driver", &dee).step(&dee, &trips[n], &["start"]).await;
         }
         for (n, link) in links.iter().enumerate() {
-            until(&format!("link {n} shows {:?} after {started:?}", expected[n]), || async {
-                let (_, seen) = firm.track(link).await;
+            until(&format!("link {n} shows {:?} after {started:?}", expected[n]), async || {
+                let seen = firm.track(link).await.json;
                 for place in places[1 - n] {
-                    let lat = format!("{:.4}", north(place)["lat"].as_f64().unwrap());
+                    let lat = format!("{:.4}", north(place).0);
                     assert!(
                         !seen.to_string().contains(lat.trim_end_matches('0')),
                         "{lat} in {seen}"
@@ -252,35 +223,35 @@ async fn a_link_of_a_shared_ride_has_no_place_of_the_other_rider() {
 async fn contacts_follow_an_emergency_until_support_revokes_the_link_or_closes_it() {
     let firm = Firm::open("").await;
     let ada = firm.rider("ada", RIDER).await;
-    let (rider, support) = (firm.token("rider", &ada), firm.token("support", "sam"));
+    let (rider, support) = (firm.user("rider", &ada), firm.user("support", "sam"));
     let contact = json!({ "emergency_contacts": [{ "name": "Bo", "phone": PASSENGER }] });
-    firm.ok(&rider, &format!("PUT /v1/riders/{ada}/contact"), contact).await;
-    let entries = json!([{ "n": 0, "raised": north(0) }, { "n": 1, "position": north(50) }]);
-    firm.ok(&rider, "POST /v1/sos/help", json!({ "entries": entries })).await;
+    rider.put(&format!("/v1/riders/{ada}/contact"), &contact).await.ok();
+    let entries =
+        json!([{ "n": 0, "raised": place(north(0)) }, { "n": 1, "position": place(north(50)) }]);
+    rider.post("/v1/sos/help", &json!({ "entries": entries })).await.ok();
     let link = token_in(&firm.sms(PASSENGER, "emergency").await);
     // A stranger who has learned the id cannot lead the contacts astray.
-    firm.ok("", "POST /v1/sos/help", json!({ "entries": [{ "n": 2, "position": north(9_000) }] }))
-        .await;
+    firm.node
+        .post("/v1/sos/help", &json!({ "entries": [{ "n": 2, "position": place(north(9_000)) }] }))
+        .await
+        .ok();
 
-    let bearer = format!("Bearer {link}");
-    let seen =
-        request(firm.node.sos(), "GET", "/v1/track", &[("authorization", &bearer)], "").await;
-    let seen: Value = seen.json().await.unwrap();
+    let seen = firm.node.sos.with_token(&link).read("/v1/track").await;
     assert_eq!([&seen["status"], &seen["trail"][1]], [&json!("EMERGENCY"), &seen["position"]]);
     assert_eq!(seen["trail"].as_array().unwrap().len(), 2);
     assert!(!seen.to_string().contains("+358") && !seen.to_string().contains("sos_"), "{seen}");
-    until("the name", || async { firm.track(&link).await.1["caller"] == "ada" }).await;
-    assert_eq!(request(firm.node.sos(), "GET", "/track/", &[], "").await.status(), 200);
+    until("the name", async || firm.track(&link).await.json["caller"] == "ada").await;
+    firm.node.sos.get("/track/").await.expect(200);
 
     let refusal = untraced(firm.track("").await);
-    assert_eq!(firm.status(&rider, "DELETE /v1/sos/help/link", json!(null)).await, 403);
-    firm.ok(&support, "DELETE /v1/sos/help/link", json!(null)).await;
+    rider.delete("/v1/sos/help/link").await.expect(403);
+    support.delete("/v1/sos/help/link").await.ok();
     assert_eq!(untraced(firm.track(&link).await), refusal);
-    let link = token_in(&text(&firm.ok(&support, "GET /v1/sos/help", json!(null)).await["link"]));
-    assert_eq!(firm.track(&link).await.0, 200);
-    firm.ok(&support, "POST /v1/sos/help/close", json!({ "taps": 1 })).await;
+    let link = token_in(&text(&support.read("/v1/sos/help").await["link"]));
+    firm.track(&link).await.expect(200);
+    support.post("/v1/sos/help/close", &json!({ "taps": 1 })).await.ok();
     assert_eq!(untraced(firm.track(&link).await), refusal);
-    firm.ok(&rider, "POST /v1/sos/help", json!({ "entries": [{ "n": 2, "raised": {} }] })).await;
+    rider.post("/v1/sos/help", &json!({ "entries": [{ "n": 2, "raised": {} }] })).await.ok();
     assert_eq!(untraced(firm.track(&link).await), refusal, "a new tap revives no link");
     firm.node.stop().await;
 }
