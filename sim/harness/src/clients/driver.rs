@@ -8,6 +8,8 @@
 mod arrival;
 mod copies;
 mod phone;
+#[cfg(test)]
+mod region_tests;
 mod trips;
 
 use crate::city::pace::CityMs;

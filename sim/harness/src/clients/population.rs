@@ -50,7 +50,7 @@ pub struct Setup {
 /// The riders and drivers of a run.
 #[derive(Debug)]
 pub struct Population {
-    context: Arc<ClientContext>,
+    pub(super) context: Arc<ClientContext>,
     clock: Arc<dyn Clock>,
     seed: u64,
 }

@@ -1,5 +1,8 @@
-//! What a driver's phone does first in a new region. It gives its trip back to the cluster, and the
-//! car goes on with it. A driver without a trip goes on duty.
+//! What a driver's phone does first in a new region. It gives its trips back to the cluster, and the
+//! car goes on with them. A driver without a trip goes on duty.
+//!
+//! A copy may lack the last steps that the lost region confirmed, even the end. So only what the new
+//! region says about a trip counts, and the car repeats the steps that are missing there.
 
 use super::Me;
 use super::copies::pause;
@@ -8,7 +11,6 @@ use crate::clients::context::ClientContext;
 use crate::history::{Operation, Shown};
 use crate::random::SeededRng;
 use api::Trip;
-use api::client::Failure;
 use proto::{Code, TripId};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -29,35 +31,34 @@ pub(super) async fn arrive(
         let Err(requested) = me.copies.agree(context, me.id).await else { break };
         pause(requested, rng).await;
     }
-    me.region.send_replace(region);
-    if let Some(trip) = me.current_trip() {
-        if read(context, trip, rng).await.is_ok_and(|trip| !trip.status.is_over()) {
-            return;
+    // A trip that the lost region reported as over may be under way here.
+    me.called_off.send_replace(None);
+    let mut trips = me.copies.open_trips();
+    trips.extend(me.current_trip());
+    let mut has_trip = false;
+    for id in trips {
+        if let Some(trip) = open_trip(context, id, rng).await {
+            has_trip = true;
+            let _known = me.is_new_trip(id);
+            // Also the current trip, which the car may have ended already.
+            let _full = jobs.try_send(trip);
+        } else if me.current_trip() == Some(id) {
+            // The trip is lost, so the car stops.
+            me.called_off.send_replace(Some(id));
         }
-        // The trip is lost, so the car stops.
-        me.called_off.send_replace(Some(trip));
     }
-    let driver = context.client.send(context.client.api.driver(me.id), rng).await;
-    let current = driver.ok().and_then(|driver| driver.current_trip_id);
-    match current {
-        None => go_on_duty(context, me, rng).await,
-        // The trip had ended, but its end was not on the phone. The car ends it again.
-        Some(trip) if me.current_trip() != Some(trip) => {
-            if let Ok(trip) = read(context, trip, rng).await {
-                let _known = me.is_new_trip(trip.trip_id);
-                let _full = jobs.try_send(trip);
-            }
-        }
-        Some(_) => {}
+    me.region.send_replace(region);
+    if !has_trip {
+        go_on_duty(context, me, rng).await;
     }
 }
 
-/// Reads a trip.
-async fn read(context: &ClientContext, id: TripId, rng: &mut SeededRng) -> Result<Trip, Failure> {
+/// Reads a trip. `None` if it is lost, or over.
+async fn open_trip(context: &ClientContext, id: TripId, rng: &mut SeededRng) -> Option<Trip> {
     let sent_ms = context.history.now_ms();
-    let trip = context.client.send(context.client.api.trip(id), rng).await?;
+    let trip = context.client.send(context.client.api.trip(id), rng).await.ok()?;
     context.history.note(Operation::Shown(Shown::trip(sent_ms, id, &(&trip).into())));
-    Ok(trip)
+    (!trip.status.is_over()).then_some(trip)
 }
 
 async fn go_on_duty(context: &ClientContext, me: &Me, rng: &mut SeededRng) {
@@ -75,17 +76,25 @@ async fn go_on_duty(context: &ClientContext, me: &Me, rng: &mut SeededRng) {
     }
 }
 
-/// Returns a trip as the new region has it, once the phone has arrived there. `None` if the trip is
-/// lost, or over.
-pub(super) async fn trip_after(
+/// Waits until the phone has arrived in the region in use. Then returns the car's trips and those in its
+/// queue, each once and as that region has it now. Leaves out those that are lost or over.
+pub(super) async fn trips_after(
     context: &ClientContext,
     me: &Me,
-    trip: TripId,
+    mut known: Vec<Trip>,
+    to_drive: &mut mpsc::Receiver<Trip>,
     rng: &mut SeededRng,
-) -> Option<Trip> {
+) -> Vec<Trip> {
     let region = context.region.number();
     let mut arrived = me.region.subscribe();
     // The sender lives as long as `me`.
     drop(arrived.wait_for(|arrived| *arrived >= region).await);
-    read(context, trip, rng).await.ok().filter(|trip| !trip.status.is_over())
+    known.extend(std::iter::from_fn(|| to_drive.try_recv().ok()));
+    let mut trips: Vec<Trip> = Vec::new();
+    for Trip { trip_id, .. } in known {
+        if trips.iter().all(|trip| trip.trip_id != trip_id) {
+            trips.extend(open_trip(context, trip_id, rng).await);
+        }
+    }
+    trips
 }

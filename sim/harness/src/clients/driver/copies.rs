@@ -8,8 +8,9 @@ use crate::random::SeededRng;
 use api::client::{InMemory, Store, StoreError};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use proto::DriverId;
 use proto::record::backup::BackupKey;
+use proto::{DriverId, TripId};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,7 @@ const RIDER: &[u8] = b"rider ";
 
 /// The stored copies of one phone.
 pub(super) struct Copies {
-    store: InMemory,
+    pub(super) store: InMemory,
     /// Held during an exchange: a phone has one at a time.
     exchange: Mutex<()>,
     /// Number of steps so far. Each makes the last copy old.
@@ -48,6 +49,12 @@ impl Copies {
     /// A trip has changed, so the phone needs a new copy.
     pub(super) fn expire(&self) {
         self.steps.send_modify(|steps| *steps += 1);
+    }
+
+    /// Returns the trips that a copy shows as under way. Another region restores these.
+    pub(super) fn open_trips(&self) -> BTreeSet<TripId> {
+        let keys = self.store.list().unwrap_or_default();
+        keys.into_iter().filter(|key| !key.over).map(|key| key.trip).collect()
     }
 
     /// Makes the phone and the cluster agree about the driver's trips. If that failed, the error is

@@ -3,7 +3,7 @@
 //! that it is compared to.
 
 use super::Me;
-use super::arrival::trip_after;
+use super::arrival::trips_after;
 use crate::city::pace::CityMs;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
@@ -43,12 +43,18 @@ pub(in crate::clients::driver) async fn hold(
     mut to_drive: mpsc::Receiver<Trip>,
 ) {
     let mut trips: Vec<Trip> = Vec::new();
+    let mut region = context.region.number();
     while let Some(trip) = to_drive.recv().await {
         context.counters.on_trip.up();
         trips.push(trip);
-        while let Some(mut trip) = next(&me, &mut trips) {
+        loop {
+            if context.region.number() != region {
+                region = context.region.number();
+                trips = Box::pin(trips_after(&context, &me, trips, &mut to_drive, &mut rng)).await;
+            }
+            let Some(mut trip) = next(&me, &mut trips) else { break };
             me.set_current(Some(trip.trip_id));
-            match Box::pin(serve_on(&context, &me, &mut trip, &mut rng)).await {
+            match Box::pin(serve(&context, &me, &mut trip, &mut rng)).await {
                 Ok(()) if trip.status == TripStatus::Completed => context.counters.completed.up(),
                 Ok(()) | Err(Missed::Rerouted) => trips.insert(0, trip),
                 Err(Missed::TooEarly) => {
@@ -82,23 +88,6 @@ fn next(me: &Me, trips: &mut Vec<Trip>) -> Option<Trip> {
 
 const fn is_fetching(trip: &Trip) -> bool {
     matches!(trip.status, TripStatus::DriverAssigned | TripStatus::DriverArrived)
-}
-
-/// Serves the next stop of a trip. If the region is lost meanwhile, the car goes on with what the next one knows.
-async fn serve_on(
-    context: &ClientContext,
-    me: &Me,
-    trip: &mut Trip,
-    rng: &mut SeededRng,
-) -> Result<(), Missed> {
-    loop {
-        let region = context.region.number();
-        let served = serve(context, me, trip, rng).await;
-        if served.is_ok() || context.region.number() == region {
-            return served;
-        }
-        *trip = trip_after(context, me, trip.trip_id, rng).await.ok_or(Missed::Over)?;
-    }
 }
 
 /// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be further along. Steps
