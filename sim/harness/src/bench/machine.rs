@@ -172,6 +172,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn this_machine_says_what_it_is() {
         let machine = Machine::this();
         assert!(machine.cores > 0 && machine.memory_mib > 0, "{machine:?}");

@@ -32,6 +32,7 @@ mod traffic;
 pub mod verify;
 
 use crate::nodes::process::ClusterError;
+use futures_util::future::LocalBoxFuture;
 use proto::units::Clock;
 use std::sync::Arc;
 
@@ -70,32 +71,34 @@ pub enum BenchError {
     Interrupted,
 }
 
+/// A benchmark's future. It is boxed, because the calling crate would compile the body of an `async fn`
+/// again.
+pub type Running = LocalBoxFuture<'static, Result<(), BenchError>>;
+
 /// Measures how many positions a second nodes apply, and prints the result.
-pub async fn ingest(
-    args: ingest::IngestArgs,
-    output: output::Output,
-    clock: Arc<dyn Clock>,
-) -> Result<(), BenchError> {
-    let measured = unless_stopped(ingest::run(&args, output.runs, clock)).await?;
-    measured.show(&output, ingest::Report::table)
+pub fn ingest(args: ingest::IngestArgs, output: output::Output, clock: Arc<dyn Clock>) -> Running {
+    Box::pin(async move {
+        let measured = unless_stopped(ingest::run(&args, output.runs, clock)).await?;
+        measured.show(&output, ingest::Report::table)
+    })
 }
 
 /// Measures how many searches a second nodes serve, and prints the result.
-pub async fn nearby(
-    args: nearby::NearbyArgs,
-    output: output::Output,
-    clock: Arc<dyn Clock>,
-) -> Result<(), BenchError> {
-    let measured = unless_stopped(nearby::run(&args, output.runs, clock)).await?;
-    measured.show(&output, nearby::Report::table)
+pub fn nearby(args: nearby::NearbyArgs, output: output::Output, clock: Arc<dyn Clock>) -> Running {
+    Box::pin(async move {
+        let measured = unless_stopped(nearby::run(&args, output.runs, clock)).await?;
+        measured.show(&output, nearby::Report::table)
+    })
 }
 
 /// Measures how many rides a second a cluster completes, and whether it recovers. Prints the
 /// result.
-pub async fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> Result<(), BenchError> {
-    let measured = unless_stopped(Box::pin(rides::run(&args, clock))).await?;
-    let output = output::Output { runs: args.runs, json: args.json, plot: args.plot };
-    measured.show(&output, rides::Report::table)
+pub fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> Running {
+    Box::pin(async move {
+        let measured = unless_stopped(Box::pin(rides::run(&args, clock))).await?;
+        let output = output::Output { runs: args.runs, json: args.json, plot: args.plot };
+        measured.show(&output, rides::Report::table)
+    })
 }
 
 /// Runs a benchmark until it is done, or until ctrl-c or SIGTERM. Its nodes end with it.

@@ -16,6 +16,11 @@ pub(super) struct CpuLimit {
 }
 
 impl CpuLimit {
+    /// Whether this system has `taskset`. macOS does not.
+    pub(super) fn is_possible() -> bool {
+        run("taskset", &["-p", &std::process::id().to_string()]).is_ok()
+    }
+
     /// Binds a process to a core, and starts busy processes there.
     pub(super) fn on(node: u32, core: usize) -> io::Result<Self> {
         bind(node, &core.to_string())?;

@@ -28,7 +28,7 @@ pub enum Kind {
     Flap,
     /// Delays, repeats and reorders packets of a link, and may lose some
     Slow,
-    /// Lets a node share one core with busy processes
+    /// Lets a node share one core with busy processes; needs taskset
     Starve,
     /// Fills a node's disk; needs --net namespaces
     FullDisk,
@@ -57,6 +57,8 @@ pub(super) enum Needs {
     SlowLinks,
     /// A disk that can be filled.
     SmallDisk,
+    /// Processes that can be bound to a core.
+    CpuLimit,
 }
 
 impl Kind {
@@ -170,9 +172,9 @@ impl Kind {
             }
             Self::Slow => Needs::SlowLinks,
             Self::FullDisk => Needs::SmallDisk,
+            Self::Starve => Needs::CpuLimit,
             Self::Kill
             | Self::Pause
-            | Self::Starve
             | Self::KillMajority
             | Self::KillAll
             | Self::Wipe

@@ -56,8 +56,9 @@ use crate::nodes::process::Cluster;
 use crate::random::SeededRng;
 use crate::report::progress::say;
 use args::{INSIDE, Settings};
-use cpu_limit::SmallDisk;
+use cpu_limit::{CpuLimit, SmallDisk};
 use fault::{Kind, Needs};
+use futures_util::future::LocalBoxFuture;
 use network::Network;
 use network::namespaces::{self, Namespaces};
 use network::proxies::Proxies;
@@ -68,12 +69,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// Runs it. Returns true if the run is GREEN.
-pub async fn run(args: Args, clock: Arc<dyn Clock>) -> Result<bool, DemoError> {
-    let settings = args.check()?;
-    tokio::select! {
-        verdict = settings.run(clock) => verdict,
-        stopped = stopped() => Err(stopped),
-    }
+///
+/// The future is boxed, because the calling crate would compile the body of an `async fn` again.
+pub fn run(args: Args, clock: Arc<dyn Clock>) -> LocalBoxFuture<'static, Result<bool, DemoError>> {
+    Box::pin(async move {
+        let settings = args.check()?;
+        tokio::select! {
+            verdict = settings.run(clock) => verdict,
+            stopped = stopped() => Err(stopped),
+        }
+    })
 }
 
 fn system(what: &str, source: std::io::Error) -> DemoError {
@@ -97,13 +102,20 @@ impl Settings {
             let small = disk.as_ref().map(|disk| (node_index, disk.path().to_path_buf()));
             let made = Namespaces::new(small, rng).await;
             Network::Namespaces(made.map_err(|source| system("create a network", source))?)
+        } else if net == Net::Direct {
+            Network::Direct(Arc::default())
         } else {
             let made = Proxies::new(Arc::clone(&clock), rng);
             Network::Proxies(made.map_err(|source| system("create proxies", source))?)
         };
-        let left_out = self.leave_out(|needs| needs != Needs::SmallDisk || disk.is_some());
-        if self.named && !left_out.is_empty() {
-            return Err(DemoError::Usage("full-disk is not permitted here".into()));
+        let left_out = self.leave_out(|needs| match needs {
+            Needs::Nothing => true,
+            Needs::Links | Needs::SlowLinks => net != Net::Direct,
+            Needs::SmallDisk => disk.is_some(),
+            Needs::CpuLimit => CpuLimit::is_possible(),
+        });
+        if let Some(kind) = left_out.first().filter(|_| self.named) {
+            return Err(DemoError::Usage(format!("{kind} is not permitted here; see --help")));
         }
         let run = self.with_nodes(&network, disk.as_ref(), left_out, &clock, &mut home);
         let report = Box::pin(run).await?;
@@ -119,7 +131,7 @@ impl Settings {
 
     fn choose_net(&self) -> Result<Net, DemoError> {
         match self.net {
-            Net::Proxies => Ok(Net::Proxies),
+            Net::Proxies | Net::Direct => Ok(self.net),
             Net::Namespaces | Net::Auto if self.inside => Ok(Net::Namespaces),
             Net::Namespaces => namespaces::permitted().map(|()| Net::Namespaces).map_err(|why| {
                 DemoError::Usage(format!(
@@ -128,6 +140,10 @@ impl Settings {
             }),
             Net::Auto => Ok(match namespaces::permitted() {
                 Ok(()) => Net::Namespaces,
+                Err(_) if !Proxies::are_possible() => {
+                    say("127.0.0.1 is the only loopback address, so no link is cut or slowed down");
+                    Net::Direct
+                }
                 Err(why) => {
                     say(&format!("no permission for namespaces ({why}); using proxies"));
                     Net::Proxies

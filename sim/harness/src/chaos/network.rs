@@ -3,7 +3,7 @@
 //!
 //! [`namespaces`] use real networks: one for each node, in a namespace of this process, so that the
 //! host's network is never changed. If that is not permitted, [`proxies`] on loopback stand between
-//! the nodes.
+//! the nodes. They need more loopback addresses than macOS has. There, nodes connect directly.
 
 pub(super) mod addresses;
 mod local_port;
@@ -11,7 +11,7 @@ pub(super) mod namespaces;
 pub(super) mod proxies;
 mod relay;
 
-use crate::nodes::process::Sandbox;
+use crate::nodes::process::{Loopback, Sandbox};
 use crate::random::SeededRng;
 use namespaces::Namespaces;
 use parking_lot::Mutex;
@@ -19,6 +19,7 @@ use proxies::Proxies;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 
 /// One direction of a link, as the numbers of the sender and the receiver.
 pub(super) type Link = (usize, usize);
@@ -73,7 +74,7 @@ struct State {
 
 /// The states of all links. Two faults may affect the same link, and each can be undone separately.
 #[derive(Debug, Default)]
-struct States(Mutex<BTreeMap<Link, State>>);
+pub(super) struct States(Mutex<BTreeMap<Link, State>>);
 
 impl States {
     fn of(&self, link: Link) -> State {
@@ -95,6 +96,8 @@ pub(super) enum Network {
     Namespaces(Namespaces),
     /// All nodes are on loopback.
     Proxies(Proxies),
+    /// All nodes are on 127.0.0.1, and the states of links have no effect.
+    Direct(Arc<States>),
 }
 
 impl Network {
@@ -103,6 +106,7 @@ impl Network {
         match self {
             Self::Namespaces(_) => "namespaces",
             Self::Proxies(_) => "proxies",
+            Self::Direct(_) => "direct links",
         }
     }
 
@@ -110,7 +114,7 @@ impl Network {
     pub(super) fn hub(&self) -> IpAddr {
         match self {
             Self::Namespaces(_) => addresses::HUB_ADDRESS.into(),
-            Self::Proxies(_) => Ipv4Addr::LOCALHOST.into(),
+            Self::Proxies(_) | Self::Direct(_) => Ipv4Addr::LOCALHOST.into(),
         }
     }
 
@@ -119,7 +123,7 @@ impl Network {
     pub(super) fn local_service(&self) -> SocketAddr {
         match self {
             Self::Namespaces(_) => (addresses::HUB_ADDRESS, addresses::LOCAL_PORT).into(),
-            Self::Proxies(_) => (Ipv4Addr::LOCALHOST, 0).into(),
+            Self::Proxies(_) | Self::Direct(_) => (Ipv4Addr::LOCALHOST, 0).into(),
         }
     }
 
@@ -128,6 +132,7 @@ impl Network {
         match self {
             Self::Namespaces(namespaces) => Box::new(namespaces.clone()),
             Self::Proxies(proxies) => Box::new(proxies.clone()),
+            Self::Direct(_) => Box::new(Loopback::default()),
         }
     }
 
@@ -135,6 +140,7 @@ impl Network {
         match self {
             Self::Namespaces(namespaces) => namespaces.states(),
             Self::Proxies(proxies) => proxies.states(),
+            Self::Direct(states) => states,
         }
     }
 
@@ -159,7 +165,8 @@ impl Network {
     async fn apply(&self, links: &[Link]) {
         match self {
             Self::Namespaces(namespaces) => namespaces.apply(links).await,
-            Self::Proxies(_) => {} // They read the state for each piece that they forward.
+            // Proxies read the state for each piece that they forward.
+            Self::Proxies(_) | Self::Direct(_) => {}
         }
     }
 }

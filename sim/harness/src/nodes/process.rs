@@ -13,7 +13,7 @@ pub(crate) use sandbox::Sandbox;
 
 use crate::clients::addresses::NodeAddresses;
 use rustix::process::Signal;
-use sandbox::Loopback;
+pub(crate) use sandbox::Loopback;
 use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -68,6 +68,11 @@ struct Proxy {
 }
 
 impl Proxies {
+    /// Whether this system has loopback addresses other than 127.0.0.1.
+    pub(in super::super) fn are_possible() -> bool {
+        is_free((address(PROXIES, 1), 0))
+    }
+
     /// Creates the network without any proxy.
     pub(in super::super) fn new(clock: Arc<dyn Clock>, rng: SeededRng) -> io::Result<Self> {
         let mut taken = Vec::new();
@@ -300,6 +305,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
     async fn a_silent_cut_stalls_one_direction_and_loses_nothing() {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
@@ -312,6 +318,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
     async fn a_refused_link_ends_connections_and_takes_no_new_ones() {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
@@ -321,6 +328,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
     async fn a_slow_link_is_slow() {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
@@ -331,6 +339,7 @@ mod tests {
     }
 
     #[tokio::test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
     async fn datagrams_arrive_from_the_senders_proxy() {
         let clock = Arc::new(SystemClock::new());
         let proxies = Proxies::new(clock, SeededRng::of(1, "proxies")).unwrap();

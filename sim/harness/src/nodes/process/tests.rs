@@ -81,7 +81,8 @@ fn nothing_is_left_behind() {
         cluster.nodes.iter().map(|node| node.child.as_ref().unwrap().id()).collect();
     drop(cluster);
     for process in processes {
-        assert!(!Path::new(&format!("/proc/{process}")).exists(), "process {process} still runs");
+        let pid = rustix::process::Pid::from_raw(process.cast_signed()).unwrap();
+        assert!(rustix::process::test_kill_process(pid).is_err(), "process {process} still runs");
     }
 }
 
