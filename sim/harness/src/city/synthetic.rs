@@ -26,6 +26,19 @@ pub struct Plan {
     pub window: CityMs,
 }
 
+/// Where the riders of a town are, and how far they go.
+#[derive(Debug, Clone, Copy)]
+struct Shape {
+    /// Distance from the centre to the edge. The busy places shrink and grow with it.
+    radius_m: f64,
+    /// The share of the riders who start at a busy place, from 0 to 1.
+    busy_share: f64,
+    /// The shortest and the longest ride, in a straight line.
+    ride_m: (f64, f64),
+}
+
+const USUAL: Shape = Shape { radius_m: RADIUS_M, busy_share: BUSY_SHARE, ride_m: RIDE_M };
+
 /// Speed along the road: 24 km/h.
 const SPEED_MPS: f64 = 6.7;
 /// Road metres for each straight metre.
@@ -34,6 +47,11 @@ const DETOUR: f64 = 1.3;
 const RADIUS_M: f64 = 3_000.0;
 /// The density of the fleet in the even town.
 const CARS_PER_KM2: f64 = 100.0;
+/// The density of the fleet in compact towns. Nodes send a car from five minutes away at most, which
+/// covers about 5 km².
+const COMPACT_CARS_PER_KM2: f64 = 10.0;
+/// Straight-line length of a ride in compact towns: 1 to 3 minutes of driving.
+const COMPACT_RIDE_M: (f64, f64) = (300.0, 700.0);
 /// The share of the riders who start at a busy place.
 const BUSY_SHARE: f64 = 2.0 / 3.0;
 /// Radius of the busy places.
@@ -64,22 +82,26 @@ const LINK_MS_PER_M: u32 = 60;
 
 /// Creates the town of a plan, with straight roads.
 pub fn town(plan: Plan) -> City {
-    town_of_size(plan, RADIUS_M, BUSY_SHARE)
+    town_of_shape(plan, USUAL)
 }
 
 /// Creates a town without busy places. Its area grows with the fleet, so a search finds as many cars
 /// in a large one as in a small one.
 pub fn even_town(plan: Plan) -> City {
-    let area_km2 = plan.fleet as f64 / CARS_PER_KM2;
-    town_of_size(plan, 1_000.0 * (area_km2 / std::f64::consts::PI).sqrt(), 0.0)
+    let radius_m = radius_m(plan.fleet, CARS_PER_KM2);
+    town_of_shape(plan, Shape { radius_m, busy_share: 0.0, ..USUAL })
 }
 
-/// `busy_share` of the riders start at one of the busy places, from 0 to 1.
-fn town_of_size(plan: Plan, radius_m: f64, busy_share: f64) -> City {
+/// Returns the radius of a disk in which so many cars have this density.
+fn radius_m(cars: usize, per_km2: f64) -> f64 {
+    1_000.0 * (cars as f64 / per_km2 / std::f64::consts::PI).sqrt()
+}
+
+fn town_of_shape(plan: Plan, shape: Shape) -> City {
     let mut rng = SeededRng::of(plan.seed, "town");
-    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), radius_m)).map(place);
+    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), shape.radius_m)).map(place);
     let fleet = fleet.collect();
-    let requests = (0..plan.bookings).map(|_| request(&mut rng, plan, radius_m, busy_share));
+    let requests = (0..plan.bookings).map(|_| request(&mut rng, plan, shape));
     let mut requests: Vec<Request> = requests.collect();
     requests.sort_by_key(|request| request.at);
     City {
@@ -94,7 +116,11 @@ fn town_of_size(plan: Plan, radius_m: f64, busy_share: f64) -> City {
 /// Creates two towns side by side. Each has half of the riders and half of the cars, and no ride
 /// leaves its town. Cars drive in straight lines.
 pub fn two_towns(plan: Plan) -> City {
-    let mut both = town(plan);
+    two_towns_of_shape(plan, USUAL)
+}
+
+fn two_towns_of_shape(plan: Plan, shape: Shape) -> City {
+    let mut both = town_of_shape(plan, shape);
     both.name = format!("two synthetic towns, seed {}", plan.seed);
     for (number, car) in both.fleet.iter_mut().enumerate() {
         *car = in_town(number % 2, onto_street(*car));
@@ -108,8 +134,20 @@ pub fn two_towns(plan: Plan) -> City {
 
 /// Creates two towns side by side, each with a grid of streets.
 pub fn two_towns_with_streets(plan: Plan) -> Result<City, BuildError> {
-    let roads = Routes::streets(Roads::of_map(&two_grids(plan.seed), &Settings::default())?);
-    Ok(City { roads, ..two_towns(plan) })
+    with_streets(two_towns(plan), plan.seed)
+}
+
+/// Creates two towns with streets, whose rides are short. The smaller the fleet, the nearer to the
+/// centres are riders and cars, so that each rider has a free car within reach.
+pub(crate) fn two_compact_towns(plan: Plan) -> Result<City, BuildError> {
+    let radius_m = radius_m(plan.fleet / 2, COMPACT_CARS_PER_KM2).min(RADIUS_M);
+    let shape = Shape { radius_m, ride_m: COMPACT_RIDE_M, ..USUAL };
+    with_streets(two_towns_of_shape(plan, shape), plan.seed)
+}
+
+fn with_streets(towns: City, seed: u64) -> Result<City, BuildError> {
+    let roads = Routes::streets(Roads::of_map(&two_grids(seed), &Settings::default())?);
+    Ok(City { roads, ..towns })
 }
 
 /// Returns the streets of both towns, and a road that connects them.
@@ -190,15 +228,17 @@ pub fn on_streets(plan: Plan, roads: Roads) -> City {
     City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
-fn request(rng: &mut SeededRng, plan: Plan, radius_m: f64, busy_share: f64) -> Request {
+fn request(rng: &mut SeededRng, plan: Plan, shape: Shape) -> Request {
+    let Shape { radius_m, busy_share, ride_m } = shape;
     let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
     let from = if rng.chance(busy_share) {
         let busy = BUSY[rng.below(BUSY.len())];
-        somewhere(rng, busy, BUSY_M)
+        let scale = radius_m / RADIUS_M;
+        somewhere(rng, (busy.0 * scale, busy.1 * scale), BUSY_M * scale)
     } else {
         somewhere(rng, (0.0, 0.0), radius_m)
     };
-    let length_m = rng.between(RIDE_M.0, RIDE_M.1);
+    let length_m = rng.between(ride_m.0, ride_m.1);
     let angle = rng.between(0.0, std::f64::consts::TAU);
     // Rides that would leave the town go in the opposite direction instead.
     let onward = (from.0 + length_m * angle.sin(), from.1 + length_m * angle.cos());

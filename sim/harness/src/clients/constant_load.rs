@@ -4,6 +4,7 @@
 //! the rest.
 
 use crate::city::pace::Pace;
+use crate::clients::context::Habits;
 use crate::random::SeededRng;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -23,8 +24,6 @@ const LOOK_CITY_MS: u64 = 5_000;
 const LOOK_MIN: Duration = Duration::from_secs(1);
 /// Longest pause. Each pause is one and a half times as long as the one before.
 const LOOK_MAX: Duration = Duration::from_secs(6);
-/// Pause of a rider who has a driver. It is long because the ride takes longer.
-const LOOK_SERVED: Duration = Duration::from_secs(10);
 
 /// How often riders poll their bookings.
 #[derive(Debug)]
@@ -62,9 +61,9 @@ impl PollInterval {
     }
 
     /// Returns the pause of a rider who has a driver.
-    pub(crate) fn served(&self, last: Duration) -> Duration {
+    pub(crate) fn served(&self, last: Duration, habits: &Habits) -> Duration {
         match self {
-            Self::Growing => LOOK_SERVED,
+            Self::Growing => habits.riding_poll,
             Self::Paced(_) => last,
         }
     }

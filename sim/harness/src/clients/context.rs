@@ -74,6 +74,8 @@ pub struct Habits {
     pub ping_ms: u64,
     /// The longest interval between the positions of a phone, in wall time.
     pub ping_period_max: Duration,
+    /// The pause between two polls of a rider who has a driver, in wall time. A constant load sets its own.
+    pub riding_poll: Duration,
     /// Whether each booking is declined once at most, so that none expires while there are drivers.
     pub declines_once: bool,
     /// Probability that a driver lets an offer expire.
@@ -111,6 +113,7 @@ impl Habits {
             boarding_ms: 30_000,
             ping_ms: 4_000,
             ping_period_max: Duration::from_secs(1),
+            riding_poll: Duration::from_secs(10),
             declines_once: false,
             ignoring: 0.0,
             sharing: 0.0,

@@ -1,9 +1,10 @@
 //! The flags of `hansom demo`, and the settings that they produce.
 
+use super::machine::Capacity;
 use super::page::PageAddress;
 use super::regions::crowd;
 use super::script::{Orders, WIPE_NODES_MIN};
-use super::{DemoError, Open, Settings, machine, osm};
+use super::{DemoError, Open, Settings, osm};
 use crate::city::pace::CityMs;
 use crate::city::synthetic::{self, Plan};
 use crate::city::travel::Routes;
@@ -24,17 +25,22 @@ use std::time::Duration;
 
 /// Run simulated riders and drivers against real nodes, kill some, and check the result.
 ///
-/// Without flags, it needs no files and takes a minute, or longer on a slow machine. Three nodes
+/// Without flags, it needs no files and takes about a minute, or longer on a slow machine. Three nodes
 /// serve two invented towns, each with its own currency and prices. One node is killed and
 /// restarted, and one loses its disk and is replaced. The first line on stderr is the address of a
 /// page that shows the run in a browser. The exit status is 0 if no check failed and every
 /// partition has all its replicas at the end. It is 1 if a check or the run failed, and 2 if a flag
 /// or a file is wrong.
+///
+/// The demo sizes the two towns for this machine: 400 short rides at speed 20. A slower machine gets
+/// fewer, down to 50, and then a lower speed. The run fails if it serves under 95 % of the riders.
+/// With flags that set load, speed, data or faults, it only reports that share. With --speed,
+/// --seconds, --bookings or --fleet-size, the towns are 6 km across on any machine, with longer rides.
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = LAYOUT)]
 pub struct Args {
     /// Number of node processes.
-    #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    #[arg(long, default_value_t = NODES, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
 
     /// Seed of all random choices: the town, samples, clients, and which nodes are killed.
@@ -42,23 +48,24 @@ pub struct Args {
     pub seed: u64,
 
     /// City seconds in a wall second. Also shortens policy durations (offers, bookings, the riders'
-    /// maximum wait, claim window, ping interval), but no protocol timer. [default: 4 to 40, as
-    /// fast as this machine serves the invented towns]
+    /// maximum wait, claim window, ping interval), but no protocol timer. [default: 4 to 40,
+    /// chosen for this machine]
     #[arg(long, value_name = "X")]
     pub speed: Option<f64>,
 
     /// Stop new bookings after this many seconds of wall time. Current rides are completed.
-    /// [default: 1000 seconds of city time for the invented towns, all demand for files]
+    /// [default: 600 seconds of city time in towns sized for this machine, 1000 in other invented
+    /// ones, all demand for files]
     #[arg(long, value_name = "SECONDS")]
     pub seconds: Option<u64>,
 
-    /// Number of bookings [default: 400 for the invented towns]. With files, a random sample of
-    /// this size.
+    /// Number of bookings [default: 50 to 400 in towns sized for this machine, 400 in other invented
+    /// ones]. With files, a random sample of this size.
     #[arg(long, value_name = "N")]
     pub bookings: Option<usize>,
 
-    /// Number of cars [default: 240 for the invented towns]. With files, a random sample of this
-    /// size.
+    /// Number of cars [default: 40 to 320 in towns sized for this machine, 240 in other invented
+    /// ones]. With files, a random sample of this size.
     #[arg(long, value_name = "N")]
     pub fleet_size: Option<usize>,
 
@@ -105,9 +112,10 @@ pub struct Args {
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["kills", "kill_all", "riders", "operations"])]
     pub policies: Vec<Policy>,
 
-    /// How long a rider waits for a driver to be found, in seconds of city time.
-    #[arg(long, default_value_t = 300, value_name = "SECONDS")]
-    pub patience_s: u64,
+    /// How long a rider waits for a driver to be found, in seconds of city time. [default: 900 in
+    /// towns sized for this machine, else 300]
+    #[arg(long, value_name = "SECONDS")]
+    pub patience_s: Option<u64>,
 
     /// Probability that a driver accepts an offer, from 0 to 1.
     #[arg(long, default_value_t = 1.0, value_name = "SHARE")]
@@ -251,7 +259,18 @@ Examples:
   hansom demo --regions 2 --under-way 10000 --no-page
 ";
 
-/// The defaults of the invented town. At speed 40 this is half a minute of bookings, and twenty
+/// The default of --nodes.
+const NODES: u16 = 3;
+/// The share of riders that a run must serve if no flag sets load, speed, data or faults.
+const SERVED_MIN: f64 = 0.95;
+/// How long riders of towns that are sized for the machine wait for a driver. A failover does not get
+/// faster with the city: at speed 20, one of 5 s costs a rider 100 s, and they may meet both.
+const SIZED_PATIENCE_MS: u64 = 900_000;
+/// How long they take to get in, and to get out.
+const SIZED_BOARDING_MS: u64 = 15_000;
+/// Their pause between two polls during a ride. The run lasts until the last one has seen its end.
+const SIZED_RIDING_POLL: Duration = Duration::from_secs(3);
+/// The defaults of other invented towns. At speed 40 this is half a minute of bookings, and twenty
 /// seconds until the last ride ends. At the peak, three of four cars are busy.
 const TOWN_BOOKINGS: usize = 400;
 const TOWN_FLEET: usize = 240;
@@ -272,7 +291,11 @@ const STRAIGHT: (f64, f64) = (16.0 / 3.6, 1.4);
 
 impl Args {
     /// Checks the flags, and creates the city. Starts nothing.
-    pub(crate) fn check(self) -> Result<Settings, DemoError> {
+    pub(super) fn check(mut self, capacity: Capacity) -> Result<Settings, DemoError> {
+        let sized = self.leaves_size_open().then(|| capacity.size_towns(self.seed));
+        if self.speed.is_none() && self.osm.is_none() {
+            self.speed = Some(sized.map_or_else(|| capacity.speed(), |(_, speed)| speed));
+        }
         let usage = |sentence: &str| Err(DemoError::Usage(sentence.into()));
         if !(0.1..=1000.0).contains(&self.speed()) {
             return usage("--speed must be 0.1 to 1000");
@@ -280,7 +303,7 @@ impl Args {
         if !(0.0..=1.0).contains(&self.acceptance) {
             return usage("--acceptance must be 0 to 1");
         }
-        if self.patience_s == 0 || self.patience_s > 86_400 {
+        if self.patience_s.is_some_and(|seconds| !(1..=86_400).contains(&seconds)) {
             return usage("--patience-s must be 1 to 86400");
         }
         if self.bookings == Some(0) || self.fleet_size == Some(0) || self.seconds == Some(0) {
@@ -318,7 +341,10 @@ impl Args {
         let orders = self.orders();
         let steady = self.steady();
         let two_towns = self.has_two_towns();
-        let city = self.city()?;
+        let city = match sized {
+            Some((plan, _)) => synthetic::two_compact_towns(plan)?,
+            None => self.city()?,
+        };
         if city.requests.is_empty() || city.fleet.is_empty() {
             return usage("the city has no requests or no cars");
         }
@@ -329,19 +355,6 @@ impl Args {
                 source,
             })?,
         };
-        let mut habits = Habits::usual(self.speed());
-        habits.patience_ms = self.patience_s * 1000;
-        if self.under_way.is_some() {
-            habits.patience_ms = habits.patience_ms.max(crowd::TIMEOUT_MS);
-        }
-        habits.acceptance = self.acceptance;
-        if self.osm.is_some() {
-            habits.boarding_ms = VISITOR_BOARDING_MS;
-        }
-        // The published results that these runs are compared with have no shared rides.
-        let is_compared = self.data.is_some() || !self.policies.is_empty() || self.regions > 1;
-        habits.sharing =
-            f64::from(self.share_pct.unwrap_or(if is_compared { 0 } else { 30 })) / 100.0;
         let sink = self.sink.as_deref().map(|url| url.strip_prefix("nats://").ok_or(url));
         let sink = sink.transpose().map_err(|url| {
             DemoError::Usage(format!("--sink must be as in nats://127.0.0.1:4222, not {url}"))
@@ -353,7 +366,8 @@ impl Args {
             is_osm: self.osm.is_some(),
             provider: None,
             centre: None,
-            habits,
+            habits: self.habits(sized.is_some()),
+            served_min: (sized.is_some() && !self.sets_habits_or_faults()).then_some(SERVED_MIN),
             nodes: usize::from(self.nodes),
             seed: self.seed,
             orders,
@@ -374,6 +388,52 @@ impl Args {
             wrong_seal_key: self.wrong_seal_key,
             crowd: self.under_way.map_or(0, usize::from),
         })
+    }
+
+    /// Whether the demo chooses both the size and the speed of its towns.
+    fn leaves_size_open(&self) -> bool {
+        self.has_two_towns()
+            && self.speed.is_none()
+            && self.seconds.is_none()
+            && self.bookings.is_none()
+            && self.fleet_size.is_none()
+            && self.fleet.is_none()
+            && self.network.is_none()
+    }
+
+    /// Whether a flag changes how people behave, or what happens to the nodes.
+    fn sets_habits_or_faults(&self) -> bool {
+        self.patience_s.is_some()
+            || self.share_pct.is_some()
+            || self.acceptance < 1.0
+            || self.nodes != NODES
+            || self.no_kill
+            || self.no_wipe
+            || self.kill_all
+    }
+
+    fn habits(&self, is_sized: bool) -> Habits {
+        let mut habits = Habits::usual(self.speed());
+        if is_sized {
+            habits.patience_ms = SIZED_PATIENCE_MS;
+            habits.boarding_ms = SIZED_BOARDING_MS;
+            habits.riding_poll = SIZED_RIDING_POLL;
+        }
+        if let Some(seconds) = self.patience_s {
+            habits.patience_ms = seconds * 1000;
+        }
+        if self.under_way.is_some() {
+            habits.patience_ms = habits.patience_ms.max(crowd::TIMEOUT_MS);
+        }
+        habits.acceptance = self.acceptance;
+        if self.osm.is_some() {
+            habits.boarding_ms = VISITOR_BOARDING_MS;
+        }
+        // The published results that these runs are compared with have no shared rides.
+        let is_compared = self.data.is_some() || !self.policies.is_empty() || self.regions > 1;
+        habits.sharing =
+            f64::from(self.share_pct.unwrap_or(if is_compared { 0 } else { 30 })) / 100.0;
+        habits
     }
 
     /// Returns where the page is served. Runs that are compared have none, because a browser would
@@ -399,9 +459,9 @@ impl Args {
         })
     }
 
-    /// The speed that was set, or the highest one that is ever chosen.
+    /// The speed that was set or chosen. A city for visitors runs in real time.
     fn speed(&self) -> f64 {
-        self.speed.unwrap_or(*machine::SPEEDS.end())
+        self.speed.unwrap_or(1.0)
     }
 
     /// Whether the riders are invented for two towns. Runs whose results are compared with others

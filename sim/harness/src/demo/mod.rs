@@ -54,6 +54,8 @@ use crate::report::progress::{Progress, Voice, say};
 use crate::report::{Harm, IncidentFigures, PaymentFigures, PhoneFigures, Report, Run, Sources};
 use crate::sos::centre::CentreServer;
 use emergencies::Calls;
+use futures_util::future::LocalBoxFuture;
+use machine::Capacity;
 use nemesis::Nemesis;
 use output::{Home, print};
 use page::timeline::Timeline;
@@ -74,15 +76,22 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 /// Runs the demo. Returns true if the run is green. `check` protects the page.
-pub async fn run(
-    mut args: Args,
+///
+/// The future is boxed, because the calling crate would compile the body of an `async fn` again.
+pub fn run(
+    args: Args,
+    clock: Arc<dyn Clock>,
+    check: LocalCheck,
+) -> LocalBoxFuture<'static, Result<bool, DemoError>> {
+    Box::pin(run_until_stopped(args, clock, check))
+}
+
+async fn run_until_stopped(
+    args: Args,
     clock: Arc<dyn Clock>,
     check: LocalCheck,
 ) -> Result<bool, DemoError> {
-    args.speed = Some(
-        args.speed.or(args.osm.as_ref().map(|_| 1.0)).unwrap_or_else(|| machine::speed(&*clock)),
-    );
-    let settings = args.check()?;
+    let settings = args.check(Capacity::measure(&*clock))?;
     let stays = settings.stays;
     let page = match settings.page {
         Some(at) => {
@@ -149,6 +158,8 @@ pub(crate) struct Settings {
     /// The dispatch centre. `None` until it runs, and in runs without emergencies.
     pub(crate) centre: Option<Arc<CentreServer>>,
     pub(crate) habits: Habits,
+    /// The share of riders that the run must serve, from 0 to 1. `None` if it is only reported.
+    pub(crate) served_min: Option<f64>,
     /// The NATS server that gets the events, as host and port.
     pub(crate) sink: Option<String>,
     pub(crate) nodes: usize,
@@ -499,7 +510,7 @@ impl Settings {
         let payments = paid.as_ref().map(PaymentFigures::of);
         let phones = backs_up.then(|| PhoneFigures::of(&seen));
         let report = Report { cities, bills, payments, incidents, events, phones, ..report };
-        Ok((report, history, town))
+        Ok((report.requiring(self.served_min), history, town))
     }
 }
 
@@ -564,6 +575,9 @@ pub(crate) fn secret(seed: u64) -> String {
 /// fails later with the system's error.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let Rlimit { current: _, maximum } = getrlimit(Resource::Nofile);
-    let _as_before = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    /// macOS reports no maximum, but may refuse more than this.
+    const OPEN_MAX: u64 = 10_240;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
+    let _as_before = raise(maximum).or_else(|_| raise(current.map(|files| files.max(OPEN_MAX))));
 }

@@ -23,7 +23,7 @@ const ATTEMPT_MS: u64 = 20_000;
 /// How long claims on a contended driver are collected, in city milliseconds.
 const CLAIM_WINDOW_MS: u64 = 300;
 /// The longest drive to a pickup, in city milliseconds.
-const PICKUP_CAP_MS: u64 = 300_000;
+pub(crate) const PICKUP_CAP_MS: u64 = 300_000;
 /// A busy driver whose ride ends within this time counts as soon free, in city milliseconds.
 const SOON_MS: u64 = 5_000;
 /// How long it takes until a rider has got out, in city milliseconds.

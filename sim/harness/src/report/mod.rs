@@ -216,7 +216,10 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// Why the run is no evidence. `None` if it is valid.
     pub void: Option<String>,
-    /// Whether the run is valid, no invariant is violated, and all nodes recovered.
+    /// The share of riders that the run had to serve, from 0 to 1. `None` if any share will do.
+    pub served_min: Option<f64>,
+    /// Whether the run is valid, no invariant is violated, all nodes recovered, and enough riders were
+    /// served.
     pub green: bool,
 }
 
@@ -277,8 +280,24 @@ impl Report {
             harm,
             violations,
             void,
+            served_min: None,
             green,
         }
+    }
+
+    /// Makes the run RED if it served less than this share of its riders.
+    pub(crate) fn requiring(mut self, served_min: Option<f64>) -> Self {
+        self.served_min = served_min;
+        self.green &= self.shortfall().is_none();
+        self
+    }
+
+    /// Says that too few riders were served, if so.
+    fn shortfall(&self) -> Option<String> {
+        let served = self.service.served_share;
+        let required = self.served_min.filter(|required| served < *required)?;
+        let [served, required] = [served, required].map(|share| share * 100.0);
+        Some(format!("only {served:.1} % of the riders were served, and {required:.0} % must be"))
     }
 }
 
@@ -297,7 +316,9 @@ fn service(
 ) -> Service {
     let mut requested: BTreeMap<BookingId, u64> = BTreeMap::new();
     let mut offered: BTreeMap<BookingId, u64> = BTreeMap::new();
-    let mut trips: BTreeMap<TripId, BookingId> = BTreeMap::new();
+    // If the response to an accept was lost, only the trip's record names its booking.
+    let recorded = at_end.trips.iter().filter_map(|(id, trip)| Some((*id, trip.is()?.booking)));
+    let mut trips: BTreeMap<TripId, BookingId> = recorded.collect();
     let mut reached: BTreeMap<BookingId, u64> = BTreeMap::new();
     for Observation { at_ms, operation } in observations {
         match operation {

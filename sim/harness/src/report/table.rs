@@ -182,6 +182,7 @@ impl Report {
             ));
         }
         why.extend(self.void.clone());
+        why.extend(self.shortfall());
         why.extend(self.harm.wrongs());
         format!("RED: {}", why.join("; "))
     }

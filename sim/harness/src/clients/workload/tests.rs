@@ -130,6 +130,16 @@ async fn a_city_is_carried_without_violations_although_every_fifth_response_is_l
     assert!(report.traffic.hops_stable[0] > 100, "{}", report.table());
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(json["green"], true);
+    // The same run, had it served fewer of 100 riders.
+    let verdict = |served: f64, required| {
+        let mut report = report.clone();
+        report.service.served_share = served / 100.0;
+        report.requiring(required).verdict()
+    };
+    assert!(verdict(94.0, None).starts_with("GREEN"));
+    assert!(verdict(95.0, Some(0.95)).starts_with("GREEN"));
+    let red = "RED: only 94.0 % of the riders were served, and 95 % must be";
+    assert_eq!(verdict(94.0, Some(0.95)), red);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

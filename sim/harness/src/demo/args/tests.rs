@@ -11,7 +11,7 @@ struct Cli {
 
 fn parse(line: &str) -> Result<Settings, DemoError> {
     let words = std::iter::once("demo").chain(line.split_whitespace());
-    Cli::try_parse_from(words).expect("clap accepts the flags").args.check()
+    Cli::try_parse_from(words).expect("clap accepts the flags").args.check(Capacity(30_000.0))
 }
 
 fn refusal(line: &str) -> String {
@@ -23,13 +23,34 @@ fn refusal(line: &str) -> String {
 #[test]
 fn without_flags_there_is_a_town() {
     let settings = parse("").unwrap();
-    assert_eq!(settings.city.requests.len(), TOWN_BOOKINGS);
-    assert_eq!(settings.city.fleet.len(), TOWN_FLEET);
-    assert!(settings.city.last_request() <= CityMs(1_000_000));
+    assert_eq!((settings.city.requests.len(), settings.city.fleet.len()), (200, 160));
+    assert_eq!(settings.habits.speed, 20.0);
+    assert!(settings.city.last_request() <= CityMs(600_000));
     assert!(settings.two_towns && settings.city.roads.roads().is_some(), "the map has streets");
     let orders = Orders { kill: true, wipe: true, kills: 0, kill_all: false };
     assert_eq!((settings.nodes, settings.orders), (3, orders));
     assert!(settings.steady.is_none());
+}
+
+#[test]
+fn towns_with_a_given_speed_do_not_depend_on_the_machine() {
+    let Settings { city, habits, .. } = parse("--speed 8").unwrap();
+    assert_eq!((city.requests.len(), city.fleet.len()), (TOWN_BOOKINGS, TOWN_FLEET));
+    assert!(city.last_request() <= TOWN_OPEN);
+    assert_eq!((habits.speed, habits.patience_ms), (8.0, 300_000));
+}
+
+#[test]
+fn a_share_of_riders_is_required_unless_a_flag_sets_load_speed_data_or_faults() {
+    for line in ["", "--seed 7 --stay --details --keep --json -"] {
+        assert_eq!(parse(line).unwrap().served_min, Some(0.95), "{line}");
+    }
+    let lines = "--speed 20,--seconds 9,--bookings 9,--fleet-size 9,--riders 9,--patience-s 9,\
+                 --acceptance 0.5,--share-pct 9,--roads,--policies ours,--nodes 1,--no-kill,\
+                 --no-wipe,--kill-all,--kills 1,--regions 2";
+    for line in lines.split(',') {
+        assert_eq!(parse(line).unwrap().served_min, None, "{line}");
+    }
 }
 
 #[test]
