@@ -1,6 +1,6 @@
 //! `hansom policy`: shows the policy in force, or changes some of its values.
 
-use super::{QueryOptions, ToolError, exchange, finish};
+use super::{QueryOptions, Session, ToolError, exchange, finish};
 use api::{Policy, PolicyChange};
 use node::print;
 use reqwest::Method;
@@ -66,8 +66,9 @@ async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
     }
     let set = changes(&view.policy, &args.set)?;
     let change = PolicyChange { version: view.version, set };
-    let body = serde_json::to_value(change).unwrap_or_default();
-    let changed = exchange(target, Method::PATCH, path, &[], Some(body)).await;
+    // A node refuses changes during an election. The version makes it safe to repeat this one.
+    let session = Session::new(target)?;
+    let changed = session.request(Method::PATCH, path, |request| request.json(&change)).await;
     changed.map_err(|error| match error {
         ToolError::Refused { .. } => PolicyError::Refused(error),
         ToolError::Unreachable { .. } | ToolError::Unreadable { .. } => PolicyError::Tool(error),
