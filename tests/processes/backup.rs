@@ -2,27 +2,16 @@
 //! cluster is bootstrapped again under another region number, and the phones bring their trips
 //! back.
 
-use crate::client::Response;
-use crate::nodes::{Cluster, eventually, hansom};
-use crate::people::{AssignedRide, By, SQUARE};
-use crate::phone::Phone;
+use crate::support::files::seal_keys;
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use api::BackupOrders;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use tempfile::TempDir;
+use testkit::{Response, Ride, SQUARE, eventually};
 
 /// The most requests of one exchange. A restoration takes three.
 const REQUESTS_MAX: usize = 8;
-
-/// Creates seal keys. Returns their directory and the flag of the nodes.
-pub(crate) fn seal_keys() -> (TempDir, String) {
-    let directory = tempfile::tempdir().unwrap();
-    let file = directory.path().join("seal.json");
-    let mut tool = hansom();
-    tool.args(["token", "new-key", "--kid=one", "--keys"]).arg(&file);
-    assert!(tool.status().unwrap().success());
-    (directory, format!("--seal-keys={}", file.display()))
-}
 
 /// The copies on a phone, by key.
 #[derive(Debug, Clone, Default)]
@@ -69,7 +58,7 @@ impl Copies {
 async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(3, &[&keys]).await;
-    let AssignedRide { driver: dee, rider: ada, booking, trip } = cluster.assigned_ride(2).await;
+    let Ride { driver: dee, rider: ada, booking, trip, .. } = cluster.assigned_ride(2).await;
     let mut phone = Copies::default();
     for (done, next) in [(1, "arrive"), (2, "start")] {
         phone.back_up(&cluster, &dee).await;
@@ -102,7 +91,7 @@ async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
 async fn a_finished_ride_does_not_come_back() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(3, &[&keys]).await;
-    let AssignedRide { driver: dee, trip, .. } = cluster.assigned_ride(2).await;
+    let Ride { driver: dee, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&dee, &trip, &["start"]).await;
     let mut phone = Copies::default();
     phone.back_up(&cluster, &dee).await;
@@ -126,13 +115,13 @@ async fn a_finished_ride_does_not_come_back() {
 async fn a_socket_that_was_open_before_tells_what_happens_to_a_ride_that_came_back() {
     let (_directory, keys) = seal_keys();
     let mut cluster = Cluster::start(1, &[&keys]).await;
-    let AssignedRide { driver: dee, rider: ada, trip, .. } = cluster.assigned_ride(1).await;
+    let Ride { driver: dee, rider: ada, trip, .. } = cluster.assigned_ride(1).await;
     let mut copies = Copies::default();
     copies.back_up(&cluster, &dee).await;
 
     cluster.found_again(&[&keys, "--region=2"]).await;
     assert_eq!(cluster.free_driver_at(1, "dee", SQUARE).await, dee);
-    let mut phone = Phone::open(&cluster, 1, &dee).await;
+    let mut phone = cluster.phone(1, &dee).await;
     copies.back_up(&cluster, &dee).await;
     let cancel = format!("/v1/trips/{trip}/cancel");
     cluster.post(&cancel, By::Rider(&ada), &json!({})).await.expect(200);

@@ -1,9 +1,9 @@
 //! Requests with invalid JSON, field by field. Every response is a typed 400, and afterwards every
 //! node still serves and forwards.
 
-use crate::nodes::Cluster;
-use crate::people::{SQUARE, booking_body, now_ms, unknown};
+use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
+use testkit::{SQUARE, booking_body, now_ms, unknown};
 
 /// Sends each body and expects its error code.
 async fn bodies(cluster: &Cluster, what: &str, who: (&str, &str), table: &[(&str, &str)]) {

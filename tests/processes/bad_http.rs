@@ -1,11 +1,9 @@
 //! Invalid HTTP requests. Every response is a typed 4xx, and afterwards every node still serves and
 //! forwards.
 
-use crate::client::Response;
-use crate::nodes::Cluster;
-use crate::people::{SQUARE, Unknown, booking_body, now_ms, unknown};
+use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
-use std::time::Duration;
+use testkit::{Response, SQUARE, Unknown, WITHIN, booking_body, now_ms, unknown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -257,7 +255,7 @@ async fn raw(cluster: &Cluster, node: u64, bytes: &[u8]) -> Vec<u8> {
     let _closed = stream.shutdown().await;
     let mut response = Vec::new();
     let reading = stream.read_to_end(&mut response);
-    let _reset = timeout(Duration::from_secs(15), reading).await.expect("the node closes it");
+    let _reset = timeout(WITHIN, reading).await.expect("the node closes it");
     response
 }
 

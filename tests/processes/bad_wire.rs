@@ -1,9 +1,7 @@
 //! Invalid bytes on WebSockets, on the port between nodes and on its gossip. The sender is
 //! disconnected or ignored, and all others are served.
 
-use crate::nodes::{Cluster, SECRET, eventually, free_address, hansom, number};
-use crate::people::{SQUARE, now_ms};
-use crate::phone::Phone;
+use crate::support::nodes::{Cluster, SECRET, hansom, number};
 use clap::Parser;
 use connectors::stream::BoxStream;
 use futures_util::future::join_all;
@@ -21,17 +19,18 @@ use sim_harness::nodes::process::KillOnDrop;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::{Phone, SQUARE, WITHIN, eventually, free_address, now_ms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-/// Longest time until a node disconnects an unauthenticated peer.
-const HANGS_UP_WITHIN: Duration = Duration::from_secs(15);
+/// The largest UDP datagram that the system sends, in bytes.
+const DATAGRAM_MAX: usize = if cfg!(target_os = "macos") { 9_216 } else { 65_507 };
 
 /// Opens a socket of a driver who is off duty, and reads what it begins with.
 async fn open(cluster: &Cluster, node: u64, driver: &str) -> Phone {
-    let mut phone = Phone::open(cluster, node, driver).await;
+    let mut phone = cluster.phone(node, driver).await;
     phone.wait_for("off_duty").await;
     phone
 }
@@ -54,7 +53,8 @@ async fn a_phone_that_talks_nonsense_is_told_so_and_in_the_end_cut_off() {
         ("drv_x".to_owned(), 400),
         (riders[0].clone(), 400),
     ] {
-        let refused = Phone::try_open(&cluster, cluster.any(), &id).await.err().map(|error| *error);
+        let refused =
+            Phone::try_open(&cluster.at(cluster.any()), &id).await.err().map(|error| *error);
         let Some(Error::Http(response)) = refused else { panic!("{id}: {refused:?}") };
         assert_eq!(response.status().as_u16(), status, "{id}");
         assert_eq!(response.headers()["content-type"], "application/problem+json");
@@ -133,7 +133,7 @@ async fn until_cut_off(address: SocketAddr, bytes: &[u8]) {
     let _closed_already = stream.write_all(bytes).await;
     let mut rest = Vec::new();
     let reading = stream.read_to_end(&mut rest);
-    let ended = timeout(HANGS_UP_WITHIN, reading).await;
+    let ended = timeout(WITHIN, reading).await;
     assert!(
         ended.is_ok(),
         "an unauthenticated peer that sent {:?} is still connected",
@@ -235,7 +235,7 @@ async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
             met.unwrap();
             stream.write_all(bytes).await.unwrap();
             let mut rest = Vec::new();
-            let ended = timeout(HANGS_UP_WITHIN, stream.read_to_end(&mut rest)).await;
+            let ended = timeout(WITHIN, stream.read_to_end(&mut rest)).await;
             assert!(ended.is_ok(), "still connected after {:?}", &bytes[..4]);
         }
     }
@@ -288,9 +288,15 @@ async fn strangers_to_the_gossip_are_not_heard() {
     let (cluster, riders) = Cluster::with_riders().await;
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for node in cluster.running() {
-        for datagram in
-            [&[][..], &[0], &[1; 24], &[1; 25], &[0xff; 1_400], &[1; 65_507], b"GET / HTTP/1.1"]
-        {
+        for datagram in [
+            &[][..],
+            &[0],
+            &[1; 24],
+            &[1; 25],
+            &[0xff; 1_400],
+            &[1; DATAGRAM_MAX],
+            b"GET / HTTP/1.1",
+        ] {
             for _ in 0..20 {
                 socket.send_to(datagram, cluster.peer(node)).await.unwrap();
             }

@@ -1,17 +1,18 @@
 //! Runs each benchmark with the built binary and checks its JSON output. The speed is not checked,
 //! since the machine does other work.
 
-use crate::client_cli::Background;
-use crate::nodes::{eventually, hansom};
-use crate::test_lock::Turn;
+use crate::support::commands::{Background, run_busy};
+use crate::support::nodes::{ELECTION_TIMEOUT_MS, hansom};
+use crate::support::test_lock::Turn;
 use serde_json::Value;
+use testkit::eventually;
 
 fn bench(flags: &[&str]) -> Value {
-    let _turn = Turn::beside();
     let mut command = hansom();
     // Such a variable is for another node, and not for those that the benchmark starts.
     command.env("HANSOM_SINGLE", "1");
-    let output = command.arg("bench").args(flags).args(["--runs", "1", "--json"]).output().unwrap();
+    command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
+    let output = run_busy(command.arg("bench").args(flags).args(["--runs", "1", "--json"]));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{flags:?}: {stderr}");
     serde_json::from_slice(&output.stdout).unwrap()
@@ -79,11 +80,10 @@ fn searches_find_the_nearest_also_while_positions_go_in() {
 
 #[test]
 fn a_plot_that_cannot_be_written_costs_no_figures() {
-    let _turn = Turn::beside();
     let mut command = hansom();
     command.args(["bench", "ingest", "--drivers", "10", "--seconds", "1", "--warm", "1"]);
     command.args(["--rate", "1000", "--runs", "1", "--plot", "/dev/null/below.svg"]);
-    let output = command.output().unwrap();
+    let output = run_busy(&mut command);
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.code() == Some(1) && said.contains("p99 ms"), "{said}");
 }

@@ -1,10 +1,10 @@
 //! Clusters start from a seed list, grow into their replicas, and say why they wait.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, hansom, note_seen, within};
-use crate::people::AssignedRide;
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::tiers::sized;
 use serde_json::Value;
-use std::time::Duration;
+use testkit::{Ride, WITHIN, eventually, note_seen, within};
 
 /// The default of the nodes. Other tests do not wait.
 const WAITING: &str = "--bootstrap-wait-ms=3000";
@@ -69,7 +69,7 @@ impl Cluster {
 
     /// Takes a ride to its end. Returns the path of its trip.
     async fn finished_ride(&self) -> String {
-        let AssignedRide { driver, trip, .. } = self.assigned_ride(1).await;
+        let Ride { driver, trip, .. } = self.assigned_ride(1).await;
         self.step(&driver, &trip, &["arrive", "start", "end"]).await;
         format!("/v1/trips/{trip}")
     }
@@ -117,8 +117,10 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
-    let mut cluster = Cluster::unstarted(1, &[MANY_PARTITIONS, WAITING]);
+    let partitions = format!("--partitions={}", sized(8, 64));
+    let mut cluster = Cluster::unstarted(1, &[&partitions, WAITING]);
     cluster.set_own_flags(1, &["--single"]);
     cluster.restart(1).await;
     let trip = cluster.finished_ride().await;
@@ -128,7 +130,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
     cluster.ring_says(2, "Add one more node").await;
     assert!(cluster.gauge("hansom_partitions_under_replicated").await > 0);
     cluster.join().await;
-    within(Duration::from_secs(60), "each partition has three voters", async || {
+    within(3 * WITHIN, "each partition has three voters", async || {
         let view = cluster.get(3, "/v1/cluster/partitions").await.expect(200).json;
         let voters = |it: &serde_json::Value| it["voters"].as_array().map_or(0, Vec::len);
         view["partitions"].as_array()?.iter().all(|it| voters(it) == 3).then_some(())
@@ -161,6 +163,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_single_node_moves_to_another_machine_and_ends_when_it_is_removed() {
     let mut cluster = Cluster::start(1, &[]).await;
     let trip = cluster.finished_ride().await;
@@ -186,6 +189,7 @@ async fn a_single_node_moves_to_another_machine_and_ends_when_it_is_removed() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn each_mistake_in_a_list_is_named_and_a_corrected_start_works() {
     let mut cluster = Cluster::unstarted(3, &[]);
     let seeds = cluster.seeds(&[1, 2, 3]);
@@ -216,6 +220,7 @@ async fn each_mistake_in_a_list_is_named_and_a_corrected_start_works() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn two_clusters_with_one_name_and_key_exchange_nothing_and_raise_an_alert() {
     let mut ours = Cluster::start(1, &[]).await;
     let theirs = Cluster::start_second(1, &[], reqwest::header::HeaderMap::new()).await;

@@ -1,12 +1,11 @@
 //! Web apps on another host than the nodes: permission, event streams, and sockets with a token.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::SQUARE;
-use crate::tokens::{self, Issuer};
+use crate::support::nodes::Cluster;
+use crate::support::tokens::{self, Issuer};
 use futures_util::StreamExt;
 use reqwest::header::{AUTHORIZATION, ORIGIN};
 use serde_json::{Value, json};
-use std::time::Duration;
+use testkit::{SQUARE, WITHIN, eventually};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Error;
@@ -15,8 +14,6 @@ use tokio_tungstenite::{WebSocketStream, client_async};
 
 const APP: &str = "https://app.example.com";
 const OTHER: &str = "https://evil.example";
-/// Timeout for an expected message.
-const WITHIN: Duration = Duration::from_secs(20);
 
 async fn cluster(issuer: &Issuer) -> Cluster {
     let origins = format!("--web-origins=capacitor://localhost,{APP}");
@@ -74,7 +71,7 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     let link = issuer.link(&site);
     let token = link.strip_prefix(&format!("{site}/console/#token=")).unwrap();
     let request = cluster.request(1, "GET /v1/cluster/partitions");
-    request.header("authorization", format!("Bearer {token}")).send().await.expect(200);
+    request.token(token).send().await.expect(200);
 }
 
 /// Opens a driver's socket as a browser does. Returns the status if the node refuses it.

@@ -1,19 +1,16 @@
 //! Cells that lose their owner, cells with copies, and counts by area.
 
-use crate::nodes::{Cluster, eventually, within};
-use crate::people::{SQUARE, north_of};
+use crate::support::nodes::Cluster;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
+use testkit::{SQUARE, eventually, north_of};
 use tokio::time::sleep;
 
 /// Number of cars around the square, all within reach of one r8 cell.
 const CARS: usize = 8;
 /// Interval between two positions of a car.
 const PING_EVERY: Duration = Duration::from_millis(200);
-/// A loose bound, which only checks that the wait ends. The figure in docs/results/README.md is from a
-/// quiet machine.
-const BACK_WITHIN: Duration = Duration::from_secs(15);
 
 struct Rank {
     cluster: Cluster,
@@ -64,7 +61,7 @@ async fn cars_are_found_and_matched_again_one_ping_after_their_cells_owner_died(
     rank.cluster.kill(owner);
     // The booking does not wait for the cell. It is made now, and gets a car when there is one.
     let booking = rank.cluster.book(&rider, SQUARE).await;
-    within(BACK_WITHIN, "all cars are found again", async || {
+    eventually("all cars are found again", async || {
         rank.ping().await;
         sleep(PING_EVERY).await;
         (rank.seen(other).await == (CARS, true)).then_some(())

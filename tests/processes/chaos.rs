@@ -2,29 +2,36 @@
 //! report with the verdict GREEN. The speed of takeovers is not checked, since the machine does
 //! other work.
 
-use crate::nodes::{hansom, hansom_with_timeout};
-use crate::test_lock::Turn;
+use crate::support::commands::run_busy;
+use crate::support::nodes::{ELECTION_TIMEOUT_MS, hansom};
+use crate::support::skip::has_loopback_range;
 use serde_json::Value;
 use std::path::Path;
+use std::process::Command;
 
 /// Runs `hansom chaos`. Returns its report and its error output.
 fn chaos(flags: &[&str], report: &Path) -> (Value, String) {
-    let _turn = Turn::beside();
-    let mut command = hansom_with_timeout();
+    let mut command = hansom();
     command.arg("chaos");
     command.args("--nodes 3 --partitions 8 --rate 60 --riders 20 --cars 20".split(' '));
-    command.args(flags).arg("--report").arg(report);
-    let output = command.output().unwrap();
+    command.args(flags);
+    run_green(command, report)
+}
+
+/// Runs such a command, whose verdict must be GREEN.
+fn run_green(mut command: Command, report: &Path) -> (Value, String) {
+    command.arg("--report").arg(report);
+    let output = run_busy(&mut command);
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     let table = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{flags:?}: {stderr}\n{table}");
+    assert!(output.status.success(), "{command:?}: {stderr}\n{table}");
     assert!(table.trim_end().ends_with("GREEN"), "{table}");
     let json = std::fs::read(report.join("report.json")).unwrap();
     (serde_json::from_slice(&json).unwrap(), stderr)
 }
 
 /// Checks that each kind of fault happened, that it hit a leader, and that no invariant was violated.
-fn proves(report: &Value, kinds: &[&str]) {
+fn survives(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
     assert_eq!(report["violations"].as_array().unwrap().len(), 0, "{report}");
     for kind in kinds {
@@ -34,6 +41,11 @@ fn proves(report: &Value, kinds: &[&str]) {
             "{kind}: {of}"
         );
     }
+}
+
+/// Checks the same, and that each part of the workload was done.
+fn proves(report: &Value, kinds: &[&str]) {
+    survives(report, kinds);
     assert!(report["figures"]["settled"].as_u64() > Some(100), "{}", report["figures"]);
     let payments = &report["city"]["payments"];
     assert!(payments["paid"].as_u64() > Some(0), "{payments}");
@@ -45,7 +57,7 @@ fn proves(report: &Value, kinds: &[&str]) {
         notifications["pushes"].as_u64() > Some(0) && notifications["sms"].as_u64() > Some(0),
         "{notifications}"
     );
-    if crate::skip::has("nats-server", crate::skip::NATS) {
+    if crate::support::skip::has("nats-server", crate::support::skip::NATS) {
         let topics = &report["city"]["events"]["by_topic"];
         assert!(topics["trip.completed"].as_u64() > Some(0), "{topics}");
     }
@@ -56,7 +68,24 @@ fn proves(report: &Value, kinds: &[&str]) {
 }
 
 #[test]
+fn nodes_are_killed_at_random_and_no_invariant_is_violated() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut command = hansom();
+    command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
+    command.args("chaos --net direct --faults kill --minutes 0.3 --speed 60".split(' '));
+    command.args("--nodes 3 --partitions 4 --rate 20 --riders 8 --cars 8".split(' '));
+    let (report, _) = run_green(command, directory.path());
+    survives(&report, &["kill"]);
+    let history = std::fs::read_to_string(directory.path().join("history.jsonl")).unwrap();
+    assert!(history.contains("accept_acked"), "no booking got a car");
+}
+
+#[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 fn nodes_are_killed_paused_and_isolated_and_the_page_tells_of_it() {
+    if !has_loopback_range() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let kinds = ["kill", "pause", "isolate", "slow"];
     let faults = kinds.join(",");
@@ -76,7 +105,11 @@ fn nodes_are_killed_paused_and_isolated_and_the_page_tells_of_it() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 fn links_are_cut_and_slowed_by_proxies_where_nothing_else_is_permitted() {
+    if !has_loopback_range() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let kinds = ["one-way", "bridge", "flap", "slow"];
     let faults = kinds.join(",");
@@ -87,7 +120,11 @@ fn links_are_cut_and_slowed_by_proxies_where_nothing_else_is_permitted() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 fn nodes_with_a_flipped_bit_or_an_older_disk_repair_themselves() {
+    if !has_loopback_range() {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--minutes", "0.2", "--faults", "flip-bit,set-back", "--seed", "2"];
     let (report, stderr) = chaos(&flags, directory.path());

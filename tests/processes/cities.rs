@@ -2,14 +2,14 @@
 //! that change, an offer to a driver whom an operator chooses, and rides that nobody serves. Every
 //! request has the token of the person who sends it, or that of an operator.
 
-use crate::client::{Request, Response};
-use crate::lists;
-use crate::nodes::{Cluster, PHONE, eventually};
-use crate::people::{At, By, SQUARE, booking_body, north_of};
-use crate::tokens::{self, Issuer};
+use crate::support::lists;
+use crate::support::nodes::{Cluster, PHONE};
+use crate::support::people::By;
+use crate::support::tokens::{self, Issuer};
 use proto::record::VehicleType;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use testkit::{At, Client, Response, SQUARE, booking_body, eventually, north_of};
 
 /// The middle of the second city.
 const FAIR: At = (50.112, 8.647);
@@ -66,30 +66,20 @@ struct Cities {
     issuer: Issuer,
 }
 
-/// A person with the token of their app.
+/// A person and their app, which has their token.
 struct Person {
     id: String,
-    token: String,
+    app: Client,
 }
 
 impl Cities {
-    fn request(&self, by: &Person, what: &str) -> Request {
-        let bearer = format!("Bearer {}", by.token);
-        self.cluster.request(self.cluster.any(), what).header("authorization", bearer)
-    }
-
-    async fn post(&self, by: &Person, path: &str, body: &Value) -> Response {
-        self.request(by, &format!("POST {path}")).json(body).send().await
-    }
-
     /// Sends a request as an operator.
     async fn operate(&self, what: &str, body: &Value) -> Response {
         self.cluster.request(self.cluster.any(), what).json(body).send().await.expect(200)
     }
 
     async fn set(&self, name: &str, version: u64, body: Value) {
-        let change = json!({ "version": version, "body": body });
-        self.operate(&format!("PUT /v1/documents/{name}"), &change).await;
+        self.cluster.at(self.cluster.any()).set_document(name, version, &body).await.expect(200);
     }
 
     /// Waits until a ride from a place has this price on all nodes.
@@ -110,11 +100,10 @@ impl Cities {
     /// Registers a person who has logged in to the app of riders (`rider`) or drivers (`driver`).
     async fn sign_up(&self, role: &str, login: &str, mut body: Value) -> Person {
         let token = self.issuer.token(role, Some(login));
-        let mut person = Person { id: String::new(), token };
+        let app = self.cluster.at(self.cluster.any()).with_token(&token);
         body["external_id"] = json!(login);
-        let new = self.post(&person, &format!("/v1/{role}s"), &body).await.expect(201);
-        person.id = new.text(&format!("{role}_id"));
-        person
+        let new = app.post(&format!("/v1/{role}s"), &body).await.expect(201);
+        Person { id: new.text(&format!("{role}_id")), app }
     }
 
     /// Takes a driver from their registration to a verified car on the square.
@@ -124,13 +113,13 @@ impl Cities {
             self.sign_up("driver", "auth0|dee", json!({ "name": "Dee", "vehicle": car })).await;
         let me = format!("/v1/drivers/{}", dee.id);
         let online = format!("{me}/online");
-        self.post(&dee, &online, &json!({})).await.problem(403, "KYC_REQUIRED");
+        dee.app.post(&online, &json!({})).await.problem(403, "KYC_REQUIRED");
         let verify = format!("PUT {me}/kyc");
         self.operate(&verify, &json!({})).await;
-        self.post(&dee, &online, &json!({})).await.expect(200);
+        dee.app.post(&online, &json!({})).await.expect(200);
 
         let change = async |body: Value| {
-            self.request(&dee, &format!("PATCH {me}")).json(&body).send().await.expect(200).json
+            dee.app.request(&format!("PATCH {me}")).json(&body).send().await.expect(200).json
         };
         let changed = change(json!({ "phone": PHONE })).await;
         assert_eq!(
@@ -144,28 +133,16 @@ impl Cities {
             (&json!(false), &json!("offline")),
             "the new car has to be verified"
         );
-        self.post(&dee, &online, &json!({})).await.problem(403, "KYC_REQUIRED");
+        dee.app.post(&online, &json!({})).await.problem(403, "KYC_REQUIRED");
         self.operate(&verify, &json!({})).await;
-        self.post(&dee, &online, &json!({})).await.expect(200);
+        dee.app.post(&online, &json!({})).await.expect(200);
         self.cluster.ping(&dee.id, SQUARE).await;
         self.cluster.finds(&dee.id, SQUARE, "online").await;
         dee
     }
 
     async fn quotes(&self, by: &Person, ride: &Value) -> Value {
-        self.post(by, "/v1/quotes", ride).await.expect(200).json
-    }
-
-    /// Accepts the offer to a driver. Returns the trip.
-    async fn accept(&self, driver: &Person) -> String {
-        let offers = format!("GET /v1/drivers/{}/offers", driver.id);
-        let offer = eventually("the driver gets an offer", async || {
-            let offers = self.request(driver, &offers).send().await.expect(200).json;
-            Some(offers["offers"].get(0)?["offer_id"].clone())
-        })
-        .await;
-        let body = json!({ "offer_id": offer });
-        self.post(driver, "/v1/trips/accept", &body).await.expect(201).text("trip_id")
+        by.app.post("/v1/quotes", ride).await.expect(200).json
     }
 
     /// Finds the only trip in a list, and offers another booking to a driver whom its search does
@@ -188,7 +165,7 @@ impl Cities {
     /// Checks that neither a quote nor a booking is possible.
     async fn refuses(&self, by: &Person, ride: &Value, code: &str) {
         for path in ["/v1/quotes", "/v1/bookings"] {
-            self.post(by, path, ride).await.problem(422, code);
+            by.app.post(path, ride).await.problem(422, code);
         }
     }
 
@@ -207,7 +184,7 @@ impl Cities {
             })
             .await;
             if off {
-                let refused = self.post(rider, "/v1/bookings", &here).await;
+                let refused = rider.app.post("/v1/bookings", &here).await;
                 refused.problem(422, "CITY_CLOSED");
                 assert!(refused.text("detail").contains("no new bookings"), "{}", refused.text);
                 self.quotes(rider, &ride(FAIR, 2_000.0)).await;
@@ -241,9 +218,9 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     let suv = rides.find(|ride| ride["vehicle_type"] == "SUV").unwrap();
     new_booking["vehicle_type"] = json!("SUV");
     new_booking["quote"] = suv["quote"].clone();
-    let booking = cities.post(&ada, "/v1/bookings", &new_booking).await.expect(201).json;
+    let booking = ada.app.post("/v1/bookings", &new_booking).await.expect(201).json;
     assert_eq!((&booking["city_id"], &booking["estimated_fare_minor"]), (&json!(1), &json!(2_000)));
-    let trip = cities.accept(&dee).await;
+    let trip = dee.app.accept(&dee.id).await;
 
     cities.offer_to_a_chosen_driver(&trip).await;
 
@@ -258,9 +235,9 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
 
     for step in ["arrive", "start", "end"] {
         let path = format!("/v1/trips/{trip}/{step}");
-        cities.post(&dee, &path, &json!({})).await.expect(200);
+        dee.app.post(&path, &json!({})).await.expect(200);
     }
-    let receipt = cities.request(&ada, &format!("GET /v1/trips/{trip}/receipt")).send().await;
+    let receipt = ada.app.request(&format!("GET /v1/trips/{trip}/receipt")).send().await;
     let receipt = receipt.expect(200).json;
     assert_eq!((&receipt["total_minor"], &receipt["currency"]), (&json!(2_000), &json!("USD")));
 
@@ -272,7 +249,7 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     cities.operate(&format!("PATCH /v1/riders/{}", other.id), &tier).await;
     let new_booking = ride(SQUARE, 2_000.0);
     assert_eq!(prices(&cities.quotes(&other, &new_booking).await)["SEDAN"], 1_500);
-    let booking = cities.post(&other, "/v1/bookings", &new_booking).await.expect(201).json;
+    let booking = other.app.post("/v1/bookings", &new_booking).await.expect(201).json;
     assert_eq!(booking["estimated_fare_minor"], 1_500);
 }
 
@@ -280,8 +257,7 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
 async fn a_closed_city_does_not_deny_a_booking_that_it_cannot_look_up() {
     let mut cluster = Cluster::start(3, &[]).await;
     let set = async |name: &str, body: Value| {
-        let request = cluster.request(1, &format!("PUT /v1/documents/{name}"));
-        request.json(&json!({ "version": 0, "body": body })).send().await.expect(200);
+        cluster.at(1).set_document(name, 0, &body).await.expect(200)
     };
     set("city.1", city("Sampletown", "USD", SQUARE)).await;
     cluster.spread().await;

@@ -1,14 +1,13 @@
 //! `hansom client`: rides by hand with the built binary, as an engineer tries the system. It also
 //! tests commands whose reader has closed the pipe.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, WITHIN, eventually, free_address, hansom, note_seen};
-use crate::tokens::{self, Issuer};
+use crate::support::commands::{Background, missing, run};
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::tokens::{self, Issuer};
 use proto::{DriverId, RiderId};
 use serde_json::Value;
-use sim_harness::nodes::process::KillOnDrop;
 use std::process::{Command, Stdio};
-use tempfile::NamedTempFile;
+use testkit::{WITHIN, eventually, free_address};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -17,8 +16,6 @@ use tokio::time::timeout;
 const HERE: &str = "40.7580,-73.9855";
 const PICKUP: &str = "40.7585,-73.9850";
 const THERE: &str = "40.7128,-74.0060";
-/// The most lines of an output in the message of a failed wait.
-const SHOWN: usize = 8;
 
 /// Returns `hansom client` with the address of one node of a cluster.
 fn client(cluster: &Cluster, arguments: &str) -> Command {
@@ -48,72 +45,6 @@ async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
     assert_eq!((got, out.as_str()), (status, ""), "`{arguments}` printed: {stderr}");
     assert!(!stderr.contains("panicked"), "`{arguments}` printed: {stderr}");
     stderr
-}
-
-/// A command in the background, which ends with the test. Its output goes to files, so that no full
-/// pipe stops it.
-pub(crate) struct Background {
-    child: KillOnDrop,
-    out: NamedTempFile,
-    stderr: NamedTempFile,
-}
-
-impl Background {
-    pub(crate) fn start(command: Command) -> Self {
-        let out = NamedTempFile::new().unwrap();
-        let stdout = out.reopen().unwrap();
-        Self::spawn(command, out, stdout)
-    }
-
-    /// Starts a command whose reader closes the pipe, as `head` does, but before it has read a
-    /// line.
-    fn unread(command: Command) -> Self {
-        let (reader, stdout) = std::io::pipe().unwrap();
-        drop(reader);
-        Self::spawn(command, NamedTempFile::new().unwrap(), stdout)
-    }
-
-    fn spawn(mut command: Command, out: NamedTempFile, stdout: impl Into<Stdio>) -> Self {
-        let stderr = NamedTempFile::new().unwrap();
-        command.stdout(stdout).stderr(stderr.reopen().unwrap());
-        Self { child: KillOnDrop(command.spawn().unwrap()), out, stderr }
-    }
-
-    /// Waits until the output has all these words, in this order.
-    pub(crate) async fn says(&self, words: &[&str]) -> String {
-        eventually(&format!("the output has {words:?}"), async || {
-            let said = std::fs::read_to_string(self.out.path()).unwrap();
-            let lines: Vec<&str> = said.lines().collect();
-            note_seen(&lines[lines.len().saturating_sub(SHOWN)..].join("\n"));
-            missing(&said, words).is_none().then_some(said)
-        })
-        .await
-    }
-
-    /// Sends SIGINT and waits for the end. Returns the exit status, the output and the error
-    /// output.
-    pub(crate) async fn interrupted(&mut self) -> (i32, String, String) {
-        assert!(self.child.signal(rustix::process::Signal::INT));
-        self.ended().await
-    }
-
-    pub(crate) async fn ended(&mut self) -> (i32, String, String) {
-        let status = eventually("the command ends", async || self.child.try_wait().unwrap()).await;
-        let text = |file: &NamedTempFile| std::fs::read_to_string(file.path()).unwrap();
-        (status.code().unwrap(), text(&self.out), text(&self.stderr))
-    }
-}
-
-/// Returns the first word that does not come after those before it.
-fn missing<'a>(text: &str, words: &[&'a str]) -> Option<&'a str> {
-    let mut rest = text;
-    words.iter().copied().find(|word| match rest.find(word) {
-        Some(at) => {
-            rest = &rest[at + word.len()..];
-            false
-        }
-        None => true,
-    })
 }
 
 /// Fails unless all words are in the text, in this order.
@@ -156,7 +87,8 @@ async fn a_ride_is_two_commands() {
 
 #[tokio::test]
 async fn a_ride_goes_on_when_the_only_node_that_both_were_told_of_dies() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    // The client's retries are made for the default timers.
+    let mut cluster = Cluster::start_alone(3, &[]).await;
     let told = |arguments: &str| {
         let mut command = hansom();
         command.args(["client", "--node", &cluster.http(1).to_string()]);

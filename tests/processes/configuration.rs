@@ -1,35 +1,16 @@
 //! The configuration of a node. Invalid values are refused with one sentence, before the node
 //! touches anything.
 
-use crate::load::{CLIENTS, Load};
-use crate::nodes::{Cluster, SECRET, eventually, free_address, hansom};
-use crate::people::SQUARE;
-use crate::tokens::{Issuer, authorization};
+use crate::support::commands::run;
+use crate::support::load::{CLIENTS, Load};
+use crate::support::nodes::{Cluster, SECRET, hansom};
+use crate::support::tokens::{Issuer, authorization};
 use serde_json::json;
 use std::fs::Permissions;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
-use std::time::Duration;
-
-/// Runs a command that must end by itself. Returns its exit status, output and error output.
-pub(crate) async fn run(mut command: Command) -> (i32, String, String) {
-    const POLL: Duration = Duration::from_millis(5);
-    // Two minutes: some commands wait for a whole ride, or until replicas have moved.
-    const POLLS: u32 = 24_000;
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    for _ in 0..POLLS {
-        if child.try_wait().unwrap().is_some() {
-            let output = child.wait_with_output().unwrap();
-            let text = |bytes| String::from_utf8(bytes).unwrap();
-            return (output.status.code().unwrap(), text(output.stdout), text(output.stderr));
-        }
-        tokio::time::sleep(POLL).await;
-    }
-    child.kill().unwrap();
-    let output = child.wait_with_output().unwrap();
-    panic!("{command:?} did not end by itself: {}", String::from_utf8_lossy(&output.stderr));
-}
+use testkit::{SQUARE, eventually, free_address};
 
 /// Returns a JWK set. The secret of each key is its name, repeated.
 fn key_set(names: &[&str]) -> String {

@@ -12,13 +12,13 @@ mod logins;
 mod payments;
 mod wallets;
 
-use crate::client::Request;
-use crate::emulator::Emulator;
-use crate::nodes::{Cluster, PHONE, table_from};
-use crate::people::{At, By, SQUARE, booking_body, north_of, now_ms, unknown};
+use crate::support::emulator::Emulator;
+use crate::support::nodes::{Cluster, PHONE, table_from};
+use crate::support::people::By;
 use proto::ZoneId;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::{At, Request, SQUARE, booking_body, north_of, now_ms, unknown};
 
 /// Offers expire so soon that a test can wait for it, and not before it accepts the others.
 const BRIEF: [&str; 2] = ["--set=policy.offer_ttl_ms=6000", "--set=policy.offer_shown_ms=2000"];

@@ -1,8 +1,9 @@
 //! `hansom demo --regions 2` with few cars: a region loses all disks, and the other one restores
 //! the trips from the drivers' phones.
 
-use crate::nodes::{hansom, hansom_with_timeout};
-use crate::test_lock::Turn;
+use crate::support::commands::run_group;
+use crate::support::nodes::hansom;
+use crate::support::test_lock::Turn;
 use serde_json::Value;
 
 fn count(figures: &Value, name: &str) -> u64 {
@@ -15,11 +16,11 @@ fn demo(flags: &str) -> Value {
     let file = directory.path().join("report.json");
     // Six nodes run at once.
     let _turn = Turn::alone();
-    let mut command = hansom_with_timeout();
+    let mut command = hansom();
     command.args(["demo", "--regions", "2"]);
     command.args("--speed 40 --no-page --bookings 60 --fleet-size 60".split(' '));
     command.args(flags.split(' '));
-    let output = command.arg("--json").arg(&file).output().unwrap();
+    let output = run_group(command.arg("--json").arg(&file));
     let said = String::from_utf8_lossy(&output.stderr);
     let table = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{said}\n{table}");

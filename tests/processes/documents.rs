@@ -1,18 +1,15 @@
 //! Documents are configuration that applies on all nodes. Each version reaches every node soon, and
 //! the history has it exactly once. The figures in the documents are from a quiet machine:
-//! `HANSOM_EDITS=100 cargo test --release --test processes -- --nocapture an_edit_applies`
+//! `HANSOM_EDITS=100 cargo test --release --features slow-tests --test processes -- --nocapture an_edit_applies`
 
-use crate::client::Response;
-use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom, now, within};
-use crate::tokens::{self, Issuer};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom, now};
+use crate::support::tokens::{self, Issuer};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::{Response, eventually};
 
-/// The time within which a version must be on all nodes. The target is two seconds. This bound is
-/// loose, so that a loaded machine does not fail the test.
-const EVERYWHERE_WITHIN: Duration = Duration::from_secs(10);
 const VERSIONS: u64 = 8;
 /// Number of edits in a run that is no measurement.
 const EDITS: u64 = 5;
@@ -35,7 +32,7 @@ impl Office {
         let path = format!("/v1/documents/{name}");
         for node in self.cluster.running() {
             let what = format!("node {node} has version {version} of {name}");
-            within(EVERYWHERE_WITHIN, &what, async || {
+            eventually(&what, async || {
                 let document = self.cluster.get(node, &path).await.json;
                 (document["version"] == version).then_some(())
             })
@@ -208,7 +205,7 @@ async fn applies(cluster: &Cluster, node: u64, shown_ms: u64) {
 #[tokio::test]
 async fn an_edit_applies_on_the_last_of_five_nodes_soon() {
     let edits = std::env::var("HANSOM_EDITS").map_or(EDITS, |edits| edits.parse().unwrap());
-    let cluster = Cluster::start_alone(5, &[]).await;
+    let cluster = Cluster::start(5, &[]).await;
     cluster.serving().await;
     let mut took = Vec::new();
     for edit in 0..edits {

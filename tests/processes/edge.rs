@@ -2,9 +2,7 @@
 
 mod listener;
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{At, SQUARE, north_of, now_ms};
-use crate::phone::Phone;
+use crate::support::nodes::Cluster;
 use api::client::edge::{EdgeClient, EdgeError, Response};
 use proto::edge::{
     self, CONNECTION, Frame, HEADER_BYTES, Hello, Kind, Near, PINGS_MAX, Pinged, Refused, Spotted,
@@ -16,6 +14,7 @@ use proto::record::positions::pings::PING_BYTES;
 use proto::{Code, DriverId, Point, WallMs};
 use std::net::SocketAddr;
 use std::time::Duration;
+use testkit::{At, Phone, SQUARE, WITHIN, eventually, north_of, now_ms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -193,7 +192,7 @@ async fn many_frames_are_under_way_and_every_ping_is_accounted_for() {
     let mut heard = Vec::new();
     let mut sum = PingCounts::default();
     for _ in 0..FRAMES {
-        let next = timeout(Duration::from_secs(20), receiver.next()).await;
+        let next = timeout(WITHIN, receiver.next()).await;
         let (number, response) = next.expect("a response in time").unwrap();
         let Response::Pinged(counts) = response else { panic!("{response:?}") };
         let PingCounts { applied, stale, refused, lost } = counts;
@@ -284,7 +283,7 @@ async fn a_phone_sends_the_same_frames_on_its_socket() {
     let (cluster, _) = Cluster::with_riders().await;
     let driver = cluster.driver_at(1, "dee").await;
     let dee: DriverId = driver.parse().unwrap();
-    let mut phone = Phone::open(&cluster, 2, &driver).await;
+    let mut phone = cluster.phone(2, &driver).await;
     let at = north_of(SQUARE, 50_000.0);
     let pinged = async |phone: &mut Phone, number: u32, pings: &[Ping]| {
         phone.send(Message::binary(frame_of(number, pings))).await;

@@ -2,9 +2,10 @@
 //! the driver's partition, which informs the cell. The booking waits for such a driver instead of
 //! sending one from far away.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, north_of};
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{SQUARE, eventually, north_of};
 
 /// Returns all drivers in the newest search of a booking, each with the result of the claim.
 fn considered(explanation: &Value) -> Vec<(Value, Value)> {

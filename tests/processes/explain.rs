@@ -1,9 +1,10 @@
 //! Explains why a booking got its driver. The record has each attempt, and the node that decided
 //! has each search.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, booking_body, north_of};
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{SQUARE, booking_body, eventually, north_of};
 
 /// Checks which drivers are considered, which are not, and which node has the explanation.
 #[tokio::test]
@@ -101,7 +102,7 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
 
 #[tokio::test]
 async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_explanation_along() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     cluster.spread().await;
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 100.0)).await;
     let far = cluster.free_driver_at(3, "far", north_of(SQUARE, 600.0)).await;

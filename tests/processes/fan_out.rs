@@ -1,9 +1,9 @@
 //! Many offers of one booking at once. One driver gets it, and the others are free at once. After a
 //! cancel, no phone receives an offer of the booking.
 
-use crate::nodes::{Cluster, eventually, within};
-use crate::people::{At, By, SQUARE, north_of, now_ms};
-use crate::phone::Phone;
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
+use crate::support::tiers::sized;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::{DriverId, RiderId};
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use testkit::{At, Phone, SQUARE, eventually, north_of, now_ms};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -18,20 +19,11 @@ use tokio::time::sleep;
 const CROWD: usize = 50;
 /// Offers last longer than all waits here. So none of them ends by itself.
 const FAN_OUT: &[&str] =
-    &["--set=policy.max_offers_per_attempt=50", "--set=policy.offer_ttl_ms=60000"];
-/// Longest time until all of them have the offer. It takes a third of a second on a quiet machine.
-const OFFERED_WITHIN: Duration = Duration::from_secs(15);
-/// Longest time until the losers are free again. On a quiet machine they are free at once.
-const FREE_WITHIN: Duration = Duration::from_secs(10);
+    &["--set=policy.max_offers_per_attempt=50", "--set=policy.offer_ttl_ms=600000"];
 
 /// Registers a driver and puts them on duty.
 async fn on_duty(cluster: &Cluster, name: &str) -> String {
-    let vehicle = json!({ "type": "SEDAN" });
-    let body = json!({
-        "name": name, "external_id": name, "vehicle": vehicle, "kyc_verified": true,
-    });
-    let registered = cluster.request(cluster.any(), "POST /v1/drivers").json(&body).send().await;
-    let driver = registered.expect(201).text("driver_id");
+    let driver = cluster.at(cluster.any()).register_driver(name, json!({})).await.text("driver_id");
     let online = format!("POST /v1/drivers/{driver}/online");
     cluster.request(cluster.any(), &online).send().await.expect(200);
     driver
@@ -72,13 +64,13 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     let drivers = crowd(&cluster, CROWD, SQUARE).await;
     let mut phones = Vec::new();
     for driver in &drivers[..6] {
-        phones.push(Phone::open(&cluster, cluster.any(), driver).await);
+        phones.push(cluster.phone(cluster.any(), driver).await);
     }
     let rider = cluster.rider_at(2, "ada").await;
     let booked_at = now_ms();
     let booking = cluster.book(&rider, SQUARE).await;
     let path = format!("/v1/bookings/{booking}");
-    within(OFFERED_WITHIN, "all drivers are offered the booking", async || {
+    eventually("all drivers are offered the booking", async || {
         let read = cluster.get(cluster.any(), &path).await.expect(200);
         (read.json["dispatch_attempts"][0]["offers_pending"] == CROWD).then_some(())
     })
@@ -104,7 +96,7 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     }
     let winner = &drivers[won[0]];
     let losers: Vec<&String> = drivers.iter().filter(|driver| *driver != winner).collect();
-    within(FREE_WITHIN, "the losers are free", async || {
+    eventually("the losers are free", async || {
         let free = join_all(losers.iter().map(|driver| is_free(&cluster, driver))).await;
         free.into_iter().all(|free| free).then_some(())
     })
@@ -138,9 +130,10 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     cluster.step(winner, trip, &["arrive", "start", "end"]).await;
 }
 
-/// Number of drivers whose phones are watched, and number of bookings that are cancelled.
-const WATCHED: usize = 24;
-const ROUNDS: u64 = 60;
+/// Number of drivers whose phones are watched.
+const WATCHED: usize = 12;
+/// The most bookings that are cancelled, until enough of them had open offers.
+const ROUNDS_MAX: u64 = 300;
 /// Time in which a test has read what was written before the acknowledgement, if the machine runs
 /// its tasks.
 const READ_WITHIN: Duration = Duration::from_millis(10);
@@ -192,14 +185,17 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
     let seen = Arc::new(Mutex::new(Watch::default()));
     let mut watchers = Vec::new();
     for driver in &drivers {
-        let phone = Phone::open(&cluster, cluster.any(), driver).await;
+        let phone = cluster.phone(cluster.any(), driver).await;
         watchers.push(watch(phone, Arc::clone(&seen)));
     }
     let rider = cluster.rider_at(1, "ada").await;
     let mut out = 0;
     let mut in_time = 0;
     let mut chance = 7_u64;
-    for round in 0..ROUNDS {
+    for round in 0..ROUNDS_MAX {
+        if out > sized(10, 30) && seen.lock().shown > 10 && in_time > 0 {
+            break;
+        }
         if round % 10 == 0 {
             for driver in &drivers {
                 cluster.ping(driver, SQUARE).await;
@@ -208,7 +204,8 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
         let booked_at = now_ms();
         let booking = cluster.book(&rider, SQUARE).await;
         chance = chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        sleep(Duration::from_millis((chance >> 33) % 30)).await;
+        // The range grows, because a slow machine makes its offers later.
+        sleep(Duration::from_millis((chance >> 33) % (30 + 2 * round).min(200))).await;
         let path = format!("/v1/bookings/{booking}/cancel");
         let cancelled = cluster.post(&path, By::Rider(&rider), &json!({})).await.expect(200);
         let is_in_time = now_ms() - booked_at < GIVES_UP_MS;
@@ -230,7 +227,7 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
     sleep(Duration::from_millis(500)).await;
     watchers.iter().for_each(JoinHandle::abort);
     let seen = seen.lock();
-    println!("{out} of {ROUNDS} were cancelled with open offers, {} offers shown", seen.shown);
+    println!("{out} bookings were cancelled with open offers, {} offers shown", seen.shown);
     println!("{in_time} of these were cancelled before the cluster gave up any push");
     assert!(out > 10 && seen.shown > 10, "{out} rounds with offers, {} shown", seen.shown);
     assert!(in_time > 0, "no cancel of an open offer was acknowledged in time");
@@ -243,7 +240,7 @@ async fn a_cancel_is_acknowledged_when_the_driver_is_free_though_the_drivers_nod
     let still = 3;
     let elsewhere = 2;
     let driver = cluster.free_driver_at(still, "dee", SQUARE).await;
-    let mut phone = Phone::open(&cluster, elsewhere, &driver).await;
+    let mut phone = cluster.phone(elsewhere, &driver).await;
     let rider = cluster.rider_at(1, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
     let offer = phone.wait_for("offer").await;

@@ -1,26 +1,20 @@
 //! A bit flips in each store in turn, and a disk goes back in time. Nothing but a supervisor, which restarts
 //! a node that has ended, brings the cluster back to three good replicas.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, free_address, hansom};
-use crate::people::{By, SQUARE};
+use crate::support::commands::run;
+use crate::support::files::files;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::people::By;
+use futures_util::future::join_all;
 use serde_json::json;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
+use testkit::{SQUARE, eventually, free_address};
 
 const FLAGS: &[&str] = &["--partitions=1", "--replace-after-ms=2000"];
-/// With so many cancelled bookings, each replica has a snapshot and segments on disk. A booking takes two log
-/// entries, and a replica writes its first snapshot after 2,048 to 4,096 of them, at random.
-const BOOKINGS: usize = 2_400;
-
-/// Returns all files in a folder and below.
-pub(crate) fn files(path: &Path) -> Vec<PathBuf> {
-    match fs::read_dir(path) {
-        Ok(entries) => entries.flat_map(|entry| files(&entry.unwrap().path())).collect(),
-        Err(_) => vec![path.to_owned()],
-    }
-}
+/// Number of riders who fill the history at once.
+const RIDERS: usize = 20;
 
 /// Flips a bit in each copy of some bytes in the files of a folder.
 fn flip(folder: &Path, bytes: &[u8]) {
@@ -52,6 +46,27 @@ impl Cluster {
         self.spread().await;
         assert_eq!(self.metric(new, "hansom_set_aside_folders").await, 1);
         new
+    }
+
+    /// Cancels bookings until each node has a history segment on its disk. Returns them, oldest first.
+    async fn fill_history(&self) -> Vec<String> {
+        let ada = json!({ "name": "ada" });
+        let register =
+            async |_| self.post("/v1/riders", By::Nobody, &ada).await.expect(201).text("rider_id");
+        let riders = join_all((0..RIDERS).map(register)).await;
+        let book = async |rider: &String| {
+            let booking = self.book(rider, SQUARE).await;
+            let cancel = format!("/v1/bookings/{booking}/cancel");
+            self.post(&cancel, By::Rider(rider), &json!({ "reason": "no" })).await.expect(200);
+            booking
+        };
+        let mut bookings = Vec::new();
+        while self.metric(1, r#"hansom_history_bytes{kind="ride"}"#).await == 0 {
+            assert!(bookings.len() < 10_000, "no segment is sealed");
+            bookings.extend(join_all(riders.iter().map(book)).await);
+        }
+        self.force_snapshots(&riders).await;
+        bookings
     }
 
     async fn has_rider(&self, rider: &str) {
@@ -102,20 +117,7 @@ async fn a_damaged_log_and_a_disk_that_went_back_are_replaced_while_the_others_h
 #[tokio::test]
 async fn damaged_history_and_a_damaged_index_are_repaired() {
     let mut cluster = Cluster::start(3, FLAGS).await;
-    let book = async |n| {
-        let rider =
-            cluster.post("/v1/riders", By::Nobody, &json!({ "name": format!("ada {n}") })).await;
-        let rider = rider.expect(201).text("rider_id");
-        let mut bookings = Vec::new();
-        for _ in 0..BOOKINGS / 20 {
-            let booking = cluster.book(&rider, SQUARE).await;
-            let cancel = format!("/v1/bookings/{booking}/cancel");
-            cluster.post(&cancel, By::Rider(&rider), &json!({ "reason": "no" })).await.expect(200);
-            bookings.push(booking);
-        }
-        bookings
-    };
-    let bookings = futures_util::future::join_all((0..20).map(book)).await.concat();
+    let bookings = cluster.fill_history().await;
     cluster.equal().await;
     // The record is encrypted with the secret of its rider. Its key is not, but the index leaves out how
     // neighbouring keys begin.

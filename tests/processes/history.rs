@@ -1,11 +1,12 @@
 //! The history: pages of a rider's bookings and a driver's trips, from any node. They are complete
 //! after most entries were archived, and after the node that led them died.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, booking_body};
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use proto::RiderId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use testkit::{SQUARE, booking_body, eventually};
 
 /// More bookings than a partition keeps in its state.
 const MANY: usize = 290;
@@ -129,7 +130,7 @@ async fn a_page_that_makes_no_sense_is_refused() {
     }
     let page = cluster.get(3, &format!("/v1/riders/{rider}/bookings")).await.expect(200);
     assert_eq!(page.json, json!({ "bookings": [], "next_cursor": null }));
-    let unknown = crate::people::unknown(7);
+    let unknown = testkit::unknown(7);
     let nobody = cluster.get(1, &format!("/v1/riders/{}/bookings", unknown.rider)).await;
     nobody.problem(404, "RIDER_NOT_FOUND");
     let nobody = cluster.get(1, &format!("/v1/drivers/{}/bookings", unknown.driver)).await;

@@ -2,9 +2,8 @@
 //! at once, to random nodes, while nodes are killed. The change happens once, and every copy gets
 //! the same response.
 
-use crate::client::{Request, Response};
-use crate::nodes::{Cluster, PHONE, POLL, WITHIN, eventually};
-use crate::people::{SQUARE, booking_body, north_of};
+use crate::support::nodes::{Cluster, LONG_OFFERS, PHONE};
+use crate::support::tiers::sized;
 use futures_util::future::join_all;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -12,10 +11,9 @@ use reqwest::Client;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
+use testkit::{POLL, Request, Response, SQUARE, WITHIN, booking_body, eventually, north_of};
 use tokio::time::{sleep, timeout};
 
-/// Number of rides, one after another. In each, a node is killed at another step.
-const RIDES: usize = 6;
 /// Number of changes in one ride.
 const CHANGES: usize = 16;
 /// Longest time from sending the copies to the death of a node, in milliseconds.
@@ -79,14 +77,15 @@ impl Crowd {
 
 #[tokio::test]
 async fn every_change_that_is_sent_again_and_again_happens_once() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let mut crowd = Crowd {
         client: Client::builder().no_proxy().timeout(Duration::from_secs(3)).build().unwrap(),
         nodes: cluster.running().into_iter().map(|node| cluster.http(node)).collect(),
         rng: ChaCha8Rng::seed_from_u64(7),
         changes: 0,
     };
-    for n in 0..RIDES {
+    // In each ride, another node is killed, at another step.
+    for n in 0..sized(3, 6) {
         let victim = cluster.running()[n % 3];
         let dies_at = crowd.changes + (n * 5 + 2) % CHANGES;
         let at = north_of(SQUARE, 12_000.0 * f64::from(u32::try_from(n).unwrap()));

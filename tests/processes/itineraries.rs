@@ -1,11 +1,11 @@
 //! Bookings for later, shared rides and deliveries on three nodes, which die meanwhile.
 
-use crate::emulator::Emulator;
-use crate::nodes::{Cluster, eventually, table_from};
-use crate::payments::reconcile;
-use crate::people::{By, SQUARE, booking_body, north_of, now_ms};
+use crate::support::emulator::{Emulator, reconcile};
+use crate::support::nodes::{Cluster, table_from};
+use crate::support::people::By;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use testkit::{SQUARE, booking_body, eventually, north_of, now_ms};
 
 const PATIENT: [&str; 2] = ["--set=policy.booking_ttl_ms=600000", "--set=policy.fresh_ms=600000"];
 
@@ -32,14 +32,15 @@ impl Cluster {
 #[tokio::test]
 async fn bookings_for_later_open_once_although_the_leader_and_then_all_nodes_die() {
     let mut cluster =
-        Cluster::start(3, &["--partitions=1", "--set=policy.schedule_lead_ms=902000"]).await;
+        Cluster::start(3, &["--partitions=1", "--set=policy.schedule_lead_ms=902000", PATIENT[0]])
+            .await;
     let mut bookings = Vec::new();
-    // They are due one after the other, for the next four seconds.
+    // They are due one after the other, for four seconds. None is due before it is stored.
     for n in 0..20 {
         let rider =
             cluster.post("/v1/riders", By::Nobody, &json!({ "name": format!("ada {n}") })).await;
         let at =
-            jiff::Timestamp::from_millisecond((now_ms() + 903_000 + 200 * n).try_into().unwrap());
+            jiff::Timestamp::from_millisecond((now_ms() + 907_000 + 200 * n).try_into().unwrap());
         let at = json!(at.unwrap().to_string());
         bookings
             .push(cluster.book_with(&rider.expect(201).text("rider_id"), "pickup_at", at).await);

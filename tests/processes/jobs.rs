@@ -1,9 +1,8 @@
 //! Staff do their daily work with tokens that allow little else.
 
-use crate::nodes::eventually;
-use crate::people::{SQUARE, booking_body};
-use crate::tokens::{Issuer, cluster_with};
+use crate::support::tokens::{Issuer, cluster_with};
 use serde_json::{Value, json};
+use testkit::{SQUARE, booking_body, eventually};
 
 #[tokio::test]
 async fn a_dispatcher_support_and_an_accountant_need_no_rights_of_an_operator() {

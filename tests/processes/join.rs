@@ -1,10 +1,11 @@
 //! Nodes find each other, and each of them serves all data.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, hansom, number};
-use crate::people::{At, SQUARE, north_of};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom, number};
+use crate::support::tiers::sized;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::{At, SQUARE, eventually, north_of};
 
 /// Returns coordinates so far apart that each is in its own cell.
 fn places() -> Vec<At> {
@@ -57,7 +58,8 @@ async fn one_ring(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() {
-    let mut cluster = Cluster::start(3, &[MANY_PARTITIONS]).await;
+    let partitions = sized(16, 64);
+    let mut cluster = Cluster::start(3, &[&format!("--partitions={partitions}")]).await;
     let before = owners(&cluster).await;
     let three = one_ring(&cluster).await;
 
@@ -83,7 +85,7 @@ async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() 
     cluster.all_serve_all(&riders).await;
     cluster.spread().await;
     let leads = cluster.leads().await;
-    assert!(leads[&fourth] >= 10, "{leads:?}");
+    assert!(leads[&fourth] >= partitions / 6, "{leads:?}");
     let late = cluster.rider_at(fourth, "dot").await;
     cluster.all_serve_all(&riders).await;
     cluster.all_serve_all(&[late]).await;

@@ -1,10 +1,10 @@
 //! A node dies by SIGKILL. The others have what it acknowledged at once, and it has the same after
 //! a restart.
 
-use crate::nodes::Cluster;
-use crate::people::{AssignedRide, By, SQUARE, north_of};
-use crate::phone::Phone;
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{Ride, SQUARE, north_of};
 
 /// Returns the durable part of a response. The position of a car is not durable.
 fn record(response: &Value) -> Value {
@@ -99,13 +99,13 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
 
 #[tokio::test]
 async fn a_driver_whose_node_dies_gets_the_pending_offer_again_from_another() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let home = 1;
     let dead = 2;
     let other = 3;
     let driver = cluster.driver_at(home, "dee").await;
     cluster.post(&format!("/v1/drivers/{driver}/online"), By::Nobody, &json!({})).await.expect(200);
-    let mut phone = Phone::open(&cluster, dead, &driver).await;
+    let mut phone = cluster.phone(dead, &driver).await;
     cluster.ping(&driver, SQUARE).await;
     let rider = cluster.rider_at(home, "ada").await;
     cluster.book(&rider, SQUARE).await;
@@ -113,7 +113,7 @@ async fn a_driver_whose_node_dies_gets_the_pending_offer_again_from_another() {
 
     cluster.kill(dead);
     phone.closed().await;
-    let mut phone = Phone::open(&cluster, other, &driver).await;
+    let mut phone = cluster.phone(other, &driver).await;
     let again = phone.wait_for("offer").await;
     assert_eq!(again["offer_id"], offer["offer_id"]);
     let trip = cluster.accept(&driver).await;
@@ -127,8 +127,7 @@ async fn a_driver_whose_node_dies_gets_the_pending_offer_again_from_another() {
 
 #[tokio::test]
 async fn a_search_goes_on_after_the_node_that_ran_it_has_come_back() {
-    // The offer must outlast the restart of a node.
-    let mut cluster = Cluster::start(3, &["--set=policy.offer_ttl_ms=60000"]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS, "--set=policy.booking_ttl_ms=600000"]).await;
     let home = 2;
     let elsewhere = 1;
     let rider = cluster.rider_at(home, "ada").await;
@@ -155,7 +154,7 @@ async fn a_search_goes_on_after_the_node_that_ran_it_has_come_back() {
 #[tokio::test]
 async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(2).await;
+    let Ride { driver, rider, booking, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["arrive", "start"]).await;
     let paths = [
         format!("/v1/riders/{rider}"),
@@ -177,7 +176,7 @@ async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
 async fn a_node_that_is_told_to_stop_hands_over_says_goodbye_and_comes_back() {
     let mut cluster = Cluster::start(3, &[]).await;
     let driver = cluster.driver_at(1, "dee").await;
-    let mut phone = Phone::open(&cluster, 2, &driver).await;
+    let mut phone = cluster.phone(2, &driver).await;
     let rider = cluster.rider_at(2, "ada").await;
     // It has no file to read again, and SIGHUP must not end it.
     cluster.hang_up(2);
@@ -197,7 +196,7 @@ async fn a_node_that_is_told_to_stop_hands_over_says_goodbye_and_comes_back() {
 
 #[tokio::test]
 async fn an_offer_outlives_the_node_that_led_both_its_booking_and_its_driver() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     for (n, dead) in [(0, 2), (1, 3), (2, 1)] {
         let at = north_of(SQUARE, 15_000.0 * f64::from(n));
         let driver = cluster.free_driver_at(dead, &format!("dee {n}"), at).await;

@@ -2,12 +2,12 @@
 //! and every node has the change.
 //!
 //! This measures how long the launch screen takes while the owner of the place is silent:
-//! `HANSOM_LAUNCHES=100 cargo test --release --test processes -- --nocapture first_screen_comes`
+//! `HANSOM_LAUNCHES=100 cargo test --release --features slow-tests --test processes -- --nocapture first_screen_comes`
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{SQUARE, now_ms};
+use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
 use sim_harness::stats::Spread;
+use testkit::{SQUARE, eventually, now_ms};
 
 /// Number of responses in a run that is no measurement.
 const LAUNCHES: usize = 1;
@@ -130,7 +130,7 @@ async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
 #[tokio::test]
 async fn the_first_screen_comes_soon_although_the_owner_of_the_place_is_silent() {
     let launches = std::env::var("HANSOM_LAUNCHES").map_or(LAUNCHES, |it| it.parse().unwrap());
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[]).await;
     let place = format!("{},{}", SQUARE.0, SQUARE.1);
     let silent = cluster.owner(&place).await;
     let requested = silent % 3 + 1;

@@ -1,43 +1,11 @@
 //! Operators find rides in lists, and offer a booking to a driver of their choice.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{AssignedRide, By, SQUARE, north_of};
-use crate::phone::Phone;
+use crate::support::lists::{all, complete};
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-
-/// Reads a list page by page, each page from another node. Between two pages, `meanwhile` runs.
-/// Returns `None` if a part is missing, because a partition changes its leader.
-async fn complete(
-    cluster: &Cluster,
-    kind: &str,
-    query: &str,
-    meanwhile: impl AsyncFn(),
-) -> Option<Vec<Value>> {
-    let mut entries = Vec::new();
-    let mut cursor = String::new();
-    loop {
-        let path = format!("/v1/{kind}?{query}{cursor}");
-        let page = cluster.get(cluster.any(), &path).await.expect(200).json;
-        if page["partial"] == true {
-            return None;
-        }
-        entries.extend(page[kind].as_array().unwrap().iter().cloned());
-        match page["next_cursor"].as_str() {
-            Some(next) => cursor = format!("&cursor={next}"),
-            None => return Some(entries),
-        }
-        meanwhile().await;
-    }
-}
-
-/// Reads a whole list, such as `trips`.
-pub(crate) async fn all(cluster: &Cluster, kind: &str, query: &str) -> Vec<Value> {
-    eventually(&format!("the list of {kind} is complete"), async || {
-        complete(cluster, kind, query, async || {}).await
-    })
-    .await
-}
+use testkit::{Ride, SQUARE, eventually, north_of};
 
 /// Returns the ids of listed bookings. Fails if one is there twice.
 fn ids(bookings: &[Value]) -> BTreeSet<String> {
@@ -50,7 +18,7 @@ fn ids(bookings: &[Value]) -> BTreeSet<String> {
 #[tokio::test]
 async fn an_operator_finds_a_ride_and_offers_a_waiting_booking_to_a_driver_far_away() {
     let cluster = Cluster::start(3, &[]).await;
-    let AssignedRide { driver, booking: ride, trip, .. } = cluster.assigned_ride(2).await;
+    let Ride { driver, booking: ride, trip, .. } = cluster.assigned_ride(2).await;
     let assigned = all(&cluster, "trips", "state=DRIVER_ASSIGNED").await;
     assert_eq!(assigned.len(), 1, "{assigned:?}");
     let row = &assigned[0];
@@ -65,7 +33,7 @@ async fn an_operator_finds_a_ride_and_offers_a_waiting_booking_to_a_driver_far_a
 
     // The search ends 8 km from the pickup.
     let far = cluster.free_driver_at(3, "fay", north_of(SQUARE, 30_000.0)).await;
-    let mut phone = Phone::open(&cluster, cluster.any(), &far).await;
+    let mut phone = cluster.phone(cluster.any(), &far).await;
     let bob = cluster.rider_at(1, "bob").await;
     let waits = cluster.book(&bob, north_of(SQUARE, 60_000.0)).await;
     let pending = all(&cluster, "bookings", "state=PENDING").await;

@@ -1,17 +1,15 @@
 //! Operators watch the live map of three nodes.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{SQUARE, north_of};
+use crate::support::nodes::{Cluster, LONG_OFFERS};
 use reqwest::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use testkit::{SQUARE, WITHIN, eventually, north_of};
 use tokio::time::{sleep, timeout};
 
 /// The box around the square.
 const CITY: &str = "box=40.70,-74.02,40.80,-73.93";
-/// Timeout for an expected event.
-const WITHIN: Duration = Duration::from_secs(20);
 /// Time in which no further request may come.
 const MOMENT: Duration = Duration::from_secs(1);
 /// The most tabs of a node.
@@ -97,7 +95,7 @@ async fn requested(cluster: &Cluster) -> u64 {
 
 #[tokio::test]
 async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
-    let cluster = Cluster::start(3, &[]).await;
+    let cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
     let bea = cluster.rider_at(3, "bea").await;

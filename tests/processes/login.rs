@@ -1,17 +1,15 @@
 //! Riders and drivers log in at an issuer that publishes its keys at a URL, as Auth0 does. The
 //! issuer rotates its keys, goes away and comes back.
 
-use crate::client::Response;
-use crate::nodes::{Cluster, eventually, free_address, hansom};
-use crate::people::now_ms;
-use crate::phone::Phone;
-use crate::tokens::authorization;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::tokens::authorization;
 use axum::Router;
 use axum::routing::get;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use proto::RiderId;
 use serde_json::json;
 use std::net::SocketAddr;
+use testkit::{Phone, Response, eventually, free_address, now_ms};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
@@ -79,7 +77,7 @@ impl Issuer {
 
 async fn rider(cluster: &Cluster, subject: &str, token: &str) -> Response {
     let read = format!("GET /v1/riders/{}", RiderId::of_name(subject));
-    cluster.request(1, &read).header("authorization", format!("Bearer {token}")).send().await
+    cluster.request(1, &read).token(token).send().await
 }
 
 #[tokio::test]
@@ -127,8 +125,7 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
     // The issuer comes back without a key. The connections of its tokens end.
     let driver = cluster.driver_at(1, "dee").await;
     let of_dee = SECOND.sign(Some("driver"), &driver);
-    let mut phone = Phone::with_token(&cluster, 1, &driver, &of_dee).await;
-    phone.wait_for("hello").await;
+    let mut phone = Phone::open(&cluster.at(1).with_token(&of_dee), &driver).await;
     let issuer = Issuer::publish(at, &[&FIRST]).await;
     cluster.hang_up(1);
     let end = Some((1008, "the key of the token was removed".to_owned()));

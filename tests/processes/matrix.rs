@@ -1,14 +1,14 @@
 //! Permissions: every operation of the API with every role. An operation without a row fails the
 //! test.
 
+#[cfg(feature = "slow-tests")]
 mod tenants;
 
-use crate::client::Request;
-use crate::people::{SQUARE, booking_body, now_ms};
-use crate::tokens::{self, Issuer};
+use crate::support::tokens::{self, Issuer};
 use proto::{DriverId, RiderId, ZoneId};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use testkit::{Request, Ride, SQUARE, booking_body, eventually, now_ms};
 
 /// The roles that may use each operation. The ride has the rider ada and the driver dee. `R` is
 /// ada, `r` another rider, `D` dee, `d` another driver, `G` a gateway, `O` an operator, `P` a
@@ -213,108 +213,94 @@ const SHOWS_OTHERS: [&str; 6] = [
     "GET /v1/bookings/{id}/explain",
 ];
 
-/// The records that the requests refer to.
-struct Ride {
-    /// The registered names of ada and dee.
-    names: (String, String),
-    ada: String,
-    dee: String,
-    booking: String,
-    offer: String,
-    trip: String,
-}
-
-impl Ride {
-    /// Returns the request of an operation, with its body.
-    fn request(&self, operation: &str) -> (String, Value) {
-        let Self { names, ada, dee, booking, offer, trip } = self;
-        let id = match operation.split('/').nth(2).unwrap_or_default() {
-            "riders" => ada,
-            "drivers" => dee,
-            "bookings" => booking,
-            "offers" => offer,
-            "trips" => trip,
-            "payments" => &trip.replace("trp_", "pay_"),
-            "zones" => &ZoneId::of_name("nowhere").to_string(),
-            _ => "77",
-        };
-        let query = match operation {
-            "GET /v1/nearby" | "GET /v1/supply" | "GET /v1/cars" | "GET /v1/launch" => {
-                "?lat=1&lng=1"
-            }
-            "GET /v1/pricing/calculate-fare" => "?distance_km=1&duration_sec=60",
-            "GET /v1/policies/cancellation-fee" => {
-                "?status=DRIVER_ASSIGNED&cancelled_by=RIDER&time_since_assigned=60"
-            }
-            "GET /v1/hotspots" => "?lat=1&lng=1&vehicle_type=SEDAN",
-            "GET /v1/cluster/lookup" => "?key=1,1",
-            "GET /v1/policy/at" => "?lat=1&lng=1",
-            "GET /v1/cluster/backups/object" => "?handle=x",
-            "GET /v1/events" => "?wait_s=0",
-            _ => "",
-        };
-        let here =
-            json!({ "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms(), "recorded_at_ms": now_ms() });
-        let body = match operation {
-            "POST /v1/riders" => json!({ "name": names.0, "external_id": names.0 }),
-            "POST /v1/drivers" => json!({
-                "name": names.1, "external_id": names.1, "vehicle": { "type": "SEDAN" },
-            }),
-            "POST /v1/bookings" | "POST /v1/quotes" => booking_body(SQUARE),
-            "POST /v1/trips/accept" => json!({ "offer_id": offer }),
-            "POST /v1/bookings/{id}/offers" => json!({ "driver_id": dee }),
-            "POST /v1/drivers/{id}/location" => here,
-            "PUT /v1/drivers/location" => {
-                json!({ "driver_id": dee, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() })
-            }
-            "PUT /v1/trips/{id}/stops" => {
-                json!({ "destination": booking_body(SQUARE)["destination"], "stops_version": 77 })
-            }
-            "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
-            "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
-            "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
-            "POST /v1/drivers/{id}/backup" => json!({ "app": "dee/1.0", "keys": [] }),
-            "POST /v1/riders/{id}/card/checkout" => json!({ "return_url": "https://taxi.example" }),
-            "PUT /v1/riders/{id}/card" => json!({ "setup": "seti_1" }),
-            "POST /v1/trips/{id}/split" => {
-                json!({ "rider_ids": [RiderId::of_name("bob").to_string()] })
-            }
-            "POST /v1/drivers/{id}/adjustments" | "POST /v1/riders/{id}/wallet" => {
-                json!({ "kind": "CREDIT", "amount_minor": 1, "currency": "EUR" })
-            }
-            "POST /v1/revocations" => json!({ "role": "rider", "subject": "nobody" }),
-            "POST /v1/invitations" => json!({ "person": ada, "reveal": true }),
-            "POST /v1/tokens" | "POST /v1/tokens/revoke" => {
-                json!({ "person": ada, "secret": "7".repeat(32) })
-            }
-            "POST /v1/places/search" => json!({ "near": { "lat": 1, "lng": 1 } }),
-            "POST /v1/search" => json!({ "text": "nobody" }),
-            "PATCH /v1/policy" => json!({ "version": 77, "set": {} }),
-            "PUT /v1/zones" => json!({ "version": 77, "zones": [] }),
-            "PUT /v1/sinks/{name}/cursor" | "PUT /v1/cluster/backups/last" => {
-                json!({ "at_ms": 77 })
-            }
-            "PUT /v1/documents/{name}" => json!({ "version": 77, "body": { "base": {} } }),
-            "PUT /v1/regions" => json!({ "regions": {} }),
-            "POST /v1/sos/{id}/notes" => json!({ "text": "on the way" }),
-            "POST /v1/sos/anonymous/close" => json!({ "reason": "a flood" }),
-            "POST /v1/sos/{id}/close" => json!({ "taps": 1 }),
-            _ if operation.ends_with("{id}/location") => json!({ "locations": [here] }),
-            _ if operation.ends_with("{id}/contact") => json!({}),
-            _ if operation.starts_with("PUT") && operation.ends_with("{device}") => {
-                json!({ "kind": "fcm", "token": "token" })
-            }
-            _ if operation.starts_with("PUT") => json!({ "for_s": 1 }),
-            _ => json!({}),
-        };
-        let path = operation.replace("{id}", id).replace("{name}", "policy");
-        let path = path.replace("{key}", "chat").replace("{locale}", "en");
-        let path = path.replace("{device}", "phone").replace("{task}", "3");
-        let path = path.replace("{topic}", "trip.created").replace("{city_id}", "1");
-        let path = path.replace("{person}", ada);
-        let path = path.replace("{z}/{x}/{y}", "0/0/0");
-        (format!("{path}{query}"), body)
-    }
+/// Returns the request of an operation, with its body. `names` are the external ids of the rider and
+/// the driver.
+fn example(ride: &Ride, names: (&str, &str), operation: &str) -> (String, Value) {
+    let Ride { rider: ada, driver: dee, booking, offer, trip, .. } = ride;
+    let id = match operation.split('/').nth(2).unwrap_or_default() {
+        "riders" => ada,
+        "drivers" => dee,
+        "bookings" => booking,
+        "offers" => offer,
+        "trips" => trip,
+        "payments" => &trip.replace("trp_", "pay_"),
+        "zones" => &ZoneId::of_name("nowhere").to_string(),
+        _ => "77",
+    };
+    let query = match operation {
+        "GET /v1/nearby" | "GET /v1/supply" | "GET /v1/cars" | "GET /v1/launch" => "?lat=1&lng=1",
+        "GET /v1/pricing/calculate-fare" => "?distance_km=1&duration_sec=60",
+        "GET /v1/policies/cancellation-fee" => {
+            "?status=DRIVER_ASSIGNED&cancelled_by=RIDER&time_since_assigned=60"
+        }
+        "GET /v1/hotspots" => "?lat=1&lng=1&vehicle_type=SEDAN",
+        "GET /v1/cluster/lookup" => "?key=1,1",
+        "GET /v1/policy/at" => "?lat=1&lng=1",
+        "GET /v1/cluster/backups/object" => "?handle=x",
+        "GET /v1/events" => "?wait_s=0",
+        _ => "",
+    };
+    let here =
+        json!({ "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms(), "recorded_at_ms": now_ms() });
+    let body = match operation {
+        "POST /v1/riders" => json!({ "name": names.0, "external_id": names.0 }),
+        "POST /v1/drivers" => json!({
+            "name": names.1, "external_id": names.1, "vehicle": { "type": "SEDAN" },
+        }),
+        "POST /v1/bookings" | "POST /v1/quotes" => booking_body(SQUARE),
+        "POST /v1/trips/accept" => json!({ "offer_id": offer }),
+        "POST /v1/bookings/{id}/offers" => json!({ "driver_id": dee }),
+        "POST /v1/drivers/{id}/location" => here,
+        "PUT /v1/drivers/location" => {
+            json!({ "driver_id": dee, "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() })
+        }
+        "PUT /v1/trips/{id}/stops" => {
+            json!({ "destination": booking_body(SQUARE)["destination"], "stops_version": 77 })
+        }
+        "POST /v1/trips/{id}/rating" => json!({ "stars": 5 }),
+        "POST /v1/trips/{id}/cash" => json!({ "paid": true }),
+        "POST /v1/trips/{id}/safety-check" => json!({ "safe": true }),
+        "POST /v1/drivers/{id}/backup" => json!({ "app": "dee/1.0", "keys": [] }),
+        "POST /v1/riders/{id}/card/checkout" => json!({ "return_url": "https://taxi.example" }),
+        "PUT /v1/riders/{id}/card" => json!({ "setup": "seti_1" }),
+        "POST /v1/trips/{id}/split" => {
+            json!({ "rider_ids": [RiderId::of_name("bob").to_string()] })
+        }
+        "POST /v1/drivers/{id}/adjustments" | "POST /v1/riders/{id}/wallet" => {
+            json!({ "kind": "CREDIT", "amount_minor": 1, "currency": "EUR" })
+        }
+        "POST /v1/revocations" => json!({ "role": "rider", "subject": "nobody" }),
+        "POST /v1/invitations" => json!({ "person": ada, "reveal": true }),
+        "POST /v1/tokens" | "POST /v1/tokens/revoke" => {
+            json!({ "person": ada, "secret": "7".repeat(32) })
+        }
+        "POST /v1/places/search" => json!({ "near": { "lat": 1, "lng": 1 } }),
+        "POST /v1/search" => json!({ "text": "nobody" }),
+        "PATCH /v1/policy" => json!({ "version": 77, "set": {} }),
+        "PUT /v1/zones" => json!({ "version": 77, "zones": [] }),
+        "PUT /v1/sinks/{name}/cursor" | "PUT /v1/cluster/backups/last" => {
+            json!({ "at_ms": 77 })
+        }
+        "PUT /v1/documents/{name}" => json!({ "version": 77, "body": { "base": {} } }),
+        "PUT /v1/regions" => json!({ "regions": {} }),
+        "POST /v1/sos/{id}/notes" => json!({ "text": "on the way" }),
+        "POST /v1/sos/anonymous/close" => json!({ "reason": "a flood" }),
+        "POST /v1/sos/{id}/close" => json!({ "taps": 1 }),
+        _ if operation.ends_with("{id}/location") => json!({ "locations": [here] }),
+        _ if operation.ends_with("{id}/contact") => json!({}),
+        _ if operation.starts_with("PUT") && operation.ends_with("{device}") => {
+            json!({ "kind": "fcm", "token": "token" })
+        }
+        _ if operation.starts_with("PUT") => json!({ "for_s": 1 }),
+        _ => json!({}),
+    };
+    let path = operation.replace("{id}", id).replace("{name}", "policy");
+    let path = path.replace("{key}", "chat").replace("{locale}", "en");
+    let path = path.replace("{device}", "phone").replace("{task}", "3");
+    let path = path.replace("{topic}", "trip.created").replace("{city_id}", "1");
+    let path = path.replace("{person}", ada);
+    let path = path.replace("{z}/{x}/{y}", "0/0/0");
+    (format!("{path}{query}"), body)
 }
 
 #[tokio::test]
@@ -322,14 +308,11 @@ async fn every_operation_is_for_the_roles_of_its_row() {
     let issuer = Issuer::new();
     // The rate limit comes before the check of the role, and a fast machine would reach it.
     let cluster = tokens::cluster_with(&issuer, &["--rate-per-subject=10000"]).await;
-    let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let ada = cluster.rider_at(2, "ada").await;
-    let booking = cluster.book(&ada, SQUARE).await;
-    let offer = cluster.offer_before(&dee).await["offer_id"].as_str().unwrap().to_owned();
-    let trip = cluster.accept(&dee).await;
+    let ride = cluster.assigned_ride(2).await;
+    let (ada, dee) = (ride.rider.clone(), ride.driver.clone());
     let name = async |path: String| cluster.get(1, &path).await.expect(200).text("name");
     let names = (name(format!("/v1/riders/{ada}")).await, name(format!("/v1/drivers/{dee}")).await);
-    let ride = Ride { names, ada: ada.clone(), dee: dee.clone(), booking, offer, trip };
+    let names = (&*names.0, &*names.1);
     let bob = RiderId::of_name("bob").to_string();
     let eve = DriverId::of_name("eve").to_string();
     let roles = [
@@ -357,7 +340,7 @@ async fn every_operation_is_for_the_roles_of_its_row() {
     let mut wrong = BTreeMap::new();
     for (operation, expected) in MATRIX {
         assert!(missing.remove(*operation), "{operation} is not in the document, or twice here");
-        let (what, body) = ride.request(operation);
+        let (what, body) = example(&ride, names, operation);
         let mut admitted = String::new();
         for (role, token) in &roles {
             let with_party = |request: Request| match role {
@@ -382,9 +365,7 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 }
                 _ => request,
             };
-            let request =
-                cluster.request(1, &what).header("authorization", format!("Bearer {token}"));
-            let request = match *operation {
+            let with_body = |request: Request| match *operation {
                 "GET /v1/drivers/{id}/stream" => {
                     let request =
                         request.header("connection", "upgrade").header("upgrade", "websocket");
@@ -401,7 +382,15 @@ async fn every_operation_is_for_the_roles_of_its_row() {
                 }
                 _ => request.json(&body),
             };
-            let status = with_party(request).status().await;
+            // A busy node may refuse a request before it has looked at the role.
+            let status =
+                eventually(&format!("{role} gets a final response to {what}"), async || {
+                    let status = with_party(with_body(cluster.request(1, &what).token(token)))
+                        .status()
+                        .await;
+                    (expected.contains(*role) || ![429, 503].contains(&status)).then_some(status)
+                })
+                .await;
             if ![400, 401, 403].contains(&status) {
                 admitted.push(*role);
             }
@@ -413,10 +402,9 @@ async fn every_operation_is_for_the_roles_of_its_row() {
     assert_eq!(wrong, BTreeMap::new(), "operation: (admitted, expected)");
     assert_eq!(missing, BTreeSet::new(), "operations without a row");
     for operation in SHOWS_OTHERS {
-        let (what, _) = ride.request(operation);
+        let (what, _) = example(&ride, names, operation);
         for (role, token) in roles.iter().filter(|(role, _)| ['G', 'O'].contains(role)) {
-            let request =
-                || cluster.request(1, &what).header("authorization", format!("Bearer {token}"));
+            let request = || cluster.request(1, &what).token(token);
             for named in [request().rider(&ada), request().driver(&dee)] {
                 assert_eq!(named.status().await, 403, "{role} names a party: {what}");
             }

@@ -1,6 +1,6 @@
 //! The memory of a node that has just started.
 
-use crate::nodes::{Cluster, MANY_PARTITIONS};
+use crate::support::nodes::{Cluster, MANY_PARTITIONS};
 
 /// Limit of the resident memory of a new node in KiB. It leaves out the pages of the program, which
 /// are many in a test build. A node takes half of the limit. With transparent huge pages, it takes

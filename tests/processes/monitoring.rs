@@ -1,8 +1,7 @@
 //! The metrics and the dashboard of `docs/monitoring`, with a real Prometheus.
 
-use crate::nodes::{Cluster, eventually, free_address};
-use crate::people::AssignedRide;
-use crate::skip::{PROMETHEUS, has};
+use crate::support::nodes::Cluster;
+use crate::support::skip::{PROMETHEUS, has};
 use reqwest::Url;
 use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
@@ -11,6 +10,7 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use testkit::{Ride, eventually, free_address};
 use tokio::time::sleep;
 
 const DASHBOARD: &str = include_str!("../../docs/monitoring/dashboard.json");
@@ -83,7 +83,7 @@ async fn prometheus_accepts_the_names_and_every_panel_has_data_after_a_ride() {
     let headers = [(version, HeaderValue::from_static("rider/1.0"))].into_iter().collect();
     let cluster = Cluster::start_for(3, &[], headers).await;
     let prometheus = Prometheus::watch(&cluster);
-    let AssignedRide { driver, trip, .. } = cluster.assigned_ride(2).await;
+    let Ride { driver, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
 
     let text = cluster.get(1, "/metrics").await.expect(200).text;

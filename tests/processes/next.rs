@@ -2,16 +2,15 @@
 //! asked before an idle one who is farther away. The next ride can begin when the current one is
 //! over, whichever node dies meanwhile. Otherwise another booking replaces it.
 
-use crate::client::Response;
-use crate::nodes::{Cluster, eventually};
-use crate::people::{At, By, SQUARE, north_of};
-use crate::phone::Phone;
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{At, Response, SQUARE, eventually, north_of};
 
 /// Drivers may accept a next ride when up to a minute is left. The booking waits for them longer
 /// than these tests take.
 const PATIENT: &[&str] =
-    &["--set=policy.next_within_ms=60000", "--set=policy.booking_ttl_ms=600000"];
+    &["--set=policy.next_within_ms=60000", LONG_OFFERS, "--set=policy.booking_ttl_ms=600000"];
 /// Only a driver at the end of a ride may accept a next one, and has two seconds for it.
 const IMPATIENT: &[&str] = &[
     "--set=policy.next_within_ms=1000",
@@ -93,7 +92,11 @@ impl Offered {
 
     /// Accepts the booking as next ride, and returns its trip. That cannot begin yet.
     async fn assigned(&self) -> String {
-        let yes = self.accept().await.expect(201);
+        // A response lacks the itinerary if that takes over 250 ms to read.
+        let yes = eventually("the response has the itinerary", async || {
+            Some(self.accept().await.expect(201)).filter(|yes| yes.json["itinerary"].is_object())
+        })
+        .await;
         let stops = yes.json["itinerary"]["stops"].as_array().unwrap().iter();
         let stops: Vec<Value> =
             stops.map(|stop| json!([stop["trip_id"], stop["action"]])).collect();
@@ -164,9 +167,14 @@ async fn a_next_ride_survives_the_death_of_the_drivers_node_during_the_current_r
 #[tokio::test]
 async fn a_rider_who_cancels_frees_the_driver_of_the_next_ride_and_the_phone_is_told() {
     let setup = offer_next_ride(PATIENT).await;
-    let mut phone = Phone::open(&setup.cluster, 3, &setup.busy).await;
-    let shown = phone.wait_for("offer").await;
-    assert_eq!(shown["offer_id"], setup.offer["offer_id"]);
+    // An offer waits only 250 ms for its itinerary. Each new socket gets the offer again.
+    let (mut phone, shown) = eventually("the offer has the itinerary", async || {
+        let mut phone = setup.cluster.phone(3, &setup.busy).await;
+        let shown = phone.wait_for("offer").await;
+        assert_eq!(shown["offer_id"], setup.offer["offer_id"]);
+        shown["itinerary"].is_object().then_some((phone, shown))
+    })
+    .await;
     assert_eq!(shown["itinerary"]["stops"].as_array().map(Vec::len), Some(3), "{shown}");
     let trip = setup.assigned().await;
     cancel(&setup.cluster, &setup.bob, &setup.booking).await;

@@ -1,9 +1,8 @@
 //! Notifications: pushes, SMS and mails for people whose apps are closed. The services are fakes
 //! that respond as the real ones do, except for the mail server.
 
-use crate::nodes::{Cluster, PHONE, eventually, free_address, table_from};
-use crate::people::SQUARE;
-use crate::sinks::knows;
+use crate::support::events::knows;
+use crate::support::nodes::{Cluster, PHONE, table_from};
 use axum::extract::Request;
 use axum::http::StatusCode;
 use parking_lot::Mutex;
@@ -18,6 +17,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tempfile::{NamedTempFile, TempDir};
+use testkit::{SQUARE, eventually, free_address};
 use tokio::net::TcpListener;
 
 /// A key as Apple issues them, for tests only.
@@ -130,7 +130,7 @@ impl MailServer {
         // Debian's package belongs to Debian's Python, which need not come first in PATH.
         let python = ["/usr/bin/python3", "python3"].into_iter().find(has_server);
         let Some(python) = python else {
-            crate::skip::skip(crate::skip::MAIL_SERVER);
+            crate::support::skip::skip(crate::support::skip::MAIL_SERVER);
             return None;
         };
         let at = free_address();

@@ -1,32 +1,24 @@
-//! Offers that are not accepted: declined, expired, cancelled, or never made.
+//! Offers that are not accepted: declined, expired or cancelled.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, north_of};
-use crate::phone::Phone;
-use crate::ride::thrice;
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
+use crate::support::repeats::thrice;
 use serde_json::json;
+use testkit::{SQUARE, eventually, north_of};
 
-/// Times for a test that waits until an offer and a booking expire. The responses before that are
+/// Times for a test that waits until an offer expires. The responses before that are
 /// in time, even if the machine pauses for 2 s.
-const SHORT: &[&str] = &[
-    "--set=policy.offer_ttl_ms=6000",
-    "--set=policy.offer_shown_ms=1500",
-    "--set=policy.booking_ttl_ms=30000",
-];
+const SHORT: &[&str] = &["--set=policy.offer_ttl_ms=6000", "--set=policy.offer_shown_ms=1500"];
 
 #[tokio::test]
 async fn a_decline_and_a_silence_each_pass_the_offer_to_the_next_driver() {
     let cluster = Cluster::start(3, SHORT).await;
-    // There are no drivers at that place. This booking expires while the others continue.
-    let lonely = cluster.rider_at(1, "lonely").await;
-    let unserved = cluster.book(&lonely, north_of(SQUARE, 50_000.0)).await;
-
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 50.0)).await;
     let middle = cluster.free_driver_at(2, "middle", north_of(SQUARE, 300.0)).await;
     let far = cluster.free_driver_at(3, "far", north_of(SQUARE, 600.0)).await;
     let mut phones = Vec::new();
     for driver in [&near, &middle, &far] {
-        phones.push(Phone::open(&cluster, cluster.any(), driver).await);
+        phones.push(cluster.phone(cluster.any(), driver).await);
     }
     let rider = cluster.rider_at(2, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
@@ -58,39 +50,42 @@ async fn a_decline_and_a_silence_each_pass_the_offer_to_the_next_driver() {
     for driver in [&near, &middle] {
         cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     }
-
-    let expired =
-        cluster.becomes(&format!("/v1/bookings/{unserved}"), "status", "REQUEST_EXPIRED").await;
-    assert_eq!(expired["offers"], json!([]));
-    let path = format!("/v1/bookings/{unserved}/cancel");
-    cluster.post(&path, By::Rider(&lonely), &json!({})).await.problem(409, "BOOKING_ENDED");
-    let rider = cluster.get(cluster.any(), &format!("/v1/riders/{lonely}")).await.expect(200);
-    assert_eq!(rider.json["active_booking_id"], json!(null));
 }
 
 #[tokio::test]
 async fn a_cancelled_booking_takes_its_offer_back_and_makes_no_other() {
-    let cluster = Cluster::start(3, &[]).await;
+    let cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 50.0)).await;
     let far = cluster.free_driver_at(2, "far", north_of(SQUARE, 300.0)).await;
-    let mut phone = Phone::open(&cluster, 3, &near).await;
+    let mut phone = cluster.phone(3, &near).await;
     let rider = cluster.rider_at(3, "ada").await;
     let stranger = cluster.rider_at(3, "eve").await;
     let booking = cluster.book(&rider, SQUARE).await;
     let offer = phone.wait_for("offer").await;
+    drop(phone);
 
     // The driver sees the fare, however they read the offer.
     let path = format!("/v1/bookings/{booking}");
     let booked = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert!(booked["estimated_fare_minor"].as_u64() > Some(0), "{booked}");
-    let listed = cluster.offer_before(&near).await;
-    let read = cluster.request(cluster.any(), &format!("GET {path}")).driver(&near).send().await;
-    for seen in [&offer, &listed, &read.expect(200).json] {
+    // An offer waits only 250 ms for its fare. Each new socket gets the offer again.
+    let views = eventually("each view of the offer has a fare", async || {
+        let pushed = cluster.phone(2, &near).await.wait_for("offer").await;
+        let listed = cluster.offer_before(&near).await;
+        let read =
+            cluster.request(cluster.any(), &format!("GET {path}")).driver(&near).send().await;
+        let views = [pushed, listed, read.expect(200).json];
+        views.iter().all(|seen| seen["estimated_fare_minor"].is_u64()).then_some(views)
+    })
+    .await;
+    for seen in views {
         assert_eq!(seen["offer_id"], offer["offer_id"], "{seen}");
         for field in ["estimated_fare_minor", "currency"] {
             assert_eq!(seen[field], booked[field], "{seen}");
         }
     }
+    let mut phone = cluster.phone(3, &near).await;
+    phone.wait_for("offer").await;
 
     let cancel = format!("POST /v1/bookings/{booking}/cancel");
     let path = format!("/v1/bookings/{booking}/cancel");

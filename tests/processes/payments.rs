@@ -2,17 +2,18 @@
 //! service, and with settings that change while nodes run.
 //!
 //! This measures how many payments a second one partition makes with a slow service:
-//! `HANSOM_CHARGES=60 cargo test --release --test processes -- --nocapture one_partition`
+//! `HANSOM_CHARGES=60 cargo test --release --features slow-tests --test processes -- --nocapture one_partition`
 
-use crate::configuration::run;
-use crate::emulator::Emulator;
-use crate::nodes::{Cluster, eventually, hansom, table_from};
-use crate::people::{By, SQUARE, booking_body, north_of};
+use crate::support::commands::run;
+use crate::support::emulator::{Emulator, reconcile};
+use crate::support::nodes::{Cluster, hansom, table_from};
+use crate::support::people::By;
 use futures_util::future::join_all;
 use proto::RiderId;
 use serde_json::{Value, json};
 use std::fs;
 use tempfile::NamedTempFile;
+use testkit::{SQUARE, booking_body, eventually, north_of};
 
 /// Number of payments at once in a run that is no measurement.
 const PAYMENTS: u32 = 4;
@@ -47,21 +48,6 @@ impl Cluster {
     }
 }
 
-/// Runs `hansom payments reconcile`. Returns its status and output.
-pub(crate) async fn reconcile(cluster: &Cluster, emulator: &Emulator) -> (i32, String) {
-    let mut command = hansom();
-    let node = format!("http://{}", cluster.http(cluster.any()));
-    command.args([
-        "payments",
-        "reconcile",
-        &table_from("payments", emulator.file()),
-        "--node",
-        &node,
-    ]);
-    let (status, out, stderr) = run(command).await;
-    (status, format!("{out}{stderr}"))
-}
-
 #[tokio::test]
 async fn a_ride_is_charged_once_although_the_leader_of_its_payment_dies() {
     let emulator = Emulator::start(&[]).await;
@@ -82,6 +68,7 @@ async fn a_ride_is_charged_once_although_the_leader_of_its_payment_dies() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.charges_cards().await;
@@ -117,6 +104,7 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn new_settings_apply_on_sighup_and_an_event_ends_an_authenticated_payment() {
     let settings = NamedTempFile::new().unwrap();
     let old = json!([{
@@ -150,6 +138,7 @@ async fn new_settings_apply_on_sighup_and_an_event_ends_an_authenticated_payment
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_closed() {
     let emulator = Emulator::start(&[]).await;
     let settings = NamedTempFile::new().unwrap();
@@ -182,6 +171,7 @@ async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_clo
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn payments_of_one_partition_do_not_wait_for_one_another() {
     let number = std::env::var("HANSOM_CHARGES").map_or(PAYMENTS, |it| it.parse().unwrap());
     let emulator = Emulator::start_with(&[], &["--response-ms", &SLOW_MS.to_string()]).await;
@@ -225,6 +215,7 @@ async fn payments_of_one_partition_do_not_wait_for_one_another() {
 
 /// The cluster learns of both from the service's events, or else from `reconcile`.
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accounts() {
     for has_events in [true, false] {
         let settings = NamedTempFile::new().unwrap();

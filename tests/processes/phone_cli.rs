@@ -1,12 +1,12 @@
 //! `hansom client drive --phone`: the trip survives on the phone when all nodes lose their disks.
 
-use crate::backup::seal_keys;
-use crate::client_cli::Background;
-use crate::nodes::{Cluster, hansom};
-use crate::people::SQUARE;
+use crate::support::commands::Background;
+use crate::support::files::seal_keys;
+use crate::support::nodes::{Cluster, hansom};
 use proto::DriverId;
 use serde_json::json;
 use std::path::Path;
+use testkit::SQUARE;
 
 /// Returns the names of all files in a folder.
 fn names(folder: &Path) -> Vec<String> {

@@ -1,26 +1,11 @@
 //! The settings of dispatch are changed on a running cluster, and the change survives a restart.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom};
-use crate::people::{SQUARE, north_of};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom};
 use serde_json::{Value, json};
+use testkit::{SQUARE, eventually, north_of};
 
 impl Cluster {
-    /// Changes settings of the policy, and waits until all nodes have them.
-    pub(crate) async fn set_policy(&self, set: Value) {
-        let read = async |node| self.get(node, "/v1/policy").await.expect(200).json;
-        let change = json!({ "version": read(1).await["version"], "set": set });
-        self.request(1, "PATCH /v1/policy").json(&change).send().await.expect(200);
-        for node in self.running() {
-            for (name, value) in set.as_object().unwrap() {
-                eventually("a node has the policy", async || {
-                    (read(node).await["policy"][name] == *value).then_some(())
-                })
-                .await;
-            }
-        }
-    }
-
     async fn has_policy(&self, version: u64, name: &str, value: Value) {
         for node in 1..=3 {
             eventually("the node has the policy", async || {
@@ -48,14 +33,9 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
         (&json!(0), &json!(10_000))
     );
 
-    // A node may be ready before it has caught up with group 0. Until then, it refuses changes.
-    let after = eventually("the policy is set", async || {
-        let (status, after, stderr) =
-            policy(&["offer-shown-ms=7000", "attempt_cap_pct=[90,100,100]"]).await;
-        assert!(status == 0 || stderr.contains("has not received"), "{stderr}");
-        (status == 0).then_some(after)
-    })
-    .await;
+    let (status, after, stderr) =
+        policy(&["offer-shown-ms=7000", "attempt_cap_pct=[90,100,100]"]).await;
+    assert_eq!(status, 0, "{stderr}");
     assert_eq!(after["version"], 1);
     assert_eq!(after["policy"]["claim_window_ms"], before["policy"]["claim_window_ms"]);
     cluster.has_policy(1, "offer_shown_ms", json!(7_000)).await;

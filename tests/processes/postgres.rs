@@ -1,16 +1,18 @@
 //! The sink of events with a real PostgreSQL server. It has each message once, although the server
 //! and a node die during rides.
 
-use crate::nodes::{Cluster, eventually, free_address, note_seen, table_from};
-use crate::people::SQUARE;
-use crate::sinks::knows;
-use crate::skip::{self, skip};
+use crate::support::events::knows;
+use crate::support::nodes::{Cluster, table_from};
+use crate::support::skip::{self, skip};
+use crate::support::test_lock::Turn;
+use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use tempfile::{NamedTempFile, TempDir};
+use testkit::{SQUARE, eventually, free_address, note_seen};
 
 const PASSWORD: &str = "elephant";
 
@@ -122,6 +124,7 @@ async fn messages(cluster: &Cluster) -> Vec<Value> {
 
 #[tokio::test]
 async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
+    let turn = Turn::beside();
     let Some(server) = Server::start() else { return };
     let credentials = NamedTempFile::new().unwrap();
     fs::write(&credentials, format!("hansom:{PASSWORD}")).unwrap();
@@ -134,7 +137,7 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     }]);
     fs::write(&sinks, sink.to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
-    let mut cluster = Cluster::start(3, &flags).await;
+    let mut cluster = Cluster::start_in(turn, 3, &flags, HeaderMap::new()).await;
     knows(&cluster, "db").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     for name in ["ada", "bob"] {

@@ -1,11 +1,12 @@
 //! A queue zone at an airport. Drivers get offers in the order of their arrival, whichever node
 //! dies meanwhile.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, eventually, hansom};
-use crate::people::{At, By, SQUARE, booking_body, north_of};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::people::By;
 use proto::ZoneId;
 use serde_json::{Value, json};
+use testkit::{At, SQUARE, booking_body, eventually, north_of};
 
 /// Distance from the middle of a zone to its sides, in metres.
 const REACH_M: f64 = 200.0;

@@ -1,12 +1,11 @@
 //! Requests that exclude each other, sent at once through all nodes. One of them wins, and all
 //! records agree with that.
 
-use crate::client::{Request, Response};
-use crate::nodes::Cluster;
-use crate::people::{SQUARE, booking_body};
+use crate::support::nodes::Cluster;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::{Request, Response, SQUARE, booking_body};
 use tokio::time::sleep;
 
 /// Number of rounds of each race.

@@ -1,8 +1,9 @@
 //! Riders and drivers rate each other, and are banned after too many strikes.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE};
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{SQUARE, eventually};
 
 /// The stars of five trips: those of the driver, and those of the rider.
 const STARS: [(u8, u8); 5] = [(5, 4), (4, 4), (4, 5), (5, 5), (3, 5)];

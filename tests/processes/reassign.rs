@@ -2,14 +2,15 @@
 //! driver who has arrived keeps the booking. A booking can also change to a later driver, if only
 //! its first one can reach another rider.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, north_of};
-use crate::phone::Phone;
-use crate::streams::Follower;
+use crate::support::follower::Follower;
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{SQUARE, eventually, north_of};
 
 /// Changes are allowed, and the search for a better driver begins soon.
 const FLAGS: &[&str] = &[
+    LONG_OFFERS,
     "--set=policy.reassign_max=2",
     "--set=policy.reassign_rest_ms=500",
     "--set=policy.reassign_every_ms=300",
@@ -47,7 +48,7 @@ async fn offer_to_better_driver() -> Offered {
 }
 
 impl Offered {
-    async fn accept(&self) -> crate::client::Response {
+    async fn accept(&self) -> testkit::Response {
         let body = json!({ "offer_id": self.offer["offer_id"] });
         self.cluster.post("/v1/trips/accept", By::Driver(&self.near), &body).await
     }
@@ -80,7 +81,7 @@ impl Offered {
 #[tokio::test]
 async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
     let offered = offer_to_better_driver().await;
-    let mut phone = Phone::open(&offered.cluster, 1, &offered.far).await;
+    let mut phone = offered.cluster.phone(1, &offered.far).await;
     let mut stream = Follower::open(&offered.cluster, 3, &offered.booking, None).await;
     stream.until("booking SNAPSHOT").await;
     let trip = offered.accept().await.expect(201).text("trip_id");

@@ -1,10 +1,11 @@
 //! Two of three disks are lost for good. An operator lets the third node continue alone, after a
 //! warning about the losses, and adds new nodes.
 
-use crate::nodes::{Cluster, eventually, hansom};
-use crate::people::{By, SQUARE};
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::people::By;
 use serde_json::json;
 use std::process::Output;
+use testkit::{SQUARE, eventually};
 
 fn ledger(command: &str, cluster: &Cluster, flags: &[&str]) -> Output {
     hansom().args(["ledger", command]).args(flags).arg(cluster.data(1)).output().unwrap()
@@ -18,7 +19,7 @@ fn said(output: &Output) -> String {
 async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one() {
     // The booking waits until all replicas have moved, which can take minutes.
     let flags = ["--replace-after-ms=2000", "--set=policy.booking_ttl_ms=600000"];
-    let mut cluster = Cluster::start_alone(3, &flags).await;
+    let mut cluster = Cluster::start(3, &flags).await;
     let mut riders = Vec::new();
     for home in 1..=3 {
         riders.push(cluster.rider_at(home, "ada").await);

@@ -3,16 +3,15 @@
 
 mod copies;
 
-use crate::client::{Request, Response};
-use crate::configuration::run;
-use crate::nodes::{Cluster, WITHIN, eventually, hansom, within};
-use crate::people::{AssignedRide, By, SQUARE, booking_body};
-use crate::phone::Phone;
-use crate::tokens::{Issuer, authorization};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::people::By;
+use crate::support::tokens::{Issuer, authorization};
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
+use testkit::{Phone, Request, Response, Ride, SQUARE, WITHIN, booking_body, eventually, within};
 
 /// The most exchanges of a phone until it has nothing to do.
 const EXCHANGES_MAX: usize = 8;
@@ -108,8 +107,7 @@ async fn a_city_moves_to_another_region_and_back() {
     sent_to(&go_online(two).await, 1);
     go_online(one).await.expect(200);
     let token = regions.issuer.token("driver", Some(&driver));
-    let mut phone = Phone::with_token(one, 1, &driver, &token).await;
-    phone.wait_for("hello").await;
+    let mut phone = Phone::open(&one.at(1).with_token(&token), &driver).await;
 
     let taken = regions.tool(two, &["take", "1"]).await;
     let served = &taken["serving"]["1"];
@@ -231,7 +229,7 @@ async fn trip_bytes(region: &Cluster, direction: &str) -> u64 {
 async fn a_drill_shows_whether_another_region_could_go_on() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
+    let Ride { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     assert!(phone.0.keys().all(|key| key.starts_with(&trip)) && phone.0.len() == 1);
@@ -282,7 +280,7 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
     let regions = Regions::start().await;
     regions.keep_people_in_region_one().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, trip: ended, .. } = one.assigned_ride(1).await;
+    let Ride { driver, trip: ended, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     one.step(&driver, &ended, &["start", "end"]).await;
@@ -320,7 +318,7 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
 async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_region() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
+    let Ride { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     one.step(&driver, &trip, &["start", "end"]).await;
@@ -337,7 +335,7 @@ async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_re
 async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_another() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, rider: ada, trip: first, .. } = one.assigned_ride(1).await;
+    let Ride { driver, rider: ada, trip: first, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
 
@@ -380,7 +378,7 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
 async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_not_return() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, rider, trip, .. } = one.assigned_ride(1).await;
+    let Ride { driver, rider, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     regions.tool(two, &["take", "1"]).await;
@@ -407,7 +405,7 @@ async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_n
 async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_ways() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
-    let AssignedRide { driver, trip, .. } = one.assigned_ride(1).await;
+    let Ride { driver, trip, .. } = one.assigned_ride(1).await;
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     // The phone does not get the response to this step, and continues in region 2.

@@ -1,20 +1,20 @@
 //! Backups of real nodes under load, to a folder and to an S3 server; restores; erasure; and storage keys.
 
-use crate::configuration::run;
-use crate::emulator::Emulator;
-use crate::events::Reader;
-use crate::healing::files;
-use crate::load::Load;
-use crate::nodes::{Cluster, eventually, free_address, hansom, table_from};
-use crate::payments::reconcile;
-use crate::people::{By, SQUARE, booking_body};
-use crate::skip;
+use crate::support::commands::run;
+use crate::support::emulator::{Emulator, reconcile};
+use crate::support::events::Reader;
+use crate::support::files::files;
+use crate::support::load::Load;
+use crate::support::nodes::{Cluster, hansom, table_from};
+use crate::support::people::By;
+use crate::support::skip;
 use serde_json::{Value, json};
 use sim_harness::nodes::process::KillOnDrop;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use tempfile::TempDir;
+use testkit::{SQUARE, booking_body, eventually, free_address};
 
 const NAME: &str = "Zacharias Marked";
 

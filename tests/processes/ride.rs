@@ -1,64 +1,11 @@
 //! One ride from the booking to its end. Every request goes to another node, and every change is
 //! sent several times.
 
-use crate::client::Response;
-use crate::nodes::{Cluster, eventually};
-use crate::people::{By, SQUARE, booking_body, now_ms, unknown};
-use crate::phone::Phone;
-use futures_util::future::join_all;
-use serde_json::{Map, Value, json};
-
-/// Returns the ids in a response.
-fn ids(response: &Response) -> Map<String, Value> {
-    let fields = response.json.as_object().unwrap().iter();
-    let ids = fields.filter(|(name, _)| name.ends_with("_id"));
-    ids.map(|(name, id)| (name.clone(), id.clone())).collect()
-}
-
-/// Sends the same request through all nodes at once, and then once more, with one key. The
-/// responses must agree. Then sends a different request with that key, which must be refused.
-pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Value) -> Response {
-    let request = |node, body: &Value| {
-        let request = cluster.request(node, what).key(what).json(body);
-        match by {
-            By::Nobody => request,
-            By::Rider(rider) => request.rider(rider),
-            By::Driver(driver) => request.driver(driver),
-        }
-    };
-    let at_once = cluster.running().into_iter().map(|node| request(node, body).send());
-    let mut responses: Vec<Response> = join_all(at_once).await;
-    responses.push(request(cluster.any(), body).send().await);
-    for response in &responses {
-        assert!(response.status < 300, "{}: {}", response.what, response.text);
-        // There are two forwards only while a partition changes its leader.
-        assert!(response.hops() <= 2, "{}: {} hops", response.what, response.hops());
-    }
-    for again in &responses[1..] {
-        let first = &responses[0];
-        assert_eq!((again.status, ids(again)), (first.status, ids(first)), "{what}");
-    }
-    if let Some((name, value)) = another(what) {
-        let mut other = body.clone();
-        other[name] = value;
-        request(cluster.any(), &other).send().await.problem(422, "IDEMPOTENCY_KEY_REUSED");
-    }
-    responses.swap_remove(0)
-}
-
-/// Returns a field that makes the body of a request different; `None` if the request has no body.
-fn another(what: &str) -> Option<(&'static str, Value)> {
-    Some(match what.rsplit('/').next()? {
-        "riders" => ("phone", json!("+49 30 555 0142")),
-        "drivers" => ("city_id", json!(2)),
-        "bookings" => ("seats", json!(2)),
-        "accept" => ("offer_id", json!(unknown(1).offer)),
-        "cancel" => ("reason", json!("another")),
-        "start" => ("otp", json!("0042")),
-        "end" => ("actual_duration_sec", json!(1)),
-        _ => return None,
-    })
-}
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
+use crate::support::repeats::thrice;
+use serde_json::{Value, json};
+use testkit::{SQUARE, booking_body, eventually, now_ms};
 
 #[tokio::test]
 async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
@@ -77,7 +24,7 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
         (&json!("offline"), &json!(6))
     );
     let driver = driver.text("driver_id");
-    let mut phone = Phone::open(&cluster, cluster.any(), &driver).await;
+    let mut phone = cluster.phone(cluster.any(), &driver).await;
     let online = format!("POST /v1/drivers/{driver}/online");
     let state = thrice(&cluster, &online, By::Nobody, &json!({})).await;
     assert_eq!(state.json["can_accept_bookings"], true, "{}", state.text);

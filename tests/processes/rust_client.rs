@@ -1,8 +1,7 @@
 //! The Rust client with real nodes. It reads the JSON that they write. If a node dies, the user of
 //! the client only waits for about a second.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{SQUARE, north_of};
+use crate::support::nodes::Cluster;
 use api::client::{Around, AttemptResult, CallAttempt, CallObserver, Client, Config, Party};
 use api::{
     BookingStatus, Device, DriverStatus, Fix, KeyKind, NewBooking, NewDevice, NewDriver,
@@ -13,6 +12,7 @@ use proto::record::VehicleType;
 use proto::units::Clock;
 use proto::{Point, WallMs};
 use std::sync::Arc;
+use testkit::{SQUARE, eventually, north_of};
 
 /// Creates a client that has the address of one node only.
 fn client_of(cluster: &Cluster, node: u64, clock: &SystemClock) -> Client {
@@ -43,7 +43,8 @@ fn dee() -> NewDriver {
 
 #[tokio::test]
 async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
-    let mut cluster = Cluster::start(3, &[]).await;
+    // The client's retries are made for the default timers.
+    let mut cluster = Cluster::start_alone(3, &[]).await;
     let clock = SystemClock::new();
     let client = client_of(&cluster, 1, &clock);
     let ada = client.register_rider("ada").await.unwrap().rider_id;
@@ -122,7 +123,7 @@ async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
         seen.ready.then_some(seen)
     })
     .await;
-    assert_eq!(seen.partitions, Some(crate::nodes::PARTITIONS));
+    assert_eq!(seen.partitions, Some(crate::support::nodes::PARTITIONS));
     let lookup = client.lookup(&ada.to_string()).await.unwrap();
     assert!(
         lookup.kind == KeyKind::Rider && lookup.owner.is_some_and(|node| node.0 != leader),

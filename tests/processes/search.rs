@@ -1,17 +1,12 @@
 //! An operator searches for people, whichever nodes lead their partitions.
 
-use crate::nodes::{Cluster, PHONE, eventually};
-use crate::people::SQUARE;
+use crate::support::nodes::{Cluster, PHONE};
 use serde_json::{Value, json};
+use testkit::SQUARE;
 
 /// Returns the results of a search. Repeats it until all partitions have responded.
 async fn search(cluster: &Cluster, node: u64, text: &str) -> Value {
-    eventually("a search reaches all partitions", async || {
-        let request = cluster.request(node, "POST /v1/search").json(&json!({ "text": text }));
-        let found = request.send().await.expect(200).json;
-        (found["partial"] == false).then(|| found["results"].clone())
-    })
-    .await
+    cluster.at(node).complete("POST /v1/search", &json!({ "text": text })).await["results"].take()
 }
 
 async fn change(cluster: &Cluster, path: &str, details: Value) {

@@ -1,10 +1,11 @@
 //! The sinks of events with their real counterparts: NATS JetStream, a Kafka cluster, and a
 //! receiver of webhooks. `postgres` has the one with a database.
 
-use crate::nodes::{Cluster, WITHIN, eventually, hansom, hansom_with_timeout, table_from, within};
-use crate::people::{AssignedRide, SQUARE, now_ms};
-use crate::skip::{self, skip};
-use crate::test_lock::Turn;
+use crate::support::commands::run_busy;
+use crate::support::events::knows;
+use crate::support::nodes::{Cluster, ELECTION_TIMEOUT_MS, hansom, table_from};
+use crate::support::skip::{self, skip};
+use crate::support::test_lock::Turn;
 use api::Event;
 use axum::Router;
 use axum::body::Bytes;
@@ -24,6 +25,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use tempfile::{NamedTempFile, TempDir};
+use testkit::{Ride, SQUARE, WITHIN, eventually, now_ms, within};
 
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
 const KAFKA: &str = "confluent_kafka";
@@ -54,13 +56,13 @@ async fn the_demo_finds_each_event_once_in_nats() {
     let directory = tempfile::tempdir().unwrap();
     let Some((_server, url)) = nats(&directory).await else { return };
     let report = directory.path().join("report.json");
-    let _turn = Turn::beside();
-    let mut command = hansom_with_timeout();
-    command.args(["demo", "--sink", &url]);
+
+    let mut command = hansom();
+    command.args(["demo", "--sink", &url]).env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
     command.args(
         "--speed 40 --no-page --no-kill --seconds 4 --bookings 40 --fleet-size 60".split(' '),
     );
-    let output = command.arg("--json").arg(&report).output().unwrap();
+    let output = run_busy(command.arg("--json").arg(&report));
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{said}");
     assert!(said.contains(r#""event_type":"trip.completed""#), "no event was shown: {said}");
@@ -99,13 +101,14 @@ impl Kafka {
 #[tokio::test]
 async fn kafka_gets_the_messages_of_a_partition_in_order() {
     let topics = ["trip.created", "trip.started", "trip.completed"];
+    let turn = Turn::beside();
     let Some(mut kafka) = Kafka::start(&topics) else { return };
     let sinks = NamedTempFile::new().unwrap();
     let address = format!("kafka://{}", kafka.brokers);
     let sink = json!([{ "name": "log", "kind": "kafka", "address": address, "topics": topics }]);
     std::fs::write(&sinks, sink.to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
-    let mut cluster = Cluster::start(3, &flags).await;
+    let mut cluster = Cluster::start_in(turn, 3, &flags, HeaderMap::new()).await;
     knows(&cluster, "log").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let mut expected = Vec::new();
@@ -146,16 +149,6 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
     found.sort();
     expected.sort();
     assert_eq!(found, expected);
-}
-
-/// Waits until each of three partitions has a cursor for a sink, so that no later event is missed.
-pub(crate) async fn knows(cluster: &Cluster, sink: &str) {
-    eventually("every partition sends to the sink", async || {
-        let response = cluster.get(cluster.any(), &format!("/v1/sinks/{sink}")).await;
-        let partitions = response.json["partitions"].as_array()?;
-        (partitions.len() == 3).then_some(())
-    })
-    .await;
 }
 
 /// What a receiver of webhooks has got.
@@ -256,7 +249,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     (1..=3).for_each(|node| cluster.hang_up(node));
     knows(&cluster, "hook").await;
 
-    let AssignedRide { driver, booking, trip, .. } = cluster.assigned_ride(2).await;
+    let Ride { driver, booking, trip, .. } = cluster.assigned_ride(2).await;
     // The leader of the booking dies, and the next one sends the rest.
     cluster.kill(2);
     cluster.step(&driver, &trip, &["start", "end"]).await;

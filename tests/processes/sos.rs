@@ -1,16 +1,15 @@
 //! The emergency service: one living node is enough to accept an emergency, and support handles it
 //! at any node.
 
-use crate::client::Response;
-use crate::client_cli::Background;
-use crate::configuration::run;
-use crate::nodes::{Cluster, PHONE, eventually, hansom, table_from};
-use crate::people::{AssignedRide, By, SQUARE, north_of};
-use crate::streams::Follower;
-use crate::tokens::{self, Issuer};
+use crate::support::commands::{Background, run};
+use crate::support::follower::Follower;
+use crate::support::nodes::{Cluster, PHONE, hansom, table_from};
+use crate::support::people::By;
+use crate::support::tokens::{self, Issuer};
 use proto::{IncidentId, RiderId};
 use serde_json::{Value, json};
 use std::process::Command;
+use testkit::{Response, Ride, SQUARE, eventually, north_of};
 
 /// Returns the body of a phone with one tap.
 fn tap(n: u32) -> Value {
@@ -209,7 +208,7 @@ async fn a_rider_learns_that_a_driver_who_has_arrived_is_elsewhere() {
 async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     let cluster = Cluster::start(3, &[]).await;
     cluster.set_policy(json!({ "safety_answer_ms": 1_000 })).await;
-    let AssignedRide { driver, rider, booking, trip } = cluster.assigned_ride(2).await;
+    let Ride { driver, rider, booking, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start"]).await;
     let mut stream = Follower::open(&cluster, 3, &booking, None).await;
     stream.until("booking SNAPSHOT").await;

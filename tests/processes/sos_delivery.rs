@@ -1,41 +1,54 @@
 //! Dispatch centres get an emergency from a node that runs alone.
 
-use crate::client_cli::Background;
-use crate::nodes::{Cluster, eventually, free_address, hansom, table_from};
-use node::clock::SystemClock;
-use proto::{IncidentId, MonoMs};
-use serde_json::{Value, json};
-use sim_harness::sos::centre::{CentreServer, DispatchCentre};
+use crate::support::commands::Background;
+use crate::support::nodes::{Cluster, hansom, table_from};
+use axum::Router;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, Uri};
+use parking_lot::Mutex;
+use proto::IncidentId;
+use serde_json::json;
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use testkit::{eventually, free_address};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
 
-/// How long the centres take to respond.
-const RESPONSE_MS: u64 = 1_000;
+/// Two centres at one address. Neither responds until both have a request open, so a node that
+/// calls one after the other never gets a response.
+#[derive(Default)]
+struct Centres {
+    /// Each open request has a receiver.
+    both_called: watch::Sender<bool>,
+    /// The centre and the idempotency key of each report.
+    reports: Mutex<BTreeSet<(String, HeaderValue)>>,
+}
 
-/// Starts a centre, and returns it with its address.
-async fn centre(clock: &SystemClock) -> (CentreServer, Value) {
-    let mut centre = DispatchCentre::new(1);
-    centre.set_response_ms(RESPONSE_MS);
-    let address = ([127, 0, 0, 1], 0).into();
-    let server = CentreServer::start(centre, address, Arc::new(clock.clone()), |_| {});
-    let server = server.await.unwrap();
-    let settings: Value = serde_json::from_str(&server.settings()).unwrap();
-    (server, settings["centres"][0]["url"].clone())
+async fn respond(State(centres): State<Arc<Centres>>, uri: Uri, headers: HeaderMap, _body: String) {
+    centres.reports.lock().insert((uri.to_string(), headers["idempotency-key"].clone()));
+    let mut both_called = centres.both_called.subscribe();
+    if centres.both_called.receiver_count() == 2 {
+        centres.both_called.send_replace(true);
+    }
+    both_called.wait_for(|both| *both).await.unwrap();
 }
 
 #[tokio::test]
 async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at_once() {
-    let clock = SystemClock::new();
-    let (city, to_city) = centre(&clock).await;
-    let (county, to_county) = centre(&clock).await;
+    let centres = Arc::<Centres>::default();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = listener.local_addr().unwrap();
+    let router = Router::new().fallback(respond).with_state(Arc::clone(&centres));
+    tokio::spawn(async { axum::serve(listener, router).await });
     let address = free_address().to_string();
     let mut command = hansom();
     command.args(["sos", "centre", "--listen", &address]);
     let shown = Background::start(command);
-    let centre = |name: &str, url: Value| json!({ "name": name, "adapter": "http", "url": url });
+    let centre = |name: &str, url: String| json!({ "name": name, "adapter": "http", "url": url });
     let settings = json!({ "centres": [
-        centre("city", to_city),
-        centre("county", to_county),
-        centre("shown", json!(format!("http://{address}/incidents"))),
+        centre("city", format!("http://{at}/city")),
+        centre("county", format!("http://{at}/county")),
+        centre("shown", format!("http://{address}/incidents")),
     ] });
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), settings.to_string()).unwrap();
@@ -62,15 +75,7 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
     })
     .await;
     shown.says(&[&incident, "taps 1"]).await;
-    let at = |server: &CentreServer| -> Vec<MonoMs> {
-        server.centre().alarms().map(|alarm| alarm.at).collect()
-    };
-    let arrived = [at(&city), at(&county)].concat();
-    assert_eq!(arrived.len(), 2, "each centre got it once");
-    let apart_ms = arrived[0].0.abs_diff(arrived[1].0);
-    assert!(apart_ms < RESPONSE_MS, "one waited {apart_ms} ms for the other's response");
-    let times = (RESPONSE_MS + apart_ms) as f64 / RESPONSE_MS as f64;
-    println!("two centres that take a second need at most {times:.2} times as long as one");
+    assert_eq!(centres.reports.lock().len(), 2, "each centre got it once");
 
     [1, 2, 3, 5].into_iter().for_each(|node| cluster.spawn(node));
     cluster.settled().await;

@@ -1,11 +1,11 @@
 //! Half of a city's positions are in one place. All nodes split its cell, and no driver is lost.
 //! The cell is merged again when the drivers have stopped.
 
-use crate::nodes::{Cluster, eventually, number};
-use crate::people::{At, SQUARE, now_ms};
+use crate::support::nodes::{Cluster, number};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use testkit::{At, SQUARE, eventually, now_ms};
 
 /// The load is checked often, and a few dozen phones are enough for a split.
 const FLAGS: &[&str] = &["--split-every-ms", "300", "--split-above", "100"];

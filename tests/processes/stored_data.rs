@@ -12,7 +12,7 @@
 //! that, run this test under `faketime -m -f +5y` with `FAKETIME_DONT_FAKE_MONOTONIC=1`.
 //!
 //! This writes the folder of the current version, unless git has its tag:
-//! `HANSOM_WRITE_RELEASE=1 cargo t --test processes stored_data`
+//! `HANSOM_WRITE_RELEASE=1 cargo t --features slow-tests --test processes stored_data`
 //!
 //! # Not done
 //!
@@ -22,11 +22,11 @@
 
 mod write;
 
-use crate::configuration::run;
-use crate::healing::files;
-use crate::nodes::{Cluster, hansom};
-use crate::people::{By, SQUARE, booking_body};
-use crate::test_lock::Turn;
+use crate::support::commands::run;
+use crate::support::files::files;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::people::By;
+use crate::support::test_lock::Turn;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -34,6 +34,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use testkit::{SQUARE, booking_body};
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -84,11 +85,11 @@ impl Release {
         let keys = ["auth", "seal", "cluster"].map(flag);
         // One partition has all records, so that one snapshot covers them.
         let flags = [&keys.each_ref().map(String::as_str), &["--partitions=1"][..], more].concat();
-        // The nodes first call the ports on which they last met, which another test could use now.
-        let turn = Turn::alone();
+
         let bearer = format!("Bearer {}", self.token().await).parse().unwrap();
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
-        let mut cluster = Cluster::prepare(turn, nodes, &flags, headers).without_cluster_key();
+        let mut cluster =
+            Cluster::prepare(Turn::shared(), nodes, &flags, headers).without_cluster_key();
         let seeds: Vec<String> = (1..=nodes).map(|node| cluster.peer(node).to_string()).collect();
         cluster.set_own_flags(1, &[&format!("--seeds={}", seeds.join(",")), &flag("storage")]);
         cluster
@@ -178,6 +179,8 @@ async fn serves(cluster: &Cluster, expected: &Expected) {
 
 #[tokio::test]
 async fn the_data_and_the_backup_of_every_release_are_served() {
+    // The nodes first call the ports on which they last met, which another test could use now.
+    let _turn = Turn::alone();
     let current = Release(Path::new(RELEASES).join(VERSION));
     if std::env::var_os("HANSOM_WRITE_RELEASE").is_some() {
         Box::pin(write::write(&current)).await;

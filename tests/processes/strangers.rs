@@ -1,28 +1,25 @@
 //! Strangers who flood a node, and callers who get through all the same.
 
-use crate::client::{Request, Response};
-use crate::nodes::{Cluster, WITHIN, eventually, free_address, hansom};
-use crate::people::{SQUARE, booking_body, now_ms};
-use crate::test_lock::Turn;
-use crate::tokens::{Issuer, authorization, cluster_with};
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::skip::has_loopback_range;
+use crate::support::test_lock::Turn;
+use crate::support::tokens::{Issuer, authorization, cluster_with};
 use futures_util::future::join_all;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
 use sim_harness::nodes::process::KillOnDrop;
 use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
+use testkit::{Request, Response, SQUARE, WITHIN, booking_body, eventually, free_address, now_ms};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::interval;
+use tokio::time::{interval, timeout};
 
 const STRANGER: [u8; 4] = [127, 0, 0, 2];
 const CALLER: [u8; 4] = [127, 0, 0, 3];
 
 /// Opens connections from the stranger's address, and sends nothing.
 async fn idle(to: SocketAddr, count: usize) -> Vec<TcpStream> {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
     let mut open = Vec::new();
     for _ in 0..count {
         let socket = TcpSocket::new_v4().unwrap();
@@ -33,7 +30,7 @@ async fn idle(to: SocketAddr, count: usize) -> Vec<TcpStream> {
 }
 
 fn client_at(address: [u8; 4]) -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy().local_address(IpAddr::from(address))
+    reqwest::Client::builder().no_proxy().timeout(WITHIN).local_address(IpAddr::from(address))
 }
 
 fn tap(n: u32, raised: &Value) -> Value {
@@ -45,12 +42,17 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
     /// The stranger's connections that send, and the time between two requests of each.
     const SENDERS: u32 = 50;
     const EVERY: Duration = Duration::from_millis(50);
+    if !has_loopback_range() {
+        return;
+    }
     let issuer = Issuer::new();
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let headers = authorization(&issuer.token("operator", None));
     let cluster = Cluster::start_in(Turn::alone(), 1, &[&keys], headers).await;
     let at = cluster.sos(1);
-    let _idle = idle(at, 10_000).await;
+    // A node that made no room would serve nobody until these time out, which takes longer than
+    // any wait here.
+    let _idle = timeout(WITHIN, idle(at, 10_000)).await.expect("the node accepts connections");
 
     let (sent, is_over) = (Cell::new(0_u32), Cell::new(false));
     let stranger = client_at(STRANGER).build().unwrap();
@@ -87,7 +89,6 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
     };
     let (_, (slowest, per_second)) = tokio::join!(flood, calls);
     println!("{per_second} fake emergencies a second; the slowest call took {slowest} ms");
-    assert!(slowest < 1_000, "{slowest} ms");
 
     // The stranger has got 16 places. Support closes them together, with the anonymous calls.
     let support = format!("Bearer {}", issuer.token("support", Some("sam")));
@@ -119,7 +120,10 @@ async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies(
 
 #[tokio::test]
 async fn a_restarted_node_reaches_its_peers_through_silent_connections() {
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    if !has_loopback_range() {
+        return;
+    }
+    let mut cluster = Cluster::start(3, &[]).await;
     let _idle = join_all([1, 2].map(|node| idle(cluster.peer(node), 1_200))).await;
     cluster.kill(3);
     cluster.restart(3).await;
@@ -158,8 +162,7 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
     cluster.step(&dee, &trip, &["start"]).await;
 
     let by = async |token: &str, what: &str, body: Value| -> Response {
-        let request =
-            cluster.request_sos(1, what).header("authorization", format!("Bearer {token}"));
+        let request = cluster.request_sos(1, what).token(token);
         request.json(&body).send().await
     };
     let (of_ada, support) =

@@ -1,19 +1,14 @@
 //! A node dies in the middle of a ride, and its clients continue at another node: a rider's stream
 //! and a driver's socket.
 
-use crate::nodes::Cluster;
-use crate::people::{At, By, SQUARE, booking_body, north_of, now_ms};
-use crate::phone::Phone;
-use crate::streams::Follower;
+use crate::support::follower::Follower;
+use crate::support::nodes::{Cluster, LONG_OFFERS};
+use crate::support::people::By;
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::{At, Phone, SQUARE, WITHIN, booking_body, north_of, now_ms};
 use tokio::time::timeout;
 
-/// Longest time until both clients are connected to another node, in milliseconds. It is about a
-/// second on a quiet machine. The bound is loose, so that a loaded machine does not fail the test.
-const MOVE_WITHIN_MS: u64 = 10_000;
-/// Timeout for an expected message.
-const WITHIN: Duration = Duration::from_secs(10);
 /// Time in which no further message may come.
 const MOMENT: Duration = Duration::from_millis(700);
 
@@ -28,7 +23,7 @@ struct Roamer {
 
 impl Roamer {
     async fn open(cluster: &Cluster, node: u64, driver: &str, cursor: Option<&str>) -> Self {
-        let phone = Phone::resume(cluster, node, driver, cursor).await;
+        let phone = Phone::resume(&cluster.at(node), driver, cursor).await;
         let told = Vec::new();
         let from = cursor.map(ToOwned::to_owned);
         let mut roamer = Self { driver: driver.to_owned(), phone, told, cursor: from };
@@ -120,8 +115,8 @@ impl Listener {
     }
 }
 
-/// A ride that both clients follow.
-struct Ride<'a> {
+/// Both clients of a ride, the node that they lose, and the one at which they continue.
+struct Failover<'a> {
     cluster: &'a mut Cluster,
     victim: u64,
     next: u64,
@@ -133,7 +128,7 @@ struct Ride<'a> {
     slowest_ms: u64,
 }
 
-impl<'a> Ride<'a> {
+impl<'a> Failover<'a> {
     /// Starts a ride with both clients at the victim, and an open offer. `homes` lead the rider's
     /// partition and the driver's. They must differ while an offer is open. Otherwise the offer may
     /// be ended, since its driver cannot be reached.
@@ -173,7 +168,7 @@ impl<'a> Ride<'a> {
     async fn compare(self, trip: Option<&str>) {
         let Self { cluster, next, booking, driver, phone, listener, slowest_ms, .. } = self;
         println!("both clients moved after {slowest_ms} ms");
-        assert!(slowest_ms <= MOVE_WITHIN_MS, "both moved after {slowest_ms} ms");
+        assert!(Duration::from_millis(slowest_ms) <= WITHIN, "both moved after {slowest_ms} ms");
         let told = listener.end().await;
         let begun = index(&told[0].0);
         let mut whole = Follower::open(cluster, next, &booking, Some("1-0.0")).await;
@@ -220,24 +215,24 @@ impl<'a> Ride<'a> {
 
 #[tokio::test]
 async fn streams_move_to_another_node_after_a_sigkill_and_miss_nothing() {
-    let mut cluster = Cluster::start_alone(3, &[]).await;
+    let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
     let places = [0.0, 20_000.0, 40_000.0, 60_000.0].map(|metres| north_of(SQUARE, metres));
 
     // The offer is open. It is accepted while no client is connected.
-    let mut ride = Ride::begin(&mut cluster, (1, 2), (3, 1), places[0]).await;
+    let mut ride = Failover::begin(&mut cluster, (1, 2), (3, 1), places[0]).await;
     let trip = ride.kill(async |cluster, driver| cluster.accept(driver).await).await;
     finish(ride, &trip, &["arrive", "start", "end"]).await;
     cluster.restart(1).await;
 
     // The offer has just been accepted.
-    let mut ride = Ride::begin(&mut cluster, (2, 3), (2, 2), places[1]).await;
+    let mut ride = Failover::begin(&mut cluster, (2, 3), (2, 2), places[1]).await;
     let trip = ride.cluster.accept(&ride.driver).await;
     ride.kill(async |cluster, driver| cluster.step(driver, &trip, &["arrive"]).await).await;
     finish(ride, &trip, &["start", "end"]).await;
     cluster.restart(2).await;
 
     // The ride is in progress.
-    let mut ride = Ride::begin(&mut cluster, (3, 1), (3, 3), places[2]).await;
+    let mut ride = Failover::begin(&mut cluster, (3, 1), (3, 3), places[2]).await;
     let trip = ride.cluster.accept(&ride.driver).await;
     ride.cluster.step(&ride.driver, &trip, &["arrive", "start"]).await;
     let stops = ["pause", "resume", "pause"];
@@ -246,7 +241,7 @@ async fn streams_move_to_another_node_after_a_sigkill_and_miss_nothing() {
     cluster.restart(3).await;
 
     // The rider cancels while no client is connected.
-    let mut ride = Ride::begin(&mut cluster, (1, 3), (1, 2), places[3]).await;
+    let mut ride = Failover::begin(&mut cluster, (1, 3), (1, 2), places[3]).await;
     let rider = ride.rider.clone();
     let path = format!("/v1/bookings/{}/cancel", ride.booking);
     let body = json!({ "reason": "rain has stopped" });
@@ -258,7 +253,7 @@ async fn streams_move_to_another_node_after_a_sigkill_and_miss_nothing() {
     ride.compare(None).await;
 }
 
-async fn finish(mut ride: Ride<'_>, trip: &str, steps: &[&str]) {
+async fn finish(mut ride: Failover<'_>, trip: &str, steps: &[&str]) {
     ride.cluster.step(&ride.driver, trip, steps).await;
     while !ride.phone.told.last().is_some_and(|last| last["status"] == "COMPLETED") {
         ride.phone.hear().await.expect("the socket stays open");
@@ -289,7 +284,7 @@ async fn a_returning_driver_receives_how_an_offer_ended_and_a_bad_cursor_starts_
 
     // The winner connects without a cursor, or with an invalid one, and receives the current state.
     for cursor in [None, Some("x"), Some("99999999.0.99999999999999.-.-.-.-")] {
-        let mut phone = Phone::resume(&cluster, 3, &near, cursor).await;
+        let mut phone = Phone::resume(&cluster.at(3), &near, cursor).await;
         let hello = phone.wait_for("hello").await;
         assert_eq!((&hello["afresh"], &hello["cursor"]), (&json!(true), &Value::Null), "{hello}");
         let now = phone.wait_for("trip").await;

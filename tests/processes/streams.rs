@@ -1,140 +1,14 @@
 //! A rider follows a ride by server-sent events, even after the death of the node that sent them.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{At, SQUARE, north_of};
+use crate::support::follower::Follower;
+use crate::support::nodes::Cluster;
 use api::client::{Client, Config, Said};
 use api::{BookingStatus, TripStatus};
 use node::clock::SystemClock;
 use proto::units::Clock;
-use reqwest::Response;
-use serde_json::Value;
 use std::sync::Arc;
-use std::time::Duration;
+use testkit::{SQUARE, WITHIN, north_of};
 use tokio::time::timeout;
-
-/// Timeout for an expected event.
-const WITHIN: Duration = Duration::from_secs(20);
-/// Timeout for one event, while the driver sends positions.
-const MOMENT: Duration = Duration::from_millis(300);
-
-/// An event of a stream.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Told {
-    id: String,
-    name: String,
-    pub(crate) data: Value,
-}
-
-impl Told {
-    /// Returns the event's place in the log and what happened; `None` if it is a position.
-    fn explanation(&self) -> Option<(String, String)> {
-        let what = self.data["to"].as_str().or(self.data["what"].as_str())?;
-        Some((self.id.clone(), format!("{} {what}", self.name)))
-    }
-}
-
-/// A client that follows a booking.
-pub(crate) struct Follower {
-    response: Response,
-    text: String,
-    /// All events that came, including positions.
-    seen: Vec<Told>,
-}
-
-impl Follower {
-    pub(crate) async fn open(
-        cluster: &Cluster,
-        node: u64,
-        booking: &str,
-        after: Option<&str>,
-    ) -> Self {
-        let url = format!("http://{}/v1/bookings/{booking}/stream", cluster.http(node));
-        let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let response = eventually("a stream opens", async || {
-            let request = client.get(&url);
-            let request =
-                after.into_iter().fold(request, |request, id| request.header("last-event-id", id));
-            let response = request.send().await.unwrap();
-            (response.status() != 503).then_some(response)
-        })
-        .await;
-        assert_eq!(response.status(), 200);
-        assert_eq!(response.headers()["content-type"], "text/event-stream");
-        Self { response, text: String::new(), seen: Vec::new() }
-    }
-
-    /// Returns the next event; `None` when the stream has ended or broken.
-    pub(crate) async fn next(&mut self) -> Option<Told> {
-        loop {
-            while let Some((event, rest)) = self.text.split_once("\n\n") {
-                let field = |name: &str| {
-                    let mut lines = event.lines();
-                    let value = lines.find_map(|line| line.strip_prefix(name));
-                    value.map(|value| value.trim_start().to_owned())
-                };
-                let told = field("event:").map(|name| Told {
-                    id: field("id:").unwrap(),
-                    name,
-                    data: serde_json::from_str(&field("data:").unwrap()).unwrap(),
-                });
-                self.text = rest.to_owned();
-                if let Some(told) = told {
-                    self.seen.push(told.clone());
-                    return Some(told);
-                }
-            }
-            let chunk = self.response.chunk().await.ok()??;
-            self.text.push_str(std::str::from_utf8(&chunk).unwrap());
-        }
-    }
-
-    /// Waits for an event, such as `trip PAUSED`.
-    pub(crate) async fn until(&mut self, explanation: &str) -> Told {
-        let telling = async {
-            loop {
-                let told =
-                    self.next().await.unwrap_or_else(|| panic!("ended before {explanation}"));
-                if told.explanation().is_some_and(|(_, what)| what == explanation) {
-                    return told;
-                }
-            }
-        };
-        let told = timeout(WITHIN, telling).await;
-        told.unwrap_or_else(|_| {
-            panic!("no event within {WITHIN:?}: {explanation}, after {:?}", self.explanations())
-        })
-    }
-
-    /// Waits for a position near a place, while the driver sends that position.
-    pub(crate) async fn until_near(&mut self, cluster: &Cluster, driver: &str, at: At) -> Told {
-        eventually("the stream has the driver's position", async || {
-            cluster.ping(driver, at).await;
-            let told = timeout(MOMENT, self.next()).await.ok()?.expect("the stream goes on");
-            let near = |field: &str, want: f64| {
-                told.data[field].as_f64().is_some_and(|is| (is - want).abs() < 1e-6)
-            };
-            (told.name == "position" && near("lat", at.0) && near("lng", at.1)).then_some(told)
-        })
-        .await
-    }
-
-    /// Reads to the end, which must come and be the last event.
-    pub(crate) async fn end(&mut self) -> Told {
-        let end = self.until("end END").await;
-        let last = timeout(WITHIN, self.next()).await.expect("the stream is closed");
-        assert_eq!(last, None, "something came after the end");
-        end
-    }
-
-    /// Returns the place of the last event in the log.
-    pub(crate) fn last_id(&self) -> String {
-        self.seen.last().unwrap().id.clone()
-    }
-
-    pub(crate) fn explanations(&self) -> Vec<(String, String)> {
-        self.seen.iter().filter_map(Told::explanation).collect()
-    }
-}
 
 #[tokio::test]
 async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events() {
@@ -163,7 +37,7 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
     cluster.kill(victim);
     // The events that were already sent still come, and then no more.
     while timeout(WITHIN, stream.next()).await.expect("the stream breaks").is_some() {}
-    let last = stream.seen.last().unwrap().id.clone();
+    let last = stream.last_id();
     cluster.step(driver, &trip, &["start", "pause"]).await;
     let mut resumed = Follower::open(&cluster, next, &booking, Some(&last)).await;
     resumed.until("trip PAUSED").await;

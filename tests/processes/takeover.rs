@@ -2,15 +2,15 @@
 //! are not served, and check that nothing acknowledged is missing. The bounds here are loose, so
 //! that a loaded machine does not fail the tests. The figures in the documents are from a quiet
 //! machine:
-//! `HANSOM_KILLS=10 cargo test --release --test processes -- --nocapture taken_over`
+//! `HANSOM_KILLS=10 cargo test --release --features slow-tests --test processes -- --nocapture taken_over`
 
-use crate::client::Request;
-use crate::load::Load;
-use crate::nodes::{Cluster, MANY_PARTITIONS, eventually, now};
-use crate::people::{SQUARE, booking_body, north_of, now_ms};
+use crate::support::load::Load;
+use crate::support::nodes::{Cluster, MANY_PARTITIONS, now};
+use crate::support::tiers::is_full;
 use futures_util::future::join_all;
 use serde_json::json;
 use std::time::{Duration, Instant};
+use testkit::{Request, SQUARE, booking_body, eventually, north_of, now_ms};
 use tokio::time::{sleep, timeout};
 
 /// Number of kills in a run that is no measurement.
@@ -50,6 +50,7 @@ fn show(what: &str, mut took: Vec<Duration>) {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     let kills = std::env::var("HANSOM_KILLS").map_or(KILLS, |kills| kills.parse().unwrap());
     let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
@@ -96,7 +97,7 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
 
 #[tokio::test]
 async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
-    let mut cluster = Cluster::start_alone(3, IMPATIENT).await;
+    let mut cluster = Cluster::start(3, IMPATIENT).await;
     let wiped = 2;
     let next = 3;
     let mut riders = Vec::new();
@@ -138,6 +139,7 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
     let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
     let mut riders = Vec::new();
@@ -212,7 +214,11 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
 
 #[tokio::test]
 async fn a_leader_that_stood_still_for_ten_seconds_acknowledges_nothing_wrong() {
-    let mut cluster = Cluster::start_alone(3, &[MANY_PARTITIONS]).await;
+    let mut cluster = if is_full() {
+        Cluster::start_alone(3, &[MANY_PARTITIONS]).await
+    } else {
+        Cluster::start(3, &[]).await
+    };
     let load = Load::during(&mut cluster, async |cluster, load| {
         load.goes_on(60).await;
         let stood = now();

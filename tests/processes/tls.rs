@@ -2,9 +2,9 @@
 //!
 //! `tests/fixtures/tls` has an authority and two certificates for `127.0.0.1`: `old` and `new`.
 
-use crate::configuration::run;
-use crate::nodes::{Cluster, WITHIN, eventually, hansom};
-use crate::test_lock::Turn;
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::test_lock::Turn;
 use api::client::edge::EdgeClient;
 use futures_util::{SinkExt as _, StreamExt as _};
 use reqwest::header::HeaderMap;
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
+use testkit::{WITHIN, eventually};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -181,7 +182,7 @@ async fn a_certificate_that_cannot_be_used_is_refused_with_status_2() {
 
 #[tokio::test]
 async fn a_region_learns_over_tls_that_another_one_has_taken_its_city() {
-    let issuer = crate::tokens::Issuer::new();
+    let issuer = crate::support::tokens::Issuer::new();
     let seal = format!("--seal-keys={}", issuer.keys().display());
     let trust = format!("--ca-file={}", fixture("ca.pem").display());
     let one = Secured::start(Turn::beside(), &["--region=1", &seal, &trust]).await;

@@ -1,62 +1,13 @@
 //! Clients with tokens. Each can do only what its role allows, at any node.
 
-use crate::client::{Request, Response};
-use crate::nodes::{Cluster, eventually, free_address, hansom};
-use crate::people::{SQUARE, booking_body, now_ms};
-use crate::phone::Phone;
+use crate::support::nodes::{Cluster, hansom};
+use crate::support::tokens::{Issuer, cluster, cluster_with};
 use futures_util::future::join_all;
-use reqwest::header::{AUTHORIZATION, HeaderMap};
+use reqwest::header::AUTHORIZATION;
 use serde_json::json;
-use std::path::PathBuf;
-use std::process::Command;
-use std::time::Duration;
-use tempfile::TempDir;
-
-/// Keys that the tool created, and the tokens that it generates with them.
-pub(crate) struct Issuer(TempDir);
-
-impl Issuer {
-    pub(crate) fn new() -> Self {
-        let issuer = Self(tempfile::tempdir().unwrap());
-        issuer.new_key("first");
-        issuer
-    }
-    pub(crate) fn keys(&self) -> PathBuf {
-        self.0.path().join("keys.json")
-    }
-    pub(crate) fn new_key(&self, kid: &str) {
-        let mut tool = hansom();
-        tool.args(["token", "new-key", "--kid", kid, "--keys"]).arg(self.keys());
-        assert!(tool.status().unwrap().success());
-    }
-    pub(crate) fn token(&self, role: &str, subject: Option<&str>) -> String {
-        self.sign("--hours=1", role, subject)
-    }
-    /// Returns an expired token that nodes accept for `left_s` more seconds. They accept a token
-    /// for half a minute after its end, because clocks differ.
-    pub(crate) fn token_for(&self, left_s: u64, role: &str, subject: Option<&str>) -> String {
-        let expires_at = now_ms() / 1_000 + left_s - 30;
-        self.sign(&format!("--expires-at={expires_at}"), role, subject)
-    }
-    /// Returns a link that opens the console at a site as an operator.
-    pub(crate) fn link(&self, site: &str) -> String {
-        self.sign(&format!("--link={site}"), "operator", None)
-    }
-    /// Returns a token. `until` is a flag that says when it expires.
-    pub(crate) fn sign(&self, until: &str, role: &str, subject: Option<&str>) -> String {
-        let mut tool = hansom();
-        tool.args(["token", "mint", until]);
-        tool.args(["--role", role, "--keys"]).arg(self.keys());
-        tool.args(subject.map(|id| format!("--subject={id}")));
-        said(&mut tool)
-    }
-}
-
-fn said(tool: &mut Command) -> String {
-    let output = tool.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap().trim().to_owned()
-}
+use testkit::{
+    Phone, Request, Response, SQUARE, WITHIN, booking_body, eventually, free_address, now_ms,
+};
 
 async fn send(
     cluster: &Cluster,
@@ -64,25 +15,7 @@ async fn send(
     token: &str,
     with: impl Fn(Request) -> Request,
 ) -> Response {
-    let bearer = format!("Bearer {token}");
-    with(cluster.request(cluster.any(), what).header("authorization", bearer)).send().await
-}
-
-/// Returns the headers of requests that send this token.
-pub(crate) fn authorization(token: &str) -> HeaderMap {
-    [(AUTHORIZATION, format!("Bearer {token}").parse().unwrap())].into_iter().collect()
-}
-
-/// Starts a cluster that requires tokens. Requests without a token of their own use an operator's.
-pub(crate) async fn cluster(issuer: &Issuer) -> Cluster {
-    cluster_with(issuer, &[]).await
-}
-
-/// The same with more flags.
-pub(crate) async fn cluster_with(issuer: &Issuer, flags: &[&str]) -> Cluster {
-    let keys = format!("--auth-keys={}", issuer.keys().display());
-    let headers = authorization(&issuer.token("operator", None));
-    Cluster::start_for(3, &[&[keys.as_str()], flags].concat(), headers).await
+    with(cluster.request(cluster.any(), what).token(token)).send().await
 }
 
 #[tokio::test]
@@ -246,12 +179,10 @@ async fn a_revoked_token_fails_on_all_nodes_and_its_socket_closes() {
     let cluster = cluster(&issuer).await;
     let driver = cluster.driver_at(1, "dee").await;
     let stolen = issuer.token("driver", Some(&driver));
-    let mut phone = Phone::with_token(&cluster, 2, &driver, &stolen).await;
+    let mut phone = Phone::open(&cluster.at(2).with_token(&stolen), &driver).await;
     phone.wait_for("off_duty").await;
     let what = format!("GET /v1/drivers/{driver}");
-    let read = async |node, token: &str| {
-        cluster.request(node, &what).header("authorization", format!("Bearer {token}")).send().await
-    };
+    let read = async |node, token: &str| cluster.request(node, &what).token(token).send().await;
     for node in 1..=3 {
         read(node, &stolen).await.expect(200);
     }
@@ -275,16 +206,16 @@ async fn a_socket_is_closed_when_its_token_has_run_out() {
     let issuer = Issuer::new();
     let cluster = cluster(&issuer).await;
     let driver = cluster.driver_at(1, "dee").await;
-    let short = issuer.token_for(8, "driver", Some(&driver));
     let long = issuer.token("driver", Some(&driver));
-    let mut lasting = Phone::with_token(&cluster, 3, &driver, &long).await;
-    let mut phone = Phone::with_token(&cluster, 2, &driver, &short).await;
+    let mut lasting = Phone::open(&cluster.at(3).with_token(&long), &driver).await;
+    let signed_s = now_ms() / 1_000;
+    let short = issuer.token_for(8, "driver", Some(&driver));
+    let mut phone = Phone::open(&cluster.at(2).with_token(&short), &driver).await;
     for phone in [&mut phone, &mut lasting] {
-        phone.wait_for("hello").await;
         phone.wait_for("off_duty").await;
     }
-    let nothing = tokio::time::timeout(Duration::from_secs(3), phone.hear()).await;
-    assert!(nothing.is_err(), "not yet: {nothing:?}");
+    assert_eq!(phone.hear().await, None);
+    assert!(now_ms() / 1_000 >= signed_s + 7, "it was closed too early");
     assert_eq!(phone.closed_with().await, Some((1008, "the token has run out".to_owned())));
     lasting.say("still there?").await;
     assert_eq!(lasting.wait_for("error").await["code"], "BAD_REQUEST");
@@ -334,7 +265,8 @@ async fn a_stream_ends_when_the_key_of_its_token_is_removed() {
     .await;
     std::fs::write(issuer.keys(), first_key).unwrap();
     cluster.hang_up(2);
-    let rest = tokio::time::timeout(Duration::from_secs(20), stream.bytes()).await;
+    // After a minute, the stream would end with its booking.
+    let rest = tokio::time::timeout(WITHIN / 2, stream.bytes()).await;
     assert!(rest.is_ok(), "the stream is still open");
 }
 

@@ -1,8 +1,6 @@
 //! Traces: a collector gets the spans of a dispatch from three nodes, and they form one tree.
 
-use crate::nodes::{Cluster, PHONE, eventually, note_seen};
-use crate::people::SQUARE;
-use crate::phone::Phone;
+use crate::support::nodes::{Cluster, PHONE};
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
@@ -13,6 +11,7 @@ use proto::BookingId;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use testkit::{SQUARE, eventually, note_seen};
 use tokio::net::TcpListener;
 
 /// The address of the pickup in the bookings of tests. No span may contain it.
@@ -76,7 +75,7 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     let rider = cluster.rider_at(others[1], "ada").await;
     let number = serde_json::json!({ "phone": PHONE });
     cluster.request(1, &format!("PATCH /v1/riders/{rider}")).json(&number).send().await.expect(200);
-    let mut phone = Phone::open(&cluster, cluster.any(), &driver).await;
+    let mut phone = cluster.phone(cluster.any(), &driver).await;
     let booking = cluster.book(&rider, SQUARE).await;
     phone.wait_for("offer").await;
     cluster.accept(&driver).await;

@@ -1,10 +1,11 @@
 //! The way of a trip. Its positions come late, twice and out of order, to any node, also when one
 //! dies on the way. The tests also check the fare, and what happens when the driver cancels.
 
-use crate::nodes::{Cluster, eventually};
-use crate::people::{AssignedRide, At, By, SQUARE, north_of, now_ms};
+use crate::support::nodes::Cluster;
+use crate::support::people::By;
 use serde_json::{Value, json};
 use std::time::Duration;
+use testkit::{At, Ride, SQUARE, eventually, north_of, now_ms};
 
 /// Number of positions on the whole way.
 const POINTS: u32 = 120;
@@ -39,7 +40,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     let flags = [tariff, "--set=policy.top_speed_kmh=0"];
     let mut cluster = Cluster::start(3, &flags).await;
     let dead = 2;
-    let AssignedRide { driver, rider, trip, .. } = cluster.assigned_ride(dead).await;
+    let Ride { driver, rider, trip, .. } = cluster.assigned_ride(dead).await;
     cluster.step(&driver, &trip, &["start"]).await;
     // A phone with a correct clock cannot have recorded two minutes yet. This phone's clock is
     // ahead by less than a minute. Positions that it recorded before the start do not count.
@@ -79,7 +80,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     // Late positions do not change anything.
     let told = sends(&cluster, &driver, &trip, &way[..5]).await;
     assert_eq!(told, json!({ "processed": 0, "trip_status": "COMPLETED" }));
-    let receipt = |request: crate::client::Request| async { request.send().await.expect(200).json };
+    let receipt = |request: testkit::Request| async { request.send().await.expect(200).json };
     let request = || cluster.request(cluster.any(), &format!("GET /v1/trips/{trip}/receipt"));
     let hers = receipt(request().rider(&rider)).await;
     let for_driver = receipt(request().driver(&driver)).await;
@@ -111,7 +112,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     const STEPS: u32 = 20;
     // The least pay of a driver for a few seconds is more than the fare.
     let mut cluster = Cluster::start(3, &["--set=policy.tariff.driver_minute_minor=1000000"]).await;
-    let AssignedRide { driver, trip, .. } = cluster.assigned_ride(2).await;
+    let Ride { driver, trip, .. } = cluster.assigned_ride(2).await;
     cluster.step(&driver, &trip, &["start"]).await;
     for step in 1..=STEPS {
         cluster.ping(&driver, north_of(SQUARE, f64::from(step) * STEP_M)).await;
@@ -148,7 +149,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
 #[tokio::test]
 async fn a_rider_whose_driver_calls_off_gets_another_at_once() {
     let cluster = Cluster::start(3, &[]).await;
-    let AssignedRide { driver: first, rider, booking, trip } = cluster.assigned_ride(2).await;
+    let Ride { driver: first, rider, booking, trip, .. } = cluster.assigned_ride(2).await;
     let second = cluster.free_driver_at(3, "dan", north_of(SQUARE, 500.0)).await;
     cluster.ping(&first, SQUARE).await;
     let body = json!({ "reason": "flat tyre", "cancelled_by": "DRIVER" });

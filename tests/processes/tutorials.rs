@@ -3,17 +3,15 @@
 //! One bash runs all `sh` blocks of a page, in an empty directory. Only the node's ports differ from
 //! a reader's. A block of any other language shows output of the commands before it.
 
-use crate::nodes::{deaf, free_address, hansom};
-use crate::skip::{CURL, JQ, has};
-use crate::test_lock::Turn;
-use rustix::process::{Pid, Signal, kill_process_group};
-use std::os::unix::process::CommandExt as _;
+use crate::support::commands::run_group;
+use crate::support::nodes::{deaf, hansom};
+use crate::support::skip::{CURL, JQ, has};
+use crate::support::test_lock::Turn;
 use std::path::Path;
+use testkit::free_address;
 
 /// Begins the comment above a block that needs the internet or a compiler.
 const NOT_RUN: &str = "<!-- Not run by the test";
-/// The limit for a page, in seconds. An idle machine needs about 20.
-const PAGE_SECONDS_MAX: &str = "300";
 
 /// A block of commands, and the output that the page shows for it.
 struct Step<'a> {
@@ -67,19 +65,14 @@ fn follow(page: &str, variables: &[(&str, &str)]) -> Option<String> {
         format!("exec >'{}' 2>&1\n{}\n", output(index).display(), step.commands)
     });
     let built = Path::new(hansom().get_program()).parent().unwrap().to_owned();
-    let mut bash = deaf(Path::new("timeout"))
-        .args([PAGE_SECONDS_MAX, "bash", "-euc", &script.collect::<String>()])
+    let mut bash = deaf(Path::new("bash"));
+    bash.args(["-euc", &script.collect::<String>()])
         .current_dir(&directory)
         .env("PATH", format!("{}:{}", built.display(), std::env::var("PATH").unwrap()))
         .env("HANSOM_NODE", format!("http://{http}"))
         .envs([("HANSOM_HTTP", http), ("HANSOM_PEER", peer), ("HANSOM_SOS", sos)])
-        .envs(variables.iter().copied())
-        .process_group(0)
-        .spawn()
-        .unwrap();
-    let status = bash.wait().unwrap();
-    // This fails if the page has stopped all that it started.
-    let _none_left = kill_process_group(Pid::from_child(&bash), Signal::KILL);
+        .envs(variables.iter().copied());
+    let status = run_group(&mut bash).status;
 
     let mut transcript = String::new();
     for (index, step) in steps.iter().enumerate() {

@@ -4,13 +4,11 @@
 //! `HANSOM_PREVIOUS=/path/to/hansom` names the binary of the previous release. Without it, this build
 //! replaces itself. The ledger's tests in `levels.rs` have builds that apply commands differently.
 
-use crate::load::Load;
-use crate::nodes::{Cluster, eventually};
-use crate::people::{AssignedRide, SQUARE};
-use crate::test_lock::Turn;
+use crate::support::load::Load;
+use crate::support::nodes::Cluster;
 use proto::machine::Level;
-use reqwest::header::HeaderMap;
 use std::path::{Path, PathBuf};
+use testkit::{Ride, SQUARE, booking_body, eventually};
 
 const THIS: &str = env!("CARGO_BIN_EXE_hansom");
 
@@ -36,17 +34,15 @@ async fn replace(cluster: &mut Cluster, load: &Load, node: u64, binary: &Path) {
 }
 
 /// Assigns a ride to a driver on one node, whose rider is on another.
-async fn assign(cluster: &Cluster, driver_home: u64, rider_home: u64) -> AssignedRide {
+async fn assign(cluster: &Cluster, driver_home: u64, rider_home: u64) -> Ride {
     // The bookings of the load are too far away to get this driver.
     let at = (SQUARE.0 + f64::from(u8::try_from(rider_home).unwrap()), SQUARE.1);
     let driver = cluster.free_driver_at(driver_home, &format!("dee {rider_home}"), at).await;
     let rider = cluster.rider_at(rider_home, &format!("ada {rider_home}")).await;
-    let booking = cluster.book(&rider, at).await;
-    let trip = cluster.accept(&driver).await;
-    AssignedRide { driver, rider, booking, trip }
+    cluster.at(cluster.any()).ride(&rider, &driver, &booking_body(at)).await
 }
 
-async fn finish(cluster: &Cluster, AssignedRide { driver, booking, trip, .. }: AssignedRide) {
+async fn finish(cluster: &Cluster, Ride { driver, booking, trip, .. }: Ride) {
     cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
     cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
     cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
@@ -57,7 +53,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load() {
     let this = Path::new(THIS);
     let previous = std::env::var_os("HANSOM_PREVIOUS").map_or_else(|| this.into(), PathBuf::from);
     assert!(previous.is_file(), "HANSOM_PREVIOUS is no file: {}", previous.display());
-    let mut cluster = Cluster::prepare(Turn::alone(), 3, &[], HeaderMap::new());
+    let mut cluster = Cluster::unstarted(3, &[]);
     for node in 1..=3 {
         cluster.install(node, &previous);
         cluster.spawn(node);

@@ -1,8 +1,7 @@
 //! The errors of apps that are too old.
 
 use super::Contract;
-use crate::client::Request;
-use crate::people::{SQUARE, booking_body};
+use testkit::{Request, SQUARE, booking_body};
 
 /// The flag that the cluster needs.
 pub(super) const LOWEST: &str = r#"--set=policy.app_versions_min=["app/2"]"#;

@@ -1,10 +1,8 @@
 //! The errors of people's details, prices, cities and hotspots.
 
 use super::Contract;
-use crate::client::Request;
-use crate::nodes::eventually;
-use crate::people::{SQUARE, booking_body};
 use serde_json::json;
+use testkit::{Request, SQUARE, booking_body, eventually};
 
 impl Contract {
     pub(super) async fn details(&mut self, nobody: &str, no_driver: &str) {

@@ -1,9 +1,8 @@
 //! The errors of mail addresses and devices.
 
 use super::Contract;
-use crate::client::Request;
-use crate::people::unknown;
 use serde_json::json;
+use testkit::{Request, unknown};
 
 impl Contract {
     pub(super) async fn contacts(&mut self) {

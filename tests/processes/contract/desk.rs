@@ -1,9 +1,9 @@
 //! The codes of a changed booking, a new search and extras.
 
 use super::Contract;
-use crate::nodes::eventually;
-use crate::people::{By, booking_body, now_ms, unknown};
+use crate::support::people::By;
 use serde_json::json;
+use testkit::{booking_body, eventually, now_ms, unknown};
 
 impl Contract {
     pub(super) async fn changed_bookings(&mut self) {

@@ -1,10 +1,8 @@
 //! The errors of the emergency service.
 
 use super::Contract;
-use crate::client::Request;
-use crate::nodes::eventually;
-use crate::people::unknown;
 use serde_json::{Value, json};
+use testkit::{Request, eventually, unknown};
 
 impl Contract {
     pub(super) async fn emergencies(&mut self) {

@@ -1,9 +1,9 @@
 //! The codes of stops, no-shows, next rides, bookings for later and deliveries.
 
 use super::Contract;
-use crate::nodes::eventually;
-use crate::people::{At, By, booking_body, north_of, now_ms, unknown};
+use crate::support::people::By;
 use serde_json::{Value, json};
+use testkit::{At, booking_body, eventually, north_of, now_ms, unknown};
 
 fn route((lat, lng): At, version: u8) -> Value {
     json!({ "destination": { "lat": lat, "lng": lng }, "stops_version": version })

@@ -1,8 +1,8 @@
 //! The errors of sign-in and of tracking links.
 
 use super::Contract;
-use crate::people::unknown;
 use serde_json::json;
+use testkit::unknown;
 
 impl Contract {
     pub(super) async fn logins(&mut self) {

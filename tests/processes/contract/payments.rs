@@ -1,11 +1,10 @@
 //! The errors of cards, payments, refunds and accounts.
 
 use super::Contract;
-use crate::client::Request;
-use crate::emulator::Emulator;
-use crate::nodes::eventually;
-use crate::people::{By, booking_body, unknown};
+use crate::support::emulator::Emulator;
+use crate::support::people::By;
 use serde_json::json;
+use testkit::{Request, booking_body, eventually, unknown};
 
 /// Codes that need months, a slow provider, another currency or a second region. Other tests reach them.
 pub(super) const ELSEWHERE: [&str; 4] =

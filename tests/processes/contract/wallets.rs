@@ -1,9 +1,9 @@
 //! The errors of wallets and split fares.
 
 use super::Contract;
-use crate::client::Request;
-use crate::people::{By, booking_body, unknown};
+use crate::support::people::By;
 use serde_json::json;
+use testkit::{Request, booking_body, unknown};
 
 impl Contract {
     /// The errors at a cluster that accepts wallets from here on.

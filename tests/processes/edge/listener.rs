@@ -1,13 +1,13 @@
 //! Access to the edge listener: which clients may connect, for how long, and what each may send.
 
 use super::{HANGS_UP_WITHIN, Raw, applied, code_of, frame_of, near, ping, responses};
-use crate::nodes::{Cluster, eventually};
-use crate::people::SQUARE;
-use crate::tokens::{self, Issuer};
+use crate::support::nodes::Cluster;
+use crate::support::tokens::{self, Issuer};
 use api::client::edge::{EdgeClient, EdgeError, Response};
 use proto::edge::{self, CONNECTION, HEADER_BYTES, Hello, Kind, Refused};
 use proto::{Code, DriverId, RiderId};
 use std::time::Duration;
+use testkit::{SQUARE, WITHIN, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
@@ -116,8 +116,10 @@ async fn strangers_take_no_places_of_gateways_and_a_full_house_says_so() {
 #[tokio::test]
 async fn what_comes_with_hello_gets_a_response_at_once() {
     let cluster = Cluster::start(1, &[]).await;
-    let mut in_time = false;
-    for attempt in 0..4 {
+    let mut attempt = 0;
+    // A node that reads again before it responds would always wait a second, since no more bytes come.
+    eventually("a response comes within 800 ms", async || {
+        attempt += 1;
         let mut bytes = Vec::new();
         Hello { version: 1, token: "" }.put(1, &mut bytes);
         bytes.extend(frame_of(2, &[ping(DriverId::from_raw(attempt), SQUARE)]));
@@ -125,13 +127,11 @@ async fn what_comes_with_hello_gets_a_response_at_once() {
         raw.0.write_all(&bytes).await.unwrap();
         let mut heard = [0; 2 * (HEADER_BYTES + 16)];
         let quick = timeout(Duration::from_millis(800), raw.0.read_exact(&mut heard)).await;
-        let Ok(read) = quick else { continue };
-        read.unwrap();
-        in_time = true;
+        quick.ok()?.unwrap();
         assert_eq!(responses(&heard[HEADER_BYTES + 16..]), [(2, Ok(applied(1)))]);
-    }
-    // A node that reads again before it responds would wait for a second, since no more bytes come.
-    assert!(in_time);
+        Some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -140,7 +140,7 @@ async fn a_connection_ends_with_its_token() {
     let cluster = tokens::cluster(&issuer).await;
     let frame = frame_of(1, &[ping(DriverId::from_raw(1), SQUARE)]);
     let raw = Raw::welcomed(cluster.edge(1), &issuer.token_for(5, "gateway", None)).await;
-    let heard = raw.end(&frame, Duration::from_secs(20)).await;
+    let heard = raw.end(&frame, WITHIN).await;
     let end = (CONNECTION, Err(Code::Unauthenticated));
     assert_eq!(responses(&heard), [(1, Ok(applied(1))), end]);
 }

@@ -2,14 +2,15 @@
 //! in a history segment, in a snapshot, and in the log after it.
 
 use super::{EXPECTED, Expected, KEYS, Release, VERSION};
-use crate::emulator::Emulator;
-use crate::nodes::{Cluster, eventually, table_from};
-use crate::people::{At, By, SQUARE, booking_body, north_of, now_ms};
+use crate::support::emulator::Emulator;
+use crate::support::nodes::{Cluster, table_from};
+use crate::support::people::By;
 use actors::rides::history::ENDED_MAX;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
+use testkit::{At, SQUARE, booking_body, eventually, merged, north_of, now_ms};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Fields that follow the date, or the position of a car, which is not stored.
@@ -42,9 +43,7 @@ struct Writer {
 impl Writer {
     /// Sends a request of the operator, which must succeed.
     async fn send(&self, what: &str, body: Value) -> Value {
-        let response = self.cluster.request(1, what).json(&body).send().await;
-        assert!(response.status < 300, "{what}: {}", response.text);
-        response.json
+        self.cluster.at(1).send(what, &body).await.ok()
     }
 
     fn keep<const N: usize>(&mut self, paths: [String; N]) {
@@ -52,8 +51,7 @@ impl Writer {
     }
 
     async fn rider(&self, name: &str) -> String {
-        let new = json!({ "name": name, "external_id": name });
-        self.send("POST /v1/riders", new).await["rider_id"].as_str().unwrap().to_owned()
+        self.cluster.at(1).rider(name).await
     }
 
     /// Registers a driver who takes shared rides and deliveries too, and puts them on duty.
@@ -62,16 +60,13 @@ impl Writer {
         let new = json!({ "name": name, "vehicle": vehicle, "kyc_verified": true });
         let driver = self.send("POST /v1/drivers", new).await;
         let driver = driver["driver_id"].as_str().unwrap();
-        self.send(&format!("POST /v1/drivers/{driver}/online"), json!({})).await;
-        self.cluster.ping(driver, at).await;
+        self.cluster.at(1).go_online(driver, at).await;
         driver.to_owned()
     }
 
     /// Books a ride with more fields. Returns the booking.
     async fn book(&self, rider: &str, at: At, more: Value) -> Value {
-        let mut body = booking_body(at);
-        body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
-        self.cluster.post("/v1/bookings", By::Rider(rider), &body).await.expect(201).json
+        self.cluster.at(1).try_book(rider, &merged(booking_body(at), more)).await.expect(201).json
     }
 
     /// Books a ride, which the driver accepts and starts. Returns the booking and the trip.
@@ -270,19 +265,6 @@ impl Writer {
         }
     }
 
-    /// Changes a rider until each node has taken another snapshot.
-    async fn force_snapshots(&self) {
-        let synced = |node| fs::read(self.cluster.data(node).join("snapshots/synced")).unwrap();
-        let before = [1, 2, 3].map(|node| (node, synced(node)));
-        let change = format!("PATCH /v1/riders/{}", self.rider("hal").await);
-        let mut quiet = false;
-        while before.iter().any(|(node, before)| synced(*node) == *before) {
-            quiet = !quiet;
-            let request = self.cluster.request(1, &change).json(&json!({ "quiet_ride": quiet }));
-            request.send_once().await.expect(200);
-        }
-    }
-
     async fn read_responses(&mut self) {
         for (path, fields) in &self.paths {
             let response = self.cluster.get(1, path).await;
@@ -328,7 +310,7 @@ pub(super) async fn write(release: &Release) {
         writer.people(round, at).await;
         match round {
             "segment" => writer.fill_segment().await,
-            "snapshot" => writer.force_snapshots().await,
+            "snapshot" => writer.cluster.force_snapshots(&[writer.rider("hal").await]).await,
             _ => {}
         }
     }

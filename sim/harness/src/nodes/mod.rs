@@ -3,6 +3,6 @@
 pub(crate) mod flags;
 pub mod metrics;
 pub mod partitions;
-pub mod ports;
+pub(crate) mod ports;
 pub mod process;
 pub mod takeover;

@@ -16,16 +16,11 @@ const TRIES_MAX: usize = 100;
 
 /// Returns a loopback address that was free for TCP and UDP a moment ago, and is not among `taken`.
 pub(crate) fn free(taken: &[SocketAddr]) -> std::io::Result<SocketAddr> {
-    free_from(FIRST, taken)
-}
-
-/// Returns such an address with one of the 10,000 ports from `first` on.
-pub fn free_from(first: u32, taken: &[SocketAddr]) -> std::io::Result<SocketAddr> {
     let mut last = std::io::Error::from(std::io::ErrorKind::AddrInUse);
     for _ in 0..TRIES_MAX {
         // Not from the run's seed: two runs with the same seed must not choose the same port.
         let random = SysRng.try_next_u32().map_err(std::io::Error::other)?;
-        let Ok(port) = u16::try_from(first + random % COUNT) else { continue };
+        let Ok(port) = u16::try_from(FIRST + random % COUNT) else { continue };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         if taken.contains(&address) {
             continue;

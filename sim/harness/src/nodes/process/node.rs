@@ -71,10 +71,12 @@ impl Node {
         sandbox: &dyn Sandbox,
     ) -> Result<(), ClusterError> {
         let mut command = sandbox.command(self.id, &plan.program);
-        // Variables for another node on this machine do not apply here, except those of its log.
+        // Variables for another node on this machine do not apply here, except those of its log,
+        // and the election timeout, which a run on a busy machine needs.
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
-            if text.starts_with("HANSOM_") && !text.starts_with("HANSOM_LOG") {
+            let is_kept = text.starts_with("HANSOM_LOG") || text == "HANSOM_ELECTION_TIMEOUT_MS";
+            if text.starts_with("HANSOM_") && !is_kept {
                 command.env_remove(&name);
             }
         }

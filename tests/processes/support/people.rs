@@ -1,32 +1,10 @@
-//! Creates riders and drivers for tests.
+//! Riders and drivers in a cluster. Tests choose the node that leads their partitions, and each
+//! step of a ride goes to another node.
 
-use crate::client::Response;
-use crate::nodes::{Cluster, eventually};
-use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
+use crate::support::nodes::Cluster;
+use proto::{DriverId, RiderId};
 use serde_json::{Value, json};
-use std::sync::LazyLock;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-/// A latitude and a longitude.
-pub(crate) type At = (f64, f64);
-
-/// The corner of a busy square.
-pub(crate) const SQUARE: At = (40.758_0, -73.985_5);
-
-/// Returns a place some metres north of another. A degree of latitude is 111.2 km.
-pub(crate) fn north_of((lat, lng): At, metres: f64) -> At {
-    (lat + metres / 111_200.0, lng)
-}
-
-/// Returns the time of the phones. This wall clock never goes back, even if the machine's clock
-/// does.
-#[expect(clippy::disallowed_methods, reason = "a phone reads its own clock")]
-pub(crate) fn now_ms() -> u64 {
-    static BEGAN: LazyLock<(Instant, Duration)> =
-        LazyLock::new(|| (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH).unwrap()));
-    let (instant, wall) = *BEGAN;
-    u64::try_from((wall + instant.elapsed()).as_millis()).unwrap()
-}
+use testkit::{At, Phone, Response, Ride, SQUARE, booking_body, eventually};
 
 /// The party that sends a request.
 #[derive(Debug, Clone, Copy)]
@@ -34,14 +12,6 @@ pub(crate) enum By<'a> {
     Nobody,
     Rider(&'a str),
     Driver(&'a str),
-}
-
-/// The ids of a ride that its driver has accepted.
-pub(crate) struct AssignedRide {
-    pub(crate) driver: String,
-    pub(crate) rider: String,
-    pub(crate) booking: String,
-    pub(crate) trip: String,
 }
 
 impl Cluster {
@@ -58,25 +28,15 @@ impl Cluster {
     /// Registers a rider whose partition node `home` leads.
     pub(crate) async fn rider_at(&self, home: u64, stem: &str) -> String {
         let id = |name: &str| RiderId::of_name(name).to_string();
-        let register = async |name: &str| {
-            let request = self
-                .request(self.any(), "POST /v1/riders")
-                .json(&json!({ "name": name, "external_id": name }));
-            request.send().await.expect(201)
-        };
+        let register = async |name: &str| self.at(self.any()).register_rider(name, json!({})).await;
         self.registered_at(home, stem, id, register).await.text("rider_id")
     }
 
     /// Registers a driver whose partition node `home` leads.
     pub(crate) async fn driver_at(&self, home: u64, stem: &str) -> String {
         let id = |name: &str| DriverId::of_name(name).to_string();
-        let register = async |name: &str| {
-            let vehicle = json!({ "type": "SEDAN" });
-            let body = json!({
-                "name": name, "external_id": name, "vehicle": vehicle, "kyc_verified": true,
-            });
-            self.request(self.any(), "POST /v1/drivers").json(&body).send().await.expect(201)
-        };
+        let register =
+            async |name: &str| self.at(self.any()).register_driver(name, json!({})).await;
         self.registered_at(home, stem, id, register).await.text("driver_id")
     }
 
@@ -118,9 +78,7 @@ impl Cluster {
     /// Creates a driver on duty at a place, where every node finds them.
     pub(crate) async fn free_driver_at(&self, home: u64, stem: &str, at: At) -> String {
         let driver = self.driver_at(home, stem).await;
-        let online = format!("POST /v1/drivers/{driver}/online");
-        self.request(self.any(), &online).send().await.expect(200);
-        self.ping(&driver, at).await;
+        self.at(self.any()).go_online(&driver, at).await;
         self.finds(&driver, at, "online").await;
         driver
     }
@@ -141,21 +99,13 @@ impl Cluster {
     }
 
     /// Sends a driver's position until the owner of the place has applied it.
-    pub(crate) async fn ping(&self, driver: &str, (lat, lng): At) {
-        eventually(&format!("a ping of {driver} is applied"), async || {
-            let fix = json!({ "driver_id": driver, "lat": lat, "lng": lng, "ts": now_ms() });
-            let request = self.request(self.any(), "PUT /v1/drivers/location").json(&fix);
-            let counts = request.send().await.expect(202);
-            (counts.json["applied"] == 1).then_some(())
-        })
-        .await;
+    pub(crate) async fn ping(&self, driver: &str, at: At) {
+        self.at(self.any()).ping(driver, at).await;
     }
 
     /// Books a ride from a place to one 2 km north.
     pub(crate) async fn book(&self, rider: &str, pickup: At) -> String {
-        let body = booking_body(pickup);
-        let request = self.request(self.any(), "POST /v1/bookings").rider(rider).json(&body);
-        request.send().await.expect(201).text("booking_id")
+        self.at(self.any()).book(rider, pickup).await
     }
 
     /// Sends a POST request as one party.
@@ -170,50 +120,56 @@ impl Cluster {
         .await
     }
 
+    /// Opens a socket of a driver at a node, and waits for the greeting.
+    pub(crate) async fn phone(&self, node: u64, driver: &str) -> Phone {
+        let phone = Phone::open(&self.at(node), driver).await;
+        assert_eq!(phone.hello["node"], format!("n{node}"));
+        phone
+    }
+
     /// Waits for an offer to a driver.
     pub(crate) async fn offer_before(&self, driver: &str) -> Value {
-        eventually(&format!("an offer comes to {driver}"), async || {
-            let path = format!("/v1/drivers/{driver}/offers");
-            let offers = self.get(self.any(), &path).await;
-            offers.json["offers"].get(0).cloned()
-        })
-        .await
+        self.at(self.any()).offer_before(driver).await
     }
 
     /// Accepts the offer to a driver. Returns the trip.
     pub(crate) async fn accept(&self, driver: &str) -> String {
-        let offer = self.offer_before(driver).await;
-        let body = json!({ "offer_id": offer["offer_id"] });
-        let trip = self.post("/v1/trips/accept", By::Driver(driver), &body).await;
-        trip.expect(201).text("trip_id")
+        self.at(self.any()).accept(driver).await
     }
 
     /// Registers the driver dee on node 1, and the rider ada on node `home`. Ada books a ride at
     /// [`SQUARE`], and dee accepts it.
-    pub(crate) async fn assigned_ride(&self, home: u64) -> AssignedRide {
+    pub(crate) async fn assigned_ride(&self, home: u64) -> Ride {
         let driver = self.free_driver_at(1, "dee", SQUARE).await;
         let rider = self.rider_at(home, "ada").await;
-        let booking = self.book(&rider, SQUARE).await;
-        let trip = self.accept(&driver).await;
-        AssignedRide { driver, rider, booking, trip }
+        self.at(self.any()).ride(&rider, &driver, &booking_body(SQUARE)).await
     }
 
     /// Takes a trip through some of its steps.
     pub(crate) async fn step(&self, driver: &str, trip: &str, steps: &[&str]) {
         for step in steps {
-            let path = format!("/v1/trips/{trip}/{step}");
-            self.post(&path, By::Driver(driver), &json!({})).await.expect(200);
+            self.at(self.any()).step(driver, trip, &[step]).await;
         }
     }
 
     /// Waits until a field of a record has a value.
     pub(crate) async fn becomes(&self, path: &str, field: &str, want: impl Into<Value>) -> Value {
-        let want: Value = want.into();
-        eventually(&format!("{field} of {path} becomes {want}"), async || {
-            let found = self.get(self.any(), path).await;
-            (found.status == 200 && found.json[field] == want).then_some(found.json)
-        })
-        .await
+        self.at(self.any()).becomes(path, field, want).await
+    }
+
+    /// Changes settings of the policy, and waits until all nodes have them.
+    pub(crate) async fn set_policy(&self, set: Value) {
+        let read = async |node| self.get(node, "/v1/policy").await.expect(200).json;
+        let change = json!({ "version": read(1).await["version"], "set": set });
+        self.request(1, "PATCH /v1/policy").json(&change).send().await.expect(200);
+        for node in self.running() {
+            for (name, value) in set.as_object().unwrap() {
+                eventually("a node has the policy", async || {
+                    (read(node).await["policy"][name] == *value).then_some(())
+                })
+                .await;
+            }
+        }
     }
 
     /// Checks that every node serves records of every node. This takes one forward at most, or
@@ -225,36 +181,5 @@ impl Cluster {
                 assert!(response.hops() <= 2, "{}: {} hops", response.what, response.hops());
             }
         }
-    }
-}
-
-/// Returns the body of a booking request.
-pub(crate) fn booking_body(pickup: At) -> Value {
-    let (lat, lng) = north_of(pickup, 2_000.0);
-    json!({
-        "pickup": { "lat": pickup.0, "lng": pickup.1, "address": "the square" },
-        "destination": { "lat": lat, "lng": lng },
-    })
-}
-
-/// Well-formed ids that do not exist, all in one slot.
-pub(crate) struct Unknown {
-    pub(crate) booking: String,
-    pub(crate) trip: String,
-    pub(crate) offer: String,
-    pub(crate) driver: String,
-    pub(crate) rider: String,
-}
-
-pub(crate) fn unknown(slot: u16) -> Unknown {
-    let slot = Slot(slot);
-    let at = WallMs(1_700_000_000_000);
-    let random = 42;
-    Unknown {
-        booking: BookingId::generate(slot, at, random).to_string(),
-        trip: TripId::generate(slot, at, random).to_string(),
-        offer: OfferId::generate(slot, at, random).to_string(),
-        driver: DriverId::from_raw(u64::from(slot.0)).to_string(),
-        rider: RiderId::from_raw(u64::from(slot.0)).to_string(),
     }
 }

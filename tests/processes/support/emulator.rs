@@ -1,11 +1,13 @@
 //! The emulator of the payment service, as a process of its own.
 
-use crate::nodes::{Cluster, eventually, free_address, hansom};
+use crate::support::commands::run;
+use crate::support::nodes::{Cluster, hansom, table_from};
 use reqwest::Client;
 use serde_json::{Value, json};
 use sim_harness::nodes::process::KillOnDrop;
 use std::collections::BTreeSet;
 use tempfile::NamedTempFile;
+use testkit::{eventually, free_address};
 
 /// Returns the number of an object, with which its id ends. The service counts all objects that it
 /// creates, so a later one has a greater number.
@@ -112,4 +114,19 @@ impl Cluster {
     pub(crate) async fn charges_cards(&self) {
         self.set_policy(json!({ "payment_methods": ["CARD", "CASH"] })).await;
     }
+}
+
+/// Runs `hansom payments reconcile`. Returns its status and output.
+pub(crate) async fn reconcile(cluster: &Cluster, emulator: &Emulator) -> (i32, String) {
+    let mut command = hansom();
+    let node = format!("http://{}", cluster.http(cluster.any()));
+    command.args([
+        "payments",
+        "reconcile",
+        &table_from("payments", emulator.file()),
+        "--node",
+        &node,
+    ]);
+    let (status, out, stderr) = run(command).await;
+    (status, format!("{out}{stderr}"))
 }

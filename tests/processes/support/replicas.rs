@@ -1,12 +1,13 @@
 //! Where the replicas of partitions are, as the nodes report it, and whether they are equal.
 
-use crate::client::Request;
-use crate::nodes::{Cluster, POLL, WITHIN, eventually, number, within};
-use serde_json::Value;
+use crate::support::nodes::{Cluster, number};
+use futures_util::future::join_all;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
 use std::time::Duration;
+use testkit::{POLL, Request, WITHIN, eventually, within};
 use tokio::time::{sleep, timeout};
 
 /// How long replicas are compared at the end of a test.
@@ -61,6 +62,28 @@ impl Cluster {
             let what = format!("node {node} sees every partition where it should be");
             within(WITHIN * TIMES, &what, at_home).await;
         }
+    }
+
+    /// Changes riders until each node has taken another snapshot of the only partition. That takes
+    /// 2,048 to 4,096 log entries.
+    pub(crate) async fn force_snapshots(&self, riders: &[String]) {
+        let synced = |node| std::fs::read(self.data(node).join("snapshots/synced")).unwrap();
+        let before: Vec<_> = self.running().into_iter().map(|node| (node, synced(node))).collect();
+        for round in 0..20_000 / riders.len() {
+            if before.iter().all(|(node, before)| synced(*node) != *before) {
+                return;
+            }
+            let body = json!({ "quiet_ride": round % 2 == 0 });
+            let change = async |rider| {
+                self.request(1, &format!("PATCH /v1/riders/{rider}"))
+                    .json(&body)
+                    .send()
+                    .await
+                    .expect(200)
+            };
+            join_all(riders.iter().map(change)).await;
+        }
+        panic!("a node takes no snapshot");
     }
 
     /// Waits until every partition was seen with all its running replicas at one command. Replicas

@@ -10,8 +10,18 @@ pub(crate) fn skip(install: &str) {
     assert!(!in_ci, "a program is missing: {install}");
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    // `cargo test` hides what `eprintln!` prints in a test that passes, but not this.
-    let _closed = writeln!(std::io::stderr(), "SKIPPED {test}: to run all of it, {install}");
+    say(&format!("{test}: to run all of it, {install}"));
+}
+
+/// Says what is skipped. `cargo test` hides what `eprintln!` prints in a test that passes, but not this.
+pub(super) fn say(what: &str) {
+    let _closed = writeln!(std::io::stderr(), "SKIPPED {what}");
+}
+
+/// Returns true if loopback has more addresses than 127.0.0.1, unlike on macOS. Otherwise calls [`skip`].
+pub(crate) fn has_loopback_range() -> bool {
+    let bound = std::net::UdpSocket::bind("127.0.0.2:0");
+    bound.inspect_err(|_| skip("use Linux, where all of 127.0.0.0/8 is loopback")).is_ok()
 }
 
 /// Returns true if this machine has the program. Otherwise calls [`skip`].
@@ -21,7 +31,6 @@ pub(crate) fn has(program: &str, install: &str) -> bool {
     ran.inspect_err(|_| skip(install)).is_ok()
 }
 
-pub(crate) const CHROMIUM: &str = "`apt install chromium chromium-driver`";
 pub(crate) const CURL: &str = "`apt install curl`";
 pub(crate) const JQ: &str = "`apt install jq`";
 pub(crate) const KAFKA: &str = "`pip install confluent-kafka`";

@@ -2,18 +2,14 @@
 //! the same disk or on an empty one. No process is left behind. Each node is a [`Node`] of the
 //! harness, as in the demo. This module adds the waits and the checks that only tests need.
 
-use crate::client::{Request, Response};
-use crate::replicas::{Partition, compare_at_end};
-use crate::test_lock::Turn;
-use futures_util::FutureExt as _;
-use parking_lot::Mutex;
+use crate::support::replicas::{Partition, compare_at_end};
+use crate::support::test_lock::Turn;
 use proto::RiderId;
 use reqwest::header::HeaderMap;
-use rustix::process::Signal;
+use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::Value;
-use sim_harness::nodes::ports;
 use sim_harness::nodes::process::{KillOnDrop, Node, Place, Plan, seed_flag};
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -21,77 +17,30 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
+use testkit::{Client, Request, Response, eventually, free_address};
 
 /// The cluster key that all nodes of a test share.
 pub(crate) const SECRET: &str = "a secret of the process tests";
 /// A phone number of test riders. No log may contain it.
 pub(crate) const PHONE: &str = "+49 30 555 0142";
-/// Pause between two polls.
-pub(crate) const POLL: Duration = Duration::from_millis(20);
-/// Timeout for any event. It is far longer than needed, since the machine does other work.
-pub(crate) const WITHIN: Duration = Duration::from_secs(40);
 
 const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
 
-/// The addresses that tests have been given, so that no two get the same.
-static TAKEN: Mutex<Vec<SocketAddr>> = Mutex::new(Vec::new());
-/// Tests use 10,000 ports from here on. The ports above are for nodes that commands such as `hansom
-/// bench` start, which would otherwise take the port of a test's node that is down.
-const FIRST_PORT: u32 = 12_000;
 /// Number of ids that are read to check that all data is served. It is enough to reach partitions
 /// of each node.
 const PROBES: u64 = 12;
 /// How long nodes match a position, in milliseconds. By default it is 10 s, and some tests need
 /// longer for the steps between a position and the search that must find it.
 const FRESH_MS: &str = "--set=policy.fresh_ms=60000";
+/// The flag for tests in which an offer must stay open while nodes die or restart.
+pub(crate) const LONG_OFFERS: &str = "--set=policy.offer_ttl_ms=60000";
+/// The shortest election timeout, in milliseconds. Tests share few cores. With the default of 300,
+/// a busy machine starts the next election before the last one has ended.
+pub(crate) const ELECTION_TIMEOUT_MS: &str = "1000";
 /// The partitions of a cluster, unless its test has the flag. An idle cluster needs CPU for each.
 pub(crate) const PARTITIONS: u16 = 8;
 /// The flag for tests that need as many partitions as a large cluster has.
 pub(crate) const MANY_PARTITIONS: &str = "--partitions=64";
-/// The most characters of a response in the message of a failed wait.
-const SEEN_MAX: usize = 1_000;
-
-thread_local! {
-    /// What the wait of this thread's test has seen last.
-    static SEEN: RefCell<String> = const { RefCell::new(String::new()) };
-}
-
-/// Stores what a wait sees. If the wait fails, its message has the last value.
-pub(crate) fn note_seen(seen: &str) {
-    SEEN.set(seen.chars().take(SEEN_MAX).collect());
-}
-
-/// Polls until there is a result.
-pub(crate) async fn eventually<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    within(WITHIN, what, attempt).await
-}
-
-pub(crate) async fn within<T>(
-    time: Duration,
-    what: &str,
-    mut attempt: impl AsyncFnMut() -> Option<T>,
-) -> T {
-    let polling = async {
-        loop {
-            if let Some(found) = attempt().await {
-                return found;
-            }
-            sleep(POLL).await;
-        }
-    };
-    note_seen("nothing");
-    let found = timeout(time, polling).await;
-    found.unwrap_or_else(|_| panic!("not within {time:?}: {what}\nlast seen: {}", SEEN.take()))
-}
-
-/// Returns a loopback address that was free a moment ago, for TCP and UDP.
-pub(crate) fn free_address() -> SocketAddr {
-    let mut taken = TAKEN.lock();
-    let address = ports::free_from(FIRST_PORT, &taken).expect("a free port on loopback");
-    taken.push(address);
-    address
-}
 
 #[expect(clippy::disallowed_methods, reason = "some tests measure real time")]
 pub(crate) fn now() -> Instant {
@@ -101,14 +50,6 @@ pub(crate) fn now() -> Instant {
 /// Returns the built binary, without the variables that the developer's shell has set.
 pub(crate) fn hansom() -> Command {
     deaf(Path::new(HANSOM))
-}
-
-/// The same for a command that starts nodes itself. After 900 s, far longer than a run takes,
-/// `timeout` ends the command with SIGTERM, and its nodes with it.
-pub(crate) fn hansom_with_timeout() -> Command {
-    let mut command = deaf(Path::new("timeout"));
-    command.args(["-k", "5", "900", HANSOM]);
-    command
 }
 
 pub(crate) fn deaf(binary: &Path) -> Command {
@@ -132,6 +73,12 @@ pub(crate) fn table_from(table: &str, file: impl AsRef<Path>) -> String {
     format!("--set={table}.json_file={}", file.as_ref().display())
 }
 
+/// Lets tests open many connections. The limit begins at 256 on macOS, and cannot be infinite there.
+fn raise_file_limit() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    let _stays = setrlimit(Resource::Nofile, Rlimit { current: maximum.or(Some(10_240)), maximum });
+}
+
 fn owned(flags: &[&str]) -> Vec<String> {
     flags.iter().map(|flag| (*flag).to_owned()).collect()
 }
@@ -146,6 +93,8 @@ pub(crate) struct Cluster {
     turn: Cell<usize>,
     /// Nodes that ended by themselves, as expected.
     ended: BTreeSet<u64>,
+    /// Whether the nodes keep their default instead of [`ELECTION_TIMEOUT_MS`].
+    has_default_timers: bool,
     directory: TempDir,
     _turn: Turn,
 }
@@ -161,9 +110,13 @@ impl Cluster {
         Self::start_in(Turn::beside(), count, flags, headers).await
     }
 
-    /// The same with the machine to itself, for tests that measure time.
+    /// The same with the machine to itself and the default timers, for tests that measure time.
     pub(crate) async fn start_alone(count: u64, flags: &[&str]) -> Self {
-        Self::start_in(Turn::alone(), count, flags, HeaderMap::new()).await
+        let mut cluster = Self::prepare(Turn::alone(), count, flags, HeaderMap::new());
+        cluster.has_default_timers = true;
+        (1..=count).for_each(|id| cluster.spawn(id));
+        cluster.settled().await;
+        cluster
     }
 
     /// Starts another cluster for a test that has one already.
@@ -193,6 +146,7 @@ impl Cluster {
 
     /// The same with all choices.
     pub(crate) fn prepare(turn: Turn, count: u64, flags: &[&str], headers: HeaderMap) -> Self {
+        raise_file_limit();
         let directory = tempfile::tempdir().unwrap();
         let mut nodes: Vec<Node> = (1..=count).map(|id| new_node(id, directory.path())).collect();
         // The first nodes get their ids in the order of the list.
@@ -218,6 +172,7 @@ impl Cluster {
                 .unwrap(),
             turn: Cell::new(0),
             ended: BTreeSet::new(),
+            has_default_timers: false,
             directory,
             _turn: turn,
         }
@@ -286,6 +241,9 @@ impl Cluster {
         assert!(node.child.is_none(), "node {id} runs already");
         let mut command = deaf(self.installed.get(&id).unwrap_or(&self.plan.program));
         command.env("HANSOM_PARTITIONS", PARTITIONS.to_string());
+        if !self.has_default_timers {
+            command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
+        }
         node.spawn(command, &self.plan).unwrap();
     }
 
@@ -436,16 +394,21 @@ impl Cluster {
         std::fs::read_to_string(&self.nodes[&id].log).unwrap()
     }
 
+    /// Returns a client of one node.
+    pub(crate) fn at(&self, node: u64) -> Client {
+        Client::over(&self.client, self.http(node))
+    }
+
     /// Creates a request to a node. `what` is method and path, such as `GET /healthz`.
     pub(crate) fn request(&self, node: u64, what: &str) -> Request {
-        Request::new(&self.client, self.http(node), what)
+        self.at(node).request(what)
     }
     /// The same at the node's address for emergencies.
     pub(crate) fn request_sos(&self, node: u64, what: &str) -> Request {
         Request::new(&self.client, self.sos(node), what)
     }
     pub(crate) async fn get(&self, node: u64, path: &str) -> Response {
-        self.request(node, &format!("GET {path}")).send().await
+        self.at(node).get(path).await
     }
 
     /// Returns the value of one series of a node's metrics, such as `hansom_members_live`.
@@ -541,15 +504,4 @@ impl Drop for Cluster {
 /// Returns the number in a node's name: 3 for `"n3"`.
 pub(crate) fn number(name: &Value) -> Option<u64> {
     name.as_str()?.strip_prefix('n')?.parse().ok()
-}
-
-#[tokio::test]
-async fn a_wait_that_fails_shows_what_it_has_seen_last() {
-    let attempt = async || {
-        note_seen("a car");
-        None::<()>
-    };
-    let failed = AssertUnwindSafe(within(POLL, "a bus comes", attempt)).catch_unwind().await;
-    let message = failed.unwrap_err().downcast::<String>().unwrap();
-    assert!(message.ends_with("last seen: a car"), "{message}");
 }

@@ -1,13 +1,12 @@
 //! Clients that continue whatever happens to the cluster, and record what was acknowledged.
 
-use crate::client::{Request, Response};
-use crate::nodes::{Cluster, eventually};
-use crate::people::{SQUARE, booking_body};
+use crate::support::nodes::Cluster;
 use serde_json::json;
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
+use testkit::{Request, Response, SQUARE, booking_body, eventually};
 use tokio::task::{JoinHandle, LocalSet};
 use tokio::time::sleep;
 
@@ -123,8 +122,10 @@ impl Load {
 
     /// Waits until the clients have registered `more` riders.
     pub(crate) async fn goes_on(&self, more: usize) {
-        let until = self.done() + more;
-        eventually("the clients continue", async || (self.done() >= until).then_some(())).await;
+        // Only a standstill fails, however slow the machine is.
+        for done in self.done()..self.done() + more {
+            eventually("the clients continue", async || (self.done() > done).then_some(())).await;
+        }
     }
 
     /// Checks that all acknowledged data is there.

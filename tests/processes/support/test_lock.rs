@@ -1,0 +1,57 @@
+//! Limits how many clusters run at once, because nodes that get no CPU time fail for no reason. A test
+//! that measures time has the machine to itself.
+//!
+//! Such a test does not hold back the others while it waits. So if there are enough test threads, as in
+//! `.ci/test-runner`, all of them run at the end, and the machine is drained only once.
+
+use parking_lot::{Condvar, Mutex};
+use std::num::NonZeroUsize;
+use std::sync::LazyLock;
+
+/// Number of clusters that may run at once: `HANSOM_TEST_CLUSTERS`, or else one per core.
+static PLACES: LazyLock<usize> = LazyLock::new(|| {
+    let places = match std::env::var("HANSOM_TEST_CLUSTERS") {
+        Ok(text) => text.parse().expect("HANSOM_TEST_CLUSTERS is a positive number"),
+        Err(_) => std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
+    };
+    places.get()
+});
+
+static TAKEN: Mutex<usize> = Mutex::new(0);
+static LEFT: Condvar = Condvar::new();
+
+/// Places of a test, which are given back when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Turn(usize);
+
+impl Turn {
+    /// Waits for a place beside other tests.
+    pub(crate) fn beside() -> Self {
+        Self::take(1)
+    }
+
+    /// Waits until no other test runs.
+    pub(crate) fn alone() -> Self {
+        Self::take(*PLACES)
+    }
+
+    /// Needs no place, for a second small cluster of a test that has one. If both took places, two
+    /// such tests could wait for each other for ever.
+    pub(crate) const fn shared() -> Self {
+        Self(0)
+    }
+
+    fn take(places: usize) -> Self {
+        let mut taken = TAKEN.lock();
+        LEFT.wait_while(&mut taken, |taken| *taken + places > *PLACES);
+        *taken += places;
+        Self(places)
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        *TAKEN.lock() -= self.0;
+        LEFT.notify_all();
+    }
+}
