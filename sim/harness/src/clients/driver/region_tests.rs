@@ -9,7 +9,7 @@ use crate::clients::counters::ClientCounters;
 use crate::clients::network::{Connection, Network};
 use crate::clients::population::{Population, Setup};
 use crate::history::History;
-use api::TripStatus::{self, Completed, DriverArrived, InProgress};
+use api::TripStatus::{self, Completed, DriverArrived, DriverAssigned, InProgress};
 use api::client::{NoResponse, Store, Stream, Transport};
 use axum::body::Bytes;
 use axum::http::{Request, Response};
@@ -36,6 +36,10 @@ struct Stub(Mutex<BTreeMap<TripId, Trip>>);
 impl Stub {
     /// Returns `None` to refuse the request.
     fn respond(&self, path: &str) -> Option<Value> {
+        if path.ends_with("/backup") {
+            // The phone keeps its first copies.
+            return Some(json!({ "set": {}, "delete": [], "get": [] }));
+        }
         let mut trips = self.0.lock();
         let Some(path) = path.strip_prefix("/v1/trips/") else {
             let open = trips.values().find(|trip| !trip.status.is_over());
@@ -47,6 +51,8 @@ impl Stub {
         let trip = trips.get_mut(&id.parse().unwrap())?;
         trip.status = match (trip.status, step) {
             (status, "") => status,
+            (DriverAssigned, "arrive") => DriverArrived,
+            (DriverAssigned, "start") => panic!("a node accepts this, and the arrival stays lost"),
             (DriverArrived, "start") => InProgress,
             (InProgress, "end") | (Completed, "cash") => Completed,
             _ => return None,
@@ -104,8 +110,7 @@ async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&Me))
         routes: Routes::straight(10.0, 1.0),
         try_ms: 10_000,
         provider: None,
-        // The phone exchanges nothing, and so keeps its first copies.
-        loses_region: false,
+        loses_region: true,
     })
     .unwrap();
     let first = &trips[0];
@@ -153,6 +158,11 @@ async fn an_end_is_repeated_although_the_report_of_cash_was_under_way() {
 async fn an_end_is_repeated_although_the_car_serves_another_trip() {
     let trips = [trip(1, InProgress, "CARD"), trip(2, InProgress, "CARD")];
     all_end_in_the_next_region(&trips, |_| {}).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_arrival_is_repeated_before_the_start() {
+    all_end_in_the_next_region(&[trip(1, DriverAssigned, "CARD")], |_| {}).await;
 }
 
 #[tokio::test(start_paused = true)]

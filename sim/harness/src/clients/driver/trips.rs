@@ -29,7 +29,7 @@ const TOO_EARLY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) enum Missed {
     /// The trip cannot go on: it was cancelled or refused, or its state is unknown.
     Over,
-    /// The itinerary has changed on the way.
+    /// The itinerary or the region has changed on the way.
     Rerouted,
     /// Another trip must end first.
     TooEarly,
@@ -54,7 +54,7 @@ pub(in crate::clients::driver) async fn hold(
             }
             let Some(mut trip) = next(&me, &mut trips) else { break };
             me.set_current(Some(trip.trip_id));
-            match Box::pin(serve(&context, &me, &mut trip, &mut rng)).await {
+            match Box::pin(serve(&context, &me, &mut trip, region, &mut rng)).await {
                 Ok(()) if trip.status == TripStatus::Completed => context.counters.completed.up(),
                 Ok(()) | Err(Missed::Rerouted) => trips.insert(0, trip),
                 Err(Missed::TooEarly) => {
@@ -91,11 +91,12 @@ const fn is_fetching(trip: &Trip) -> bool {
 }
 
 /// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be further along. Steps
-/// that are done are not repeated.
+/// that are done are not repeated. `region` is the one that the trip's status comes from.
 async fn serve(
     context: &ClientContext,
     me: &Me,
     trip: &mut Trip,
+    region: u16,
     rng: &mut SeededRng,
 ) -> Result<(), Missed> {
     let (Ok(pickup), Ok(destination)) = (trip.pickup.at.point(), trip.destination.at.point())
@@ -123,7 +124,14 @@ async fn serve(
     }
     stay(context, me, id, 1, rng).await?;
     rest(context, me, id, context.habits.boarding_ms).await?;
-    step(context, me, id, Step::Start, rng).await?;
+    tokio::select! {
+        biased;
+        // The next region would accept the start even if it lacks the arrival, which would stay lost.
+        () = context.region.other_than(region), if context.exchanges.is_some() => {
+            return Err(Missed::Rerouted);
+        }
+        started = step(context, me, id, Step::Start, rng) => started?,
+    }
     trip.status = TripStatus::InProgress;
     Ok(())
 }
