@@ -17,7 +17,9 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("fuzz", &[], &[]),
     ("proto", &[], &["fuzz", "samples"]),
     ("samples", &["proto"], &[]),
-    ("api", &["proto"], &["fuzz"]),
+    ("workspace-hack", &["proto"], &[]),
+    ("testkit", &["proto"], &[]),
+    ("api", &["proto"], &["api", "fuzz"]),
     ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
     ("base2histogram", &[], &[]),
     ("membership", &["proto"], &["fuzz"]),
@@ -26,7 +28,7 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     (
         "node",
         &["actors", "api", "connectors", "ledger", "membership", "proto", "roads"],
-        &["fuzz", "samples"],
+        &["fuzz", "samples", "testkit"],
     ),
     ("roads", &["proto"], &["fuzz"]),
     ("sim-harness", &["api", "proto", "roads"], &["connectors", "node"]),
@@ -50,7 +52,7 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
             "sim-harness",
             "sim-matching",
         ],
-        &[],
+        &["testkit"],
     ),
 ];
 
@@ -237,7 +239,8 @@ fn arrows_between_crates_point_inward() {
         for dependency in package["dependencies"].as_array().unwrap() {
             let on = text(dependency, "name");
             let dev = text(dependency, "kind") == "dev";
-            if ours.contains(on) && !shipped.contains(&on) && !(dev && tested.contains(&on)) {
+            let for_tests = dev && (tested.contains(&on) || on == "workspace-hack");
+            if ours.contains(on) && !shipped.contains(&on) && !for_tests {
                 let tests = if dev { " in its tests" } else { "" };
                 wrong.push(format!("{name} must not depend on {on}{tests}"));
             }

@@ -275,11 +275,16 @@ impl Default for Timers {
     /// A dead leader is replaced in under a second. No follower starts an election while its leader
     /// stalls for less than 150 ms.
     fn default() -> Self {
-        Self { heartbeat_ms: 75, election_ms: (300, 500) }
+        Self::with_election_timeout(300)
     }
 }
 
 impl Timers {
+    /// Returns timers whose election timeout is between `min_ms` and five thirds of it.
+    pub const fn with_election_timeout(min_ms: u64) -> Self {
+        Self { heartbeat_ms: 75, election_ms: (min_ms, min_ms * 5 / 3) }
+    }
+
     /// A leader that no quorum has responded to for this long is without quorum, and may have been
     /// replaced.
     pub(crate) const fn quorum_timeout_ms(self) -> u64 {

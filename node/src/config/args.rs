@@ -11,7 +11,7 @@ use crate::net::tls::TlsFiles;
 use actors::seeded_bugs::SeededBugs;
 use connectors::secret::Secret;
 use ipnet::IpNet;
-use ledger::replicated::SeededBugs as LedgerBugs;
+use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::Address;
 use proto::RegionId;
 use proto::Tenancy;
@@ -61,6 +61,12 @@ pub(super) struct Flags {
     /// does not wait, which is only safe in tests.
     #[arg(long, env = "HANSOM_BOOTSTRAP_WAIT_MS", default_value_t = 3_000, value_name = "MS")]
     bootstrap_wait_ms: u64,
+
+    /// Shortest time without a leader after which a replica starts an election, in milliseconds, from
+    /// 300 to 1500. Raise it on all nodes if slow machines cause needless elections. Replacing a dead
+    /// leader then takes longer in proportion.
+    #[arg(long, env = "HANSOM_ELECTION_TIMEOUT_MS", default_value_t = Timers::default().election_ms.0, value_name = "MS", value_parser = clap::value_parser!(u64).range(300..=1_500))]
+    election_timeout_ms: u64,
 
     /// Name of the cluster. Nodes with different names do not communicate.
     #[arg(long, env = "HANSOM_CLUSTER", default_value = "hansom", value_name = "NAME")]
@@ -395,6 +401,7 @@ impl Flags {
             seeds,
             no_bootstrap: self.no_bootstrap,
             bootstrap_wait_ms: self.bootstrap_wait_ms,
+            timers: Timers::with_election_timeout(self.election_timeout_ms),
             partitions: self.partitions,
             keys,
             key_is_public,

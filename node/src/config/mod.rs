@@ -33,8 +33,8 @@ use crate::config::log::LogFormat;
 use crate::config::policy_document::PolicyBody;
 use crate::net::tls::TlsFiles;
 use actors::seeded_bugs::SeededBugs;
-use ledger::replicated::SeededBugs as LedgerBugs;
 use ledger::replicated::bootstrap::{ClusterId, Layout};
+use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::{Address, SplitTable};
 use proto::RegionId;
 use proto::Tenancy;
@@ -87,6 +87,8 @@ pub struct Config {
     pub no_bootstrap: bool,
     /// How long an empty seed waits for a call from a cluster that exists, in milliseconds.
     pub bootstrap_wait_ms: u64,
+    /// Raft heartbeat interval and election timeouts.
+    pub timers: Timers,
     /// `None` if the flag is not given. Then the node takes the value of its cluster.
     pub partitions: Option<u16>,
     /// The same for the number of nodes that store each partition.

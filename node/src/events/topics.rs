@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn the_document_has_each_type_that_a_webhook_names() {
-        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
+        let document = crate::http::openapi::committed_document();
         assert_eq!(document["webhooks"].as_object().unwrap().len(), TOPICS.len());
         let mut targets = BTreeSet::new();
         references(&document["webhooks"], &mut targets);

@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn apps_may_send_each_header_of_the_document() {
-        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
+        let document = crate::http::openapi::committed_document();
         let paths = document["paths"].as_object().unwrap().values();
         let operations = paths.flat_map(|path| path.as_object().unwrap().values());
         let parameters = operations.filter_map(|it| it["parameters"].as_array()).flatten();

@@ -15,6 +15,7 @@
 
 pub(crate) mod app_version;
 pub(crate) mod cors;
+pub(crate) mod endpoint;
 pub(crate) mod etag;
 pub(crate) mod extractors;
 pub(crate) mod foreign;

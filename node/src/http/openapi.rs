@@ -212,3 +212,10 @@ endpoints! {
     Sinks: SinkNotFound;
     Regions: DocumentNotFound;
 }
+
+/// Returns `api/fixtures/openapi.json`, which `node/tests/it/openapi.rs` keeps equal to the generated
+/// document. A unit test that generated the document would compile every handler a second time.
+#[cfg(test)]
+pub(crate) fn committed_document() -> serde_json::Value {
+    serde_json::from_str(include_str!("../../../api/fixtures/openapi.json")).unwrap()
+}

@@ -95,23 +95,6 @@ pub(crate) struct Messages;
 #[cfg(test)]
 mod tests {
     use actors::notifications::Message;
-    use std::path::Path;
-
-    /// Compares the document with the committed one, so that no field changes unnoticed: servers
-    /// and clients share their types, and would change together.
-    #[test]
-    fn the_document_is_the_frozen_one() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../api/fixtures/openapi.json");
-        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
-        let document = format!("{document:#}\n");
-        if std::env::var_os("UPDATE_FIXTURES").is_some() {
-            std::fs::write(&path, &document).unwrap();
-        }
-        let frozen = std::fs::read_to_string(&path).unwrap();
-        let differs = (1..).zip(document.lines().zip(frozen.lines())).find(|(_, (a, b))| a != b);
-        assert_eq!(differs, None, "UPDATE_FIXTURES=1 writes the new document");
-        assert!(document == frozen, "one document is longer; UPDATE_FIXTURES=1 writes the new one");
-    }
 
     #[test]
     fn the_document_names_each_push() {
@@ -125,7 +108,7 @@ mod tests {
             "delivery_code",
             "invitation",
         ];
-        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
+        let document = crate::http::openapi::committed_document();
         let told = ["riders", "drivers"].map(|people| {
             let path = format!("/v1/{people}/{{id}}/devices/{{device}}");
             document["paths"][path]["put"]["description"].as_str().unwrap().to_owned()
@@ -138,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_reader_of_a_ride_can_name_the_party_to_act_for() {
-        let document = serde_json::to_value(crate::startup::routes::document()).unwrap();
+        let document = crate::http::openapi::committed_document();
         let either = ["X-User-ID", "X-Driver-ID"];
         for (path, headers) in [
             ("/v1/bookings/{id}", &either[..]),

@@ -170,6 +170,7 @@ pub(super) async fn open_ledger(
     let mut settings = Settings { zone, grace_ms: config.replace_after_ms, ..Settings::default() };
     settings.seed = rng.random();
     settings.pace = pace;
+    settings.timers = config.timers;
     settings.seeded_bugs = config.ledger_bugs;
     let view = membership.watch();
     let (seeded_bugs, tenancy) = (config.seeded_bugs, config.tenancy);

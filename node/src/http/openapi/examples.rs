@@ -1,6 +1,6 @@
 //! Adds the examples in `examples.json` to the OpenAPI document. The file has one exchange for each
 //! operation and each webhook, by `operationId`. They were taken from real nodes, and are edited by
-//! hand. `tests/processes/document.rs` checks that none is missing, and that each fits its schema.
+//! hand. `node/tests/it/openapi.rs` checks that none is missing, and that each fits its schema.
 
 use super::formats::operations;
 use serde::Deserialize;

@@ -137,13 +137,13 @@ fn of_schema(schema: &mut RefOr<Schema>, ids: &Ids) {
 
 #[cfg(test)]
 mod tests {
-    use crate::startup::routes::document;
+    use crate::http::openapi::committed_document;
     use serde_json::Value;
     use std::collections::BTreeSet;
 
     #[test]
     fn the_document_has_each_operation_once_and_the_words_of_each_status() {
-        let document = serde_json::to_value(document()).unwrap();
+        let document = committed_document();
         let mut ids = BTreeSet::new();
         for (path, methods) in document["paths"].as_object().unwrap() {
             for operation in methods.as_object().unwrap().values() {
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn each_enum_explains_its_values() {
-        let document = serde_json::to_value(document()).unwrap();
+        let document = committed_document();
         for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
             let text = schema["description"].as_str().unwrap_or_default();
             for value in schema["enum"].as_array().into_iter().flatten() {
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn a_field_whose_description_lists_values_has_an_enum_and_each_id_has_a_pattern() {
-        let document = serde_json::to_value(document()).unwrap();
+        let document = committed_document();
         let mut wrong = BTreeSet::new();
         for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
             for_texts(schema, &mut |field, text| {

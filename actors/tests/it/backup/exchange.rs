@@ -1,6 +1,6 @@
 //! The phone, and the leader that responds to it.
 
-use crate::Model;
+use super::Model;
 use actors::backup::{OnPhone, RegionTrip, Step, decide, driver_copy, ride_copy};
 use proto::record::backup::{Backup, BackupKey, BackupOrders, Version};
 use proto::record::command::{Command, Entity};

@@ -2,7 +2,6 @@
 //! After each of them, the accounts are balanced, and what is receivable equals what is unpaid:
 //! `check_invariants` asserts both. At the end, the accounts must match what the commands did, and
 //! the driver must have what their past trips earned.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::machine::{Machine, system};
 use actors::payments::accounts::{merge, of_release};

@@ -1,6 +1,5 @@
 //! Compares matching with naive oracles. The cores of several bookings and drivers run in one small
 //! loop, without network or actors. A linear scan computes the expected result.
-#![expect(clippy::unwrap_used, reason = "a loop that lost a participant must fail the test")]
 
 use actors::geo;
 use actors::matching::claim::{self, Claim, Claims};

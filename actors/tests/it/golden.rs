@@ -1,11 +1,8 @@
 //! Golden scripts: the first test of the cores. The file name states the behaviour that the script
 //! proves. Lines that begin with `> ` are input, lines that begin with `#` are comments, and all
 //! other lines are output. Run with `UPDATE_GOLDEN=1` to rewrite the files, then review the diff.
-#![expect(clippy::unwrap_used, reason = "an unreadable script must fail its test")]
 
-mod script;
-
-use script::{backup, dispatch, incident, machine, notification, payment, safety, table};
+use crate::script::{backup, dispatch, incident, machine, notification, payment, safety, table};
 use std::fs;
 use std::path::Path;
 

@@ -1,6 +1,5 @@
 //! The daybook of one partition: each ended booking has one row, rows never change, and they agree with
 //! the accounts. A driver's history ends at their balance.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::machine::{Machine, system};
 use actors::payments::daybook::Sums;

@@ -1,6 +1,5 @@
 //! Bookings that move to the archive: when they move, what is stored of them, and that a command
 //! gets the same response before and after.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::machine::idempotency::RESPONSES_MAX;
 use actors::machine::{Machine, system};

@@ -1,7 +1,7 @@
 //! Properties of versions and joins. Three regions move one trip, and phones carry its versions
 //! from one region to another: late, repeatedly, in any order, or never.
 
-use crate::region::Region;
+use super::region::Region;
 use actors::backup::{Which, join};
 use actors::rides::trip::{self, Mover, Stamp};
 use actors::seeded_bugs::SeededBugs;

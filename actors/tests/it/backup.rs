@@ -10,7 +10,6 @@
 //! * B4: a key of the phone names one history of a trip.
 //!
 //! A request that was lost does not arrive later, because nodes give it a few seconds.
-#![expect(clippy::unwrap_used, reason = "a record that cannot be read must fail the test")]
 
 mod exchange;
 mod join;

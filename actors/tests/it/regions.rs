@@ -1,6 +1,5 @@
 //! One partition in each of three regions. Whatever changes they make, and in whatever order their copies
 //! arrive, they end with the same people.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::machine::{Machine, system};
 use actors::people::erasure::TOMBSTONE_MS;

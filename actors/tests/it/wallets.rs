@@ -1,6 +1,5 @@
 //! Wallets and split fares in one machine that plays all partitions. It checks after each command that the
 //! accounts sum to 0, and that `wallets` equals the riders' balances.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::backup::ride_copy;
 use actors::machine::{Machine, system};

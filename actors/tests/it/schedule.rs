@@ -1,5 +1,4 @@
 //! Bookings for later, in the replicated machine.
-#![expect(clippy::unwrap_used, reason = "a record that cannot be read must fail the test")]
 
 use actors::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};

@@ -1,5 +1,4 @@
 //! Lists of live records: the filters, and that pages have each record once.
-#![expect(clippy::unwrap_used, reason = "an unreadable record must fail the test")]
 
 use actors::admin::desk;
 use actors::admin::listing::{READ_MAX, first_key, page};

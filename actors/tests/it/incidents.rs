@@ -1,6 +1,5 @@
 //! Nodes merge what they know of an incident by union. Whatever the order in which entries arrive,
 //! and however often, nodes with the same entries have the same summary.
-#![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 use actors::sos::incident::retention::{deleted, outline, without_details};
 use actors::sos::incident::{State, add, state, tasks};

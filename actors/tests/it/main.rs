@@ -1,0 +1,15 @@
+//! Golden scripts and property tests for the pure rules. They are one program, so that they are linked once.
+#![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
+
+mod backup;
+mod daybook;
+mod golden;
+mod history;
+mod incidents;
+mod lists;
+mod matching;
+mod payments;
+mod regions;
+mod schedule;
+mod script;
+mod wallets;
