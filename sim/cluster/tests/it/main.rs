@@ -4,11 +4,12 @@
 //!
 //! * `SIM_SEED=7 cargo t-sim --test it` runs that one seed.
 //! * `SIM_SEEDS=100 ...` runs that many.
-//! * `SIM_FULL=1 ...` runs all seeds that once found a bug, as `.ci/run --full` does.
+//! * `HANSOM_FULL=1 ...` runs all seeds that once found a bug, as `.ci/run --full` does.
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
 mod budget;
+mod expiry;
 mod live_map;
 mod outside;
 mod races;
@@ -35,7 +36,7 @@ const SEEDS: u64 = 8;
 const BOOTSTRAPS: u64 = 12;
 /// Number of runs with adversaries in CI. `cargo sim --adversaries` runs more.
 const ADVERSARIES: u64 = 3;
-/// How many of [`FOUND`] are run without `SIM_FULL=1`.
+/// How many of [`FOUND`] are run without `HANSOM_FULL=1`.
 const FOUND_IN_THE_GATE: usize = 12;
 /// Simulation runs that once found a bug, and which. Seeds 87, 129, 142, 145 and 221 also found
 /// one.
@@ -194,7 +195,7 @@ fn a_node_whose_disk_fails_stops_itself() {
 #[test]
 fn runs_that_found_something_find_it_no_more() {
     let requested = number("SIM_SEED").is_some() || number("SIM_SEEDS").is_some();
-    let count = if number("SIM_FULL").is_some() { FOUND.len() } else { FOUND_IN_THE_GATE };
+    let count = if number("HANSOM_FULL").is_some() { FOUND.len() } else { FOUND_IN_THE_GATE };
     let found = FOUND.iter().take(count).map(|(seed, _)| *seed).collect();
     let chosen = if requested { seeds(SEEDS) } else { found };
     for seed in chosen {

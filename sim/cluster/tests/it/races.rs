@@ -243,6 +243,10 @@ fn race_a_driver_and_rider_cancel_at_once_and_one_cancel_counts() {
         let old = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
         let by = if by_driver { "DRIVER" } else { "RIDER" };
         assert_eq!((&old["status"], &old["cancelled_by"]), (&json!("CANCELLED"), &json!(by)));
+        if let Some(next) = now["replaced_by"].as_str() {
+            let next = settled("reading", town.rider.get(&format!("/v1/bookings/{next}")).await);
+            assert_eq!(next["replaces"], booking);
+        }
         town.rest().await;
         (town, (told(&driver), told(&rider)))
     });
@@ -299,6 +303,9 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
         assert_eq!(now["odometer_km"], if one.is_ok() { 1.0 } else { 2.0 }, "{now}");
         let winner = one.as_ref().or(two.as_ref()).expect("one request succeeded");
         assert_eq!(now["fare"], winner["fare"], "the trip has the fare that the response showed");
+        let receipt =
+            settled("reading", town.rider.get(&format!("/v1/trips/{trip}/receipt")).await);
+        assert_eq!(receipt["total_minor"], now["fare"]["total_minor"], "{receipt}");
         town.rest().await;
         (town, (told(&one), told(&two)))
     });
@@ -414,6 +421,7 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
                     (&now["status"], &known["current_trip_id"]),
                     (&json!("ASSIGNED"), &trip["trip_id"])
                 );
+                assert_eq!(now["trip_id"], trip["trip_id"]);
                 let cancel = format!("/v1/trips/{}/cancel", text(trip, "trip_id"));
                 settled("cancelling", town.rider.post(&cancel, json!({})).await);
                 "assigned"
@@ -423,6 +431,7 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
                     (&now["status"], &known["current_trip_id"]),
                     (&json!("PENDING"), &Value::Null)
                 );
+                assert_eq!(now["trip_id"], Value::Null);
                 "still looking"
             }
         };
