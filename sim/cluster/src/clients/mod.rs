@@ -18,7 +18,7 @@ pub mod write_probe;
 
 use crate::clients::incidents::Emergencies;
 use crate::clients::office::Office;
-use crate::clients::people::{drive, ride};
+use crate::clients::people::{drive, ride, ride_from_outskirts};
 use crate::clients::phone::{Lines, Party, Phone, Refused, Rules, get_once};
 use crate::invariants::Violation;
 use crate::invariants::converged::{self, Unrest};
@@ -342,7 +342,13 @@ impl City {
             Some(operators) => Some(operators.await?),
             None => None,
         };
-        self.come_to_rest().await;
+        self.rested.set(self.come_to_rest().await);
+        if self.workload == Workload::Chaotic && self.rested.get().is_some() {
+            // Two riders, because one in five cancels.
+            let ride = |name| Box::pin(ride_from_outskirts(&self, name));
+            tokio::join!(ride("far rider 0"), ride("far rider 1"));
+            self.come_to_rest().await;
+        }
         drivers.iter().for_each(JoinHandle::abort);
         let at_end = self.people.read_back().await;
         if self.plan.office {
@@ -390,19 +396,19 @@ impl City {
         }
     }
 
-    /// Waits until nothing is pending. Reports what still is when the time is over.
-    async fn come_to_rest(&self) {
+    /// Waits until nothing is pending, and returns the time since the end of all faults. Reports what is
+    /// still pending when the time is over.
+    async fn come_to_rest(&self) -> Option<Duration> {
         let mut phone = self.phone("inspector");
         let until = self.deadline().max(libc_overrides::now() + converged::CLEARED);
         loop {
             let unrest = self.unrest(&mut phone).await;
             if unrest.is_none() {
-                self.rested.set(Some(libc_overrides::now().saturating_sub(self.plan.heal)));
-                return;
+                return Some(libc_overrides::now().saturating_sub(self.plan.heal));
             }
             if libc_overrides::now() >= until {
                 self.violations.borrow_mut().extend(converged::check(&unrest));
-                return;
+                return None;
             }
             sleep(LOOK_EVERY).await;
         }

@@ -40,9 +40,8 @@ pub struct Traffic {
 #[derive(Debug, Clone, Default)]
 pub struct ClientNetwork {
     pub traffic: Arc<Mutex<Traffic>>,
-    /// Set for honest riders and drivers, who may get few refusals. It says whether drivers may
-    /// accept next rides.
-    pub honest: Option<bool>,
+    /// Set for honest riders and drivers, who may get few refusals.
+    pub honest: bool,
 }
 
 impl ClientNetwork {
@@ -61,8 +60,8 @@ impl ClientNetwork {
         let said = responses::said(&name, response.status().as_u16(), &problem);
         let said = said.map_err(|odd| traffic.violations.push(odd)).unwrap_or(Said::Retry);
         traffic.ok += u64::from(said == Said::Ok);
-        if let (Said::Rejected, Some(next_rides), Some(path)) = (said, self.honest, path) {
-            let odd = responses::of_honest_client(&path, &problem, next_rides, traffic.have_moved);
+        if let (Said::Rejected, true, Some(path)) = (said, self.honest, path) {
+            let odd = responses::of_honest_client(&path, &problem, traffic.have_moved);
             traffic.violations.extend(odd);
         }
         Ok((response, said))

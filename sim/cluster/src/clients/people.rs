@@ -8,10 +8,12 @@ use super::wallets;
 use super::{CORNER, City, Workload, id, settled};
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
+use crate::world::libc_overrides;
 use crate::world::nodes::Cluster;
 use proto::record::payments::{ON_ACCOUNT, WALLET};
 use proto::{DriverId, Point, RiderId};
 use serde_json::json;
+use sim_harness::checker::liveness::RECOVERY_MS;
 use sim_harness::city::Request;
 use sim_harness::city::pace::CityMs;
 use sim_harness::city::travel::Routes;
@@ -32,6 +34,10 @@ pub const RIDES: usize = 2;
 /// In one of this many runs with faults, drivers are slow. A cluster that takes busy drivers for free
 /// ones then has time to show it.
 const SLOW_IN: u64 = 5;
+
+/// How far north of [`CORNER`] the outskirts begin and end, in degrees: 2.0 to 3.9 km. By the default
+/// policy's estimate, that is 6 to 16 minutes from every place in town.
+const OUTSKIRTS: (f64, f64) = (0.018, 0.035);
 
 /// The extra that drivers may add where riders pay.
 const TOLL: &str = "Toll";
@@ -85,7 +91,7 @@ pub(super) fn population(
     let setup = Setup {
         seed,
         addresses: lines.addresses.clone(),
-        network: Arc::new(ClientNetwork { honest: Some(plan.nexts), ..lines.network.clone() }),
+        network: Arc::new(ClientNetwork { honest: true, ..lines.network.clone() }),
         clock: Arc::new(TrueClock),
         history,
         counters,
@@ -149,6 +155,22 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
     while let Some(ended) = tasks.join_next().await {
         ended.expect("no task of a driver panics");
     }
+}
+
+/// Runs a rider who books once from the outskirts, when the cluster has recovered from all faults. All
+/// cars are free and far away then, which is the test of [`sim_harness::checker::liveness`].
+pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
+    let body = json!({ "name": name, "external_id": name });
+    let me: RiderId =
+        id(&city.register(&mut city.phone(name), "/v1/riders", body).await, "rider_id");
+    let mut rng = SeededRng::of(city.seed, name);
+    city.people.save_card(me, &mut rng).await.expect("a card is saved");
+    let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
+    sleep(recovered.saturating_sub(libc_overrides::now()) + rng.ms(10..200)).await;
+    let dropoff = point(&mut rng);
+    let lat = CORNER.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
+    let pickup = Point::from_degrees(lat, dropoff.lng()).expect("a place on earth");
+    city.people.ride(me, Request { at: CityMs(0), pickup, dropoff }, rng).await;
 }
 
 /// Runs a rider until the city closes. In a quiet city, until their last booking ends.

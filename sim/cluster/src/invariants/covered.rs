@@ -4,6 +4,7 @@
 
 use crate::plan::fault::Kind;
 use serde::{Deserialize, Serialize};
+use sim_harness::checker::liveness::Coverage;
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
@@ -47,6 +48,8 @@ pub struct Done {
     pub bookings: usize,
     /// Bookings that ended in a ride.
     pub carried: usize,
+    /// Bookings that the liveness invariant covered.
+    pub liveness: Coverage,
     /// Trips that a better driver took over before the pickup.
     pub changed: usize,
     /// Trips that their drivers had accepted during another.
@@ -109,6 +112,9 @@ pub fn check(faults: &[Happened], done: Done) -> Vec<String> {
     if done.bookings < BOOKINGS_MIN {
         invalid.push(format!("only {} bookings were made", done.bookings));
     }
+    if done.liveness.checked == 0 {
+        invalid.push("no booking had a free car outside of faults".into());
+    }
     invalid
 }
 
@@ -138,6 +144,7 @@ mod tests {
         unsettled: 1,
         bookings: 20,
         carried: 12,
+        liveness: Coverage { checked: 2, excluded: 5, late: 0 },
         changed: 0,
         nexts: 0,
         joined: 0,
@@ -156,7 +163,7 @@ mod tests {
         assert_eq!(check(&[fault(None, 0, true)], BUSY).len(), 1);
         assert_eq!(check(&[fault(Some(5), 0, true)], BUSY).len(), 1);
         assert_eq!(check(&good, Done { unsettled: 50, ..BUSY }).len(), 1);
-        assert_eq!(check(&good, Done::default()).len(), 2);
+        assert_eq!(check(&good, Done::default()).len(), 3);
         let lost = [Happened { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
         assert_eq!(check(&lost, BUSY).len(), 1);
         assert_eq!(check(&lost, Done { restored: 1, ..BUSY }), [""; 0]);

@@ -33,12 +33,7 @@ pub fn said(request: &str, status: u16, body: &Value) -> Result<Said, Violation>
 
 /// Checks the refusal of a `POST` by an honest rider or driver. It must say that the request came too
 /// late, or that the price or a debt needs the rider's attention.
-pub fn of_honest_client(
-    path: &str,
-    problem: &Value,
-    next_rides: bool,
-    moved: bool,
-) -> Option<Violation> {
+pub fn of_honest_client(path: &str, problem: &Value, moved: bool) -> Option<Violation> {
     const LATE: [&str; 4] = ["OFFER_EXPIRED", "OFFER_TAKEN", "BOOKING_ENDED", "TRIP_CANCELLED"];
     const LOST: [&str; 3] = ["BOOKING_NOT_FOUND", "OFFER_NOT_FOUND", "TRIP_NOT_FOUND"];
     let code = problem["code"].as_str().unwrap_or_default();
@@ -59,7 +54,7 @@ pub fn of_honest_client(
         "accept" if code == "DRIVER_BUSY" => true,
         // The start was lost with the region before the phone had its copy. The driver repeats it.
         "end" if moved && code == "TRIP_NOT_STARTED" => true,
-        "arrive" if next_rides && code == "EARLIER_TRIP_OPEN" => true,
+        "arrive" if code == "EARLIER_TRIP_OPEN" => true,
         "accept" | "decline" | "arrive" | "start" | "end" | "cancel" | "online" => {
             LATE.contains(&code)
         }

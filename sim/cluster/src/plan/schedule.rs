@@ -33,20 +33,21 @@ pub const RUSH_DRIVERS: usize = 12;
 const FIRST_MS: std::ops::Range<u64> = 2_500..5_000;
 /// When all faults end, in milliseconds.
 const HEAL_MS: u64 = 45_000;
-/// When the run must be over, in milliseconds.
-const END_MS: u64 = 60_000;
+/// When the run must be over, in milliseconds. The last riders book 15 s after the faults.
+const END_MS: u64 = 80_000;
 /// The same times in a rush hour, which begins without faults.
 const RUSH_FIRST_MS: std::ops::Range<u64> = 7_000..9_000;
 const RUSH_HEAL_MS: u64 = 22_000;
+const RUSH_END_MS: u64 = 60_000;
 /// Pause between two faults, in milliseconds. Most faults overlap with the next. After a long pause
 /// a fault is alone, so that the invariants of a quiet cluster can be checked.
 const GAP_MS: std::ops::Range<u64> = 300..3_000;
 const LONG_GAP_MS: std::ops::Range<u64> = 5_000..9_000;
 /// Percentage of long pauses.
 const LONG_GAPS: u32 = 15;
-/// In one of this many runs, bookings may change to a better driver.
+/// In one of this many runs, bookings often change to a better driver.
 const CHANGES_IN: u64 = 4;
-/// Seeds modulo 32 of the runs in which drivers may accept their next ride during another. Some
+/// Seeds modulo 32 of the runs in which drivers often accept their next ride during another. Some
 /// of them have clock jumps, and others have none. None of them is a seed that once found a
 /// bug.
 const NEXTS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
@@ -100,9 +101,9 @@ pub struct Schedule {
     pub riders: usize,
     /// Number of drivers, fewer than the riders need.
     pub drivers: usize,
-    /// Whether bookings may change to a better driver before the pickup.
+    /// Whether bookings often change to a better driver before the pickup.
     pub changes: bool,
-    /// Whether drivers may accept their next ride during another.
+    /// Whether drivers often accept their next ride during another.
     pub nexts: bool,
     /// Whether most riders share a car.
     pub shares: bool,
@@ -261,7 +262,7 @@ impl Schedule {
             map: false,
             faults,
             heal: Duration::from_millis(RUSH_HEAL_MS),
-            end: Duration::from_millis(END_MS),
+            end: Duration::from_millis(RUSH_END_MS),
         }
     }
 
@@ -376,9 +377,9 @@ impl fmt::Display for Schedule {
             self;
         let cities = if *office { "two cities" } else { "one city" };
         let may = match (self.changes, self.nexts) {
-            (true, _) => "bookings may change drivers",
-            (false, true) => "drivers may accept a next ride",
-            (false, false) => "each booking keeps its driver",
+            (true, _) => "bookings often change drivers",
+            (false, true) => "drivers often accept a next ride",
+            (false, false) => "the usual dispatch",
         };
         let shares = if self.shares { ", riders share cars" } else { "" };
         let pays = if self.pays { ", riders pay by card" } else { "" };

@@ -32,7 +32,7 @@ pub struct SeededBug {
 }
 
 /// All bugs.
-pub const ALL: [SeededBug; 34] = [
+pub const ALL: [SeededBug; 35] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -46,6 +46,7 @@ pub const ALL: [SeededBug; 34] = [
     bug("hold-ignores-room", "a shared ride counts as one seat whatever it needs", &[]),
     bug("next-starts-early", "a next ride can begin during the trip before it", &[]),
     bug("private-ride-shared", "a private ride is matched like a shared one", &[]),
+    bug("short-pickup-cap", "no car is sent from more than five minutes away", &[]),
     bug("read-without-barrier", "a former leader still serves reads", CUTS),
     bug("hash-order", "a booking's offers are stored in hash order", &[]),
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),

@@ -24,7 +24,9 @@ use node::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
+use sim_harness::checker::liveness::{self, Coverage, Limits};
 use sim_harness::checker::{self, check};
+use sim_harness::city::travel::Routes;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Once, OnceLock};
@@ -49,6 +51,21 @@ const SHORT_TIMEOUTS: &[&str] = &[
     "4000",
 ];
 
+/// What the default policy with [`SHORT_TIMEOUTS`] promises a searching booking.
+fn limits() -> Limits {
+    Limits {
+        within_ms: liveness::OFFER_WITHIN_MS,
+        routes: Routes::straight(6.0, 1.3),
+        reach_ms: 1_200_000,
+        idle_ms: 2_000,
+        // A booking expires too soon to wait for the end of a ride.
+        ending_ms: 0,
+        offer_ttl_ms: 2_500,
+        backoff_ms: 2_000,
+        offers_per_minute_max: 0,
+    }
+}
+
 /// Node flags that make bookings search often for a better driver, accept small gains, and give up
 /// their current driver.
 const CHANGING: &[&str] = &[
@@ -63,6 +80,9 @@ const CHANGING: &[&str] = &[
 /// Node flags for next rides. Drivers cross the city in seconds, so that rides end soon.
 const NEXT: &[&str] = &[
     "--set=policy.next_within_ms=2000",
+    "--set=policy.next_gain_ms=0",
+    // Most riders wait, and a crowded place has no next rides.
+    "--set=policy.crowded_pct=0",
     "--set=policy.next_patience_ms=3000",
     "--set=policy.speed_cms=200000",
 ];
@@ -373,6 +393,16 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
             )
         });
     }
+    let (liveness, not_offered) = match job.workload {
+        Workload::Quiet | Workload::Rush => (Coverage::default(), Vec::new()),
+        Workload::Chaotic => {
+            // No pause between two faults is as long as the recovery from one.
+            let heal_ms = u64::try_from(job.plan.heal.as_millis()).unwrap_or(u64::MAX);
+            let faults = faults.iter().filter_map(|fault| Some(fault.at_ms?..heal_ms));
+            liveness::check(&seen, &at_end, &limits(), faults.map(liveness::with_recovery))
+        }
+    };
+    checked.extend(not_offered);
     violations.extend(checked.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
     violations.extend(unequal);
     violations.sort_unstable();
@@ -387,6 +417,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
         unsettled: lines.unsettled.borrow().len() as u64,
         bookings: at_end.bookings.len(),
         carried: carried.count(),
+        liveness,
         changed: at_end.trips.values().filter(|t| t.is().is_some_and(|t| t.reassigned)).count(),
         joined: usize::try_from(city.counters.joined_rides.get()).unwrap_or(usize::MAX),
         nexts: usize::try_from(city.counters.next_rides.get()).unwrap_or(usize::MAX),

@@ -5,6 +5,7 @@ use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
+use sim_harness::checker::liveness::Coverage;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -95,6 +96,8 @@ pub struct Figures {
     pub bookings: usize,
     /// Number of bookings that ended in a ride.
     pub carried: usize,
+    /// Bookings that the liveness invariant covered.
+    pub liveness: Coverage,
     /// Trips that a better driver took over before the pickup.
     pub changed: usize,
     /// Trips that their drivers had accepted during another.
@@ -202,6 +205,7 @@ impl Figures {
         self.unsettled += done.unsettled;
         self.bookings += done.bookings;
         self.carried += done.carried;
+        self.liveness += done.liveness;
         self.changed += done.changed;
         self.nexts += done.nexts;
         self.joined += done.joined;
@@ -295,6 +299,10 @@ impl Figures {
                 self.bookings, self.carried, self.changed, self.nexts, self.joined
             ),
         );
+        if self.liveness != Coverage::default() {
+            let [name, value] = self.liveness.row();
+            row(&name, value);
+        }
         if self.edits > 0 {
             let value = format!("{} changes of prices, {} offers", self.edits, self.chosen);
             row("operators", value);

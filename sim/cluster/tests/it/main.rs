@@ -9,6 +9,7 @@
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
 mod budget;
+mod defaults;
 mod expiry;
 mod live_map;
 mod outside;
@@ -203,6 +204,7 @@ fn runs_that_found_something_find_it_no_more() {
         let was = FOUND.iter().find(|(known, _)| *known == seed).map_or("", |(_, was)| was);
         println!("seed {seed}: {} {was}", run.summary());
         check(seed, &run, Workload::Chaotic);
+        assert!(run.outcome.done.liveness.checked > 0, "seed {seed}: liveness was not checked");
     }
 }
 

@@ -15,9 +15,9 @@ use crate::bench::machine::Machine;
 use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
 use crate::chaos::invariants;
-use crate::checker;
 use crate::checker::incidents::check_incidents;
 use crate::checker::payments::check_payments;
+use crate::checker::{self, liveness};
 use crate::city::pace::CityMs;
 use crate::city::{City, synthetic};
 use crate::clients::client::Client;
@@ -27,6 +27,7 @@ use crate::clients::counters::ClientCounters;
 use crate::clients::payments::read_payments;
 use crate::clients::readback::read_back;
 use crate::clients::register::use_wallet;
+use crate::clients::stall_probe;
 use crate::clients::workload::{Ended, People, Workload};
 use crate::demo::nemesis::Nemesis;
 use crate::demo::{Failure, cities, millis, payments, secret};
@@ -78,8 +79,8 @@ impl Settings {
 
     pub(super) fn plan(&self, directory: &Path) -> Plan {
         let city = self.city();
-        let mut flags = flags::flags(&self.habits(), city.roads.assumption(), &city.busy_cells());
-        flags.extend(flags::optional_dispatch(&self.habits()));
+        let mut flags =
+            flags::eager_flags(&self.habits(), city.roads.assumption(), &city.busy_cells());
         let mut flag = |name: &str, value: String| flags.extend([name.to_owned(), value]);
         flag("--partitions", self.partitions.to_string());
         flag("--replace-after-ms", REPLACE_AFTER_MS.to_string());
@@ -180,6 +181,7 @@ impl Settings {
         let mut operators = Operators::new(&client, &history, (&city, &people), clock, seed)?;
         operators.park_cars().await?;
         let emergencies = self.emergencies(nemesis, &history, clock)?;
+        let limits = flags::limits(&habits, &city.roads);
         let open = workload.open(city, &people).await?;
         let board = Board::new(Arc::clone(clock), self.lasts);
         let addresses = nemesis.addresses();
@@ -255,6 +257,7 @@ impl Settings {
             never = view.show(&board, &counters) => match never {},
             never = locator.watch() => match never {},
             never = backups.take() => match never {},
+            never = stall_probe::watch(&client, &history) => match never {},
             never = pulse.watch() => match never {},
             never = stop_broker(failing_broker, seed) => match never {},
         };
@@ -270,6 +273,12 @@ impl Settings {
             read_back(&client, &seen, seed)
         );
         let mut violations = checker::check(&seen, &at_end);
+        let began_ms = history.ms(board.began());
+        let faults = board.times();
+        let of_faults = faults.iter().map(|fault| began_ms + fault.start()..began_ms + fault.end());
+        let excluded = of_faults.map(liveness::with_recovery).chain(liveness::overloads(&seen));
+        let (coverage, not_offered) = liveness::check(&seen, &at_end, &limits, excluded);
+        violations.extend(not_offered);
         let mut sent = None;
         let mut event_times = BTreeMap::new();
         if let Some((server, bus)) = &mut events {
@@ -298,8 +307,6 @@ impl Settings {
             let read = Box::pin(emergencies.records(names)).await;
             let seen = history.read();
             violations.extend(check_incidents(&seen, &read));
-            let began_ms = history.ms(board.began());
-            let faults = board.times();
             let disturbed = |at_ms: u64| {
                 faults.iter().any(|fault| fault.contains(&at_ms.saturating_sub(began_ms)))
             };
@@ -322,7 +329,9 @@ impl Settings {
             violations,
         });
         let phones = Some(PhoneFigures::of(&seen));
-        let city = Report { payments: paid, incidents: called, events: sent, phones, ..city };
+        let liveness = Some(coverage);
+        let city =
+            Report { liveness, payments: paid, incidents: called, events: sent, phones, ..city };
         let panics = panics(&nemesis.cluster().logs());
         let journal =
             self.notifications.as_ref().map(NotificationServices::journal).unwrap_or_default();

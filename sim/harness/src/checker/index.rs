@@ -1,13 +1,14 @@
 //! The history, indexed for the invariants.
 
 use crate::history::{Observation, Operation, Step};
-use proto::{BookingId, DriverId, RiderId, TripId};
+use proto::{BookingId, DriverId, OfferId, RiderId, TripId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An accept that got a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Accept {
     pub(super) at_ms: u64,
+    offer: OfferId,
     pub(super) booking: BookingId,
     pub(super) trip: TripId,
     pub(super) driver: DriverId,
@@ -26,8 +27,8 @@ pub(super) struct Index {
     pub(super) begun: BTreeMap<TripId, u64>,
     end_requested: BTreeMap<TripId, u64>,
     cancel_requested: BTreeMap<BookingId, u64>,
-    /// For each booking: the drivers who were shown an offer of it, with the time.
-    offers_seen: BTreeMap<BookingId, Vec<(u64, DriverId)>>,
+    /// For each booking: the drivers who were shown an offer of it, with the time and the offer.
+    offers_seen: BTreeMap<BookingId, Vec<(u64, DriverId, OfferId)>>,
 }
 
 impl Index {
@@ -56,11 +57,11 @@ impl Index {
             Operation::CancelAcked { booking } => {
                 self.cancelled.insert(*booking);
             }
-            Operation::AcceptAcked { offer: _, booking, trip, driver } => {
+            Operation::AcceptAcked { offer, booking, trip, driver } => {
                 let booking = *booking;
                 let trip = *trip;
                 let driver = *driver;
-                self.accepts.push(Accept { at_ms, booking, trip, driver });
+                self.accepts.push(Accept { at_ms, offer: *offer, booking, trip, driver });
             }
             Operation::StepRequested { trip, driver: _, step: Step::End } => {
                 self.end_requested.entry(*trip).or_insert(at_ms);
@@ -69,11 +70,12 @@ impl Index {
                 self.steps.insert((*trip, *driver, *step));
                 self.begun.entry(*trip).or_insert(at_ms);
             }
-            Operation::OfferSeen { booking, driver, .. } => {
-                self.offers_seen.entry(*booking).or_default().push((at_ms, *driver));
+            Operation::OfferSeen { booking, driver, offer } => {
+                self.offers_seen.entry(*booking).or_default().push((at_ms, *driver, *offer));
             }
             Operation::StepRequested { step: Step::Arrive | Step::Start, .. }
             | Operation::Shown(_)
+            | Operation::Dispatch(_)
             | Operation::Payment(_)
             | Operation::Incident(_)
             | Operation::Phone(_)
@@ -96,9 +98,9 @@ impl Index {
     pub(super) fn left_from(&self, accept: &Accept) -> u64 {
         let seen = || self.offers_seen.get(&accept.booking).into_iter().flatten();
         let first_seen =
-            seen().filter(|(_, who)| *who == accept.driver).map(|(at_ms, _)| *at_ms).min();
+            seen().filter(|(.., offer)| *offer == accept.offer).map(|(at_ms, ..)| *at_ms).min();
         let since_ms = first_seen.unwrap_or(u64::MAX).min(accept.at_ms);
-        let others = seen().filter(|(at_ms, who)| *at_ms >= since_ms && *who != accept.driver);
-        others.map(|(at_ms, _)| *at_ms).min().unwrap_or(u64::MAX)
+        let others = seen().filter(|(at_ms, who, _)| *at_ms >= since_ms && *who != accept.driver);
+        others.map(|(at_ms, ..)| *at_ms).min().unwrap_or(u64::MAX)
     }
 }

@@ -81,6 +81,7 @@ impl KnownTrips {
                 | Operation::Refused { .. }
                 | Operation::Unsettled { .. }
                 | Operation::Priced { .. }
+                | Operation::Dispatch(_)
                 | Operation::Payment(_)
                 | Operation::Incident(_)
                 | Operation::Phone(PhoneObservation::Moved { .. }) => {}
@@ -173,6 +174,7 @@ fn must_be_kept(what: &Operation, at_end: &AtEnd) -> bool {
         | Operation::Refused { .. }
         | Operation::Unsettled { .. }
         | Operation::Priced { .. }
+        | Operation::Dispatch(_)
         | Operation::Payment(_)
         | Operation::Incident(_)
         | Operation::Phone(PhoneObservation::Moved { .. }) => true,
@@ -214,7 +216,7 @@ mod tests {
             self.see(Operation::BookingAcked { booking: booking(n), rider, sent_ms: 0 });
             let offer = OfferId::generate(Slot(1), WallMs(1), n);
             self.see(Operation::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver });
-            let record = DriverAtEnd { trip: None, booking: None, next: None };
+            let record = DriverAtEnd { city: 1, trip: None, booking: None, next: None };
             self.at_end.drivers.insert(driver, Read::Is(record));
             self.at_end.bookings.insert(booking(n), Read::Missing("421".into()));
             self.at_end.trips.insert(trip(n), Read::Missing("421".into()));

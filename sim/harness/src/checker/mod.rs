@@ -18,6 +18,8 @@
 //!    booking is over.
 //! 7. **No booking has a higher surge** than its rider was shown.
 //! 8. **No trip is behind the copy** on its driver's phone ([`phones`]).
+//! 9. **A booking gets an offer in time** if a free car is in reach, outside of faults. This needs
+//!    the policy and the faults of the run, so [`liveness::check`] is a call of its own.
 //!
 //! [`cities`] and [`documents`] check what operators configure, for runs in which they do.
 //! [`lists`] checks the lists that they read, [`cars`] the map of riders, and [`surge`] quotes.
@@ -37,6 +39,7 @@ pub mod incidents;
 mod index;
 mod linear;
 pub mod lists;
+pub mod liveness;
 pub mod lost_region;
 pub mod payments;
 pub mod phones;
@@ -192,6 +195,18 @@ pub enum Violation {
         /// The surge of the booking, in basis points.
         surge_bp: u32,
     },
+    /// Invariant 9: a booking had no offer for too long, although a car was available.
+    NotOffered {
+        /// The booking.
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        /// The driver of that car.
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        /// The period, in milliseconds of the run.
+        from_ms: u64,
+        to_ms: u64,
+    },
     /// An invariant of emergencies.
     Incident { rule: IncidentInvariant, what: String },
     /// An invariant of the copies on drivers' phones.
@@ -216,6 +231,7 @@ impl Violation {
             Self::Payment { rule, .. } => rule.as_str(),
             Self::Event { .. } => "events",
             Self::Dearer { .. } => "dearer than shown",
+            Self::NotOffered { .. } => "no offer in time",
             Self::Incident { rule, .. } => rule.as_str(),
             Self::Phone { rule, .. } => rule.as_str(),
         }
@@ -264,6 +280,11 @@ impl fmt::Display for Violation {
             | Self::Incident { what, .. }
             | Self::Phone { what, .. }
             | Self::Event { what } => f.write_str(what),
+            Self::NotOffered { booking, driver, from_ms, to_ms } => write!(
+                f,
+                "booking {booking} had no offer from {from_ms} to {to_ms} ms, while driver {driver} \
+                 was free and in reach"
+            ),
             Self::Dearer { booking, shown_bp, surge_bp } => {
                 write!(f, "booking {booking} has a surge of {surge_bp}, shown was {shown_bp}")
             }

@@ -63,7 +63,7 @@ impl Run {
     }
 
     fn keep_driver(&mut self, d: u64, on: Option<u64>) {
-        let record = DriverAtEnd { trip: on.map(trip), booking: None, next: None };
+        let record = DriverAtEnd { city: 1, trip: on.map(trip), booking: None, next: None };
         self.at_end.drivers.insert(driver(d), Read::Is(record));
     }
 
@@ -374,7 +374,8 @@ fn a_driver_committed_to_a_trip_that_is_over_was_left_behind() {
 #[test]
 fn a_driver_bound_to_a_booking_that_is_over_was_left_behind() {
     let mut run = clean();
-    let bound = |b| Read::Is(DriverAtEnd { trip: None, booking: None, next: Some(booking(b)) });
+    let bound =
+        |b| Read::Is(DriverAtEnd { city: 1, trip: None, booking: None, next: Some(booking(b)) });
     run.at_end.drivers.insert(driver(2), bound(1));
     run.is_guilty_of(&["left bound", &driver(2).to_string(), &booking(1).to_string()]);
 }

@@ -47,8 +47,8 @@ const DETOUR: f64 = 1.3;
 const RADIUS_M: f64 = 3_000.0;
 /// The density of the fleet in the even town.
 const CARS_PER_KM2: f64 = 100.0;
-/// The density of the fleet in compact towns. Nodes send a car from five minutes away at most, which
-/// covers about 5 km².
+/// The density of the fleet in compact towns. Where many riders wait, nodes send a car from five minutes
+/// away at most, which covers about 5 km².
 const COMPACT_CARS_PER_KM2: f64 = 10.0;
 /// Straight-line length of a ride in compact towns: 1 to 3 minutes of driving.
 const COMPACT_RIDE_M: (f64, f64) = (300.0, 700.0);

@@ -96,7 +96,7 @@ impl Routes {
 
     /// Returns the drive between two places.
     pub fn leg(&self, from: Point, to: Point) -> Arc<Leg> {
-        let route = self.roads().and_then(|roads| roads.route(from, to).ok());
+        let route = self.roads().and_then(|roads| roads.route_of_car(from, to).ok());
         let Some(route) = route else {
             return Arc::new(Leg { stops: vec![(0, from), (self.straight.ms(from, to), to)] });
         };

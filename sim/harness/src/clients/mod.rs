@@ -15,4 +15,5 @@ pub mod readback;
 pub(super) mod region;
 pub(super) mod register;
 pub(super) mod rider;
+pub(super) mod stall_probe;
 pub mod workload;

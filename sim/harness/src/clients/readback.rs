@@ -74,6 +74,7 @@ pub(crate) fn is_bound_to_an_end(
 
 fn driver_at_end(driver: Driver) -> DriverAtEnd {
     DriverAtEnd {
+        city: driver.city_id,
         trip: driver.current_trip_id,
         booking: driver.current_booking_id,
         next: driver.next_booking_id,
@@ -117,6 +118,7 @@ fn named(
             Operation::BookingUnsettled { .. }
             | Operation::Phone(PhoneObservation::Moved { .. })
             | Operation::Shown(_)
+            | Operation::Dispatch(_)
             | Operation::Payment(_)
             | Operation::Incident(_)
             | Operation::Refused { .. }

@@ -7,6 +7,7 @@ use crate::clients::constant_load::PollInterval;
 use crate::clients::context::ClientContext;
 use crate::clients::counters::Count;
 use crate::clients::payments::is_debt;
+use crate::history::dispatch::{DispatchObservation, Searching};
 use crate::history::{Operation, Shown};
 use crate::random::SeededRng;
 use api::client::{Failure, RetryPolicy};
@@ -95,11 +96,13 @@ async fn ride_once(
     let mut missing_since = None;
     let mut pause = looks.next(None, pace, rng);
     let mut assigned = false;
+    let mut replaced = Vec::new();
     loop {
         let left_ms = gives_up_ms.saturating_sub(client.mono().since(began));
         let left = Duration::from_millis(left_ms).max(Duration::from_millis(10));
         tokio::time::sleep(if assigned { pause } else { pause.min(left) }).await;
         pause = looks.next(Some(pause), pace, rng);
+        let sent_ms = history.now_ms();
         let now = match look(context, booking, rng).await {
             Polled::Is(now) => now,
             Polled::NoResponse => continue,
@@ -118,9 +121,11 @@ async fn ride_once(
             // The booking was acknowledged, but is missing. The checker reports this.
             Polled::Gone => return Ride::Ended,
         };
+        note_search(context, &now, &replaced, sent_ms);
         if let Some(next) = now.replaced_by {
             // The driver cancelled, and the cluster searches again for this rider.
             booking = next;
+            replaced.push(*now);
             history.note(Operation::BookingAcked {
                 booking,
                 rider,
@@ -140,7 +145,7 @@ async fn ride_once(
         assigned = now.status == BookingStatus::Assigned;
         counted = Counted::new(if assigned { &counters.riding } else { &counters.searching });
         if assigned {
-            pause = looks.served(pause, habits).max(region.poll_pause());
+            pause = looks.served(pause, habits.riding_poll).max(region.poll_pause());
         }
         let waited = Duration::from_millis(client.mono().since(booked_at));
         let cancels = cancels_after.take_if(|after| *after <= waited && context.may_cancel());
@@ -150,6 +155,13 @@ async fn ride_once(
             call_off(context, rider, booking, rng).await;
             pause = PollInterval::soon(pause);
         }
+    }
+}
+
+/// Notes a response if it shows that the booking waits for an offer.
+fn note_search(context: &ClientContext, booking: &Booking, replaced: &[Booking], sent_ms: u64) {
+    if let Some(search) = Searching::of(booking, replaced, sent_ms) {
+        context.history.note_dispatch(DispatchObservation::Searching(search));
     }
 }
 
@@ -184,6 +196,7 @@ async fn book(
         }
         let call = context.client.api.book(rider, &new_booking).within_ms(gives_up_ms);
         let name = call.name();
+        let called_ms = context.history.now_ms();
         let mut response = context.client.send(call, rng).await;
         if let Err(failure @ Failure::OutcomeUnknown(unknown)) = &response
             && !is_overload(failure)
@@ -200,6 +213,7 @@ async fn book(
                 let booking = booked.booking_id;
                 let sent_ms = context.history.ms(requested);
                 context.history.note(Operation::BookingAcked { booking, rider, sent_ms });
+                note_search(context, &booked, &[], called_ms);
                 if let Some(shown) = shown {
                     context.history.note(Operation::priced(
                         booking,

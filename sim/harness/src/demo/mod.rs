@@ -32,9 +32,9 @@ pub use args::Args;
 pub use error::{DemoError, Failure};
 pub use page::LocalCheck;
 
-use crate::checker;
 use crate::checker::incidents::check_incidents;
 use crate::checker::payments::check_payments;
+use crate::checker::{self, liveness};
 use crate::city::{City, synthetic};
 use crate::clients::client::Client;
 use crate::clients::constant_load::ConstantLoad;
@@ -42,6 +42,7 @@ use crate::clients::context::Habits;
 use crate::clients::counters::ClientCounters;
 use crate::clients::payments::read_payments;
 use crate::clients::readback::read_back;
+use crate::clients::stall_probe;
 use crate::clients::workload::Workload;
 use crate::events::Bus;
 use crate::history::History;
@@ -367,6 +368,9 @@ impl Settings {
     ) -> Result<(Report, Arc<History>, Town), Failure> {
         // Copies of trips would change the figures that policies are compared by.
         let backs_up = self.policies.is_empty();
+        // The compared policies have another reach, and one of them does not wait for a car.
+        let limits =
+            self.policies.is_empty().then(|| flags::limits(&self.habits, &self.city.roads));
         let Self { city, two_towns, provider, centre, habits, nodes, seed, orders, steady, .. } =
             self;
         let counters = Arc::new(ClientCounters::new(nodes));
@@ -450,6 +454,7 @@ impl Settings {
                 (ended, harm)
             } => (both.0, both.1?),
             died = nemesis.watch() => return Err(died.into()),
+            never = stall_probe::watch(&client, &history) => match never {},
             never = progress.show() => match never {},
             never = timeline.follow(&counters, riders) => match never {},
             never = show_events(bus, &voice) => match never {},
@@ -483,6 +488,13 @@ impl Settings {
         };
         let called = Box::pin(calls.records(nemesis)).await;
         let mut violations = checker::check(&seen, &at_end);
+        let liveness = limits.map(|limits| {
+            // Each fault of the demo stops a node, so the probe has noted it.
+            let (coverage, found) =
+                liveness::check(&seen, &at_end, &limits, liveness::overloads(&seen));
+            violations.extend(found);
+            coverage
+        });
         violations.extend(called.iter().flat_map(|read| check_incidents(&history.read(), read)));
         let incidents = called.map(|read| {
             let disturbed = emergencies::disturbed(&harm, history.ms(began));
@@ -509,7 +521,8 @@ impl Settings {
         });
         let payments = paid.as_ref().map(PaymentFigures::of);
         let phones = backs_up.then(|| PhoneFigures::of(&seen));
-        let report = Report { cities, bills, payments, incidents, events, phones, ..report };
+        let report =
+            Report { liveness, cities, bills, payments, incidents, events, phones, ..report };
         Ok((report.requiring(self.served_min), history, town))
     }
 }

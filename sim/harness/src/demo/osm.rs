@@ -43,7 +43,7 @@ pub(super) fn city(extract: &Path, cars: Option<usize>, seed: u64) -> Result<Cit
     }
     let home = Home::make("hansom-osm-")?;
     let file = home.path.join("city.roads");
-    let plan = roads::Plan { sources: vec![extract.to_owned()], left_hand: false };
+    let plan = roads::Plan { sources: vec![extract.to_owned()], ..roads::Plan::default() };
     let built = roads::build(&plan, &file, &bar);
     bar.finish_and_clear();
     let km = built?.edge_km;

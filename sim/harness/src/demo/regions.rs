@@ -23,13 +23,14 @@ use super::page::Page;
 use super::page::timeline::Timeline;
 use super::stay::Town;
 use super::{DemoError, Failure, Finished, Settings, millis, secret, whole_at_end};
-use crate::checker;
 use crate::checker::lost_region::LostRegion;
+use crate::checker::{self, liveness};
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::client::Client;
 use crate::clients::counters::ClientCounters;
 use crate::clients::readback::read_back;
 use crate::clients::region::RegionInUse;
+use crate::clients::stall_probe;
 use crate::clients::workload::Workload;
 use crate::history::{History, Observation, Operation};
 use crate::nodes::flags;
@@ -228,6 +229,7 @@ async fn play(
     let references = city.references.clone();
     let town =
         Town { city: city.clone(), people: people.clone(), habits, seed, services: (None, None) };
+    let limits = flags::limits(&habits, &city.roads);
     let open = workload.open(city, &people).await?;
     let riders = Some(run.requests as u64);
     let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
@@ -253,6 +255,7 @@ async fn play(
             (both.0, both.1?)
         }
         died = regions.watch() => return Err(died.into()),
+        never = stall_probe::watch(&client, &history) => match never {},
         never = progress.show() => match never {},
         never = timeline.follow(&counters, riders) => match never {},
     };
@@ -272,6 +275,10 @@ async fn play(
     let lost = LostRegion::of(&seen, &at_end);
     let mut violations = checker::check(&lost.kept, &at_end);
     violations.extend(lost.check());
+    let mut excluded = liveness::overloads(&seen);
+    excluded.push(history.ms(loss.lost)..u64::MAX);
+    let (coverage, not_offered) = liveness::check(&seen, &at_end, &limits, excluded);
+    violations.extend(not_offered);
     let times = (loss.lost.since(began), history.ms(loss.taken));
     let figures = RegionFigures::of(&seen, &lost, &violations, times);
     let unreadable = node_counters.labelled("hansom_drill_trips_total", "result", "unreadable");
@@ -291,7 +298,11 @@ async fn play(
         violations,
     });
     let phones = Some(PhoneFigures::of(&seen));
-    Ok((Report { phones, regions: Some(figures), ..report }, history, town))
+    Ok((
+        Report { liveness: Some(coverage), phones, regions: Some(figures), ..report },
+        history,
+        town,
+    ))
 }
 
 /// Whether a rider has booked, or tried in vain.

@@ -2,12 +2,14 @@
 //! client knows for certain: when it first sent a request, when the response arrived, and the
 //! response. Nothing comes from the logs or metrics of nodes.
 
+pub mod dispatch;
 pub mod events;
 
 use crate::money::Money;
 use crate::rounding::saturating_u32;
 use api::text::serialize as as_text;
 use api::{Booking, BookingStatus, Initiator, OfferStatus, Trip, TripStatus};
+use dispatch::DispatchObservation;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use proto::{BookingId, DriverId, IncidentId, OfferId, PaymentId, RiderId, TripId};
@@ -199,6 +201,7 @@ pub enum Operation {
         /// The surge of the booking, in basis points.
         surge_bp: u32,
     },
+    Dispatch(DispatchObservation),
     Payment(PaymentObservation),
     /// An emergency.
     Incident(IncidentObservation),
@@ -377,7 +380,7 @@ pub struct History {
     began: MonoMs,
     /// False if no observation is stored.
     keeps: bool,
-    // Grows with the run: about eight entries of 100 bytes for each booking, 13 MB for the whole
+    // Grows with the run: about twelve entries of 100 bytes for each booking, 20 MB for the whole
     // hour.
     seen: Mutex<Vec<Observation>>,
 }
@@ -414,13 +417,18 @@ impl History {
         if !self.keeps {
             return;
         }
-        if !matches!(operation, Operation::Shown(_)) {
+        if !matches!(operation, Operation::Shown(_) | Operation::Dispatch(_)) {
             tracing::info!(?operation, "observed");
         }
         let mut seen = self.seen.lock();
         // Read under the lock, so that times never fall.
         let at_ms = self.now_ms();
         seen.push(Observation { at_ms, operation });
+    }
+
+    /// Records an observation about the search for drivers.
+    pub(crate) fn note_dispatch(&self, seen: DispatchObservation) {
+        self.note(Operation::Dispatch(seen));
     }
 
     /// Returns all observations so far.
@@ -531,6 +539,7 @@ impl From<&Trip> for TripAtEnd {
 /// A driver at the end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DriverAtEnd {
+    pub city: u16,
     /// The trip that the driver is committed to.
     pub trip: Option<TripId>,
     /// The booking that the driver is committed to.

@@ -4,7 +4,8 @@
 //! offer needs to reach a phone and return is added unscaled. Trips are shorter by the speed, so
 //! drivers' phones may back them up more often by the same factor.
 
-use crate::city::travel::Assumption;
+use crate::checker::liveness::{Limits, OFFER_WITHIN_MS};
+use crate::city::travel::{Assumption, Routes};
 use crate::clients::context::Habits;
 use crate::rounding::saturating_u32;
 use h3o::CellIndex;
@@ -23,7 +24,23 @@ const ATTEMPT_MS: u64 = 20_000;
 /// How long claims on a contended driver are collected, in city milliseconds.
 const CLAIM_WINDOW_MS: u64 = 300;
 /// The longest drive to a pickup, in city milliseconds.
-pub(crate) const PICKUP_CAP_MS: u64 = 300_000;
+const PICKUP_CAP_MS: u64 = 1_200_000;
+/// The same while many bookings wait nearby.
+pub(crate) const CROWDED_CAP_MS: u64 = 300_000;
+/// The defaults of next rides and of the change to a better driver, in city milliseconds.
+const NEXT_WITHIN_MS: u64 = 120_000;
+const NEXT_GAIN_MS: u64 = 120_000;
+const NEXT_PATIENCE_MS: u64 = 180_000;
+const REASSIGN_GAIN_MS: u64 = 120_000;
+const REASSIGN_WITHIN_MS: u64 = 120_000;
+const REASSIGN_LEFT_MS: u64 = 20_000;
+const REASSIGN_REST_MS: u64 = 30_000;
+const REASSIGN_EVERY_MS: u64 = 5_000;
+/// The shortest interval between searches for a better driver, in wall milliseconds. A search costs as
+/// much in a fast city as in a real one.
+const REASSIGN_EVERY_MIN_MS: u32 = 750;
+/// The `reassign_gain_ms` of [`eager_flags`], in city milliseconds.
+const EAGER_GAIN_MS: u64 = 45_000;
 /// A busy driver whose ride ends within this time counts as soon free, in city milliseconds.
 const SOON_MS: u64 = 5_000;
 /// How long it takes until a rider has got out, in city milliseconds.
@@ -90,10 +107,10 @@ impl Policy {
         roads: Assumption,
         split: &[CellIndex],
     ) -> Vec<String> {
-        let scaled =
-            |city_ms: u64| saturating_u32(city_ms as f64 / habits.speed).max(1).to_string();
+        let scaled = |city_ms: u64| wall_ms(habits, city_ms).to_string();
         let mut pairs = usual(habits, roads);
         pairs.insert("pickup_cap_ms", scaled(habits.patience_ms));
+        pairs.insert("crowded_cap_ms", scaled(habits.patience_ms.min(CROWDED_CAP_MS)));
         pairs.insert("pickup_within_ms", scaled(habits.patience_ms));
         match self {
             Self::Ours | Self::Straight => {}
@@ -108,6 +125,8 @@ impl Policy {
                 pairs.insert("stranded_ms", "0".into());
                 pairs.insert("crowded_pct", "0".into());
                 pairs.insert("soon_ms", "0".into());
+                pairs.insert("next_within_ms", "0".into());
+                pairs.insert("reassign_max", "0".into());
                 pairs.insert("search_drivers", AT_ONCE_DRIVERS.into());
                 pairs.insert("booking_ttl_ms", scaled(AT_ONCE_MS));
             }
@@ -124,28 +143,40 @@ pub(crate) fn flags(habits: &Habits, roads: Assumption, split: &[CellIndex]) -> 
     line(usual(habits, roads), habits, split)
 }
 
-/// Returns further flags that turn on next rides and the change to a better driver, which are off by default.
-pub(crate) fn optional_dispatch(habits: &Habits) -> Vec<String> {
-    // The policy allows no shorter interval between searches.
-    const SHORTEST_MS: u32 = 100;
-    let in_city_ms = [
-        ("next_within_ms", 60_000.0),
-        ("next_patience_ms", 180_000.0),
-        ("reassign_gain_ms", 45_000.0),
-        ("reassign_left_ms", 20_000.0),
-        ("reassign_rest_ms", 30_000.0),
-        ("reassign_every_ms", 30_000.0),
-    ];
-    let scaled =
-        in_city_ms.map(|(name, ms)| (name, saturating_u32(ms / habits.speed).max(SHORTEST_MS)));
-    let all = scaled.into_iter().chain([("reassign_max", 1)]);
-    all.map(|(name, value)| format!("--set=policy.{name}={value}")).collect()
+/// The same with smaller gains for next rides and for the change to a better driver, so that faults meet
+/// many of them.
+pub(crate) fn eager_flags(habits: &Habits, roads: Assumption, split: &[CellIndex]) -> Vec<String> {
+    let mut pairs = usual(habits, roads);
+    pairs.insert("next_gain_ms", "0".into());
+    pairs.insert("reassign_gain_ms", wall_ms(habits, EAGER_GAIN_MS).to_string());
+    line(pairs, habits, split)
+}
+
+/// Returns what nodes with [`flags`] or [`eager_flags`] promise a searching booking.
+pub(crate) fn limits(habits: &Habits, routes: &Routes) -> Limits {
+    Limits {
+        within_ms: OFFER_WITHIN_MS,
+        routes: routes.clone(),
+        reach_ms: PICKUP_CAP_MS,
+        idle_ms: wall_ms(habits, ATTEMPT_MS).into(),
+        ending_ms: wall_ms(habits, SOON_MS + SOON_MARGIN_MS).into(),
+        offer_ttl_ms: (wall_ms(habits, OFFER_TTL_MS) + OFFER_WAY_MS).into(),
+        backoff_ms: (wall_ms(habits, OFFER_SHOWN_MS) + OFFER_WAY_MS).into(),
+        offers_per_minute_max: offers_per_minute(habits) as usize,
+    }
+}
+
+fn wall_ms(habits: &Habits, city_ms: u64) -> u32 {
+    saturating_u32(city_ms as f64 / habits.speed).max(1)
+}
+
+fn offers_per_minute(habits: &Habits) -> u32 {
+    saturating_u32(OFFERS_PER_MINUTE * habits.speed).max(1)
 }
 
 fn usual(habits: &Habits, roads: Assumption) -> Pairs {
-    let wall_ms = |city_ms: u64| saturating_u32(city_ms as f64 / habits.speed).max(1);
-    let scaled = |city_ms: u64| wall_ms(city_ms).to_string();
-    let there_and_back = |city_ms: u64| (wall_ms(city_ms) + OFFER_WAY_MS).to_string();
+    let scaled = |city_ms: u64| wall_ms(habits, city_ms).to_string();
+    let there_and_back = |city_ms: u64| (wall_ms(habits, city_ms) + OFFER_WAY_MS).to_string();
     Pairs::from([
         ("offer_ttl_ms", there_and_back(OFFER_TTL_MS)),
         ("offer_shown_ms", there_and_back(OFFER_SHOWN_MS)),
@@ -154,6 +185,18 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
         ("attempt_ms", scaled(ATTEMPT_MS)),
         ("claim_window_ms", scaled(CLAIM_WINDOW_MS)),
         ("pickup_cap_ms", scaled(PICKUP_CAP_MS)),
+        ("crowded_cap_ms", scaled(CROWDED_CAP_MS)),
+        ("next_within_ms", scaled(NEXT_WITHIN_MS)),
+        ("next_gain_ms", scaled(NEXT_GAIN_MS)),
+        ("next_patience_ms", scaled(NEXT_PATIENCE_MS)),
+        ("reassign_gain_ms", scaled(REASSIGN_GAIN_MS)),
+        ("reassign_within_ms", there_and_back(REASSIGN_WITHIN_MS)),
+        ("reassign_left_ms", scaled(REASSIGN_LEFT_MS)),
+        ("reassign_rest_ms", scaled(REASSIGN_REST_MS)),
+        (
+            "reassign_every_ms",
+            wall_ms(habits, REASSIGN_EVERY_MS).max(REASSIGN_EVERY_MIN_MS).to_string(),
+        ),
         ("soon_ms", scaled(SOON_MS)),
         ("soon_margin_ms", scaled(SOON_MARGIN_MS)),
         ("stranded_ms", scaled(STRANDED_MS)),
@@ -164,10 +207,7 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
         ("speed_cms", saturating_u32(f64::from(roads.speed_cms) * habits.speed).max(1).to_string()),
         ("top_speed_kmh", saturating_u32(TOP_SPEED_KMH * habits.speed).max(1).to_string()),
         ("detour_pct", roads.detour_pct.max(100).to_string()),
-        (
-            "offers_per_minute_max",
-            saturating_u32(OFFERS_PER_MINUTE * habits.speed).max(1).to_string(),
-        ),
+        ("offers_per_minute_max", offers_per_minute(habits).to_string()),
     ])
 }
 
@@ -193,10 +233,12 @@ mod tests {
         let text = flags(&Habits::usual(30.0), roads, &[]).join(" ");
         assert_eq!(
             text.replace("--set=policy.", ""),
-            "attempt_ms=667 booking_ttl_ms=10000 claim_window_ms=10 detour_max_ms=10000 \
-             detour_pct=140 offer_shown_ms=3333 offer_ttl_ms=3500 offers_per_minute_max=180 \
-             pickup_cap_ms=10000 \
-             pickup_slack_ms=4000 soon_margin_ms=1000 soon_ms=167 speed_cms=13500 stop_ms=1000 \
+            "attempt_ms=667 booking_ttl_ms=10000 claim_window_ms=10 crowded_cap_ms=10000 \
+             detour_max_ms=10000 detour_pct=140 next_gain_ms=4000 next_patience_ms=6000 \
+             next_within_ms=4000 offer_shown_ms=3333 offer_ttl_ms=3500 offers_per_minute_max=180 \
+             pickup_cap_ms=40000 pickup_slack_ms=4000 reassign_every_ms=750 reassign_gain_ms=4000 \
+             reassign_left_ms=667 reassign_rest_ms=1000 reassign_within_ms=7000 \
+             soon_margin_ms=1000 soon_ms=167 speed_cms=13500 stop_ms=1000 \
              stranded_ms=10000 top_speed_kmh=4500 --backups-per-minute=180"
         );
     }

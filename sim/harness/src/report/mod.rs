@@ -22,6 +22,7 @@ pub use phones::PhoneFigures;
 pub use regions::RegionFigures;
 
 use crate::checker::Violation;
+use crate::checker::liveness::Coverage;
 use crate::city::travel::Assumption;
 use crate::clients::context::Habits;
 use crate::clients::counters::{ClientCounters, Count, HOPS};
@@ -187,6 +188,8 @@ pub struct Report {
     pub harm: Harm,
     /// How riders were served.
     pub service: Service,
+    /// How many bookings the liveness invariant covered. `None` in a comparison of policies.
+    pub liveness: Option<Coverage>,
     /// The rides of each city. Empty if the run has no city with a document.
     pub cities: Vec<CityRides>,
     /// How riders paid. `None` if no ride was paid by card.
@@ -263,6 +266,7 @@ impl Report {
         let green = is_clean && harm.wrongs().is_empty();
         Self {
             service,
+            liveness: None,
             cities: Vec::new(),
             payments: None,
             incidents: None,
@@ -341,6 +345,7 @@ fn service(
             Operation::DriverAcked { .. }
             | Operation::BookingUnsettled { .. }
             | Operation::Shown(_)
+            | Operation::Dispatch(_)
             | Operation::Payment(_)
             | Operation::Incident(_)
             | Operation::Phone(_)

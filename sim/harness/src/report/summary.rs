@@ -142,6 +142,13 @@ impl Report {
             },
             "no car was double-booked or overfilled, no booking had two drivers, all bookings ended",
         ];
+        let checked = self.liveness.map_or(0, |coverage| coverage.checked);
+        let offered = format!(
+            "outside of faults, no rider waited in vain for a free car ({checked} checked)"
+        );
+        if checked > 0 {
+            lines.push(&offered);
+        }
         if self.payments.is_some() {
             lines.push(
                 "nobody was charged twice, although the payment provider lost some responses",

@@ -65,6 +65,9 @@ impl Report {
             row(&name, value);
         }
         self.service.rows(&mut row);
+        if let Some([name, value]) = self.liveness.map(|coverage| coverage.row()) {
+            row(&name, value);
+        }
         for CityRides { city, rides, total_minor, currency } in &self.cities {
             let decimals = currency.parse().map_or(2, Currency::decimals);
             let revenue = money(*total_minor, decimals);

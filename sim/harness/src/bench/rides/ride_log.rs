@@ -64,6 +64,7 @@ impl RideLog {
                 | Operation::StepRequested { .. }
                 | Operation::StepAcked { .. }
                 | Operation::Shown(_)
+                | Operation::Dispatch(_)
                 | Operation::Payment(_)
                 | Operation::Incident(_)
                 | Operation::Phone(_)

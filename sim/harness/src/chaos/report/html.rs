@@ -30,6 +30,7 @@ The verdict uses the responses that clients got, and the records that nodes retu
 Every booking, assignment, step and cancellation that was acknowledged to a client exists. \
 No private ride had company, no car was overfilled, and no booking had two drivers. \
 Every booking ended, and no driver is still committed to one that is over. \
+Outside of faults and overload, no booking lacked an offer for 4 s while a free car was in reach. \
 Replicas that applied the same log entries are equal. \
 After each fault, all replicas of all partitions caught up. \
 Clients got only OK, a final refusal or RETRY. \

@@ -4,9 +4,11 @@
 
 use super::Me;
 use super::arrival::arrive;
+use crate::checker::liveness::STALL_MS;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::network::Connection;
+use crate::history::dispatch::DispatchObservation;
 use crate::history::{IncidentObservation, Operation, Shown, Step};
 use crate::random::SeededRng;
 use api::{DriverMessage, Fix, Offer, Trip};
@@ -67,7 +69,9 @@ pub(in crate::clients::driver) async fn carry(
         if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
             refused = 0;
             context.counters.sockets.up();
+            note_reporting(&context, &me, true);
             run_socket(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
+            note_reporting(&context, &me, false);
             context.counters.sockets.down();
             context.counters.sockets_lost.up();
         }
@@ -78,6 +82,10 @@ pub(in crate::clients::driver) async fn carry(
             () = context.region.other_than(region) => {}
         }
     }
+}
+
+fn note_reporting(context: &ClientContext, me: &Me, is_on: bool) {
+    context.history.note_dispatch(DispatchObservation::Reporting { driver: me.id, is_on });
 }
 
 async fn dial(
@@ -197,10 +205,13 @@ fn hear(
         DriverMessage::Error { code, detail: _ } => {
             context.counters.outcome(&format!("socket error {code}"))
         }
+        DriverMessage::OffDuty { .. } => {
+            context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });
+        }
         DriverMessage::Hello { .. }
         | DriverMessage::Itinerary { .. }
         | DriverMessage::OfferEnded { .. }
-        | DriverMessage::OffDuty { .. }
+        | DriverMessage::Advice { .. }
         | DriverMessage::Cursor { .. }
         | DriverMessage::Unknown => {}
     }
@@ -217,6 +228,7 @@ pub(super) async fn poll(
 ) {
     let api = &context.client.api;
     let within_ms = u64::try_from(context.ping_period.as_millis()).unwrap_or(u64::MAX);
+    let mut is_reporting = false;
     let mut region = context.region.number();
     loop {
         if context.region.number() != region {
@@ -224,11 +236,15 @@ pub(super) async fn poll(
             Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
         }
         let fix = Fix::at(me.position(context.pace.now()), context.pace.wall());
-        let (_applied, offers, driver) = tokio::join!(
+        let (applied, offers, driver) = tokio::join!(
             api.ping(me.id, fix).within_ms(within_ms).into_future(),
             api.offers(me.id).within_ms(within_ms).into_future(),
             api.driver(me.id).within_ms(within_ms).into_future(),
         );
+        if applied.is_ok() != is_reporting {
+            is_reporting = applied.is_ok();
+            note_reporting(&context, &me, is_reporting);
+        }
         if let Some(trip) = driver.ok().and_then(|driver| driver.current_trip_id) {
             on_trip(&context, &me, trip, &mut rng, &jobs);
         }
@@ -251,7 +267,13 @@ fn on_offer(
         return;
     }
     context.counters.offers.up();
-    context.counters.offer_way.add(context.pace.wall().0.saturating_sub(offer.created_at_ms));
+    let way_ms = context.pace.wall().0.saturating_sub(offer.created_at_ms);
+    context.counters.offer_way.add(way_ms);
+    // A stalled disk delays offers, but no read.
+    if way_ms >= STALL_MS {
+        let since_ms = context.history.now_ms().saturating_sub(way_ms);
+        context.history.note_dispatch(DispatchObservation::Stalled { since_ms });
+    }
     let booking = offer.booking_id;
     context.history.note(Operation::OfferSeen { offer: offer.offer_id, booking, driver: me.id });
     let Ok(hand) = Arc::clone(&me.responding).try_acquire_owned() else { return };

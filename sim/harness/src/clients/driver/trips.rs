@@ -8,6 +8,7 @@ use crate::city::pace::CityMs;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::payments::CASH;
+use crate::history::dispatch::DispatchObservation;
 use crate::history::{Operation, PaymentObservation, Shown, Step};
 use crate::money::Money;
 use crate::random::SeededRng;
@@ -44,7 +45,11 @@ pub(in crate::clients::driver) async fn hold(
 ) {
     let mut trips: Vec<Trip> = Vec::new();
     let mut region = context.region.number();
-    while let Some(trip) = to_drive.recv().await {
+    loop {
+        let at = me.position(context.pace.now());
+        context.history.note_dispatch(DispatchObservation::Parked { driver: me.id, at });
+        let Some(trip) = to_drive.recv().await else { return };
+        context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });
         context.counters.on_trip.up();
         trips.push(trip);
         loop {
@@ -109,6 +114,7 @@ async fn serve(
         go(context, me, id, destination).await?;
         rest(context, me, id, context.habits.boarding_ms).await?;
         step(context, me, id, Step::End, rng).await?;
+        context.history.note_dispatch(DispatchObservation::DroppedOff { at: destination });
         trip.status = TripStatus::Completed;
         return Ok(());
     }

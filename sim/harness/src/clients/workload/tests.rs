@@ -32,6 +32,9 @@ async fn start_node(city: &City, directory: &Path) -> Node {
     let mut flags: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     flags.push(format!("--data-dir={}", directory.display()));
     flags.extend(Policy::Ours.flags(&fast(), city.roads.assumption(), &[]));
+    // A next ride waits as long, so that no booking is replaced because the machine is slow.
+    flags.retain(|flag| !flag.contains("next_patience_ms"));
+    flags.push("--set=policy.next_patience_ms=60000".to_owned());
     let config = Cli::try_parse_from(flags).unwrap().args.into_config().unwrap();
     Box::pin(Node::start(config, NodeDeps::real().unwrap())).await.unwrap()
 }

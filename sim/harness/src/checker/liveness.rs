@@ -1,0 +1,347 @@
+//! The liveness invariant: **a searching booking gets an offer within [`Limits::within_ms`], if one
+//! car was available to it all that time.**
+//!
+//! A booking certainly had no offer between two responses that showed the same offers, none of them
+//! pending. A car is available to it while all of this holds:
+//!
+//! * It belongs to the booking's city and is within reach. All simulated cars fit all simulated riders.
+//! * It has had neither a trip nor an offer for [`Limits::idle_ms`], and its phone sends positions.
+//! * Its driver has not declined the booking, and any backoff after a missed offer is over.
+//! * Its driver does not rest after too many offers.
+//! * No ride is about to end nearer to the pickup. The booking may wait for that car.
+//!
+//! The caller names the periods in which the invariant need not hold: its faults ([`with_recovery`]),
+//! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to check.
+//!
+//! # Not done
+//! * Bookings of the desk and for later, queue zones and vehicle classes: no simulated rider uses them.
+//! * An offer counts even if it never reaches a phone.
+
+mod periods;
+#[cfg(test)]
+mod tests;
+
+use super::Violation;
+use crate::city::travel::Routes;
+use crate::history::dispatch::{DispatchObservation, Searching};
+use crate::history::{AtEnd, Observation, Operation};
+use periods::Periods;
+use proto::units::Point;
+use proto::{BookingId, DriverId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::{AddAssign, Range};
+
+/// The time limit outside of faults. A waiting booking searches every 2 s, so it has two chances.
+pub const OFFER_WITHIN_MS: u64 = 4_000;
+/// How long a fault has effects after its end. A cell that has missed the message that a driver is
+/// free asks again within this time.
+pub const RECOVERY_MS: u64 = 15_000;
+/// A node that needs this long for a read may also miss the timeout of a search.
+pub(crate) const SLOW_MS: u64 = 150;
+/// A stall of this length counts as a fault, because messages between nodes may time out.
+pub(crate) const STALL_MS: u64 = 500;
+/// If more bookings than this wait, load shedding may defer their searches although no read is slow.
+const WAITING_MAX: usize = 100;
+/// A phone that reconnects within this time has no gap in its positions.
+const RECONNECT_MS: u64 = 1_000;
+/// The part of the reach that counts. Nodes may estimate a longer drive than the car would need.
+const REACH_PCT: u64 = 80;
+/// Cars beyond this distance are searched for only every 5 s, so they do not count.
+const REACH_M: f64 = 8_000.0;
+/// The longest backoff after missed offers, as a multiple of the first.
+const BACKOFF_TIMES_MAX: u64 = 12;
+const MINUTE_MS: u64 = 60_000;
+
+/// What the policy of a run promises. Times are those of the history, except for the reach.
+#[derive(Debug, Clone)]
+pub struct Limits {
+    /// How long a booking may lack an offer while a car is available.
+    pub within_ms: u64,
+    /// The driving times that nodes assume.
+    pub routes: Routes,
+    /// `pickup_cap_ms`, in the time of the routes.
+    pub reach_ms: u64,
+    /// `attempt_ms`. For so long, a free car may be kept for nearer riders.
+    pub idle_ms: u64,
+    /// How long before the end of a ride a booking may begin to wait for its car.
+    pub ending_ms: u64,
+    pub offer_ttl_ms: u64,
+    /// `offer_shown_ms`: the first backoff after a missed offer.
+    pub backoff_ms: u64,
+    /// 0 if drivers never rest.
+    pub offers_per_minute_max: usize,
+}
+
+/// How much evidence the invariant had. Bookings without an available car are not counted.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// Bookings that had an available car, and no excluded period within the time limit from then.
+    pub checked: usize,
+    /// The other bookings that had an available car.
+    pub excluded: usize,
+    /// Bookings that would violate the invariant if no period were excluded.
+    pub late: usize,
+}
+
+impl AddAssign for Coverage {
+    fn add_assign(&mut self, other: Self) {
+        self.checked += other.checked;
+        self.excluded += other.excluded;
+        self.late += other.late;
+    }
+}
+
+impl Coverage {
+    /// Returns the row of a report: a name and a value.
+    pub fn row(&self) -> [String; 2] {
+        let Self { checked, excluded, late } = self;
+        let value = format!(
+            "{checked} checked, {excluded} excluded by faults or overload; {late} of all had no offer in time"
+        );
+        ["bookings with a free car in reach".to_owned(), value]
+    }
+}
+
+/// Extends the period of a fault by the time until its effects are over.
+pub const fn with_recovery(fault: Range<u64>) -> Range<u64> {
+    fault.start..fault.end.saturating_add(RECOVERY_MS)
+}
+
+/// Returns the periods in which clients saw that a node, or their own process, was slow or down.
+pub fn overloads(observations: &[Observation]) -> Vec<Range<u64>> {
+    let slow = |Observation { at_ms, operation }: &Observation| {
+        let (since_ms, limit_ms) = delay_of(operation)?;
+        let period = since_ms..*at_ms;
+        match at_ms.saturating_sub(since_ms) {
+            STALL_MS.. => Some(with_recovery(period)),
+            took_ms => (took_ms >= limit_ms).then_some(period),
+        }
+    };
+    let Evidence { waits, .. } = Evidence::of(observations);
+    let waits = waits.values().flatten().map(|wait| wait.period.clone());
+    observations.iter().filter_map(slow).chain(periods::more_than(WAITING_MAX, waits)).collect()
+}
+
+/// Returns when the wait for an observation began, and which duration of it is slow.
+const fn delay_of(operation: &Operation) -> Option<(u64, u64)> {
+    if let Operation::Dispatch(DispatchObservation::Stalled { since_ms }) = operation {
+        Some((*since_ms, 0))
+    } else if let Operation::Dispatch(DispatchObservation::Searching(search)) = operation {
+        Some((search.sent_ms, SLOW_MS))
+    } else if let Operation::Shown(shown) = operation {
+        // It may be a change, which waits for several syncs.
+        Some((shown.sent_ms, STALL_MS))
+    } else {
+        None
+    }
+}
+
+/// Checks the invariant outside of the `excluded` periods. Reports each booking once at most.
+pub fn check(
+    observations: &[Observation],
+    at_end: &AtEnd,
+    limits: &Limits,
+    excluded: impl IntoIterator<Item = Range<u64>>,
+) -> (Coverage, Vec<Violation>) {
+    let Evidence { waits, cars, drop_offs } = Evidence::of(observations);
+    let car = |(driver, log): (&DriverId, &CarLog)| {
+        let city = at_end.drivers.get(driver)?.is()?.city;
+        Some(Car { driver: *driver, city, free: log.free(limits) })
+    };
+    let fleet = Fleet { limits, cars: cars.iter().filter_map(car).collect(), drop_offs };
+    let excluded = Periods::of(excluded);
+    let is_long = |period: &Range<u64>| period.end - period.start >= limits.within_ms;
+    let mut coverage = Coverage::default();
+    let mut found = Vec::new();
+    for (booking, waits) in waits {
+        let too_long = waits
+            .iter()
+            .flat_map(|wait| fleet.available(wait, wait.period.clone(), limits.within_ms));
+        let mut too_long = too_long.peekable();
+        coverage.late += usize::from(too_long.peek().is_some());
+        let violation = too_long.find_map(|(driver, period)| {
+            let period = excluded.gaps(period).into_iter().find(is_long)?;
+            Some(Violation::NotOffered {
+                booking,
+                driver,
+                from_ms: period.start,
+                to_ms: period.end,
+            })
+        });
+        // Most offers come before the first poll. So what counts is a car at the time of the request.
+        let is_checked = waits.iter().filter_map(|wait| {
+            let since_request = wait.search.sent_ms..wait.period.end + 1;
+            let (_, period) = fleet.available(wait, since_request, 1).next()?;
+            Some(excluded.gaps(period.start..period.start + limits.within_ms).iter().any(is_long))
+        });
+        match is_checked.max() {
+            Some(false) if violation.is_none() => coverage.excluded += 1,
+            Some(_) => coverage.checked += 1,
+            None => {}
+        }
+        found.extend(violation);
+    }
+    (coverage, found)
+}
+
+/// A period in which a booking certainly searched, and had no offer.
+#[derive(Debug)]
+struct Wait<'a> {
+    /// The response with which it begins.
+    search: &'a Searching,
+    period: Range<u64>,
+}
+
+impl Wait<'_> {
+    /// Returns from when a driver may certainly be asked.
+    fn asks_from_ms(&self, driver: DriverId, backoff_ms: u64) -> u64 {
+        let offers = self.search.offers.iter().filter(|offer| offer.driver == driver);
+        if offers.clone().any(|offer| offer.is_final) {
+            return u64::MAX;
+        }
+        match offers.fold(0, |times, _| (2 * times).clamp(1, BACKOFF_TIMES_MAX)) {
+            0 => 0,
+            times => self.period.start + times * backoff_ms,
+        }
+    }
+}
+
+/// What a driver observed. A period that has not ended ends at `u64::MAX`.
+#[derive(Debug, Default)]
+struct CarLog {
+    parked: Vec<(Range<u64>, Point)>,
+    reporting: Vec<Range<u64>>,
+    /// When each offer arrived.
+    offers: Vec<u64>,
+}
+
+impl CarLog {
+    /// Returns when and where the car was idle and reporting, in order of time.
+    fn free(&self, limits: &Limits) -> Vec<(Range<u64>, Point)> {
+        let Limits { idle_ms, offer_ttl_ms, offers_per_minute_max: max, .. } = *limits;
+        let offered = self.offers.iter().map(|at_ms| *at_ms..at_ms + offer_ttl_ms + idle_ms);
+        let resting = self.offers.windows(max.max(1)).filter(|_| max > 0);
+        let resting = resting.map(|times| times[max - 1]..times[0] + offer_ttl_ms + MINUTE_MS);
+        let silent = Periods::of(self.reporting.iter().cloned()).gaps(0..u64::MAX);
+        let unavailable = Periods::of(offered.chain(resting).chain(silent));
+        let free = self.parked.iter().flat_map(|(period, at)| {
+            unavailable.gaps(period.start + idle_ms..period.end).into_iter().map(|gap| (gap, *at))
+        });
+        free.collect()
+    }
+}
+
+/// The history by booking and by driver.
+#[derive(Debug, Default)]
+struct Evidence<'a> {
+    waits: BTreeMap<BookingId, Vec<Wait<'a>>>,
+    cars: BTreeMap<DriverId, CarLog>,
+    /// When and where rides ended, in order of time.
+    drop_offs: Vec<(u64, Point)>,
+}
+
+impl<'a> Evidence<'a> {
+    fn of(observations: &'a [Observation]) -> Self {
+        let mut evidence = Self::default();
+        for Observation { at_ms, operation } in observations {
+            if let Operation::Dispatch(seen) = operation {
+                evidence.add(*at_ms, seen);
+            } else if let Operation::OfferSeen { driver, .. } = operation {
+                evidence.car(*driver).offers.push(*at_ms);
+            }
+        }
+        evidence
+    }
+
+    fn car(&mut self, driver: DriverId) -> &mut CarLog {
+        self.cars.entry(driver).or_default()
+    }
+
+    fn add(&mut self, at_ms: u64, seen: &'a DispatchObservation) {
+        match *seen {
+            DispatchObservation::Searching(ref search) => {
+                let waits = self.waits.entry(search.booking).or_default();
+                match waits.last_mut().filter(|last| last.search.offers == search.offers) {
+                    Some(last) => last.period.end = search.sent_ms,
+                    None => waits.push(Wait { search, period: at_ms..at_ms }),
+                }
+            }
+            DispatchObservation::Parked { driver, at } => {
+                self.car(driver).parked.push((at_ms..u64::MAX, at));
+            }
+            DispatchObservation::Unavailable { driver } => {
+                if let Some((period, _)) = self.car(driver).parked.last_mut() {
+                    period.end = period.end.min(at_ms);
+                }
+            }
+            DispatchObservation::Reporting { driver, is_on: true } => {
+                self.car(driver).reporting.push(at_ms..u64::MAX);
+            }
+            DispatchObservation::Reporting { driver, is_on: false } => {
+                if let Some(period) = self.car(driver).reporting.last_mut() {
+                    period.end = at_ms + RECONNECT_MS;
+                }
+            }
+            DispatchObservation::DroppedOff { at } => self.drop_offs.push((at_ms, at)),
+            DispatchObservation::Stalled { .. } => {}
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Car {
+    driver: DriverId,
+    city: u16,
+    free: Vec<(Range<u64>, Point)>,
+}
+
+#[derive(Debug)]
+struct Fleet<'a> {
+    limits: &'a Limits,
+    cars: Vec<Car>,
+    drop_offs: Vec<(u64, Point)>,
+}
+
+impl Fleet<'_> {
+    /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or more.
+    fn available(
+        &self,
+        wait: &Wait<'_>,
+        during: Range<u64>,
+        least_ms: u64,
+    ) -> impl Iterator<Item = (DriverId, Range<u64>)> {
+        let is_long =
+            move |period: &Range<u64>| period.end.saturating_sub(period.start) >= least_ms;
+        let Range { start, end } = during;
+        self.cars.iter().filter(|car| car.city == wait.search.city).flat_map(move |car| {
+            let start = start.max(wait.asks_from_ms(car.driver, self.limits.backoff_ms));
+            let first = car.free.partition_point(|(free, _)| free.end <= start);
+            car.free[first..]
+                .iter()
+                .take_while(move |(free, _)| free.start < end)
+                .map(move |(free, at)| (free.start.max(start)..free.end.min(end), *at))
+                .filter(move |(period, _)| is_long(period))
+                .flat_map(|(period, at)| self.in_reach(period, at, wait.search.pickup))
+                .filter(is_long)
+                .map(|period| (car.driver, period))
+        })
+    }
+
+    /// Returns the parts of a period in which a car was in reach, and no nearer ride was about to end.
+    fn in_reach(&self, period: Range<u64>, car: Point, pickup: Point) -> Vec<Range<u64>> {
+        let Limits { ref routes, reach_ms, ending_ms, .. } = *self.limits;
+        let drive_ms = |from| routes.leg(from, pickup).duration_ms();
+        let car_ms = drive_ms(car);
+        if car_ms * 100 > reach_ms * REACH_PCT || roads::metres(car, pickup) > REACH_M {
+            return Vec::new();
+        }
+        let first = self.drop_offs.partition_point(|(at_ms, _)| *at_ms <= period.start);
+        let ending = self.drop_offs[first..]
+            .iter()
+            .take_while(|(at_ms, _)| *at_ms < period.end + ending_ms)
+            .filter(|(_, at)| drive_ms(*at) < car_ms)
+            .map(|(at_ms, _)| at_ms.saturating_sub(ending_ms)..*at_ms);
+        Periods::of(ending).gaps(period)
+    }
+}

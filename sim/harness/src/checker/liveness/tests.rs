@@ -1,0 +1,191 @@
+use super::*;
+use crate::history::dispatch::EndedOffer;
+use crate::history::{DriverAtEnd, Read};
+use DispatchObservation::{DroppedOff, Parked, Reporting, Stalled, Unavailable};
+use proto::{OfferId, Slot, WallMs};
+
+fn driver() -> DriverId {
+    DriverId::from_raw(1)
+}
+
+fn booking(number: u64) -> BookingId {
+    BookingId::generate(Slot(1), WallMs(1), number)
+}
+
+fn offer(number: u64) -> OfferId {
+    OfferId::generate(Slot(1), WallMs(1), number)
+}
+
+/// The place that is so many minutes of driving from the pickup.
+fn minutes_away(minutes: f64) -> Point {
+    Point::from_degrees(minutes * 300.0 / 111_195.0, 0.0).unwrap()
+}
+
+/// One car that is parked from the start, and a booking from second 100 on.
+struct Town {
+    seen: Vec<Observation>,
+    car_city: u16,
+}
+
+impl Town {
+    fn with_car(minutes: f64) -> Self {
+        Self { seen: Vec::new(), car_city: 1 }
+            .at(0, Parked { driver: driver(), at: minutes_away(minutes) })
+            .at(0, Reporting { driver: driver(), is_on: true })
+    }
+
+    /// A town whose booking has no offer for six seconds, with a car ten minutes away.
+    fn unserved() -> Self {
+        Self::with_car(10.0).waits(1, 100_000..106_000, &[])
+    }
+
+    fn at(mut self, at_ms: u64, seen: DispatchObservation) -> Self {
+        self.seen.push(Observation { at_ms, operation: Operation::Dispatch(seen) });
+        self
+    }
+
+    fn polls(self, number: u64, took: Range<u64>, offers: &[EndedOffer]) -> Self {
+        let search = Searching {
+            booking: booking(number),
+            city: 1,
+            pickup: minutes_away(0.0),
+            sent_ms: took.start,
+            offers: offers.to_vec(),
+        };
+        self.at(took.end, DispatchObservation::Searching(search))
+    }
+
+    fn waits(self, number: u64, Range { start, end }: Range<u64>, offers: &[EndedOffer]) -> Self {
+        self.polls(number, start..start, offers).polls(number, end..end, offers)
+    }
+
+    /// Lets the driver see an offer of another booking.
+    fn offered(mut self, at_ms: u64) -> Self {
+        let operation =
+            Operation::OfferSeen { offer: offer(at_ms), booking: booking(0), driver: driver() };
+        self.seen.push(Observation { at_ms, operation });
+        self
+    }
+
+    fn check(mut self, fault: Option<Range<u64>>) -> (Coverage, Vec<Violation>) {
+        self.seen.sort_by_key(|one| one.at_ms);
+        let record = DriverAtEnd { city: self.car_city, trip: None, booking: None, next: None };
+        let at_end = AtEnd { drivers: [(driver(), Read::Is(record))].into(), ..AtEnd::default() };
+        let limits = Limits {
+            within_ms: OFFER_WITHIN_MS,
+            routes: Routes::straight(5.0, 1.0),
+            reach_ms: 1_200_000,
+            idle_ms: 20_000,
+            ending_ms: 35_000,
+            offer_ttl_ms: 15_000,
+            backoff_ms: 10_000,
+            offers_per_minute_max: 2,
+        };
+        let excluded = overloads(&self.seen).into_iter().chain(fault.map(with_recovery));
+        check(&self.seen, &at_end, &limits, excluded)
+    }
+
+    fn is_violated(self) -> bool {
+        !self.check(None).1.is_empty()
+    }
+}
+
+#[test]
+fn a_booking_without_an_offer_is_named_with_the_free_car() {
+    let (booking, driver) = (booking(1), driver());
+    let violation = Violation::NotOffered { booking, driver, from_ms: 100_000, to_ms: 106_000 };
+    let coverage = Coverage { checked: 1, excluded: 0, late: 1 };
+    assert_eq!(Town::unserved().check(None), (coverage, vec![violation]));
+}
+
+#[test]
+fn a_booking_with_an_offer_in_time_counts_as_checked() {
+    for end in [100_000, 103_999] {
+        let checked = Town::with_car(10.0).waits(1, 100_000..end, &[]).check(None);
+        assert_eq!(checked, (Coverage { checked: 1, excluded: 0, late: 0 }, vec![]));
+    }
+}
+
+#[test]
+fn each_offer_starts_the_time_again() {
+    let other = [EndedOffer { offer: offer(1), driver: DriverId::from_raw(2), is_final: true }];
+    let town = || Town::with_car(10.0).waits(1, 100_000..103_000, &[]);
+    assert!(!town().waits(1, 104_000..107_000, &other).is_violated());
+    assert!(town().waits(1, 104_000..108_000, &other).is_violated());
+}
+
+#[test]
+fn a_car_out_of_reach_or_of_another_city_does_not_count() {
+    let far = Town::with_car(21.0).waits(1, 100_000..106_000, &[]);
+    for town in [far, Town { car_city: 2, ..Town::unserved() }] {
+        assert_eq!(town.check(None), (Coverage::default(), vec![]));
+    }
+}
+
+#[test]
+fn a_car_must_be_idle_all_the_time() {
+    let leaves = |at_ms| Town::unserved().at(at_ms, Unavailable { driver: driver() });
+    assert!(!leaves(103_000).is_violated());
+    assert!(leaves(104_000).is_violated());
+    let returns = |at_ms| leaves(1).at(at_ms, Parked { driver: driver(), at: minutes_away(1.0) });
+    assert!(!returns(83_000).is_violated());
+    assert!(returns(82_000).is_violated());
+    assert!(!Town::unserved().offered(103_000).is_violated());
+    assert!(Town::unserved().offered(60_000).is_violated());
+    assert!(!Town::unserved().offered(40_000).offered(60_000).is_violated(), "the driver rests");
+}
+
+#[test]
+fn a_phone_must_report_but_may_reconnect() {
+    let back_at = |at_ms| {
+        let reporting = |is_on| Reporting { driver: driver(), is_on };
+        Town::unserved().at(102_000, reporting(false)).at(at_ms, reporting(true))
+    };
+    assert!(back_at(102_300).is_violated());
+    assert!(!back_at(104_000).is_violated());
+}
+
+#[test]
+fn a_driver_who_missed_the_offer_counts_after_the_backoff_and_one_who_declined_never() {
+    let is_violated = |is_final, count, waits_ms: u64| {
+        let ended = |number| EndedOffer { offer: offer(number), driver: driver(), is_final };
+        let offers: Vec<_> = (0..count).map(ended).collect();
+        Town::with_car(1.0).waits(1, 100_000..100_000 + waits_ms, &offers).is_violated()
+    };
+    for (missed, backoff_ms) in [(1, 10_000), (2, 20_000), (4, 80_000), (9, 120_000)] {
+        assert!(!is_violated(false, missed, backoff_ms + 3_999), "{missed}");
+        assert!(is_violated(false, missed, backoff_ms + 4_000), "{missed}");
+    }
+    assert!(!is_violated(true, 1, 9_000_000));
+}
+
+#[test]
+fn a_booking_may_wait_for_a_nearer_ride_that_is_about_to_end() {
+    let ends =
+        |at_ms, minutes| Town::unserved().at(at_ms, DroppedOff { at: minutes_away(minutes) });
+    assert!(!ends(130_000, 2.0).is_violated());
+    assert!(ends(130_000, 11.0).is_violated());
+    assert!(ends(140_000, 2.0).is_violated());
+}
+
+#[test]
+fn faults_and_their_recovery_are_excluded_and_counted() {
+    let excluded = (Coverage { checked: 0, excluded: 1, late: 1 }, vec![]);
+    assert_eq!(Town::unserved().check(Some(80_000..88_000)), excluded);
+    assert_eq!(Town::unserved().check(Some(103_000..u64::MAX)), excluded);
+    assert_eq!(Town::unserved().check(Some(80_000..87_000)).1.len(), 1);
+}
+
+#[test]
+fn a_slow_machine_violates_nothing() {
+    let stalls = |since_ms, at_ms| Town::unserved().at(at_ms, Stalled { since_ms });
+    assert!(!stalls(103_000, 103_200).is_violated());
+    assert!(stalls(95_000, 95_200).is_violated(), "a short stall loses no message");
+    assert!(!stalls(95_000, 96_000).is_violated());
+    assert!(!Town::unserved().polls(2, 103_000..103_200, &[]).is_violated());
+    let waiting = |count| {
+        (2..=count).fold(Town::unserved(), |town, number| town.waits(number, 100_000..106_000, &[]))
+    };
+    assert!(waiting(100).is_violated());
+    assert!(!waiting(101).is_violated(), "load shedding may defer searches");
+}

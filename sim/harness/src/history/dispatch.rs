@@ -1,0 +1,86 @@
+//! When riders waited and where cars were free: the evidence for [`crate::checker::liveness`].
+
+use api::text::serialize as as_text;
+use api::{Booking, BookingStatus, OfferStatus};
+use proto::units::Point;
+use proto::{BookingId, DriverId, OfferId};
+use serde::Serialize;
+
+/// An observation about the search for drivers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DispatchObservation {
+    Searching(Searching),
+    /// A car on duty has no trip from now on.
+    Parked {
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        at: Point,
+    },
+    /// A parked car got a trip, or was taken off duty.
+    Unavailable {
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+    },
+    /// A ride ended at this place.
+    DroppedOff {
+        at: Point,
+    },
+    /// A phone began or ceased to send its positions to a node.
+    Reporting {
+        #[serde(serialize_with = "as_text")]
+        driver: DriverId,
+        is_on: bool,
+    },
+    /// Until now, a node or the process of the clients was slow or down.
+    Stalled {
+        since_ms: u64,
+    },
+}
+
+/// A response that showed a booking without a driver, and without a pending offer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Searching {
+    #[serde(serialize_with = "as_text")]
+    pub booking: BookingId,
+    pub city: u16,
+    pub pickup: Point,
+    /// When the request for this response was first sent, in milliseconds of the run.
+    pub sent_ms: u64,
+    /// Its offers, and those of the bookings that it replaces.
+    pub offers: Vec<EndedOffer>,
+}
+
+/// An offer that is no longer pending.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct EndedOffer {
+    #[serde(serialize_with = "as_text")]
+    pub offer: OfferId,
+    #[serde(serialize_with = "as_text")]
+    pub driver: DriverId,
+    /// False if the driver only missed it, and must be asked again.
+    pub is_final: bool,
+}
+
+impl Searching {
+    /// Reads a response. `None` if the booking does not wait for an offer, or its drivers are hidden.
+    pub fn of(booking: &Booking, replaced: &[Booking], sent_ms: u64) -> Option<Self> {
+        let is_offered = booking.offers.iter().any(|made| made.status == OfferStatus::Pending);
+        if booking.status != BookingStatus::Pending || is_offered {
+            return None;
+        }
+        let missed = [OfferStatus::Expired, OfferStatus::Cancelled];
+        let own = booking.offers.iter().map(|made| (made, !missed.contains(&made.status)));
+        let earlier = replaced.iter().flat_map(|it| &it.offers).map(|made| (made, true));
+        let offers = own.chain(earlier).map(|(made, is_final)| {
+            Some(EndedOffer { offer: made.offer_id, driver: made.driver_id?, is_final })
+        });
+        Some(Self {
+            booking: booking.booking_id,
+            city: booking.city_id,
+            pickup: booking.pickup.at.point().ok()?,
+            sent_ms,
+            offers: offers.collect::<Option<_>>()?,
+        })
+    }
+}
