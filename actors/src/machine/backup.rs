@@ -92,7 +92,7 @@ impl Machine {
             (trip.method, booking.method) = (Method::Card, Method::Card);
             Method::Card.name().clone_into(&mut booking.payment_method);
         }
-        let is_refused = self.is_refused(at, &trip);
+        let is_refused = self.is_refused(at, &booking, &trip);
         if let Entry::Vacant(place) = self.riders.entry(rider.id) {
             effects.changed(Key::Rider(rider.id), vec![EventKind::Registered]);
             place.insert(rider);
@@ -139,14 +139,15 @@ impl Machine {
     }
 
     /// Returns true if the rider of an unknown trip can't go on with it.
-    fn is_refused(&self, at: WallMs, trip: &Trip) -> bool {
+    fn is_refused(&self, at: WallMs, copy: &Booking, trip: &Trip) -> bool {
         let rider = self.riders.get(&trip.rider);
-        let active = rider.and_then(|rider| rider.active);
-        let current = active.and_then(|id| self.bookings.get(&id)).and_then(|booking| booking.trip);
+        let current = self.own_ride(trip.rider).and_then(|booking| booking.trip);
+        let booking_of = |trip| self.bookings.get(&self.trips.get(&trip)?.booking);
         let last = rider.and_then(|rider| rider.last_trip).map(|last| last.trip);
+        let last = last.filter(|last| !booking_of(*last).is_some_and(Booking::is_by_dispatcher));
         let known = self.bookings.get(&trip.booking);
-        // A sender or an account has many trips at once, so only a later one of the same booking counts.
-        let has_many = trip.handover.is_some() || rider.is_some_and(|rider| rider.profile.account);
+        // If the rider may have many such trips at once, only a later one of the same booking counts.
+        let has_many = rider.is_some_and(|rider| !rider::is_exclusive(rider, copy));
         let others = match has_many {
             true => [known.and_then(|booking| booking.trip), None],
             false => [current, last],
@@ -193,8 +194,8 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let id = copy.id;
-        let rider = self.riders.get(&trip.rider).filter(|rider| !rider::is_beside(rider, &copy));
-        let active = rider.and_then(|rider| rider.active);
+        let rider = self.riders.get(&trip.rider).filter(|rider| rider::is_exclusive(rider, &copy));
+        let active = rider.and_then(|rider| self.own_ride(rider.id)).map(|own| own.id);
         if self.bookings.contains_key(&id) {
             self.change_driver(stamp, &copy, &trip, effects)?;
         } else {

@@ -18,7 +18,9 @@ impl Machine {
     /// If one is violated. That is a bug, never a client's mistake.
     pub fn check_invariants(&self) {
         for rider in self.riders.values() {
+            let mut listed = BTreeSet::new();
             for id in rider.bookings() {
+                assert!(listed.insert(id), "{rider:?} holds {id} twice");
                 let booking = &self.bookings[&id];
                 assert_eq!(booking.rider, rider.id, "{id} belongs to another rider");
                 assert!(!booking.state.is_over(), "{} holds {id}, which has ended", rider.id);

@@ -299,6 +299,7 @@ impl Machine {
             && rider.bookings().any(|id| id == booking.id)
         {
             rider::finish(rider, booking.id);
+            rider::promote(rider, |id| self.bookings.get(id));
             // It is no strike to give up a driver who does not come, or a booking for later that has none.
             if !trip.map_or(schedule::is_booked_ahead(booking), |trip| {
                 fare::was_driver_late(trip, booking)

@@ -49,7 +49,13 @@ impl Machine {
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    /// Attends to a booking for later. If it opens, it becomes its rider's active ride in the same entry.
+    /// Returns a rider's active ride, unless a dispatcher has booked it.
+    pub(super) fn own_ride(&self, rider: RiderId) -> Option<&Booking> {
+        let active = self.riders.get(&rider)?.active?;
+        self.bookings.get(&active).filter(|booking| !booking.is_by_dispatcher())
+    }
+
+    /// Attends to a booking for later. If it opens, its rider's record changes in the same entry.
     pub(super) fn open_booking(
         &mut self,
         at: WallMs,
@@ -62,8 +68,9 @@ impl Machine {
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
+        let own = self.own_ride(rider.id);
         let admission =
-            if is_served { rider::can_open(rider, booking, at) } else { Err(Code::NotServed) };
+            if is_served { rider::can_open(rider, booking, own, at) } else { Err(Code::NotServed) };
         let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
         let outcome = self.on_booking(at, id, effects, |booking, events| {
             if was_scheduled {
@@ -210,8 +217,8 @@ impl Machine {
         Ok(Entity::Trip(Box::new(trip.clone())))
     }
 
-    /// Changes the details of a rider. The driver of their current trip gets the new phone number,
-    /// and learns whether the rider now wants a quiet ride.
+    /// Changes the details of a rider. The drivers of their current trips get the new phone number,
+    /// and learn whether the rider now wants a quiet ride.
     pub(super) fn change_rider(
         &mut self,
         id: RiderId,
@@ -229,10 +236,9 @@ impl Machine {
             profile::change_rider(rider, changes);
             Ok(())
         })?;
-        if let Some(rider) = self.riders.get(&id)
-            && let Some(booking) = rider.active.and_then(|id| self.bookings.get(&id))
-            && let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id))
-        {
+        let Some(rider) = self.riders.get(&id) else { return Ok(changed) };
+        for booking in rider.bookings().filter_map(|id| self.bookings.get(&id)) {
+            let Some(trip) = booking.trip.and_then(|id| self.trips.get_mut(&id)) else { continue };
             let name = trip.rider_card.name.clone();
             let card = RiderCard { name, ..desk::card(booking, Some(rider)) };
             if trip.rider_card != card {
@@ -281,7 +287,10 @@ impl Machine {
         // A booking in the archive comes here without its rider.
         let rider = self.riders.get_mut(&next.rider).ok_or(Code::BookingEnded)?;
         if has_expired {
-            // The rider may have booked again, or have been banned.
+            // The rider may have booked the same ride again, or have been banned.
+            if rider.active.is_some() && rider::is_exclusive(rider, &old) {
+                return Err(Code::RiderBusy);
+            }
             rider::begin(rider, &next, rider::terms_of(&next, u64::MAX), at)?;
         } else {
             rider::finish(rider, id);

@@ -1,5 +1,9 @@
 //! The state machine of a rider: one active ride at a time, and beside it rides for later and deliveries.
 //! An account, such as a hotel, has no active ride: all its bookings run beside each other.
+//!
+//! A dispatcher may book further rides, such as a family's second car. The active ride is then the one that the
+//! rider has booked themselves, by app or SMS, or else one of the dispatcher's. So a rider with any ride under
+//! way has an active one, and cannot book another themselves.
 
 use crate::payments::{payment, wallet};
 use proto::record::events::event::EventKind;
@@ -56,15 +60,26 @@ pub const fn is_beside(rider: &Rider, booking: &Booking) -> bool {
     booking.delivery.is_some() || rider.profile.account
 }
 
+/// Returns true if the rider may have only one such booking under way.
+pub fn is_exclusive(rider: &Rider, booking: &Booking) -> bool {
+    !is_beside(rider, booking) && !booking.is_by_dispatcher()
+}
+
 /// Returns an error if the rider may not book a ride for now on these terms.
 pub fn can_book(rider: &Rider, terms: PaymentTerms, now: WallMs) -> Result<(), Code> {
     admit(rider, rider.active.map(|_| Code::RiderBusy), terms, now)
 }
 
-/// Returns an error if a booking for later may not open now.
-pub fn can_open(rider: &Rider, booking: &Booking, now: WallMs) -> Result<(), Code> {
+/// Returns an error if a booking for later may not open now. `own` is the active ride, unless a dispatcher has
+/// booked it.
+pub fn can_open(
+    rider: &Rider,
+    booking: &Booking,
+    own: Option<&Booking>,
+    now: WallMs,
+) -> Result<(), Code> {
     let grace_ms = booking.schedule.map_or(0, |schedule| schedule.grace_ms);
-    let busy = rider.active.filter(|_| !is_beside(rider, booking)).map(|_| Code::RiderBusy);
+    let busy = own.filter(|_| is_exclusive(rider, booking)).map(|_| Code::RiderBusy);
     // The booking has its place among the rider's possible debts already.
     let mut others = rider.clone();
     finish(&mut others, booking.id);
@@ -96,12 +111,12 @@ pub fn begin(
     now: WallMs,
 ) -> Result<(), Code> {
     let too_many = |is_full: bool| is_full.then_some(Code::TooManyBookings);
-    let full = if is_beside(rider, booking) {
-        too_many(rider.beside.len() >= DELIVERIES_MAX)
-    } else if booking.state == BookingState::Scheduled {
+    let full = if booking.state == BookingState::Scheduled && !is_beside(rider, booking) {
         too_many(rider.scheduled.len() >= SCHEDULED_MAX)
-    } else {
+    } else if is_exclusive(rider, booking) {
         rider.active.map(|_| Code::RiderBusy)
+    } else {
+        too_many(rider.beside.len() >= DELIVERIES_MAX)
     };
     if terms.method == Method::Wallet && full.is_none() && !is_banned(rider.ban.as_ref(), now) {
         // This comes before other debts, because its amount includes that of the wallet.
@@ -124,8 +139,20 @@ pub fn go_on(rider: &mut Rider, booking: &Booking) {
         rider.beside.push(booking.id);
     } else if booking.state == BookingState::Scheduled {
         rider.scheduled.push(booking.id);
+    } else if booking.is_by_dispatcher() && rider.active.is_some() {
+        rider.beside.push(booking.id);
     } else {
-        rider.active = Some(booking.id);
+        rider.beside.extend(rider.active.replace(booking.id));
+    }
+}
+
+/// After the end of the active ride, lets the next ride under way take its place.
+pub fn promote<'a>(rider: &mut Rider, find: impl Fn(&BookingId) -> Option<&'a Booking>) {
+    let is_ride = |it: &&Booking| !is_beside(rider, it) && it.state != BookingState::Scheduled;
+    if rider.active.is_none()
+        && let Some(next) = rider.beside.iter().filter_map(find).find(is_ride)
+    {
+        go_on(rider, next);
     }
 }
 

@@ -4,7 +4,7 @@ use actors::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::Command;
 use proto::record::events::event::{Event, EventKind};
-use proto::record::rides::booking::{SCHEDULED_MAX, Schedule, Terms};
+use proto::record::rides::booking::{DeskDetails, SCHEDULED_MAX, Schedule, Terms};
 use proto::record::{Initiator, Key};
 use proto::{RiderId, WallMs, codec};
 use samples::{ada, booking_id, create_booking, register_rider};
@@ -55,6 +55,36 @@ fn a_booking_opens_once_however_many_leaders_propose_it() {
     ] {
         assert_eq!(apply(machine, minute, command), events, "minute {minute}");
         machine.check_invariants();
+    }
+}
+
+#[test]
+fn in_any_order_only_a_dispatcher_adds_a_ride_to_those_under_way() {
+    // Each digit in base 5 is a step: a booking by app, by SMS or by a dispatcher, or the cancellation of the
+    // oldest or the newest.
+    for steps in 0..5_u64.pow(5) {
+        let machine = &mut Machine::default();
+        apply(machine, 0, register_rider(samples::rider(ada(), "ada")));
+        let mut open = std::collections::VecDeque::new();
+        for n in 0..5 {
+            let step = steps / 5_u64.pow(n) % 5;
+            if step < 3 {
+                let (booking, mut details) = (booking_id(n.into()), samples::details());
+                let (by_staff, by_sms) = (step > 0, (step == 1).then_some(true));
+                details.desk =
+                    Some(Box::new(DeskDetails { by_staff, by_sms, ..DeskDetails::default() }));
+                let terms = Ok(samples::terms());
+                let create = Command::CreateBooking { booking, rider: ada(), details, terms };
+                let is_booked = !apply(machine, 0, create).is_empty();
+                assert_eq!(is_booked, step == 2 || open.is_empty(), "step {n} of {steps}");
+                open.extend(is_booked.then_some(booking));
+            } else if let Some(booking) = if step == 3 { open.pop_front() } else { open.pop_back() }
+            {
+                let (by, reason, attempts) = (Initiator::System, String::new(), Vec::new());
+                apply(machine, 0, Command::CancelBooking { booking, by, reason, attempts });
+            }
+            machine.check_invariants();
+        }
     }
 }
 

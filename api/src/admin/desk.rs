@@ -60,8 +60,8 @@ pub struct LiveJob {
     pub status: JobStatus,
     /// When the job got this status.
     pub since_ms: u64,
-    /// When a search becomes late, which is `booking_ttl_ms` after its start. Absent in any other
-    /// status.
+    /// When a job that waits for a car becomes late: `booking_ttl_ms` after the start of its search, and at the
+    /// latest at the time of its pickup. Absent unless it is `SEARCHING` or `SCHEDULED`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_at_ms: Option<u64>,
     /// When the rider booked.

@@ -149,7 +149,7 @@ pub struct Rider {
     pub rating: Option<f64>,
     /// When the last ban ends. A time in the past means that the ban is over.
     pub banned_until_ms: Option<u64>,
-    /// The rider's booking that has not ended yet.
+    /// The rider's booking under way. If staff have booked further rides, it is one of them all.
     #[serde(default, with = "text::maybe")]
     pub active_booking_id: Option<BookingId>,
     /// The saved card. `null` if there is none.
@@ -174,10 +174,10 @@ pub struct NewVehicle {
     /// The vehicle type.
     #[serde(rename = "type", with = "text")]
     pub kind: VehicleType,
-    /// Seats for riders; 4 by default.
-    #[serde(default = "four")]
+    /// Seats for riders. Those of its class in `GET /v1/vehicles` are the default, and the most.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 64)]
-    pub seats: u8,
+    pub seats: Option<u8>,
     /// Room for goods, in boxes. With 0, the default, the vehicle takes no deliveries.
     #[serde(default)]
     pub boxes: u8,
@@ -202,16 +202,12 @@ pub struct NewVehicle {
     pub call_sign: Option<String>,
 }
 
-fn four() -> u8 {
-    4
-}
-
 impl NewVehicle {
-    /// Returns a vehicle with four seats and without further details.
+    /// Returns a vehicle with the seats of its class and without further details.
     pub const fn new(kind: VehicleType) -> Self {
         Self {
             kind,
-            seats: 4,
+            seats: None,
             boxes: 0,
             capabilities: Vec::new(),
             plate: None,

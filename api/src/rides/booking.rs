@@ -20,11 +20,11 @@ pub struct NewBooking {
     pub pickup: NewPlace,
     /// The destination.
     pub destination: NewPlace,
-    /// One of the classes that the city offers. The default is `SEDAN`, or the first class if the city
-    /// lacks that one.
+    /// One of the classes that the city offers. The default is `SEDAN`. If the city lacks that, or it has too
+    /// few seats, it is the first class that has enough.
     #[serde(default, with = "text::maybe")]
     pub vehicle_type: Option<VehicleType>,
-    /// Seats that the rider needs; 1 by default.
+    /// Seats that the rider needs; 1 by default, and at most those of the vehicle class.
     #[serde(default = "one")]
     #[schema(minimum = 1, maximum = 64)]
     pub seats: u8,
@@ -81,7 +81,7 @@ pub struct NewBooking {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tip_minor: Option<u32>,
     /// True if staff take the booking for a caller; only they may say so. It searches for the policy's
-    /// `desk_ttl_ms`, and has no cancellation fee if it is paid in cash.
+    /// `desk_ttl_ms`, may run beside the caller's other rides, and has no cancellation fee if it is paid in cash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_staff: bool,
 }
@@ -418,9 +418,9 @@ api_enum! {
     /// Why a search attempt found no driver.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum AttemptError {
-        /// There was no candidate.
+        /// No driver got an offer, because none was free and near enough.
         NobodyFound,
-        /// No candidate took the booking.
+        /// Drivers got offers, but none accepted.
         NobodyAccepted,
         /// Another node continued the search.
         LeaderChanged,

@@ -62,6 +62,9 @@ export class Jobs {
 export const isLate = ({ status, late_at_ms }, now) =>
     status === 'EXPIRED' || now >= (late_at_ms ?? Infinity);
 
+/** Returns a job's group in the list. @param {LiveJob} job @param {number} now */
+export const groupOf = (job, now) => STATUSES[isLate(job, now) ? 'SEARCHING' : job.status].group;
+
 /** Returns the name of the person who rides. @param {LiveJob} job */
 export const nameIn = ({ passenger_name, rider_name }) => passenger_name || rider_name || 'Erased rider';
 

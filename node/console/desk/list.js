@@ -8,7 +8,7 @@ import { glyph, h, show } from '../dom.js';
 import { duration, money, number, sentence, words } from '../format.js';
 import { zoneOf } from '../names.js';
 import { empty } from '../ui.js';
-import { addressOf, isLate, kindsOf, labelOf, matches, nameIn, STATUSES } from './jobs.js';
+import { addressOf, groupOf, isLate, kindsOf, labelOf, matches, nameIn, STATUSES } from './jobs.js';
 import { clock, dayOf } from './when.js';
 
 const GROUPS = [...new Set(Object.values(STATUSES).map(({ group }) => group))];
@@ -101,7 +101,7 @@ export class JobList {
             return row;
         };
         for (const { name, count, title, element } of this.#groups) {
-            const own = shown.filter(({ status }) => STATUSES[status].group === name).map(rowOf);
+            const own = shown.filter((job) => groupOf(job, now) === name).map(rowOf);
             element.hidden = own.length === 0;
             show(count, number(own.length));
             arrange(element, [title, ...own]);

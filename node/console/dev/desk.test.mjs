@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { copyOf, detailsOf, rideOf } from '../desk/draft.js';
-import { isLate, Jobs, matches } from '../desk/jobs.js';
+import { groupOf, isLate, Jobs, matches } from '../desk/jobs.js';
 import { dayOf, pickupAt } from '../desk/when.js';
 
 const ZONE = 'Europe/Helsinki';
@@ -53,6 +53,8 @@ test('a job is late from its time on, and when its search has ended', () => {
     const searching = { status: 'SEARCHING', late_at_ms: 9 };
     assert.deepEqual([isLate(searching, 8), isLate(searching, 9)], [false, true]);
     assert.deepEqual([isLate({ status: 'EXPIRED' }, 0), isLate({ status: 'ASSIGNED' }, 99)], [true, false]);
+    const later = { status: 'SCHEDULED', late_at_ms: 9 };
+    assert.deepEqual([groupOf(later, 8), groupOf(later, 9)], ['Later', 'Needs a car']);
 });
 
 test('a filter finds a job by name, number, place or car', () => {

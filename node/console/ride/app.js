@@ -16,7 +16,16 @@ import { bookingRow, openHistory } from './history.js';
 import { follow, isOpen, journey, readJourney, startJourney, take } from './journey.js';
 import { editPlaces, placesScreen, recentPlaces } from './places.js';
 import { askParcel, askTime, pricesScreen } from './prices.js';
-import { cardName, debtNote, openWallet, readRider, rider, riderChanges, startRider } from './rider.js';
+import {
+    cardName,
+    debtNote,
+    hasManyRides,
+    openWallet,
+    readRider,
+    rider,
+    riderChanges,
+    startRider,
+} from './rider.js';
 
 /** @import { Command } from '../phone/commands.js' */
 /** @import { Screen } from '../phone/shell.js' */
@@ -132,7 +141,7 @@ async function refused({ name }, refusal) {
 /** Shows a ride that began elsewhere: at the desk, on another phone, or at its scheduled time. */
 function followActive() {
     const active = rider.bookings.find(({ booking_id }) => booking_id === rider.record?.active_booking_id);
-    if (active && isOpen(active) && !journey && !draft && !rider.record?.account) void follow(active);
+    if (active && isOpen(active) && !journey && !draft && !hasManyRides()) void follow(active);
 }
 
 function refreshHome() {

@@ -32,7 +32,7 @@ import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
 import { follow, isLost, isOpen, update } from './journey.js';
 import { editPlaces } from './places.js';
-import { debtNote, rider } from './rider.js';
+import { debtNote, hasManyRides } from './rider.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Screen } from '../phone/shell.js' */
@@ -124,7 +124,7 @@ function priceLine({ booking, trip }) {
 /** The buttons of a booking that is open. @param {Journey} journey */
 function tools(journey) {
     const { booking, trip } = journey;
-    const mayLeave = booking.status === 'SCHEDULED' || !!booking.delivery || !!rider.record?.account;
+    const mayLeave = booking.status === 'SCHEDULED' || !!booking.delivery || hasManyRides();
     const { name = '', phone } = trip?.driver ?? {};
     return h(
         'div',

@@ -239,6 +239,7 @@ export function pricesScreen(draft) {
                 button('Edit', () => editPlaces(draft), 'chip'),
             ),
             debtNote(),
+            quotes?.rides.length === 0 && warning('No car has so many seats.'),
             problem
                 ? warning(problem)
                 : quotes

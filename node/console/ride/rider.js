@@ -19,6 +19,11 @@ const PAYMENT_MS = 60_000;
 /** `debt` is a failed payment, which blocks the next booking. @type {{ record?: Rider, bookings: Booking[], debt?: Payment }} */
 export const rider = { bookings: [] };
 
+/** Returns true if the rider has an account, or staff have booked them a second car. */
+export const hasManyRides = () =>
+    !!rider.record?.account ||
+    rider.bookings.filter((it) => !it.delivery && ['PENDING', 'ASSIGNED'].includes(it.status)).length > 1;
+
 /** Sends `change` after each reading. */
 export const riderChanges = new EventTarget();
 

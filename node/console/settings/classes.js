@@ -44,7 +44,7 @@ export const classes = {
                 max: 40,
                 hint: 'Riders see it, once a city offers the class.',
             }),
-            quantity({ name: 'seats', label: 'Seats for riders', optional: true, min: 1, max: 64 }),
+            quantity({ name: 'seats', label: 'Seats for riders', min: 1, max: 64 }),
             tick({
                 name: 'retired',
                 label: 'Retired',

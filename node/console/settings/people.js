@@ -98,7 +98,14 @@ const driverGroups = (cities, vehicles) => [
             }),
             text({ name: 'plate', label: 'Number plate', optional: true }),
             choice({ name: 'type', label: 'Class', options: kindOptions(vehicles.classes) }),
-            quantity({ name: 'seats', label: 'Seats for riders', min: 1, max: 64 }),
+            quantity({
+                name: 'seats',
+                label: 'Seats for riders',
+                optional: true,
+                min: 1,
+                max: 64,
+                hint: 'If empty, those of the class.',
+            }),
             text({ name: 'make', label: 'Make', optional: true }),
             text({ name: 'model', label: 'Model', optional: true }),
             text({ name: 'color', label: 'Colour', optional: true }),
@@ -186,7 +193,7 @@ export const drivers = {
         const type = cities[0]?.body.classes?.[0] ?? 'SEDAN';
         return {
             title: old?.name ?? 'New driver',
-            values: old ? driverValues(old) : { city_id, type, seats: 4, boxes: 0 },
+            values: old ? driverValues(old) : { city_id, type, boxes: 0 },
             groups: driverGroups(cityOptions(cities), vehicles.body),
             advice(values) {
                 const city = cities.find((it) => it.id === (values.city_id ?? city_id))?.body;

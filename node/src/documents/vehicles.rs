@@ -19,15 +19,10 @@ impl Default for Catalog {
         let class = |(name, (label, seats)): (_, (&str, _))| VehicleClass {
             name,
             label: label.to_owned(),
-            seats,
+            seats: Some(seats),
             retired: false,
         };
-        let labels = [
-            ("Auto rickshaw", Some(3)),
-            ("Car", None),
-            ("Large car", None),
-            ("Motorcycle", Some(1)),
-        ];
+        let labels = [("Auto rickshaw", 3), ("Car", 4), ("Large car", 6), ("Motorcycle", 1)];
         let capabilities = [
             ("child_seat", "Child seat"),
             ("wheelchair", "Wheelchair"),

@@ -55,6 +55,19 @@ pub(crate) fn seats(field: &str, seats: u8) -> Result<u8, Problem> {
     }
 }
 
+/// Refuses more seats than the `most` that a class has.
+pub(crate) fn within_class(
+    field: &str,
+    seats: u8,
+    kind: VehicleType,
+    most: u8,
+) -> Result<(), Problem> {
+    if seats > most {
+        return Err(Problem::bad(field, format!("must be at most {most} in the class {kind}")));
+    }
+    Ok(())
+}
+
 pub(crate) fn capabilities(field: &str, names: &[String]) -> Result<Capabilities, Problem> {
     let mut bits = 0;
     for name in names {

@@ -1,7 +1,6 @@
 //! Riders and drivers: registration, availability, and the offers of a driver.
 
 use crate::App;
-use crate::documents::vehicles;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
@@ -21,7 +20,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Idempotency};
 use proto::record::people::party::Party;
 use proto::record::rides::driver::Kyc;
-use proto::record::{CityId, Initiator, Key, VehicleType};
+use proto::record::{CityId, Initiator, Key};
 use proto::rpc::{GetDriver, GetRider};
 use proto::{DriverId, RiderId, Scope, Tenancy};
 use sha2::{Digest as _, Sha256};
@@ -111,12 +110,6 @@ fn serves(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     }
 }
 
-/// Refuses a vehicle class that does not exist, or is retired.
-fn has_class(app: &App, kind: VehicleType) -> Result<(), Problem> {
-    app.documents.ready()?;
-    vehicles::one_of("vehicle.type", kind, app.documents.current().vehicles().in_use())
-}
-
 /// Changes the details of a rider.
 ///
 /// Fields that are missing keep their values. Only operators may set `tier` and `account`.
@@ -184,8 +177,7 @@ pub(crate) async fn change_driver(
         serves(&app, driver, CityId(city))?;
     }
     let idempotency = call.idempotency(&sent);
-    sent.value.vehicle.iter().try_for_each(|vehicle| has_class(&app, vehicle.kind))?;
-    let changes = validate::driver_changes(sent.value)?;
+    let changes = validate::driver_changes(&app, sent.value)?;
     may_change_phone(&app, &call, Party::Driver(driver), changes.phone.as_ref()).await?;
     let command = Command::ChangeDriver { driver, changes, by };
     show(
@@ -290,7 +282,7 @@ pub(crate) async fn register_driver(
     let idempotency = call.idempotency(&sent);
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;
-    let (Newcomer { external_id, name, profile }, vehicle) = validate::driver(sent.value)?;
+    let (Newcomer { external_id, name, profile }, vehicle) = validate::driver(&app, sent.value)?;
     let home = home(&app, &call)?;
     let driver = match &external_id {
         Some(key) => DriverId::of_name_in(home, key),
@@ -298,7 +290,6 @@ pub(crate) async fn register_driver(
     };
     call.acts_as().owns_driver(driver)?;
     serves(&app, driver, city)?;
-    has_class(&app, vehicle.kind)?;
     let mut kyc = None;
     if kyc_verified {
         call.acts_as().vouches()?;

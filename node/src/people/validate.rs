@@ -1,5 +1,7 @@
 //! Validates requests about riders and drivers, and converts them to records.
 
+use crate::App;
+use crate::documents::vehicles;
 use crate::http::problem::Problem;
 use crate::input::ride::{self, capabilities, seats};
 use crate::input::text::{self, reason};
@@ -50,29 +52,30 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
 }
 
 /// Checks new details of a driver.
-pub(crate) fn driver_changes(new: api::DriverChanges) -> Result<DriverChanges, Problem> {
+pub(crate) fn driver_changes(app: &App, new: api::DriverChanges) -> Result<DriverChanges, Problem> {
     let api::DriverChanges { name, phone, locale, vehicle: new, city_id } = new;
     Ok(DriverChanges {
         name: name.map(text::name).transpose()?,
         phone: phone.map(text::phone).transpose()?,
         locale: locale.map(text::locale).transpose()?,
-        vehicle: new.map(vehicle).transpose()?,
+        vehicle: new.map(|new| vehicle(app, new)).transpose()?,
         city: city_id.map(CityId),
     })
 }
 
 /// Checks a new driver.
-pub(crate) fn driver(new: api::NewDriver) -> Result<(Newcomer, Vehicle), Problem> {
+pub(crate) fn driver(app: &App, new: api::NewDriver) -> Result<(Newcomer, Vehicle), Problem> {
     let profile = Profile {
         phone: text::phone(new.phone)?,
         locale: text::locale(new.locale)?,
         ..Profile::default()
     };
     let external_id = text::external_id(new.external_id)?;
-    Ok((Newcomer { external_id, name: text::name(new.name)?, profile }, vehicle(new.vehicle)?))
+    Ok((Newcomer { external_id, name: text::name(new.name)?, profile }, vehicle(app, new.vehicle)?))
 }
 
-fn vehicle(new: api::NewVehicle) -> Result<Vehicle, Problem> {
+/// Checks a vehicle. Its class must be in use. It has the seats of its class, unless it names fewer.
+fn vehicle(app: &App, new: api::NewVehicle) -> Result<Vehicle, Problem> {
     let api::NewVehicle {
         kind,
         seats: n,
@@ -84,6 +87,13 @@ fn vehicle(new: api::NewVehicle) -> Result<Vehicle, Problem> {
         color,
         call_sign,
     } = new;
+    app.documents.ready()?;
+    let documents = app.documents.current();
+    let catalog = documents.vehicles();
+    vehicles::one_of("vehicle.type", kind, catalog.in_use())?;
+    let most = catalog.class(kind).and_then(|class| class.seats);
+    let n = n.or(most).unwrap_or_else(|| documents.policy.load().seats);
+    most.map_or(Ok(()), |most| ride::within_class("vehicle.seats", n, kind, most))?;
     Ok(Vehicle {
         kind,
         seats: seats("vehicle.seats", n)?,

@@ -59,7 +59,7 @@ impl FromRequestParts<App> for Admitted {
 ///
 /// A booking with `pickup_at` is `SCHEDULED` until its search begins, ten minutes before by default. It has
 /// the tariff of that hour and no surge. A rider can have ten of them and fifty deliveries beside their current
-/// ride.
+/// ride. Only a booking `by_staff` can add a second ride under way.
 #[utoipa::path(
     post,
     path = "/v1/bookings",
@@ -70,9 +70,27 @@ impl FromRequestParts<App> for Admitted {
 )]
 pub(crate) async fn create(
     State(app): State<App>,
+    call: Admitted,
+    version: AppVersion,
+    sent: JsonBody<NewBooking>,
+) -> Reply {
+    book(app, call, version, sent, Source::Api).await
+}
+
+/// How a booking has reached the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Source {
+    Api,
+    Sms,
+}
+
+/// Books a ride, as [`create`] describes.
+pub(crate) async fn book(
+    app: App,
     Admitted(call): Admitted,
     version: AppVersion,
     sent: JsonBody<NewBooking>,
+    source: Source,
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
@@ -82,6 +100,9 @@ pub(crate) async fn create(
         sent.value.tip_minor.is_some(),
     )?;
     let mut valid = validate::valid(sent.value, || code(&app))?;
+    if source == Source::Sms {
+        valid.details.desk.get_or_insert_default().by_sms = Some(true);
+    }
     app.documents.ready()?;
     let tier = quotes::tier(&app, &call, Some(rider)).await?;
     let agreed = terms(&app, rider, tier, &mut valid).await;
@@ -271,8 +292,8 @@ const OFFER_WITHIN_MS: u32 = 2_600;
 /// Offers a booking to a driver of your choice.
 ///
 /// For operators. The driver may be too far away for the search, and need not be next in a queue.
-/// The search continues, and the first driver who accepts gets the booking. A booking can be
-/// offered to a driver only once.
+/// The search continues, and the first driver who accepts gets the booking. You may also choose a driver
+/// who has missed or declined an earlier offer of it.
 #[utoipa::path(
     post,
     path = "/v1/bookings/{id}/offers",
@@ -322,12 +343,19 @@ async fn terms(
         valid.pickup_at.as_deref(),
     )?;
     let classes = app.documents.current().classes(need.city);
-    let need = match valid.has_class || classes.iter().any(|class| class.name == need.kind) {
-        true => need,
-        false => Need { kind: classes.first().map_or(need.kind, |class| class.name), ..need },
-    };
-    vehicles::one_of("vehicle_type", need.kind, &classes)?;
     let now = app.clock.wall();
+    let has_seats = |kind| {
+        let need = Need { kind, ..need };
+        let policy = book.for_subject(&quotes::subject_of(&book, &need, &way, tier, now));
+        quotes::has_seats(app, &policy, &need)
+    };
+    // A booking without a class gets one that has its seats: the default class, or else the city's first.
+    let choice = classes.iter().map(|class| class.name).filter(|_| !valid.has_class);
+    let kind = choice.min_by_key(|kind| (has_seats(*kind).is_err(), *kind != need.kind));
+    let kind = kind.unwrap_or(need.kind);
+    vehicles::one_of("vehicle_type", kind, &classes)?;
+    has_seats(kind)?;
+    let need = Need { kind, ..need };
     let subject = quotes::subject_of(&book, &need, &way, tier, now);
     let policy = book.for_subject(&subject);
     let variants = book.flags().variants(&subject, rider.to_raw());

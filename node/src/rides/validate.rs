@@ -177,6 +177,7 @@ pub(crate) fn valid(
         note: note(new.note)?,
         reference: reference(new.reference)?,
         by_staff: new.by_staff,
+        by_sms: None,
     };
     Ok(ValidBooking {
         details: BookingDetails {

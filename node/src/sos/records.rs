@@ -9,12 +9,13 @@ use actors::notifications::described;
 use actors::runtime::deps::{Context, Router};
 use actors::seeded_bugs::SeededBug;
 use actors::sos::incident;
+use futures_util::future::try_join_all;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
-use proto::record::Trip;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, DETAIL_MAX, EntryKind, cut};
+use proto::record::{Trip, TripState};
 use proto::rpc::{GetBooking, GetDriver, GetReach, GetRider, GetTrip};
 use proto::{IncidentId, Scope, WallMs};
 use std::sync::{Arc, Weak};
@@ -41,7 +42,8 @@ impl Sos {
         let known = self.seen(id)?;
         let router = self.records.get().and_then(Weak::upgrade).ok_or(Code::NotReady)?;
         let party = known.party.ok_or(Code::IncidentNotFound)?;
-        let caller = match read(&*router, party, self.clock.wall()).await {
+        let named = known.caller.as_ref().map_or("", |claimed| &claimed.value.trip);
+        let caller = match read(&*router, party, named, self.clock.wall()).await {
             Ok(caller) => caller,
             // A token can be older than the registration.
             Err(no) if matches!(no.code, Code::RiderNotFound | Code::DriverNotFound) => {
@@ -54,42 +56,50 @@ impl Sos {
     }
 }
 
-async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, Refusal> {
+/// `named` is the trip that the phone has sent, if any.
+async fn read(
+    router: &dyn Router,
+    party: Party,
+    named: &str,
+    now: WallMs,
+) -> Result<Caller, Refusal> {
     let context = Context {
         trace: 0,
         subject: Subject::Anonymous,
         deadline_ms: READ_WITHIN_MS,
         scope: Scope::All,
     };
-    let (name, vehicle, trip) = match party {
+    let (name, vehicle, trips): (_, _, Vec<_>) = match party {
         Party::Rider(rider) => {
             let rider = router.request(GetRider { rider }, context).await?;
-            let current = match rider.active {
-                Some(booking) => router.request(GetBooking { booking }, context).await?.trip,
-                None => None,
-            };
-            (rider.name, None, current.or(rider.last_trip.map(|last| last.trip)))
+            let open = rider.active.iter().chain(&rider.beside);
+            let reads: Vec<_> =
+                open.map(|&booking| router.request(GetBooking { booking }, context)).collect();
+            let rides = try_join_all(reads).await?.into_iter().filter(|it| it.delivery.is_none());
+            let last = rider.last_trip.map(|last| last.trip);
+            (rider.name, None, rides.filter_map(|ride| ride.trip).chain(last).collect())
         }
         Party::Driver(driver) => {
             let driver = router.request(GetDriver { driver }, context).await?;
             // Of several trips, the oldest is the most likely to have its rider on board.
             let trip = driver.trips().next();
-            (driver.name, Some(driver.vehicle), trip)
+            (driver.name, Some(driver.vehicle), trip.into_iter().collect())
         }
     };
-    let trip = match trip {
-        Some(trip) => match router.request(GetTrip { trip }, context).await {
+    let reads = trips.into_iter().map(|trip| async move {
+        match router.request(GetTrip { trip }, context).await {
             // Another region may have the trip.
-            Err(refusal) if !refusal.code.retryable() => None,
-            trip => Some(trip?),
-        },
-        None => None,
-    };
+            Err(refusal) if !refusal.code.retryable() => Ok(None),
+            trip => trip.map(Some),
+        }
+    });
+    let trips = try_join_all(reads).await?;
     let is_recent = |trip: &Trip| {
         let last = trip.transitions.last();
         !trip.state.is_over() || last.is_some_and(|ended| now.since(ended.at) <= AFTER_TRIP_MS)
     };
-    let mut caller = trip.filter(is_recent).map(|trip| of_trip(&trip, party)).unwrap_or_default();
+    let mut caller =
+        of_trips(trips.into_iter().flatten().filter(is_recent).collect(), party, named);
     if let Some(vehicle) = vehicle {
         caller.vehicle = detail(&described(&vehicle));
         caller.plate = detail(&vehicle.plate);
@@ -102,6 +112,24 @@ async fn read(router: &dyn Router, party: Party, now: WallMs) -> Result<Caller, 
         contacts: reach.contacts.contact.emergency,
         ..caller
     })
+}
+
+/// Returns what the trips of a caller say about them. A rider can have several cars under way, and sit in any of
+/// them, so the result lists all. The likeliest trip is first, and gives the other details: the one that the
+/// phone names, or else one with a passenger on board.
+fn of_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
+    let is_named = |trip: &Trip| trip.id.to_string() == named;
+    if trips.iter().any(|trip| !trip.state.is_over()) {
+        trips.retain(|trip| !trip.state.is_over() || is_named(trip));
+    }
+    let is_aboard = |trip: &Trip| matches!(trip.state, TripState::InProgress | TripState::Paused);
+    trips.sort_by_cached_key(|trip| (!is_named(trip), !is_aboard(trip)));
+    let add = |first: Caller, next: Caller| Caller {
+        vehicle: detail(&format!("{} / {}", first.vehicle, next.vehicle)),
+        plate: detail(&format!("{} / {}", first.plate, next.plate)),
+        ..first
+    };
+    trips.iter().map(|trip| of_trip(trip, party)).reduce(add).unwrap_or_default()
 }
 
 /// Returns what a trip says about one of its parties.

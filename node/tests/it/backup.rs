@@ -8,7 +8,7 @@ use testkit::{Client, Keys, Response, booking_body, text};
 const HERE: (f64, f64) = (40.7501, -73.98);
 
 /// Starts a region of one node on an empty disk.
-async fn region(number: u16, keys: &Keys) -> TestNode {
+pub(crate) async fn region(number: u16, keys: &Keys) -> TestNode {
     let flags = format!("--region {number} --seal-keys {}", keys.path().display());
     solo(&flags).await
 }
@@ -25,7 +25,7 @@ pub(crate) async fn exchange(
 }
 
 /// Makes the first copy of a trip on a phone. Returns its key and value.
-async fn first_copy(node: &Client, driver: &str, trip: &str) -> (String, String) {
+pub(crate) async fn first_copy(node: &Client, driver: &str, trip: &str) -> (String, String) {
     let orders = exchange(node, driver, &[], json!({})).await.expect(200).json;
     assert_eq!(orders["get"], json!([trip]), "{orders}");
     let orders = exchange(node, driver, &[], json!({ trip: {} })).await.json;

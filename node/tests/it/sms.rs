@@ -64,6 +64,8 @@ async fn a_webhook_that_arrives_three_times_books_one_ride() {
     let firm = firm().await;
     assert!(reply(&firm, "SM1", "hello").await.contains("Station to Mill Road 4"));
     assert!(reply(&firm, "SM2", "stat to iris").await.contains("Station Hotel"));
+    let elsewhere = reply(&firm, "SM7", "station to iris, norbury").await;
+    assert!(elsewhere.contains("one of these: B&amp;B Iris"), "{elsewhere}");
     signed(&firm, "guess", ("SM3", ADA, "station to iris")).await.expect(401);
     assert_eq!(bookings(&firm).await, [] as [Value; 0]);
 
@@ -89,6 +91,8 @@ async fn a_forged_sender_reaches_no_app_user_and_cancels_no_call() {
     let (user, caller) = (firm.customer("ada", ADA).await, firm.rider("Ada", ADA).await);
     let mut by_phone = booking_body((40.75, -73.98));
     (by_phone["by_staff"], by_phone["payment_method"]) = (true.into(), "CASH".into());
+    // The desk copies the reference when it rebooks a ride.
+    by_phone["reference"] = "SMS".into();
     let booking = firm.user("dispatcher", "pat").book_with(&caller, &by_phone).await;
     assert!(reply(&firm, "SM1", "cancel ride").await.contains("Please call us"));
     assert!(reply(&firm, "SM2", "station to iris").await.contains("Please call us"));
@@ -97,6 +101,12 @@ async fn a_forged_sender_reaches_no_app_user_and_cancels_no_call() {
     assert!(reply(&firm, "SM3", "station to iris").await.contains("in cash"));
     let riders: Vec<_> = bookings(&firm).await.iter().map(|it| text(&it["rider_id"])).collect();
     assert_eq!(riders, [&*caller; 2], "{user} has none");
+
+    // A dispatcher adds a second car. An SMS cancels only its own, and books none beside the other.
+    let second = firm.user("dispatcher", "pat").book_with(&caller, &by_phone).await;
+    assert!(reply(&firm, "SM4", "cancel ride").await.contains("is cancelled"));
+    assert!(reply(&firm, "SM5", "station to iris").await.contains("Please call us"));
+    assert_eq!(firm.operator().read(&format!("/v1/bookings/{second}")).await["status"], "PENDING");
 
     // Replies use up the budget of the number.
     for n in 0..12 {

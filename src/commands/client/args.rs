@@ -426,9 +426,9 @@ pub(super) struct NewDriverArgs {
         ignore_case = true
     )]
     vehicle: VehicleType,
-    /// Seats for riders.
-    #[arg(long, default_value_t = 4)]
-    seats: u8,
+    /// Seats for riders; without it, those of the vehicle's class.
+    #[arg(long)]
+    seats: Option<u8>,
     /// Room for goods, in boxes. With 0, the driver gets no deliveries.
     #[arg(long, default_value_t = 0)]
     boxes: u8,

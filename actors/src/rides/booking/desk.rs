@@ -37,6 +37,7 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
         note: note.unwrap_or(old.note),
         reference: reference.unwrap_or(old.reference),
         by_staff: old.by_staff,
+        by_sms: old.by_sms,
     };
     booking.desk = (new != DeskDetails::default()).then(|| Box::new(new));
     Ok(())
@@ -78,8 +79,7 @@ pub fn card(booking: &Booking, rider: Option<&Rider>) -> RiderCard {
     RiderCard { name, phone, quiet_ride, note, rating: rating.unwrap_or_default() }
 }
 
-/// Replaces a booking that searches or has expired. A booking asks each driver only once, and the new
-/// one has asked none.
+/// Replaces a booking that searches or has expired. The new one also asks the drivers who have declined.
 pub fn search_again(
     booking: &mut Booking,
     id: BookingId,

@@ -37,7 +37,12 @@ pub(super) fn jobs(pages: Vec<Option<JobPage>>, book: &Rulebook, now: WallMs) ->
 fn job(job: DeskJob, book: &Rulebook) -> LiveJob {
     let since = since(&job);
     let DeskJob { booking, trip, rider_name, rider_phone, unsettled } = job;
-    let late_at = || since.plus_ms(book.of(&booking).booking_ttl_ms.into());
+    let late_at = if booking.state.is_searching() {
+        let searched = since.plus_ms(book.of(&booking).booking_ttl_ms.into());
+        Some(booking.pickup_at().map_or(searched, |due| due.min(searched)))
+    } else {
+        booking.pickup_at().filter(|_| booking.state == BookingState::Scheduled)
+    };
     let billed = trip.as_ref().and_then(|trip| Some((trip, trip.bill.as_ref()?.total_minor())));
     let expected = if booking.state.is_over() { 0 } else { booking.quote.total_minor };
     let passenger = booking.passenger();
@@ -47,7 +52,7 @@ fn job(job: DeskJob, book: &Rulebook) -> LiveJob {
         replaces: booking.replaces,
         status: status(&booking.state, trip.as_ref().map(|trip| trip.state)),
         since_ms: since.0,
-        late_at_ms: booking.state.is_searching().then(|| late_at().0),
+        late_at_ms: late_at.map(|at| at.0),
         created_at_ms: booking.created_at.0,
         pickup_at_ms: booking.pickup_at().map(|at| at.0),
         city_id: booking.need.city.0,

@@ -11,7 +11,7 @@ use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most offers of one booking. A booking that needs more expires.
+/// The most drivers that one booking asks, and the most offers in its record. A booking that needs more drivers expires.
 pub const OFFERS_MAX: usize = 64;
 /// The most scheduled rides of one rider that have not opened yet.
 pub const SCHEDULED_MAX: usize = 10;
@@ -70,6 +70,8 @@ pub struct DeskDetails {
     pub reference: Option<String>,
     /// Whether staff made the booking. It then searches for `desk_ttl_ms`.
     pub by_staff: bool,
+    /// `Some(true)` if a node made it for the sender of an SMS, with the rights of staff.
+    pub by_sms: Option<bool>,
 }
 
 /// A person for whom a rider books.
@@ -149,11 +151,11 @@ pub enum OfferState {
     Pending,
     /// The offer became the trip.
     Accepted,
-    /// The driver declined, or the offer could not reach them.
+    /// The driver declined.
     Declined,
     /// The offer's time ran out.
     Expired,
-    /// The booking was filled or cancelled first.
+    /// The booking was filled or cancelled first, or the driver was busy when the offer arrived.
     Cancelled,
     /// The offer became a trip, but before the pickup the booking changed to a better driver.
     Reassigned {
@@ -227,7 +229,8 @@ pub struct Booking {
     pub state: BookingState,
     /// The current attempt, from 1; 0 before the first. Never decreases.
     pub attempt: u16,
-    /// All offers made, oldest first, at most [`OFFERS_MAX`]; a driver appears once.
+    /// The offers, oldest first. A driver who missed one can appear again. Beyond [`OFFERS_MAX`], the oldest
+    /// offers that were repeated since are dropped.
     pub offers: Vec<(Offer, OfferState)>,
     /// The current or last trip. `None` if there was none yet.
     pub trip: Option<TripId>,
@@ -316,6 +319,16 @@ impl Booking {
     /// Returns true if staff made the booking.
     pub fn is_by_staff(&self) -> bool {
         self.desk.as_ref().is_some_and(|desk| desk.by_staff)
+    }
+
+    /// Returns true if an SMS made the booking. Its sender may be forged.
+    pub fn is_by_sms(&self) -> bool {
+        self.desk.as_ref().is_some_and(|desk| desk.by_sms == Some(true))
+    }
+
+    /// Returns true if a person of the staff made the booking, and not an SMS.
+    pub fn is_by_dispatcher(&self) -> bool {
+        self.is_by_staff() && !self.is_by_sms()
     }
 
     /// Returns who travels, if that is not the rider.

@@ -15,7 +15,8 @@ pub struct Rider {
     pub external_id: Option<String>,
     /// The name that drivers see. Several riders may have the same.
     pub name: String,
-    /// The active ride, from the start of its search to the end of its trip. There is at most one.
+    /// The active ride, from the start of its search to the end of its trip. If a dispatcher has booked
+    /// further rides, it is one of those under way.
     pub active: Option<BookingId>,
     /// The rider's phone number, code, language and preferences.
     pub profile: Profile,
@@ -41,8 +42,8 @@ pub struct Rider {
     /// The rides for later that have not opened, at most
     /// [`SCHEDULED_MAX`](super::booking::SCHEDULED_MAX).
     pub scheduled: Vec<BookingId>,
-    /// The deliveries that have not ended, and all such bookings of an account. They are at most
-    /// [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX).
+    /// The deliveries that have not ended, all such bookings of an account, and a dispatcher's rides that
+    /// run beside the active one. At [`DELIVERIES_MAX`](super::delivery::DELIVERIES_MAX), new ones are refused.
     pub beside: Vec<BookingId>,
     pub wallet: Wallet,
 }
