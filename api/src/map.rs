@@ -84,15 +84,20 @@ pub struct FoundPlace {
     pub kind: PlaceKind,
     /// The first line for a list, such as `Hotel Aurora`.
     pub name: String,
-    /// The second line: a street or a district; may be empty.
+    /// The second line: a street, a district or both; may be empty.
     pub detail: String,
     /// Both in one line, for a booking.
     pub address: String,
     /// The position.
     #[serde(flatten)]
     pub at: LatLng,
-    /// True if the map lacks the house number in `name`. The position is somewhere on its street.
+    /// True if words are `unmatched`, or if the map lacks the house number in `name`. The position is then
+    /// that of the nearest number, or else the middle of the street.
     pub approximate: bool,
+    /// The typed words that do not fit this place, in lower case and without accents. One may name another
+    /// town, so let a person confirm such a result. Absent if all fit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched: Vec<String>,
 }
 
 api_enum! {

@@ -38,12 +38,13 @@ impl Photon {
     }
 
     /// Returns the places that fit a text, the best first. Without a text, it returns those at `near`.
-    /// `address` is left empty. The error says why there is no result.
+    /// `address` is left empty. Each place comes with all texts that Photon has about it, such as its city.
+    /// The error says why there is no result.
     pub async fn search(
         &self,
         text: Option<&str>,
         near: LatLng,
-    ) -> Result<Vec<FoundPlace>, String> {
+    ) -> Result<Vec<(FoundPlace, Vec<String>)>, String> {
         let _permit = self.permits.try_acquire().map_err(|_| "too many searches wait for it")?;
         let mut url = self.url.clone();
         let endpoint = if text.is_some() { "api" } else { "reverse" };
@@ -61,7 +62,7 @@ impl Photon {
 }
 
 /// Reads a feature of GeoJSON. `None` if it has no position or no name.
-fn place(feature: &Value) -> Option<FoundPlace> {
+fn place(feature: &Value) -> Option<(FoundPlace, Vec<String>)> {
     let text = |key: &str| feature["properties"][key].as_str();
     let coordinates = &feature["geometry"]["coordinates"];
     let at = LatLng { lat: coordinates[1].as_f64()?, lng: coordinates[0].as_f64()? };
@@ -75,5 +76,8 @@ fn place(feature: &Value) -> Option<FoundPlace> {
         Some(name) => (PlaceKind::Place, name.to_owned(), house.unwrap_or(town)),
         None => (PlaceKind::Address, house?, town),
     };
-    Some(FoundPlace { kind, name, detail, address: String::new(), at, approximate: false })
+    let facts = feature["properties"].as_object()?.values().filter_map(Value::as_str);
+    let (address, unmatched) = (String::new(), Vec::new());
+    let place = FoundPlace { kind, name, detail, address, at, approximate: false, unmatched };
+    Some((place, facts.map(str::to_owned).collect()))
 }

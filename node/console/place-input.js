@@ -6,7 +6,7 @@
 import { h, show } from './dom.js';
 
 /** @typedef {LatLng & { address: string, approximate?: boolean }} Place */
-/** @typedef {Place & { name?: string, detail?: string }} Option */
+/** @typedef {Place & { name?: string, detail?: string, unmatched?: string[] }} Option */
 /**
  * @typedef {object} Options
  * @property {string} label
@@ -68,7 +68,7 @@ class PlaceInput {
             'aria-controls': this.#list.id,
             'aria-describedby': this.#status.id,
             oninput: () => this.#typed(),
-            onfocus: () => (this.input.value ? this.input.select() : this.#suggest()),
+            onfocus: () => this.#focused(),
             onblur: () => this.#close(),
             onkeydown: (event) => this.#pressed(event),
         });
@@ -91,7 +91,7 @@ class PlaceInput {
         this.#value = place;
         this.#found = [];
         this.input.value = place ? place.address || coordinates(place) : '';
-        this.#say(place?.approximate ? 'The map lacks this number, so the pin is only on the street.' : '');
+        this.#say(place?.approximate ? 'The map lacks this number, so the pin may be off.' : '');
         this.#close();
     }
 
@@ -125,9 +125,15 @@ class PlaceInput {
     }
 
     /** @param {Option} option */
-    #choose({ lat, lng, address, approximate }) {
-        this.value = { lat, lng, address, ...(approximate ? { approximate } : {}) };
+    #choose({ lat, lng, address, approximate, unmatched }) {
+        this.value = { lat, lng, address, ...(approximate && !unmatched ? { approximate } : {}) };
         this.#options.onchange?.(this.#value);
+    }
+
+    #focused() {
+        if (!this.input.value) return this.#suggest();
+        this.input.select();
+        if (this.#found.length) this.#mark(this.#marked);
     }
 
     #suggest() {
@@ -162,7 +168,10 @@ class PlaceInput {
         this.#found = places ?? [];
         const why = places ? 'No place has this name.' : 'The search has failed.';
         if (!places?.length) this.#say(onpin ? `${why} Choose the place on the map.` : why);
-        this.#mark(0);
+        // A word that does not fit may name another town, so keys that were typed ahead must not take the result.
+        const unmatched = this.#found[0]?.unmatched;
+        if (unmatched) this.#say(`“${unmatched.join(' ')}” does not fit. Choose a place from the list.`);
+        this.#mark(unmatched ? -1 : 0);
     }
 
     /** @param {KeyboardEvent} event */
@@ -199,9 +208,9 @@ class PlaceInput {
     /** Shows the list with one option marked, if the field has the focus. @param {number} marked */
     #mark(marked) {
         this.#marked = marked;
-        const rows = this.#found.map(({ name, address, detail, approximate }) => [
-            h('span', name ?? address),
-            h('small', [detail, approximate && 'number not on the map'].filter(Boolean).join(' · ')),
+        const rows = this.#found.map((place) => [
+            h('span', place.name ?? place.address),
+            h('small', [place.detail, doubt(place)].filter(Boolean).join(' · ')),
         ]);
         if (this.#options.onpin) rows.push([h('span', { class: 'on-map' }, 'Choose on the map')]);
         const option = (/** @type {HTMLElement[]} */ row, /** @type {number} */ n) => {
@@ -232,3 +241,7 @@ class PlaceInput {
 
 /** @param {LatLng} at */
 const coordinates = ({ lat, lng }) => `${lat.toFixed(5)}, ${lng.toFixed(5)}`;
+
+/** Says why a result may be the wrong place. @param {Option} option */
+const doubt = ({ approximate, unmatched }) =>
+    unmatched ? `without “${unmatched.join(' ')}”` : approximate && 'number not on the map';

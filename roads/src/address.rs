@@ -18,10 +18,17 @@ pub struct Address {
     pub between: Vec<String>,
 }
 
-/// Returns the address of a place. Streets without a name are ignored.
-pub(crate) fn address(network: &Network, index: &Index, place: Point) -> Option<Address> {
-    let is_named = |street| network.name_of(street).is_some();
-    let piece = index.nearest(place, STREET_WITHIN_M, is_named)?;
+/// Returns the address of a place. Streets without a name are ignored, and for a stop of a ride also
+/// those where no car can stop.
+pub(crate) fn address(
+    network: &Network,
+    index: &Index,
+    place: Point,
+    is_stop: bool,
+) -> Option<Address> {
+    let is_wanted =
+        |street| network.name_of(street).is_some() && (!is_stop || network.may_stop(street));
+    let piece = index.nearest(place, STREET_WITHIN_M, is_wanted)?;
     let street = network.name_of(piece)?.to_owned();
     let line = network.line_of(piece);
     let ends = [line[0], line[line.len() - 1]].into_iter();

@@ -14,16 +14,22 @@ pub(crate) struct Feature {
     pub(crate) name: String,
     /// The street of an address, or the street and number of a named place. May be empty.
     pub(crate) street: String,
-    /// Other words that find it, such as its English name.
+    /// Its other names, separated by semicolons.
     pub(crate) aliases: String,
+    /// The town of its postal address. May be empty.
+    pub(crate) town: String,
+    /// Further words of its postal address, such as the postcode.
+    pub(crate) postal: String,
     /// At least one point. The ring of an area runs clockwise, and that of a hole the other way. The
-    /// sea is to the right of a coast.
+    /// sea is to the right of a coast. A named point has the place of its label, and then its entrance if
+    /// that is elsewhere.
     pub(crate) line: Vec<Point>,
 }
 
 impl Feature {
     pub(crate) fn nameless(kind: Kind, line: Vec<Point>) -> Self {
-        Self { kind, name: String::new(), street: String::new(), aliases: String::new(), line }
+        let [name, street, aliases, town, postal] = Default::default();
+        Self { kind, name, street, aliases, town, postal, line }
     }
 }
 
@@ -58,6 +64,15 @@ macro_rules! kinds {
                 }
             }
 
+            /// Returns true if houses can be named after it.
+            pub(crate) const fn is_way(self) -> bool {
+                matches!(self.form(), Form::Street) || matches!(self, Self::Square | Self::Path)
+            }
+
+            pub(crate) const fn is_locality(self) -> bool {
+                matches!(self, Self::Town | Self::Village | Self::District)
+            }
+
             /// Returns the lowest zoom whose tiles have this kind.
             pub(crate) const fn zoom_min(self) -> u8 {
                 match self {
@@ -83,8 +98,10 @@ kinds! {
     Street "STREET" Street 12;
     Lane "LANE" Street 13;
     Town "TOWN" Point 6;
+    Village "DISTRICT" Point 11;
     District "DISTRICT" Point 11;
     Airport "AIRPORT" Point 9;
+    Terminal "AIRPORT" Point 9;
     Station "STATION" Point 12;
     Hospital "HOSPITAL" Point 13;
     Lake "LAKE" Point 13;

@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 16] = b"hansom roads\n\0\0\0";
 /// The version that this build writes, and the only one that it reads.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 /// Number of values in a frame. A value has at most 11 bytes, so a frame is well below the codec's
 /// bound.
 const FRAME_VALUES: usize = 1 << 16;
 /// Number of names in a frame. A name has at most 200 bytes.
 const FRAME_NAMES: usize = 1 << 12;
-/// The texts of a feature have at most 600 bytes, as much as this many values.
-const FEATURE_VALUES: usize = 64;
+/// Without its aliases, the texts of a feature have at most 800 bytes, as much as this many values.
+const FEATURE_VALUES: usize = 80;
 /// Number of values that follow the first feature of a frame. With the 40,000 points of that one, a
-/// frame has at most 800 kB.
+/// frame has at most 810 kB.
 const FRAME_FEATURE_VALUES: usize = 1 << 15;
 /// The longest frame, in bytes.
 const FRAME_MAX: u32 = 1 << 20;
@@ -94,6 +94,7 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
         length_cm,
         names,
         street_name,
+        stopping,
         edge_street,
         edge_ms,
         edge_of,
@@ -123,10 +124,11 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
         values(numbers, out)?;
     }
     values(street_name, out)?;
+    values(stopping, out)?;
     names.chunks(FRAME_NAMES).try_for_each(|some| frame(&plain::encode(&some), out))?;
     let mut size = 0;
     let fits = |_: &Feature, next: &Feature| {
-        size += next.line.len() + FEATURE_VALUES;
+        size += next.line.len() + next.aliases.len() + FEATURE_VALUES;
         let fits = size <= FRAME_FEATURE_VALUES;
         size = if fits { size } else { 0 };
         fits
@@ -172,6 +174,7 @@ pub(crate) fn load(path: &Path) -> Result<Network, FileError> {
         turn_ms: frames.values(turns)?,
         order: frames.values(states)?,
         street_name: frames.values(streets)?,
+        stopping: frames.values(streets)?,
         names: frames.values(names)?,
         features: frames.values(features)?,
     };

@@ -46,7 +46,7 @@ mod table;
 mod tests;
 
 pub use address::Address;
-pub use atlas::gazetteer::{Found, FoundKind, Gazetteer};
+pub use atlas::gazetteer::{Found, FoundKind, Gazetteer, unmatched};
 pub use atlas::{Shape, Tile, ZOOM_MAX};
 pub use build::{BuildError, Plan, build};
 pub use cli::output::{one_line, print, print_message, printable};

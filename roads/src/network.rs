@@ -4,6 +4,7 @@
 use crate::feature::Feature;
 use crate::geometry::{between, metres, number, whole};
 use proto::Point;
+use serde::{Deserialize, Serialize};
 
 /// Number of an edge. An edge is a street in one direction.
 pub(crate) type EdgeId = u32;
@@ -13,6 +14,17 @@ pub(crate) type EdgeId = u32;
 /// such gates, and is the fastest of those that do. The remainder of a sum of costs, divided by
 /// this constant, is the driving time.
 pub(crate) const GATE_MS: u32 = 1 << 27;
+
+/// Whether a ride can begin or end on a street.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stopping {
+    /// A car may stop, and a person can walk up to it.
+    Allowed,
+    /// A motorway or a bridge.
+    Never,
+    /// A tunnel or a garage. No ride begins there either, and a position on it may be one above it.
+    Underground,
+}
 
 /// A city's streets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,6 +41,8 @@ pub(crate) struct Network {
     pub(crate) names: Vec<String>,
     /// For each street, the number of its name, from 1; 0 if it has none.
     pub(crate) street_name: Vec<u32>,
+    /// One for each street.
+    pub(crate) stopping: Vec<Stopping>,
     /// For each edge, twice the number of its street. One is added if the edge runs against the
     /// street's line.
     pub(crate) edge_street: Vec<u32>,
@@ -83,6 +97,11 @@ impl Network {
     pub(crate) fn name_of(&self, street: u32) -> Option<&str> {
         let name = self.street_name[street as usize].checked_sub(1)?;
         Some(&self.names[name as usize])
+    }
+
+    /// Returns true if a ride can begin or end on a street.
+    pub(crate) fn may_stop(&self, street: u32) -> bool {
+        self.stopping[street as usize] == Stopping::Allowed
     }
 
     /// Returns the turns out of a state, as indexes into `head` and `turn_ms`.
@@ -192,6 +211,7 @@ impl Network {
         for (fits, what) in [
             (streets > 0 && lines, "streets and their lines"),
             (names, "streets and their names"),
+            (self.stopping.len() == streets, "streets and their rules for stopping"),
             (edges, "edges and streets"),
             (all_begin && below(&self.edge_of, self.edge_ms.len()), "states and edges"),
             (turns, "turns and states"),

@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 /// near.
 const NEAR_TRIES: u32 = 10_000;
 
-/// Draws places on streets. All edges are equally likely.
+/// Draws places on streets. All edges where a car can stop are equally likely.
 #[derive(Debug)]
 pub struct Places<'a> {
     roads: &'a Roads,
@@ -27,7 +27,8 @@ impl<'a> Places<'a> {
     /// Returns a random place.
     pub fn draw(&mut self) -> Point {
         let network = self.roads.network();
-        let edge = self.rng.random_range(0..network.edges());
+        let mut edges = (0..NEAR_TRIES).map(|_| self.rng.random_range(0..network.edges()));
+        let edge = edges.find(|edge| network.may_stop(network.street_of(*edge).0)).unwrap_or(0);
         let at = self.rng.random_range(0..=WHOLE);
         network.part(edge, at, at)[0]
     }

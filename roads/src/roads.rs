@@ -154,19 +154,24 @@ impl Roads {
         let doors = near.filter(is_door).filter_map(Found::of);
         let doors = doors.filter(|found| apart_m(found) <= NAMED_WITHIN_M);
         let found = doors.min_by(|a, b| apart_m(a).total_cmp(&apart_m(b))).or_else(|| {
-            let (kind, name) = (FoundKind::Street, self.address(at)?.street);
-            Some(Found { kind, name, detail: String::new(), at, approximate: false })
+            let street = address(&self.network, &self.index, at, true)?.street;
+            Some(Found::new(FoundKind::Street, street, String::new(), at))
         })?;
-        Some(self.gazetteer().result(&found, &[]))
+        Some(self.gazetteer().with_locality(found))
     }
 
     /// Returns the street of a place and the next cross streets. `None` if no street near it has a
     /// name.
     pub fn address(&self, place: Point) -> Option<Address> {
-        address(&self.network, &self.index, place)
+        address(&self.network, &self.index, place, false)
     }
 
-    /// Returns the streets that a place is on.
+    /// Returns the streets that a car may be on. These include motorways, bridges and tunnels.
+    pub fn snap_car(&self, car: Point) -> Result<Snap, SnapError> {
+        self.index.snap_car(&self.network, car)
+    }
+
+    /// Returns the streets where a car stops for a pickup, a stop or a destination.
     pub fn snap(&self, place: Point) -> Result<Snap, SnapError> {
         self.index.snap(&self.network, place)
     }
@@ -216,27 +221,34 @@ impl Roads {
     }
 
     /// Returns the fastest drive, street by street. It begins and ends on the road. If a place is
-    /// off the road, the drive uses the nearest point of the road.
+    /// off the road, the drive uses the nearest point where a car can stop.
     pub fn route(&self, from: Point, to: Point) -> Result<Route, SnapError> {
-        let from = self.snap(from)?;
-        let to = self.snap(to)?;
+        Ok(self.route_between(&self.snap(from)?, &self.snap(to)?))
+    }
+
+    /// Returns the same from the position of a car.
+    pub fn route_of_car(&self, car: Point, to: Point) -> Result<Route, SnapError> {
+        Ok(self.route_between(&self.snap_car(car)?, &self.snap(to)?))
+    }
+
+    pub(crate) fn route_between(&self, from: &Snap, to: &Snap) -> Route {
         let streets = self.streets();
         let request = |direction, sources: &[(u32, u32)], targets: &[u32]| {
             self.hierarchy.times(&self.times, direction, sources, targets)
         };
-        let starts = streets.departures(&from);
-        let goals = streets.arrivals(&to);
+        let starts = streets.departures(from);
+        let goals = streets.arrivals(to);
         let sources: Vec<_> = starts.iter().map(End::head_start).collect();
         let targets: Vec<_> = goals.iter().map(|end| end.state).collect();
         let there = request(Direction::Out, &sources, &targets);
         let total = |(end, ms): &(&End, u32)| end.total_ms(*ms);
         let goal = goals.iter().zip(there).min_by_key(total);
-        let direct = streets.direct(&from, &to);
+        let direct = streets.direct(from, to);
         let through = goal.filter(|goal| direct.is_none_or(|(.., ms)| total(goal) < u64::from(ms)));
         let Some((goal, _)) = through else {
             let (on, at) = direct.map_or((from.on[0], from.on[0].at), |(a, b, _)| (a, b.at));
             let leg = Leg { edge: on.edge, from: on.at, to: at, turn_ms: 0 };
-            return Ok(Route::of(&self.network, &[leg]));
+            return Route::of(&self.network, &[leg]);
         };
         // Finds the start that belongs to the chosen end, with a query backwards from that end.
         let firsts: Vec<_> = starts.iter().map(|end| end.state).collect();
@@ -246,7 +258,7 @@ impl Roads {
             Some((start, self.hierarchy.path(&self.times, start.state, goal.state)?))
         });
         let Some((start, states)) = path else {
-            return Ok(Route::standing(from.on[0], &self.network));
+            return Route::standing(from.on[0], &self.network);
         };
         let mut legs = vec![Leg { edge: start.on.edge, from: start.on.at, to: WHOLE, turn_ms: 0 }];
         let mut before = start.on.edge; // a drive begins in the state of the edge's own number
@@ -263,6 +275,6 @@ impl Roads {
         if let Some(last) = legs.last_mut() {
             last.to = goal.on.at;
         }
-        Ok(Route::of(&self.network, &legs))
+        Route::of(&self.network, &legs)
     }
 }

@@ -1,6 +1,7 @@
 //! Tests of the whole crate on an artificial town (`tests/town.osm`, with a map of it). Porto is
 //! tested too, if `HANSOM_DATA` names the directory with its data.
 
+mod addresses;
 mod map;
 
 use crate::build::{BuildError, Plan, build, network};
@@ -16,7 +17,7 @@ use std::path::PathBuf;
 
 fn town() -> (Roads, Report) {
     let source = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/town.osm");
-    let plan = Plan { sources: vec![source], left_hand: false };
+    let plan = Plan { sources: vec![source], ..Plan::default() };
     let (network, report) = network(&plan, &ProgressBar::hidden()).unwrap();
     (Roads::new(network, &Settings::default()), report)
 }
@@ -57,9 +58,13 @@ fn what_is_read_and_dropped_is_counted() {
 
 /// Builds streets from OpenStreetMap's XML.
 fn drawn(elements: &str) -> Roads {
+    drawn_with(elements, false)
+}
+
+fn drawn_with(elements: &str, taxi_lanes: bool) -> Roads {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), format!("<osm version=\"0.6\">{elements}</osm>")).unwrap();
-    let plan = Plan { sources: vec![file.path().to_owned()], left_hand: false };
+    let plan = Plan { sources: vec![file.path().to_owned()], taxi_lanes, ..Plan::default() };
     let (network, _) = network(&plan, &ProgressBar::hidden()).unwrap();
     Roads::new(network, &Settings::default())
 }
@@ -367,7 +372,7 @@ fn two_tables_make_a_network_with_the_times_they_say() {
     let bar = ProgressBar::hidden();
     let plan = |sources: &[&PathBuf]| Plan {
         sources: sources.iter().copied().cloned().collect(),
-        left_hand: false,
+        ..Plan::default()
     };
     let at = [(41.0, -8.0), (41.001, -8.0), (41.001, -7.999)];
     let at = at.map(|(lat, lng)| Point::from_degrees(lat, lng).unwrap());
@@ -397,7 +402,7 @@ fn porto_is_built_and_equals_dijkstra_where_its_data_are() {
     };
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("porto.roads");
-    let plan = Plan { sources: vec![data.join("osm/porto_portugal.osm.pbf")], left_hand: false };
+    let plan = Plan { sources: vec![data.join("osm/porto_portugal.osm.pbf")], ..Plan::default() };
     let report = build(&plan, &path, &ProgressBar::hidden()).unwrap();
     assert_eq!(report.read.restrictions.read, 357);
     assert!(report.read.restrictions.effective > 300, "{:?}", report.read.restrictions);

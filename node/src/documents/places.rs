@@ -42,7 +42,7 @@ impl Places {
             self.places.into_iter().enumerate()
         {
             let wrong = |what: &str| format!("places[{number}]: {what}");
-            let aliases = aliases.join(" ");
+            let aliases = aliases.join(";");
             let is_line = |text: &&String| {
                 text.chars().count() <= TEXT_MAX && !text.chars().any(char::is_control)
             };
@@ -53,8 +53,7 @@ impl Places {
                 )));
             }
             let at = Point::from_degrees(lat, lng).map_err(|_| wrong("is not on the globe"))?;
-            let kind = FoundKind::Firm;
-            checked.push((Found { kind, name, detail: address, at, approximate: false }, aliases));
+            checked.push((Found::new(FoundKind::Firm, name, address, at), aliases));
         }
         Ok(Gazetteer::new(checked.iter().map(|(found, aliases)| (found.clone(), aliases.as_str()))))
     }

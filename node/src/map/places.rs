@@ -11,7 +11,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::code::{Code, Refusal};
 use proto::{Point, Scope};
-use roads::{Found, FoundKind, Gazetteer, Roads, metres};
+use roads::{Found, FoundKind, Gazetteer, Roads, metres, unmatched};
 use tokio::task::spawn_blocking;
 
 /// The longest text, in characters.
@@ -22,8 +22,9 @@ const FIRM_WITHIN_M: f64 = 40.0;
 
 /// Searches for addresses and named places.
 ///
-/// Each word of the text must begin a word of the name. Accents, upper case and the order of the words do
-/// not matter. If nothing fits, each word may have one typo. The places of the document `places` come
+/// The text has the beginnings of the words of a name, and may add a house number, district, town or postcode.
+/// Accents, upper case, commas and the order of the words do not matter. If nothing fits, each word may have
+/// one typo, and a result lists the words that remain `unmatched`. The places of the document `places` come
 /// first, then those with more whole words, then those nearer to `near`. Only places where a ride from
 /// `near` may end are returned, or those in any city if `near` is in none.
 ///
@@ -55,7 +56,14 @@ pub(crate) async fn search(
     let found = spawn_blocking(move || {
         let roads = app.roads.as_deref().filter(|_| foreign.is_empty());
         let own = of_node(&app, scope, roads, text.as_deref(), near).into_iter().map(view);
-        own.chain(foreign).take(most).map(with_address).collect::<Vec<_>>()
+        let (doubtful, sure): (Vec<_>, Vec<_>) =
+            own.partition(|it| !foreign.is_empty() && !it.unmatched.is_empty());
+        sure.into_iter()
+            .chain(foreign)
+            .chain(doubtful)
+            .take(most)
+            .map(with_address)
+            .collect::<Vec<_>>()
     });
     let stopped = |_| Refusal::new(Code::Retry, "the search has stopped, try again");
     Ok(Json(FoundPlaces { places: found.await.map_err(stopped)? }).into_response())
@@ -84,8 +92,13 @@ async fn of_geocoder(app: &App, scope: Scope, text: Option<&str>, near: Point) -
         Vec::new()
     });
     let serves = served(app, scope, near);
-    places.retain(|place| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
-    places
+    places.retain(|(place, _)| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
+    // Photon leaves out words that do not fit, and does not say so.
+    let checked = |(place, facts): (FoundPlace, Vec<String>)| {
+        let unmatched = unmatched(text.unwrap_or_default(), &facts);
+        FoundPlace { approximate: !unmatched.is_empty(), unmatched, ..place }
+    };
+    places.into_iter().map(checked).collect()
 }
 
 fn of_node(
@@ -108,14 +121,14 @@ fn of_node(
     Gazetteer::search(&indexes, text, near, RESULTS_MAX, &served(app, scope, near))
 }
 
-fn view(Found { kind, name, detail, at, approximate }: Found) -> FoundPlace {
+fn view(Found { kind, name, detail, at, approximate, unmatched }: Found) -> FoundPlace {
     let kind = match kind {
         FoundKind::Firm => PlaceKind::Firm,
         FoundKind::Place | FoundKind::Business => PlaceKind::Place,
         FoundKind::Address => PlaceKind::Address,
         FoundKind::Street => PlaceKind::Street,
     };
-    FoundPlace { kind, name, detail, address: String::new(), at: at.into(), approximate }
+    FoundPlace { kind, name, detail, address: String::new(), at: at.into(), approximate, unmatched }
 }
 
 fn with_address(place: FoundPlace) -> FoundPlace {

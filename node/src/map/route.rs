@@ -14,13 +14,16 @@ use proto::record::rides::itinerary::Stage;
 use proto::record::rides::trip::StopState;
 use proto::rpc::{GetBooking, GetTrip};
 use proto::{BookingId, Point};
+use roads::Roads;
 
-/// Returns the fastest way through places, in their order. A leg without streets is a straight line.
-pub(crate) fn line(app: &App, places: &[Point]) -> RouteLine {
+/// Returns the fastest way from a car through stops, in their order. A leg without streets is a straight line.
+pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine {
+    let places = [car.as_slice(), stops].concat();
     let mut points = Vec::from_iter(places.first().copied());
     let mut on_roads = true;
     for leg in places.windows(2) {
-        let route = app.roads.as_ref().and_then(|roads| roads.route(leg[0], leg[1]).ok());
+        let find = if car == Some(leg[0]) { Roads::route_of_car } else { Roads::route };
+        let route = app.roads.as_deref().and_then(|roads| find(roads, leg[0], leg[1]).ok());
         on_roads &= route.is_some();
         points.extend(route.into_iter().flat_map(|route| route.stops).map(|(_, point)| point));
         points.push(leg[1]);
@@ -51,20 +54,20 @@ pub(crate) async fn route(
 ) -> Reply {
     let booking = app.router.served(GetBooking { booking }, call.context()).await.result?;
     call.acts_as().concerns(booking.rider, driver_of(&booking).into_iter())?;
-    let places: Vec<Point> = match booking.trip {
-        _ if booking.state.is_over() => Vec::new(),
+    let (car, stops) = match booking.trip {
+        _ if booking.state.is_over() => (None, Vec::new()),
         Some(trip) => {
             let trip = app.router.served(GetTrip { trip }, call.context()).await.result?;
             let ahead = remaining(&trip);
             let car = app.streams.fix(trip.driver).await.filter(|_| !ahead.is_empty());
-            car.map(|car| car.point).into_iter().chain(ahead).collect()
+            (car.map(|car| car.point), ahead)
         }
         None => {
             let places = [&booking.pickup].into_iter().chain(&booking.stops);
-            places.chain([&booking.destination]).map(|place| place.point).collect()
+            (None, places.chain([&booking.destination]).map(|place| place.point).collect())
         }
     };
-    Ok(Json(line(&app, &places)).into_response())
+    Ok(Json(line(&app, car, &stops)).into_response())
 }
 
 /// Returns the places that a trip has not reached yet.

@@ -46,7 +46,7 @@ impl Eta for OnRoads {
             return estimates;
         }
         let Ok(to) = self.roads.snap(to) else { return estimates };
-        let snapped = from.iter().map(|place| self.roads.snap(*place).ok());
+        let snapped = from.iter().map(|place| self.roads.snap_car(*place).ok());
         let (places, on): (Vec<usize>, Vec<Snap>) =
             snapped.enumerate().filter_map(|(place, snap)| Some((place, snap?))).unzip();
         for (place, ms) in places.into_iter().zip(self.roads.many_to_one(&on, &to)) {
@@ -61,8 +61,13 @@ impl Eta for OnRoads {
         if !policy.roads_eta {
             return estimates;
         }
-        let snaps: Vec<Option<Snap>> =
-            places.iter().map(|place| self.roads.snap(*place).ok()).collect();
+        let mut is_stop = vec![false; places.len()];
+        pairs.iter().for_each(|(_, to)| is_stop[*to] = true);
+        let snap = |(place, is_stop): (&Point, bool)| match is_stop {
+            true => self.roads.snap(*place).ok(),
+            false => self.roads.snap_car(*place).ok(),
+        };
+        let snaps: Vec<Option<Snap>> = places.iter().zip(is_stop).map(snap).collect();
         let mut uses = vec![0_usize; places.len()];
         pairs.iter().flat_map(|(from, to)| [from, to]).for_each(|end| uses[*end] += 1);
         let mut searches: BTreeMap<(usize, bool), (Vec<usize>, Vec<Snap>)> = BTreeMap::new();
@@ -96,6 +101,13 @@ impl Eta for OnRoads {
         }
     }
 
+    fn nearest_stop(&self, policy: &Policy, place: Point) -> Option<Point> {
+        if !policy.roads_eta {
+            return Some(place);
+        }
+        self.roads.route(place, place).ok()?.stops.last().map(|(_, stop)| *stop)
+    }
+
     fn is_by_road(&self, policy: &Policy) -> bool {
         policy.roads_eta
     }
@@ -110,7 +122,7 @@ mod tests {
     /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
     fn town() -> OnRoads {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../roads/tests/town.osm");
-        let plan = Plan { sources: vec![source.into()], left_hand: false };
+        let plan = Plan { sources: vec![source.into()], ..Plan::default() };
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("town.roads");
         build(&plan, &file, &indicatif::ProgressBar::hidden()).unwrap();

@@ -65,8 +65,11 @@ impl Workload {
         let mut car = self.car.map(|car| (car.point, 0));
         let mut eta_sec = |to: Point| {
             let (from, leaves_ms) = car?;
-            let arrives_ms: u64 =
-                leaves_ms + app.eta.of(self.driver.city).drive(&book, from, to).ms;
+            let eta = app.eta.of(self.driver.city);
+            let arrives_ms: u64 = match leaves_ms {
+                0 => eta.to_one(&book, &[from], to)[0],
+                _ => leaves_ms + eta.drive(&book, from, to).ms,
+            };
             car = Some((to, arrives_ms + u64::from(book.stop_ms)));
             u32::try_from(arrives_ms.div_ceil(1_000)).ok()
         };

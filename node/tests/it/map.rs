@@ -115,6 +115,8 @@ async fn the_search_has_the_places_of_the_firm_first_and_only_those_of_the_city(
     assert_eq!(addresses(&node, Some("eglise 4")).await, ["Église Street 4"]);
     assert_eq!(addresses(&node, None).await, ["Église Street 4"]);
     assert_eq!(search(&node, Some("eglise 9")).await.json["places"][0]["approximate"], true);
+    let first = &search(&node, Some("eglise 4 Norbury")).await.json["places"][0];
+    assert_eq!((&first["approximate"], &first["unmatched"]), (&json!(true), &json!(["norbury"])));
     assert_eq!(
         search(&node, Some(&"é".repeat(100))).await.expect(200).json,
         json!({ "places": [] })
@@ -157,7 +159,8 @@ async fn photon_is_asked_first_and_the_road_file_if_it_hangs() {
     let server = tokio::spawn(axum::serve(listener, routes).into_future());
     let (node, _) = node_with_block(&flag).await;
     until("Photon responds in time", async || {
-        addresses(&node, Some("inn")).await == ["Far Inn, Mill Lane 2"]
+        let first = &search(&node, Some("inn, norbury")).await.json["places"][0];
+        first["address"] == "Far Inn, Mill Lane 2" && first["unmatched"] == json!(["norbury"])
     })
     .await;
     assert_eq!(addresses(&node, Some("eglise 4")).await, ["Église Street 4"], "it hangs");

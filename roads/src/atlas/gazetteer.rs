@@ -1,26 +1,36 @@
 //! The place search: finds streets, addresses and named places by the beginnings of their words.
 //!
-//! Words are folded to lower-case ASCII, so `sao joao` finds "São João". The index is the sorted list of all
-//! words, in which those with the same beginning are neighbours. The typed word with the fewest entries
-//! proposes the candidates, and each typed word must then begin another word of the candidate.
+//! The index is the sorted list of the words of all names, in which those with the same beginning are
+//! neighbours. The typed words propose candidates, and `query` ranks them. No word
+//! excludes a place: one that does not fit lowers its rank, and is reported with the result.
+
+mod entries;
+mod localities;
+mod query;
+mod words;
+
+pub use words::unmatched;
 
 use crate::feature::{Feature, Form, Kind};
-use crate::geometry::{between, length_m, metres, number, whole};
+use crate::geometry::{metres, number, whole};
+use entries::Entry;
+use localities::Localities;
 use proto::Point;
+use query::{Match, Query};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::Range;
+use words::{Typed, WORDS_MAX, is_number, is_typo, words};
 
-/// The most words of a text or a name that count.
-const WORDS_MAX: usize = 24;
-/// Shorter words must have no typo, because nearly every word would fit.
-const TYPO_FROM: usize = 3;
 /// Streets with the same name within this distance are one street, in metres.
 const STREET_WITHIN_M: f64 = 1_000.0;
 /// The same for named places. A chain has a shop in each quarter.
 const PLACE_WITHIN_M: f64 = 150.0;
-/// A place is in the nearest town or district within this distance, in metres.
-const DISTRICT_WITHIN_M: f64 = 3_000.0;
+/// A house can be this far from another part of its street, in metres.
+const HOUSE_WITHIN_M: f64 = 3_000.0;
+/// The most ways to place the spaces of a text that are tried.
+const READINGS_MAX: usize = 6;
+/// The most candidates of a reading, times its words: 1,500 for a text of four words.
+const COMPARISONS_MAX: usize = 6_000;
 /// The most matches of which the caller is asked whether it serves them.
 const ASKED_MAX: usize = 2_000;
 
@@ -44,177 +54,116 @@ pub struct Found {
     pub kind: FoundKind,
     /// Such as "Hotel Aurora" or "Quay Street 4".
     pub name: String,
-    /// The street and number of a named place, or the district of a street. May be empty.
+    /// The street and number of a named place, and the district or town. May be empty.
     pub detail: String,
     pub at: Point,
-    /// True if the map lacks the typed house number. `name` has the number, and `at` is on the street.
+    /// True if words are unmatched, or if the map lacks the typed house number. Then `name` has the number,
+    /// and `at` is the house with the nearest number, or else the middle of the street.
     pub approximate: bool,
+    /// The typed words that do not fit, in lower-case ASCII. A person must confirm such a result.
+    pub unmatched: Vec<String>,
 }
 
 impl Found {
-    /// Returns the result for a named feature. That of a street is its middle.
+    /// Returns an exact result.
+    pub const fn new(kind: FoundKind, name: String, detail: String, at: Point) -> Self {
+        Self { kind, name, detail, at, approximate: false, unmatched: Vec::new() }
+    }
+
+    /// Returns the result for a house or a named place, at its entrance.
     pub(crate) fn of(Feature { kind, name, street, line, .. }: &Feature) -> Option<Self> {
-        let (kind, name, detail) = match kind.form() {
-            _ if name.is_empty() => return None,
-            Form::Area | Form::Line => return None,
-            Form::Street => (FoundKind::Street, name.clone(), String::new()),
-            _ if *kind == Kind::Address => {
-                (FoundKind::Address, format!("{street} {name}"), String::new())
-            }
-            _ if *kind == Kind::Business => (FoundKind::Business, name.clone(), street.clone()),
-            Form::Point => (FoundKind::Place, name.clone(), street.clone()),
-        };
-        let at = between(line[(line.len() - 1) / 2], line[line.len() / 2], 0.5);
-        Some(Self { kind, name, detail, at, approximate: false })
+        let at = *line.last().filter(|_| kind.form() == Form::Point && !name.is_empty())?;
+        if *kind == Kind::Address {
+            return Some(Self::new(
+                FoundKind::Address,
+                format!("{street} {name}"),
+                String::new(),
+                at,
+            ));
+        }
+        let kind = if *kind == Kind::Business { FoundKind::Business } else { FoundKind::Place };
+        Some(Self::new(kind, name.clone(), street.clone(), at))
     }
-
-    /// Returns true if this is the same place as a better result.
-    fn repeats(&self, better: &Self) -> bool {
-        let within_m = match self.kind {
-            // A house can be far from the middle of its street.
-            FoundKind::Street if self.approximate => DISTRICT_WITHIN_M,
-            FoundKind::Street | FoundKind::Address => STREET_WITHIN_M,
-            FoundKind::Firm | FoundKind::Place | FoundKind::Business => PLACE_WITHIN_M,
-        };
-        metres(self.at, better.at) < within_m && words(&self.name) == words(&better.name)
-    }
-}
-
-#[derive(Debug)]
-struct Entry {
-    found: Found,
-    /// The numbers of its words: those of the name, then those of the aliases.
-    words: Vec<u32>,
-    /// How many words the name has.
-    named: usize,
 }
 
 /// An index of places.
 #[derive(Debug, Default)]
 pub struct Gazetteer {
     entries: Vec<Entry>,
-    /// All words in ascending order, each with the numbers of its entries.
+    /// The words of all names in ascending order, each with the numbers of its entries.
     words: Vec<(String, Vec<u32>)>,
-    /// Towns and districts, which tell streets of the same name apart.
-    districts: Vec<(Point, String)>,
+    localities: Localities,
 }
 
-/// Returns the folded words of a text. Digits are words of their own, so `12a` equals `12 A`.
-fn words(text: &str) -> Vec<String> {
-    let folded = deunicode::deunicode(text).to_ascii_lowercase().replace('\'', "");
-    let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
-    let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
-    let words = runs.filter(|run| run[0].is_ascii_alphanumeric()).take(WORDS_MAX);
-    words.map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+/// A house or a street, and what else a caller may say about it.
+pub(crate) struct Sample<'a> {
+    pub(crate) found: Found,
+    pub(crate) street: &'a str,
+    /// Empty for a street.
+    pub(crate) number: &'a str,
+    pub(crate) town: Option<&'a str>,
+    pub(crate) postcode: Option<&'a str>,
+    pub(crate) aliases: &'a [Vec<String>],
 }
-
-fn is_number(word: &str) -> bool {
-    word.starts_with(|first: char| first.is_ascii_digit())
-}
-
-/// Returns true if `typed` begins `word` after one letter is removed, added or replaced, or two are swapped.
-fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {
-    let same = word.iter().zip(typed).take_while(|(a, b)| a == b).count();
-    match (&word[same..], &typed[same..]) {
-        (_, [] | [_]) => true,
-        ([], _) => false,
-        (word @ [first, after @ ..], typed @ [a, b, rest @ ..]) => {
-            word.starts_with(&typed[1..])
-                || after.starts_with(typed)
-                || after.starts_with(&typed[1..])
-                || (first == b && after.first() == Some(a) && after[1..].starts_with(rest))
-        }
-    }
-}
-
-/// The words of an index that fit a typed word.
-struct Fits {
-    /// The word that equals it.
-    whole: Option<u32>,
-    /// Those that it begins.
-    begun: Range<u32>,
-    /// Those that it begins with a typo, in ascending order.
-    mistyped: Vec<u32>,
-}
-
-impl Fits {
-    fn all(&self) -> impl Iterator<Item = u32> {
-        self.begun.clone().chain(self.mistyped.iter().copied())
-    }
-}
-
-/// The order of results. The lowest comes first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    is_foreign: bool,
-    typos: usize,
-    whole_words: Reverse<usize>,
-    is_approximate: bool,
-    /// Whether the name has words that were not typed.
-    is_longer: bool,
-    /// A city has thousands of shops, and some are always nearer than the station.
-    is_business: bool,
-    distance_m: u32,
-}
-
-/// An entry that fits, with the typed words that are a house number which the map lacks.
-type Match<'a> = (Rank, &'a Gazetteer, &'a Entry, Range<usize>);
 
 impl Gazetteer {
-    /// Makes an index of places, each with other words that find it.
+    /// Makes an index of places, each with its other names, which are separated by semicolons.
     pub fn new<'a>(places: impl IntoIterator<Item = (Found, &'a str)>) -> Self {
-        let mut holders: BTreeMap<String, Vec<u32>> = BTreeMap::new();
-        let mut spelled = Vec::new();
-        for (entry, (found, aliases)) in places.into_iter().enumerate() {
-            let mut own = words(&found.name);
-            let named = own.len();
-            own.extend(words(aliases));
-            own.truncate(WORDS_MAX);
-            for word in &own {
-                holders.entry(word.clone()).or_default().push(number(entry));
-            }
-            spelled.push((found, own, named));
-        }
-        let mut index = Self { words: holders.into_iter().collect(), ..Self::default() };
-        for (found, own, named) in spelled {
-            let words = own.iter().map(|word| index.first_from(word)).collect();
-            index.entries.push(Entry { found, words, named });
-        }
-        index
+        let entries = places.into_iter().map(|(found, aliases)| Entry::new(found, aliases));
+        Self::of(entries.collect(), Localities::default())
     }
 
-    /// Makes the index of a map. A street is there once, as its longest part.
     pub(crate) fn of_map(features: &[Feature]) -> Self {
-        let mut named: Vec<(Found, &Feature)> =
-            features.iter().filter_map(|feature| Some((Found::of(feature)?, feature))).collect();
-        named.sort_by_cached_key(|(_, feature)| Reverse(whole(length_m(&feature.line))));
-        let mut streets: BTreeMap<String, Vec<Point>> = BTreeMap::new();
-        named.retain(|(found, _)| {
-            if found.kind != FoundKind::Street {
-                return true;
-            }
-            let parts = streets.entry(found.name.clone()).or_default();
-            let is_new = parts.iter().all(|part| metres(*part, found.at) > STREET_WITHIN_M);
-            parts.extend(is_new.then_some(found.at));
-            is_new
-        });
-        let districts = features.iter().filter(|it| matches!(it.kind, Kind::Town | Kind::District));
-        Self {
-            districts: districts.map(|it| (it.line[0], it.name.clone())).collect(),
-            ..Self::new(named.into_iter().map(|(found, it)| (found, it.aliases.as_str())))
-        }
+        let localities = Localities::of(features);
+        Self::of(entries::of_map(features, &localities), localities)
     }
 
-    /// Returns all places of the index.
+    fn of(entries: Vec<Entry>, localities: Localities) -> Self {
+        let mut holders: BTreeMap<String, Vec<u32>> = BTreeMap::new();
+        for (at, entry) in entries.iter().enumerate() {
+            for word in entry.names.iter().flatten() {
+                holders.entry(word.clone()).or_default().push(number(at));
+            }
+        }
+        Self { entries, words: holders.into_iter().collect(), localities }
+    }
+
+    /// Returns all named places and streets of the index.
     pub fn places(&self) -> impl Iterator<Item = &Found> {
         self.entries.iter().map(|entry| &entry.found)
+    }
+
+    /// Returns all streets and houses, to measure the search with.
+    pub(crate) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+        self.entries.iter().filter(|it| it.found.kind == FoundKind::Street).flat_map(move |entry| {
+            let houses = entry.houses.iter().map(|it| {
+                (entry.numbered(FoundKind::Address, &it.number, it.at), it.number.as_str())
+            });
+            houses.chain([(entry.found.clone(), "")]).map(move |(found, number)| Sample {
+                found,
+                street: &entry.found.name,
+                number,
+                town: entry.area.town.map(|it| self.localities.all[it].name.as_str()),
+                postcode: entry
+                    .further
+                    .iter()
+                    .map(String::as_str)
+                    .find(|it| query::is_postcode(it)),
+                aliases: &entry.names[1..],
+            })
+        })
+    }
+
+    /// Adds the district or town to a result.
+    pub(crate) fn with_locality(&self, found: Found) -> Found {
+        let area = self.localities.area(found.at, "");
+        Found { detail: self.localities.after(&found.detail, area), ..found }
     }
 
     /// Returns the best `most` places of these indexes that `serves` accepts. The firm's places come first,
     /// then those with more whole words, then landmarks and streets, then those nearer to `near`.
     ///
-    /// If nothing fits, each word may have one typo. If still nothing fits, only the text before the first
-    /// comma counts, because people add the town.
+    /// If nothing fits all words, each may have one typo, and words may remain unmatched.
     pub fn search(
         indexes: &[&Self],
         text: &str,
@@ -222,131 +171,142 @@ impl Gazetteer {
         most: usize,
         serves: &dyn Fn(Point) -> bool,
     ) -> Vec<Found> {
-        let texts = [Some(text), text.split_once(',').map(|(first, _)| first)];
-        let tries = texts.into_iter().flatten().flat_map(|text| [(text, false), (text, true)]);
-        for (text, with_typos) in tries {
-            let typed = words(text);
-            let mut matches: Vec<Match<'_>> =
-                indexes.iter().flat_map(|index| index.matches(&typed, with_typos, near)).collect();
-            matches.sort_by_key(|(rank, ..)| *rank);
-            let mut results: Vec<Found> = Vec::new();
-            let matches = matches.into_iter().take(ASKED_MAX);
-            for (_, index, entry, house) in matches.filter(|it| serves(it.2.found.at)) {
-                let found = index.result(&entry.found, &typed[house]);
-                if !results.iter().any(|earlier| found.repeats(earlier)) {
-                    results.push(found);
-                }
-                if results.len() == most {
-                    break;
+        let mut typed = words(text);
+        let unread = typed.split_off(typed.len().min(WORDS_MAX));
+        let localities = indexes.iter().map(|it| &it.localities).max_by_key(|it| it.all.len());
+        let Some(localities) = localities.filter(|_| !typed.is_empty()) else { return Vec::new() };
+        let is_known = |word: &str| {
+            indexes.iter().any(|it| it.begun(word).next().is_some_and(|it| it.0 == word))
+        };
+        let begins = |word: &str| indexes.iter().any(|it| it.begun(word).next().is_some());
+        let readings = readings(typed, &is_known, &begins);
+        let mut matches = Vec::new();
+        for with_typos in [false, true] {
+            matches.clear();
+            for words in &readings {
+                let typed = Typed { words, known: 0, with_typos };
+                let mut query =
+                    Query::new(Typed { known: typed.those(is_known), ..typed }, near, localities);
+                for index in indexes {
+                    for entry in index.candidates(&query.typed, near) {
+                        query.compare(&index.entries[entry as usize], &mut matches);
+                    }
                 }
             }
-            if !results.is_empty() {
-                return results;
+            matches.sort_by_key(|it| it.rank);
+            matches.truncate(ASKED_MAX);
+            if matches.iter().any(|it| it.rank.cost == 0 && serves(it.at)) {
+                break;
             }
         }
-        Vec::new()
-    }
-
-    /// Adds the district, and the typed house number if there is one.
-    pub(crate) fn result(&self, found: &Found, house: &[String]) -> Found {
-        let mut found = found.clone();
-        if !house.is_empty() {
-            found.name = format!("{} {}", found.name, house.join(" ").to_ascii_uppercase());
+        let mut results = best(&matches, most, serves);
+        for found in results.iter_mut().filter(|_| !unread.is_empty()) {
             found.approximate = true;
+            found.unmatched.extend_from_slice(&unread);
         }
-        if matches!(found.kind, FoundKind::Street | FoundKind::Address) {
-            let apart = self.districts.iter().map(|(at, name)| (metres(*at, found.at), name));
-            let nearest = apart.min_by(|a, b| a.0.total_cmp(&b.0));
-            let district = nearest.filter(|(apart_m, _)| *apart_m < DISTRICT_WITHIN_M);
-            found.detail = district.map(|(_, name)| name.clone()).unwrap_or_default();
-        }
-        found
+        results
     }
 
-    /// Returns the number of the first word that is not less than `word`.
-    fn first_from(&self, word: &str) -> u32 {
-        number(self.words.partition_point(|(known, _)| known.as_str() < word))
+    /// Returns the words that `typed` begins, in ascending order.
+    fn begun(&self, typed: &str) -> impl Iterator<Item = &(String, Vec<u32>)> {
+        let first = self.words.partition_point(|(word, _)| word.as_str() < typed);
+        self.words[first..].iter().take_while(move |(word, _)| word.starts_with(typed))
     }
 
-    fn fits(&self, typed: &str, with_typos: bool) -> Fits {
-        // `~` comes after all letters and digits.
-        let begun = self.first_from(typed)..self.first_from(&format!("{typed}~"));
-        let whole = begun.clone().next().filter(|first| self.words[*first as usize].0 == typed);
-        let mut mistyped = Vec::new();
-        if with_typos && typed.len() >= TYPO_FROM && !is_number(typed) {
-            let fits =
-                |(word, _): &(String, _)| begins_with_typo(word.as_bytes(), typed.as_bytes());
-            mistyped.extend((0..).zip(&self.words).filter(|(_, it)| fits(it)).map(|(at, _)| at));
+    /// Returns the entries with one of the typed words. If they are too many, it keeps those with the rarer
+    /// words, and then the nearer ones. A word weighs by its inverse document frequency.
+    fn candidates(&self, typed: &Typed<'_>, near: Point) -> Vec<u32> {
+        let mut weights = vec![0; self.entries.len()];
+        for word in typed.words {
+            let others = if typed.with_typos { &self.words[..] } else { &[] };
+            let fitting = self.begun(word).chain(others.iter().filter(|it| is_typo(&it.0, word)));
+            let mut holders: Vec<u32> = fitting.flat_map(|it| &it.1).copied().collect();
+            holders.sort_unstable();
+            holders.dedup();
+            for entry in &holders {
+                weights[*entry as usize] += 1 + (self.entries.len() / holders.len()).ilog2();
+            }
         }
-        Fits { whole, begun, mistyped }
-    }
-
-    fn matches(&self, typed: &[String], with_typos: bool, near: Point) -> Vec<Match<'_>> {
-        let fits: Vec<Fits> = typed.iter().map(|word| self.fits(word, with_typos)).collect();
-        let holders = |word: u32| &self.words[word as usize].1;
-        // A street lacks the words of its house numbers, so those propose no candidates.
-        let proposing = (0..typed.len()).min_by_key(|at| {
-            let count: usize = fits[*at].all().map(|word| holders(word).len()).sum();
-            (is_number(&typed[*at]) || typed[*at].len() == 1, count)
-        });
-        let Some(proposing) = proposing else { return Vec::new() };
-        let mut candidates: Vec<u32> = fits[proposing].all().flat_map(holders).copied().collect();
-        candidates.sort_unstable();
-        candidates.dedup();
-        let entries = candidates.into_iter().map(|entry| &self.entries[entry as usize]);
-        let matched = entries.filter_map(|entry| {
-            let (rank, house) = entry.rank(typed, &fits, near)?;
-            Some((rank, self, entry, house))
-        });
-        matched.collect()
+        let mut all: Vec<u32> =
+            (0..number(weights.len())).filter(|it| weights[*it as usize] > 0).collect();
+        let most = COMPARISONS_MAX / typed.words.len();
+        if all.len() > most {
+            let apart_m = |it: u32| whole(metres(near, self.entries[it as usize].found.at));
+            all.sort_by_cached_key(|it| (Reverse(weights[*it as usize]), apart_m(*it)));
+            all.truncate(most);
+        }
+        all
     }
 }
 
-impl Entry {
-    /// Gives each typed word a word of this entry, the best fits first. Returns `None` if words are left
-    /// over, unless they are a house number and this is a street.
-    fn rank(&self, typed: &[String], fits: &[Fits], near: Point) -> Option<(Rank, Range<usize>)> {
-        let mut taken = 0_u32;
-        let mut left = (1_u32 << typed.len()) - 1;
-        let mut assign = |test: fn(&Fits, u32) -> bool| {
-            let before = left;
-            for at in (0..typed.len()).filter(|at| before & (1 << at) != 0) {
-                let is_free = |own: &usize| taken & (1 << own) == 0;
-                let mut free = (0..self.words.len()).filter(is_free);
-                if let Some(own) = free.find(|own| test(&fits[at], self.words[*own])) {
-                    taken |= 1 << own;
-                    left &= !(1 << at);
+/// Returns the typed words, and the same with spaces removed or added where that gives words of the index.
+/// Nobody hears on the telephone whether it is "Millroad" or "Mill Road".
+fn readings(
+    typed: Vec<String>,
+    is_known: &dyn Fn(&str) -> bool,
+    begins: &dyn Fn(&str) -> bool,
+) -> Vec<Vec<String>> {
+    let mut all = vec![typed];
+    for next in 0..READINGS_MAX {
+        let Some(words) = all.get(next).cloned() else { break };
+        for (at, word) in words.iter().enumerate().filter(|(_, word)| !is_number(word)) {
+            let joined =
+                words.get(at + 1).map(|next| format!("{word}{next}")).filter(|it| begins(it));
+            let halves = (2..word.len().saturating_sub(1)).rev().map(|cut| word.split_at(cut));
+            let split = halves.filter(|(a, b)| is_known(a) && is_known(b));
+            let split = split.map(|(a, b)| (vec![a.to_owned(), b.to_owned()], 1));
+            for (new, replaced) in joined.map(|it| (vec![it], 2)).into_iter().chain(split) {
+                let reading = [&words[..at], &new, &words[at + replaced..]].concat();
+                if all.len() < READINGS_MAX && reading.len() <= WORDS_MAX && !all.contains(&reading)
+                {
+                    all.push(reading);
                 }
             }
-            (before ^ left).count_ones() as usize
-        };
-        let whole_words = assign(|fits, word| fits.whole == Some(word));
-        assign(|fits, word| fits.begun.contains(&word));
-        let typos = assign(|fits, word| fits.mistyped.binary_search(&word).is_ok());
-        let house = match left {
-            0 => 0..0,
-            _ => left.trailing_zeros() as usize..left.ilog2() as usize + 1,
-        };
-        let is_house = |words: &[String]| {
-            is_number(&words[0]) && words.iter().all(|word| is_number(word) || word.len() == 1)
-        };
-        let fits = match self.found.kind {
-            FoundKind::Street => house.is_empty() || is_house(&typed[house.clone()]),
-            // Without a number, the houses of a street would crowd out everything else.
-            FoundKind::Address => house.is_empty() && typed.iter().any(|word| is_number(word)),
-            FoundKind::Firm | FoundKind::Place | FoundKind::Business => house.is_empty(),
-        };
-        fits.then(|| {
-            let rank = Rank {
-                is_foreign: self.found.kind != FoundKind::Firm,
-                typos,
-                whole_words: Reverse(whole_words + left.count_ones() as usize),
-                is_longer: (taken.trailing_ones() as usize) < self.named,
-                is_approximate: !house.is_empty(),
-                is_business: self.found.kind == FoundKind::Business,
-                distance_m: whole(metres(near, self.found.at)),
-            };
-            (rank, house)
-        })
+        }
     }
+    all
+}
+
+/// Returns true if two matches of the same name would be the same place.
+fn is_beside(one: &Match<'_>, other: &Match<'_>) -> bool {
+    let is_street = one.entry.found.kind == FoundKind::Street;
+    let within_m = match one.gap() {
+        _ if !is_street || one.entry.area.town != other.entry.area.town => PLACE_WITHIN_M,
+        Some(_) => HOUSE_WITHIN_M,
+        None => STREET_WITHIN_M,
+    };
+    metres(one.at, other.at) < within_m
+}
+
+/// Returns the results of sorted matches: each place once, and none that fits much worse than the first.
+fn best(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> Vec<Found> {
+    let mut results: Vec<(&Match<'_>, Found)> = Vec::new();
+    let mut cost_max = None;
+    for one in matches.iter().filter(|it| serves(it.at)) {
+        if results.len() == most || cost_max.is_some_and(|max| one.rank.cost > max) {
+            break;
+        }
+        // Another part of the street may have the missing number, or a nearer one. It may have been renamed.
+        let parts = matches.iter().take_while(|_| one.gap().is_some()).filter(|it| {
+            it.gap() < one.gap()
+                && it.has_number_of(one)
+                && it.entry.names.contains(&one.entry.names[0])
+                && is_beside(one, it)
+                && serves(it.at)
+        });
+        // Only the house itself is worth another name, or a word that does not fit.
+        let parts = parts.filter(|it| {
+            it.gap().is_none()
+                || (it.rank.cost <= one.rank.cost && it.entry.names[0] == one.entry.names[0])
+        });
+        let chosen = parts.min_by_key(|it| it.gap()).unwrap_or(one);
+        let found = chosen.found();
+        cost_max.get_or_insert(one.rank.cost + u32::from(!found.unmatched.is_empty()));
+        if !results.iter().any(|(it, earlier)| {
+            is_beside(chosen, it) && words(&earlier.name) == words(&found.name)
+        }) {
+            results.push((chosen, found));
+        }
+    }
+    results.into_iter().map(|(_, found)| found).collect()
 }

@@ -113,10 +113,12 @@ impl Atlas {
         let mut numbers = 0;
         for number in self.around(zoom, middle, (0.5 + MARGIN / EXTENT) / count) {
             let Feature { kind, name, line, .. } = &features[number];
+            // The names of squares and paths are only for the search.
+            let name = if matches!(kind.form(), Form::Area | Form::Line) { "" } else { name };
             let line: Vec<Coord> = line.iter().map(local).collect();
             let band = if *kind == Kind::Coast { COAST_BAND_M / side_m * EXTENT } else { 0.0 };
             let parts = match kind.form() {
-                Form::Point => vec![line],
+                Form::Point => vec![vec![line[0]]],
                 Form::Area => vec![clipped(line)],
                 Form::Line | Form::Street => touching(&line, MARGIN + band),
             };

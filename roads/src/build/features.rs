@@ -3,12 +3,13 @@
 //!
 //! Extracts cut ways at their border. A line then ends there, and an area that lacks a node is dropped.
 
+use super::entrances;
 use super::survey::Newest;
 use crate::feature::{Feature, Form, Kind, POINTS_MAX};
-use crate::geometry::{between, corners};
+use crate::geometry::{corners, metres};
 use crate::input::SourceError;
 use crate::network::Network;
-use crate::source::features::features;
+use crate::source::features::{aliases, features, set_street};
 use crate::source::{self, Element, Format, MemberKind};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -17,27 +18,45 @@ use std::path::Path;
 
 /// How often the file is read.
 pub(super) const PASSES: u64 = 3;
+/// Equal addresses within this distance are one house, in metres.
+const HOUSE_WITHIN_M: f64 = 300.0;
 
 type Line = Vec<Point>;
+
+/// A relation that ties houses to their street, in place of `addr:street`.
+struct StreetRelation {
+    name: Option<String>,
+    ways: Vec<i64>,
+    members: Vec<(MemberKind, i64)>,
+}
 
 /// Returns the features of a file.
 pub(super) fn read(
     path: &Path,
     format: Format,
+    network: &Network,
     bar: &ProgressBar,
 ) -> Result<Vec<Feature>, SourceError> {
     let found = |features: Vec<Feature>| Some(features).filter(|features| !features.is_empty());
     let mut relations = Newest::new();
+    let mut streets = Newest::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Relation { id, version, members, tags } = element else { return };
+        let is_street = matches!(tags.get("type"), Some("associatedStreet" | "street"));
+        let street = || StreetRelation {
+            name: tags.get("name").map(str::to_owned),
+            ways: members.iter().filter(|it| it.role == "street").map(|it| it.id).collect(),
+            members: members.iter().map(|it| (it.kind, it.id)).collect(),
+        };
+        streets.add(id, version, is_street.then(street));
         let ways = members.iter().filter(|member| member.kind == MemberKind::Way);
         let ways: Vec<(i64, bool)> = ways.map(|way| (way.id, way.role == "inner")).collect();
         let meant = found(features(&tags)).filter(|_| tags.get("type") == Some("multipolygon"));
         relations.add(id, version, meant.map(|meant| (meant, ways)));
     })?;
-    let relations: Vec<_> = relations.into_parts().map(|(_, relation)| relation).collect();
+    let mut relations: BTreeMap<_, _> = relations.into_parts().collect();
     let members: BTreeSet<i64> =
-        relations.iter().flat_map(|(_, ways)| ways).map(|(id, _)| *id).collect();
+        relations.values().flat_map(|(_, ways)| ways).map(|(id, _)| *id).collect();
 
     let mut ways = Newest::new();
     source::read(path, format, bar, &mut |element| {
@@ -46,20 +65,38 @@ pub(super) fn read(
         let is_used = !refs.is_empty() && (!meant.is_empty() || members.contains(&id));
         ways.add(id, version, is_used.then(|| (meant, refs.to_vec())));
     })?;
-    let ways: BTreeMap<i64, (Vec<Feature>, Vec<i64>)> = ways.into_parts().collect();
+    let mut ways: BTreeMap<i64, (Vec<Feature>, Vec<i64>)> = ways.into_parts().collect();
     let mut ids: Vec<i64> = ways.values().flat_map(|(_, refs)| refs).copied().collect();
     ids.sort_unstable();
     ids.dedup();
 
     let mut nodes: Vec<Option<(u32, Point)>> = vec![None; ids.len()];
     let mut points = Newest::new();
+    let mut doors = BTreeSet::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Node { id, version, at, tags } = element else { return };
         if let Ok(index) = ids.binary_search(&id) {
             nodes[index] = nodes[index].max(Some((version, at)));
         }
+        doors.extend((tags.get("entrance") == Some("main")).then_some(at));
         points.add(id, version, found(features(&tags)).map(|meant| (meant, at)));
     })?;
+    let mut points: BTreeMap<_, _> = points.into_parts().collect();
+    for (_, street) in streets.into_parts() {
+        let mut parts = street.ways.iter().filter_map(|id| ways.get(id)?.0.first());
+        let of_ways = parts.find(|it| !it.name.is_empty()).map(|it| it.name.clone());
+        let Some(name) = of_ways.or(street.name) else { continue };
+        for (kind, id) in &street.members {
+            let meant = match kind {
+                MemberKind::Node => points.get_mut(id).map(|it| &mut it.0),
+                MemberKind::Way => ways.get_mut(id).map(|it| &mut it.0),
+                MemberKind::Relation => relations.get_mut(id).map(|it| &mut it.0),
+            };
+            if let Some(meant) = meant {
+                set_street(meant, &name);
+            }
+        }
+    }
     let pieces = |refs: &[i64]| -> Vec<Line> {
         let at = |id: &i64| Some(nodes[ids.binary_search(id).ok()?]?.1);
         let line: Vec<Option<Point>> = refs.iter().map(at).collect();
@@ -68,10 +105,10 @@ pub(super) fn read(
     };
 
     let mut all = Vec::new();
-    for (_, (meant, at)) in points.into_parts() {
+    for (meant, at) in points.into_values() {
         all.extend(meant.iter().flat_map(|meant| placed(meant, &[vec![at]], &[])));
     }
-    for (meant, members) in &relations {
+    for (meant, members) in relations.values() {
         let rings = |inner: bool| {
             let members = members.iter().filter(|(_, is_inner)| *is_inner == inner);
             let lines =
@@ -85,6 +122,9 @@ pub(super) fn read(
         let lines = pieces(refs);
         all.extend(meant.iter().flat_map(|meant| placed(meant, &lines, &[])));
     }
+    entrances::locate(&mut all, &doors, network);
+    all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
+    all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
     Ok(joined(all))
 }
 
@@ -102,14 +142,12 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
     (0..).zip(kinds).map(feature).collect()
 }
 
-/// Gives a feature the lines of its element. `inner` are the holes of an area.
+/// Gives a feature the lines of its element. `inner` are the holes of an area. A named point gets its
+/// whole outline, from which [`entrances::locate`] chooses.
 fn placed(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
     let lines: Vec<Line> = match meant.kind.form() {
-        Form::Point => {
-            let middle = corners(outer.iter().flatten()).map(|[a, b]| between(a, b, 0.5));
-            middle.into_iter().map(|middle| vec![middle]).collect()
-        }
+        Form::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
         Form::Line | Form::Street => outer.iter().filter(|line| line.len() > 1).cloned().collect(),
         Form::Area => {
             let rings = || outer.iter().filter(is_ring);
@@ -135,27 +173,41 @@ fn turned(ring: &[Point], clockwise: bool) -> Line {
 /// Joins the pieces of each named street, so that there is room for its name, and those of the coast.
 /// Also drops repeated addresses: every shop in a house has one.
 fn joined(features: Vec<Feature>) -> Vec<Feature> {
-    let mut all = Vec::new();
-    let mut groups: BTreeMap<(Kind, String), (String, Vec<Line>)> = BTreeMap::new();
-    let mut addresses = BTreeSet::new();
+    let mut all: Vec<Feature> = Vec::new();
+    let mut groups: BTreeMap<(Kind, String), Vec<Feature>> = BTreeMap::new();
+    let mut addresses: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for feature in features {
         let Feature { kind, name, street, line, .. } = &feature;
-        // The same address in another town is in another square of about a kilometre.
-        let (lat, lng) = line[0].to_e7();
-        let square = (lat / 100_000, lng / 100_000);
         if *kind == Kind::Coast || (kind.form() == Form::Street && !name.is_empty()) {
-            let group = groups.entry((feature.kind, feature.name)).or_default();
-            group.0 = std::mem::take(&mut group.0).max(feature.aliases);
-            group.1.push(feature.line);
-        } else if *kind != Kind::Address || addresses.insert((street.clone(), name.clone(), square))
-        {
-            all.push(feature);
+            groups.entry((*kind, name.clone())).or_default().push(feature);
+            continue;
         }
+        if *kind == Kind::Address {
+            let same = addresses.entry((street.clone(), name.clone())).or_default();
+            if let Some(&first) =
+                same.iter().find(|it| metres(all[**it].line[0], line[0]) < HOUSE_WITHIN_M)
+            {
+                let Feature { town, postal, .. } = &mut all[first];
+                for (known, new) in [(town, feature.town), (postal, feature.postal)] {
+                    if known.is_empty() {
+                        *known = new;
+                    }
+                }
+                continue;
+            }
+            same.push(all.len());
+        }
+        all.push(feature);
     }
-    for ((kind, name), (aliases, lines)) in groups {
-        let named = Feature { name, aliases, ..Feature::nameless(kind, Vec::new()) };
-        let lines = join(lines, kind != Kind::Coast).into_iter();
-        all.extend(lines.map(|line| Feature { line, ..named.clone() }));
+    for ((kind, name), pieces) in groups {
+        for line in join(pieces.iter().map(|it| it.line.clone()).collect(), kind != Kind::Coast) {
+            // A street of the same name elsewhere has its own aliases.
+            let points: BTreeSet<&Point> = line.iter().collect();
+            let own =
+                pieces.iter().filter(|it| !it.aliases.is_empty() && points.contains(&it.line[0]));
+            let aliases = aliases(&name, own.map(|it| it.aliases.as_str()));
+            all.push(Feature { name: name.clone(), aliases, ..Feature::nameless(kind, line) });
+        }
     }
     for feature in all.iter_mut().filter(|feature| feature.line.len() > POINTS_MAX) {
         let step = feature.line.len().div_ceil(POINTS_MAX - 1);

@@ -3,6 +3,7 @@
 //! are dropped. The remaining states are ordered for the hierarchy.
 
 pub(crate) mod component;
+mod entrances;
 mod features;
 mod forbid;
 mod grid;
@@ -17,10 +18,11 @@ use crate::file::{self, FileError};
 use crate::geometry::number;
 use crate::input::SourceError;
 use crate::map::Map;
-use crate::network::Network;
+use crate::network::{Network, Stopping};
 use crate::report::{Read, Report};
 use crate::routing::hierarchy::{self, Hierarchy};
 use crate::source::Format;
+use crate::source::access::Vehicle;
 use forbid::Sequence;
 use grid::Grid;
 use indicatif::ProgressBar;
@@ -57,12 +59,14 @@ pub enum BuildError {
 }
 
 /// Input of a build.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// One OpenStreetMap file, or two tables in any order.
     pub sources: Vec<PathBuf>,
     /// Whether cars drive on the left.
     pub left_hand: bool,
+    /// Whether cars may use the streets and turns that are reserved for taxis.
+    pub taxi_lanes: bool,
 }
 
 /// Builds a network. Sets the bar's length, position and message.
@@ -80,12 +84,13 @@ pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report
     let (network, mut report) = match (&formats[..], &plan.sources[..]) {
         ([format @ (Format::Pbf | Format::Xml)], [path]) => {
             bar.set_length(total * (2 + features::PASSES)); // the survey reads it twice
-            let survey = Survey::of(path, *format, bar, &mut read)?;
+            let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
+            let survey = Survey::of(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
             let (network, report) = surveyed(&survey, plan.left_hand, read)?;
             drop(survey);
             bar.set_message("reading water, parks and places");
-            (Network { features: features::read(path, *format, bar)?, ..network }, report)
+            (Network { features: features::read(path, *format, &network, bar)?, ..network }, report)
         }
         ([Format::Nodes, Format::Edges], [nodes, edges])
         | ([Format::Edges, Format::Nodes], [edges, nodes]) => {
@@ -175,6 +180,7 @@ fn mapped(map: &Map) -> Result<(Network, Report), BuildError> {
             back_ms: None,
             length_cm: road.metres.saturating_mul(100),
             own: false,
+            stopping: Stopping::Allowed,
             name: 0,
         });
         let slot = if back { &mut street.back_ms } else { &mut street.ahead_ms };
@@ -245,6 +251,7 @@ fn kept(grid: &Grid, turns: &Turns, within: &[bool]) -> Network {
             network.first_point.push(number(network.line.len()));
             network.length_cm.push(street.length_cm);
             network.street_name.push(street.name);
+            network.stopping.push(street.stopping);
             number(network.length_cm.len() - 1)
         });
         new_edge.insert(*edge, number(network.edge_ms.len()));

@@ -1,12 +1,8 @@
 //! Reads turn restrictions from relations
 //! (<https://wiki.openstreetmap.org/wiki/Relation:restriction>).
 
+use crate::source::access::Vehicle;
 use crate::source::{Member, MemberKind, Tags};
-
-/// Keys whose rules apply to cars, the most specific first.
-const KEYS: [&str; 3] = ["restriction:motorcar", "restriction:motor_vehicle", "restriction"];
-/// Values of `except` that exempt cars.
-const US: [&str; 3] = ["motorcar", "motor_vehicle", "vehicle"];
 
 /// The direction of the turn that a rule names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,13 +47,21 @@ pub(crate) enum Void {
 }
 
 /// Returns the restriction of a relation; `None` if the relation is not a restriction.
-pub(crate) fn rule(tags: &Tags<'_>, members: &[Member<'_>]) -> Option<Result<Rule, Void>> {
+pub(crate) fn rule(
+    tags: &Tags<'_>,
+    members: &[Member<'_>],
+    vehicle: Vehicle,
+) -> Option<Result<Rule, Void>> {
     let kind = tags.get("type")?;
-    (kind == "restriction" || kind.starts_with("restriction:")).then(|| read(tags, members))
+    match kind.strip_prefix("restriction:") {
+        Some(mode) if !vehicle.modes().contains(&mode) => Some(Err(Void::OtherVehicles)),
+        None if kind != "restriction" => None,
+        Some(_) | None => Some(read(tags, members, vehicle)),
+    }
 }
 
-fn read(tags: &Tags<'_>, members: &[Member<'_>]) -> Result<Rule, Void> {
-    let Some(value) = tags.first(&KEYS) else {
+fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rule, Void> {
+    let Some(value) = vehicle.value(tags, "restriction") else {
         let some = |end: &str| {
             tags.0.iter().any(|(key, _)| key.starts_with("restriction") && key.ends_with(end))
         };
@@ -68,7 +72,7 @@ fn read(tags: &Tags<'_>, members: &[Member<'_>]) -> Result<Rule, Void> {
         return Err(Void::AtTimes);
     }
     let freed = tags.get("except").unwrap_or_default();
-    if freed.split([';', ',']).any(|word| US.contains(&word.trim())) {
+    if freed.split([';', ',']).any(|word| vehicle.modes().contains(&word.trim())) {
         return Err(Void::OtherVehicles);
     }
     let (only, turn) = match value.split_once('_') {
@@ -114,7 +118,7 @@ mod tests {
     ) -> Option<Result<Rule, Void>> {
         let members: Vec<_> =
             roles.iter().map(|(kind, id, role)| Member { kind: *kind, id: *id, role }).collect();
-        rule(&Tags(tags.to_vec()), &members)
+        rule(&Tags(tags.to_vec()), &members, Vehicle::Car)
     }
 
     const MEMBERS: [(MemberKind, i64, &str); 3] =
@@ -144,6 +148,21 @@ mod tests {
             assert_eq!(got, expected, "{tags:?}");
         }
         assert_eq!(parse(&[("type", "route")], &MEMBERS), None);
+    }
+
+    #[test]
+    fn a_taxi_has_its_own_rules_and_exceptions() {
+        let members = MEMBERS.map(|(kind, id, role)| Member { kind, id, role });
+        for (kind, key, except, expected) in [
+            ("restriction", "restriction", "bus;taxi", [true, false]),
+            ("restriction", "restriction", "bus", [true, true]),
+            ("restriction", "restriction:psv", "", [false, true]),
+            ("restriction:hgv", "restriction", "", [false, false]),
+        ] {
+            let tags = Tags(vec![("type", kind), (key, "no_left_turn"), ("except", except)]);
+            let binds = |vehicle| rule(&tags, &members, vehicle).unwrap().is_ok();
+            assert_eq!([Vehicle::Car, Vehicle::Taxi].map(binds), expected, "{tags:?}");
+        }
     }
 
     #[test]

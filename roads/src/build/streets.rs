@@ -4,6 +4,7 @@
 
 use super::survey::{Survey, Way};
 use crate::geometry::{length_m, number, whole};
+use crate::network::Stopping;
 use crate::report::Read;
 use crate::source::access::Mark;
 use proto::Point;
@@ -29,6 +30,7 @@ pub(crate) struct Street {
     pub(crate) length_cm: u32,
     /// Whether it serves only its own addresses and no through traffic.
     pub(crate) own: bool,
+    pub(crate) stopping: Stopping,
     /// The number of its name, from 1; 0 if it has none.
     pub(crate) name: u32,
 }
@@ -85,6 +87,7 @@ fn street(way: &Way, nodes: &[u32], survey: &Survey) -> Street {
         back_ms: ms(way.drive.back_cms),
         length_cm: whole(metres * 100.0),
         own: way.drive.own,
+        stopping: way.drive.stopping,
         name: way.name,
         line,
     }

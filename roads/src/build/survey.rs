@@ -6,7 +6,7 @@ use crate::geometry::number;
 use crate::input::SourceError;
 use crate::report::Read;
 use crate::source::access;
-use crate::source::access::{Drive, Mark};
+use crate::source::access::{Drive, Mark, Vehicle};
 use crate::source::{self, Element, Format, Tags};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -91,6 +91,7 @@ impl Survey {
     pub(crate) fn of(
         path: &Path,
         format: Format,
+        vehicle: Vehicle,
         bar: &ProgressBar,
         read: &mut Read,
     ) -> Result<Self, SourceError> {
@@ -101,12 +102,12 @@ impl Survey {
             Element::Way { id, version, refs, tags } => {
                 read.ways += 1;
                 // Overpass can also write a way without its nodes.
-                let way = access::way(&tags).filter(|_| !refs.is_empty());
+                let way = access::way(&tags, vehicle).filter(|_| !refs.is_empty());
                 let way = way.map(|way| way.map(|drive| (refs.to_vec(), drive, name(&tags))));
                 ways.add(id, version, way);
             }
             Element::Relation { id, version, members, tags } => {
-                relations.add(id, version, rule(&tags, members));
+                relations.add(id, version, rule(&tags, members, vehicle));
             }
         })?;
         let mut drawn: Vec<(i64, Vec<i64>, Drive, Option<String>)> = Vec::new();
@@ -142,7 +143,7 @@ impl Survey {
                     *known = Node { version, ..Node::default() };
                 }
                 if version == known.version {
-                    let Mark { blocked, gated, signal } = access::node(&tags);
+                    let Mark { blocked, gated, signal } = access::node(&tags, vehicle);
                     known.at = Some(at);
                     known.mark.blocked |= blocked;
                     known.mark.gated |= gated;

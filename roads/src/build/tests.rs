@@ -1,7 +1,7 @@
 //! Reads the turn restrictions of Porto a second time, without the builder, and checks that no
 //! drive ignores them. It runs only if `HANSOM_DATA` names the directory with the data.
 
-use super::{Survey, ordered, surveyed};
+use super::{Survey, Vehicle, ordered, surveyed};
 use crate::geometry::{between, metres};
 use crate::report::Read;
 use crate::roads::{Roads, Settings};
@@ -72,13 +72,14 @@ fn plain(path: &Path) -> Vec<Forbidden> {
 fn driven(roads: &Roads, forbidden: &[Forbidden]) -> (usize, usize) {
     let mut looked_at = 0;
     let turns = forbidden.iter().filter(|Forbidden { before, junction, after }| {
-        let on_road = |place: &Point| roads.snap(*place).is_ok_and(|snap| snap.off_m == 0);
+        let on_road = |place: &Point| roads.snap_car(*place).is_ok_and(|snap| snap.off_m == 0);
         if !on_road(before) || !on_road(after) {
             return false;
         }
         looked_at += 1;
         let straight_m = metres(*before, *junction) + metres(*junction, *after);
-        let route = roads.route(*before, *after).unwrap();
+        let [from, to] = [before, after].map(|place| roads.snap_car(*place).unwrap());
+        let route = roads.route_between(&from, &to);
         let over_it = route.stops.iter().any(|(_, place)| place == junction);
         over_it && route.length_m() < straight_m + 3.0
     });
@@ -95,7 +96,8 @@ fn no_turn_that_a_sign_in_porto_forbids_is_driven() {
     let forbidden = plain(&path);
     assert!(forbidden.len() > 100, "{}", forbidden.len());
     let bar = ProgressBar::hidden();
-    let mut survey = Survey::of(&path, Format::Pbf, &bar, &mut Read::default()).unwrap();
+    let mut survey =
+        Survey::of(&path, Format::Pbf, Vehicle::Car, &bar, &mut Read::default()).unwrap();
     let roads = |survey: &Survey| {
         let (network, _) = surveyed(survey, false, Read::default()).unwrap();
         Roads::new(ordered(network), &Settings::default())

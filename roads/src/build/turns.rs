@@ -176,6 +176,7 @@ mod tests {
             back_ms: back,
             length_cm: 1,
             own: false,
+            stopping: crate::network::Stopping::Allowed,
             name: 0,
         }
     }
@@ -279,6 +280,7 @@ mod tests {
             back_ms: Some(1),
             length_cm: 1,
             own: false,
+            stopping: crate::network::Stopping::Allowed,
             name: 0,
         };
         let arms =

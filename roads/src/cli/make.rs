@@ -19,6 +19,10 @@ pub struct Args {
     /// Cars drive on the left, so turns to the right cost more.
     #[arg(long)]
     left_hand: bool,
+    /// Use the streets and turns that the map reserves for taxis or public service vehicles. All cars
+    /// get the same routes and prices, so all need the licence.
+    #[arg(long)]
+    taxi_lanes: bool,
     /// Print the report as JSON.
     #[arg(long)]
     json: bool,
@@ -27,8 +31,8 @@ pub struct Args {
 pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     let began = clock.mono();
     let bar = bar(0, "{elapsed_precise} [{bar:40}] {bytes}/{total_bytes} {msg}");
-    let Args { sources, output, left_hand, json } = args;
-    let mut report = build(&Plan { sources, left_hand }, &output, &bar)?;
+    let Args { sources, output, left_hand, taxi_lanes, json } = args;
+    let mut report = build(&Plan { sources, left_hand, taxi_lanes }, &output, &bar)?;
     bar.finish_and_clear();
     report.took_ms = clock.mono().since(began);
     report.peak_kb = peak_kb();

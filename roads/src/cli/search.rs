@@ -1,9 +1,11 @@
 //! `hansom roads search`.
 
 use super::{City, Failure, percentile, print_result};
-use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer};
+use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer, Sample};
+use crate::geometry::metres;
 use crate::report::figures;
 use crate::roads::Roads;
+use crate::routing::index::{Snap, SnapError};
 use proto::units::Clock;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom;
@@ -26,10 +28,42 @@ pub struct Args {
     json: bool,
 }
 
+/// A result with the right name is the right house or street within this distance, in metres.
+const HOUSE_WITHIN_M: f64 = 150.0;
+const STREET_WITHIN_M: f64 = 1_000.0;
+
+/// How callers say an address. The words in capitals are filled in. `SHOWN` is the second line of the
+/// result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or less.
+const FORMS: [&str; 13] = [
+    "STREET NUMBER",
+    "NUMBER STREET",
+    "STREET NUMBER TOWN",
+    "NUMBER STREET TOWN",
+    "NUMBER STREET, TOWN",
+    "STREET, NUMBER, TOWN",
+    "STREET NUMBER SHOWN",
+    "STREET NUMBER, SHOWN, TOWN",
+    "STREET NUMBER, POSTCODE TOWN",
+    "ALIAS NUMBER",
+    "RESPACED NUMBER",
+    "NUMBER bis STREET",
+    "STREET NUMBER by the back door",
+];
+
+/// The results for one of [`FORMS`].
+#[derive(Debug, Serialize)]
+pub(crate) struct Form {
+    form: &'static str,
+    /// The samples for which the map has all its parts.
+    pub(crate) tried: usize,
+    /// How many were the first result, and `approximate` just if the form has unknown words.
+    pub(crate) first: usize,
+}
+
 /// How good and how fast the search is.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Quality {
-    /// Entries of the index.
+    /// Named places and streets of the index.
     places: usize,
     index_ms: u64,
     pub(crate) samples: usize,
@@ -39,6 +73,11 @@ pub(crate) struct Quality {
     pub(crate) found: usize,
     /// The same with one typo.
     pub(crate) found_with_typo: usize,
+    pub(crate) forms: Vec<Form>,
+    /// How many samples are matched with a way where no car can stop.
+    pub(crate) without_stop: usize,
+    /// How many would be, if they were cars.
+    pub(crate) beside_such_way: usize,
     /// Times of all searches, including one after each typed letter.
     median_us: f64,
     p95_us: f64,
@@ -54,11 +93,16 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         ("  of these with a house number", quality.houses.to_string()),
         ("  among the first three results", quality.found.to_string()),
         ("  the same with one typo", quality.found_with_typo.to_string()),
+        ("  on or beside a way where no car can stop", quality.beside_such_way.to_string()),
+        ("  matched with such a way", quality.without_stop.to_string()),
         ("a search, median, µs", quality.median_us.to_string()),
         ("  p95", quality.p95_us.to_string()),
         ("  slowest", quality.slowest_us.to_string()),
     ];
-    let rows = rows.map(|(name, figure)| (name.to_owned(), figure));
+    let mut rows = rows.map(|(name, figure)| (name.to_owned(), figure)).to_vec();
+    for Form { form, tried, first } in &quality.forms {
+        rows.push((format!("first as {form}"), format!("{first} of {tried}")));
+    }
     print_result(args.json, &quality, || figures(&rows).to_string())
 }
 
@@ -73,29 +117,59 @@ pub(crate) fn measure(
     let began = now_us();
     let index = roads.gazetteer();
     let index_ms = (now_us() - began) / 1_000;
-    let mut sample: Vec<&Found> = Vec::new();
+    let known: Vec<Sample<'_>> = index.samples().collect();
+    let mut sample: Vec<&Sample<'_>> = Vec::new();
     for kind in [FoundKind::Address, FoundKind::Street] {
-        let all: Vec<&Found> = index.places().filter(|place| place.kind == kind).collect();
+        let all: Vec<&Sample<'_>> = known.iter().filter(|it| it.found.kind == kind).collect();
         sample.extend(all.sample(&mut rng, samples - sample.len()));
     }
     let near = roads.bounds().middle();
     let mut times = Vec::new();
-    let mut finds = |text: &str, wanted: &Found| {
+    let mut search = |text: &str| {
         let began = now_us();
         let results = Gazetteer::search(&[index], text, near, 8, &|_| true);
         times.push((now_us() - began) as f64);
-        results.iter().take(3).any(|it| it.name == wanted.name && !it.approximate)
+        results
     };
     let mut quality = Quality { index_ms, places: index.places().count(), ..Quality::default() };
-    for wanted in sample {
-        let text = deunicode::deunicode(&wanted.name).to_ascii_lowercase();
+    quality.forms = FORMS.map(|form| Form { form, tried: 0, first: 0 }).into();
+    let network = roads.network();
+    let stops = |snap: Result<Snap, SnapError>| -> Vec<bool> {
+        snap.iter()
+            .flat_map(|it| &it.on)
+            .map(|on| network.may_stop(network.street_of(on.edge).0))
+            .collect()
+    };
+    for sample in sample {
+        let wanted = &sample.found;
+        let text = folded(&wanted.name);
         for typed in 1..text.len() {
-            finds(&text[..typed], wanted);
+            search(&text[..typed]);
         }
+        let is_house = wanted.kind == FoundKind::Address;
+        let is_named = |it: &Found| {
+            folded(&it.name).replace(' ', "") == text.replace(' ', "")
+                && (!is_house || it.kind == wanted.kind)
+        };
+        let mut finds = |text: &str| usize::from(search(text).iter().take(3).any(is_named));
         quality.samples += 1;
-        quality.houses += usize::from(wanted.kind == FoundKind::Address);
-        quality.found += usize::from(finds(&text, wanted));
-        quality.found_with_typo += usize::from(finds(&mistyped(text, &mut rng), wanted));
+        quality.houses += usize::from(is_house);
+        quality.found += finds(&text);
+        quality.found_with_typo += finds(&mistyped(text.clone(), &mut rng));
+        quality.beside_such_way += usize::from(stops(roads.snap_car(wanted.at)).contains(&false));
+        quality.without_stop +=
+            usize::from(stops(roads.snap(wanted.at)).into_iter().max() == Some(false));
+        let within_m = if is_house { HOUSE_WITHIN_M } else { STREET_WITHIN_M };
+        for Form { form, tried, first } in &mut quality.forms {
+            let Some(text) = filled(form, sample, &mut rng) else { continue };
+            let is_right = |it: &Found| {
+                is_named(it)
+                    && metres(it.at, wanted.at) <= within_m
+                    && it.approximate == form.contains(char::is_lowercase)
+            };
+            *tried += 1;
+            *first += usize::from(search(&text).first().is_some_and(is_right));
+        }
     }
     if times.is_empty() {
         return quality;
@@ -103,6 +177,31 @@ pub(crate) fn measure(
     times.sort_by(f64::total_cmp);
     let [median_us, p95_us, slowest_us] = [50, 95, 100].map(|pct| percentile(&times, pct));
     Quality { median_us, p95_us, slowest_us, ..quality }
+}
+
+fn folded(text: &str) -> String {
+    deunicode::deunicode(text).to_ascii_lowercase()
+}
+
+/// Returns the text for one of [`FORMS`]; `None` if the map lacks a part of it.
+fn filled(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
+    let mut respaced = folded(sample.street);
+    match respaced.rfind(' ') {
+        Some(space) => respaced.replace_range(space..=space, ""),
+        None => respaced.insert(respaced.len() / 2, ' '),
+    }
+    let alias = sample.aliases.choose(rng).map(|words| words.join(" "));
+    let parts = [
+        ("STREET", Some(sample.street)),
+        ("NUMBER", Some(sample.number)),
+        ("TOWN", sample.town),
+        ("SHOWN", Some(sample.found.detail.as_str()).filter(|it| !it.is_empty())),
+        ("POSTCODE", sample.postcode),
+        ("ALIAS", alias.as_deref()),
+        ("RESPACED", Some(respaced.as_str())),
+    ];
+    let mut used = parts.into_iter().filter(|(key, _)| form.contains(key));
+    used.try_fold(form.to_owned(), |text, (key, part)| Some(text.replace(key, &folded(part?))))
 }
 
 /// Leaves out, adds, replaces or swaps one letter of an ASCII text.

@@ -1,9 +1,11 @@
 //! Finds the street that a place is on. This is the nearest street, found with an R*-tree (crate
 //! `rstar`) over all straight pieces of all streets. A place that is exactly a junction is only on
 //! the streets of that junction, not on a bridge above it.
+//!
+//! The places of a ride are only on streets where a car can stop. A car can be on any street.
 
 use crate::geometry::{Plane, length_m, metres, share_along, whole};
-use crate::network::{EdgeId, Network, WHOLE};
+use crate::network::{EdgeId, Network, Stopping, WHOLE};
 use proto::Point;
 use rstar::RTree;
 use rstar::primitives::{GeomWithData, Line};
@@ -11,6 +13,11 @@ use rstar::primitives::{GeomWithData, Line};
 /// Streets that are at most this much farther away than the nearest one count as equally near, in
 /// metres. A place at a junction is then on all of its streets.
 const TIE_M: f32 = 1.0;
+/// A car is on a street where it cannot stop only within this distance, in metres: half the width of a
+/// motorway, and the error of a phone's position.
+const PASSING_WITHIN_M: f32 = 25.0;
+/// A car that seems to be in a tunnel may also be on a street within this distance, in metres.
+const ABOVE_WITHIN_M: u32 = 50;
 /// The most streets that a place can be on.
 const STREETS_MAX: usize = 8;
 
@@ -87,13 +94,38 @@ impl Index {
         Self { plane, tree: RTree::bulk_load(pieces), ends, edges, limit_m }
     }
 
-    /// Returns the edges that a place is on.
+    /// Returns the edges where a car stops for a place.
     pub(crate) fn snap(&self, network: &Network, place: Point) -> Result<Snap, SnapError> {
-        let mut on = Vec::new();
-        for (street, at) in self.ending_at(place) {
-            self.add(network, street, at, &mut on);
+        self.snap_to(network, place, |street, _| network.may_stop(street))
+    }
+
+    /// Returns the edges that a car may be on.
+    pub(crate) fn snap_car(&self, network: &Network, car: Point) -> Result<Snap, SnapError> {
+        let is_possible = |street, off_m| off_m <= PASSING_WITHIN_M || network.may_stop(street);
+        let is_below = |street: u32| network.stopping[street as usize] == Stopping::Underground;
+        let mut snap = self.snap_to(network, car, is_possible)?;
+        if snap.on.iter().all(|on| is_below(network.street_of(on.edge).0))
+            && let Ok(above) =
+                self.snap_to(network, car, |it, off_m| !is_below(it) && is_possible(it, off_m))
+            && above.off_m <= ABOVE_WITHIN_M
+        {
+            snap.on.extend(above.on);
         }
-        if !on.is_empty() {
+        Ok(snap)
+    }
+
+    /// Returns the edges of the nearest streets that are wanted at their distance in metres.
+    fn snap_to(
+        &self,
+        network: &Network,
+        place: Point,
+        is_wanted: impl Fn(u32, f32) -> bool,
+    ) -> Result<Snap, SnapError> {
+        let mut on = Vec::new();
+        if self.ending_at(place).any(|(street, _)| is_wanted(street, 0.0)) {
+            for (street, at) in self.ending_at(place) {
+                self.add(network, street, at, &mut on);
+            }
             return Ok(Snap { on, off_m: 0 });
         }
         let here = self.plane.place(place);
@@ -101,18 +133,21 @@ impl Index {
         let mut nearest_m = None;
         for (piece, square) in self.tree.nearest_neighbor_iter_with_distance_2(here) {
             let off_m = square.sqrt();
+            let (street, at) = piece.data;
+            if !is_wanted(street, off_m) {
+                continue;
+            }
             let first_m = *nearest_m.get_or_insert(off_m);
             if off_m > first_m + TIE_M || streets.len() == STREETS_MAX {
                 break;
             }
-            let (street, at) = piece.data;
             if !streets.contains(&street) {
                 streets.push(street);
                 self.add(network, street, share(network, street, at, here, piece.geom()), &mut on);
             }
         }
         let metres = whole(f64::from(nearest_m.unwrap_or(f32::MAX)));
-        if metres > self.limit_m {
+        if on.is_empty() || metres > self.limit_m {
             return Err(SnapError::TooFar { place, metres, limit_m: self.limit_m });
         }
         Ok(Snap { on, off_m: metres })

@@ -2,15 +2,15 @@
 //! direction, and how fast it usually is. The speeds of street classes, the driven share of a
 //! limit, and the barriers that block a way are those of OSRM's car profile (`profiles/car.lua`).
 //! Access follows the hierarchy of the wiki (`motorcar` over `motor_vehicle` over `vehicle` over
-//! `access`).
+//! `access`). For a licensed taxi, `taxi` and `psv` come before these.
 //!
 //! # Not done
 //! * Conditional tags (`*:conditional`), lanes and surfaces are not read. A street whose direction
 //!   changes by the hour (`oneway=reversible`) is left out.
-//! * Exceptions for buses and taxis (`oneway:psv`, `psv=yes`) are not used, since a driver may have
-//!   no licence for them.
+//! * Signs that forbid stopping are not read, since many exempt taxis.
 
 use crate::geometry::whole;
+use crate::network::Stopping;
 use crate::source::Tags;
 use serde::Serialize;
 
@@ -34,6 +34,24 @@ const CLASSES: [(&str, u16); 16] = [
     ("services", 15),
 ];
 
+/// Classes that cars use only if a tag for motor vehicles invites them, with their speeds in km/h.
+const OTHER_CLASSES: [(&str, u16); 6] = [
+    ("busway", 25),
+    ("track", 15),
+    ("pedestrian", 10),
+    ("cycleway", 10),
+    ("footway", 5),
+    ("path", 5),
+];
+/// Keys of limits, with the least that a car needs, in metres or tonnes.
+const SIZES: [(&str, f64); 5] = [
+    ("maxwidth", 1.8),
+    ("maxwidth:physical", 1.8),
+    ("maxheight", 1.6),
+    ("maxheight:physical", 1.6),
+    ("maxweight", 1.5),
+];
+
 /// Average speed in percent of the speed limit.
 const OF_LIMIT_PCT: f64 = 80.0;
 /// Valid range of speed limits, in km/h. Others are mistakes.
@@ -41,12 +59,26 @@ const LIMIT_KMH: std::ops::RangeInclusive<f64> = 3.0..=160.0;
 const KMH_PER_MPH: f64 = 1.609_344;
 /// Speed for `maxspeed=walk`, in km/h.
 const WALK_KMH: f64 = 5.0;
+/// The limit in towns of most countries, in km/h.
+const URBAN_KMH: f64 = 50.0;
+const METRES_PER_FOOT: f64 = 0.3048;
 const CMS_PER_KMH: f64 = 100.0 / 3.6;
 
-/// Keys for access, the most specific first.
-const ACCESS: [&str; 4] = ["motorcar", "motor_vehicle", "vehicle", "access"];
-/// Values of these keys that exclude cars.
-const SHUT: [&str; 7] = ["no", "agricultural", "forestry", "emergency", "psv", "bus", "military"];
+/// The modes of transport that a taxi belongs to, the most specific first. Each is a key for access.
+const MODES: [&str; 5] = ["taxi", "psv", "motorcar", "motor_vehicle", "vehicle"];
+/// Values of these keys that exclude a car, unless they name one of its modes.
+const SHUT: [&str; 10] = [
+    "no",
+    "agricultural",
+    "forestry",
+    "emergency",
+    "psv",
+    "taxi",
+    "bus",
+    "hgv",
+    "goods",
+    "military",
+];
 /// Values of these keys that allow cars only to the addresses there.
 const OWN: [&str; 6] = ["private", "residents", "permit", "delivery", "destination", "customers"];
 /// Values of `barrier` that a car can pass.
@@ -66,6 +98,29 @@ const PASSED: [&str; 13] = [
     "arch",
 ];
 
+/// Whose rules apply.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Vehicle {
+    Car,
+    /// It may also use what is open to taxis or to public service vehicles.
+    Taxi,
+}
+
+impl Vehicle {
+    /// Returns its modes of transport, the most specific first.
+    pub(crate) fn modes(self) -> &'static [&'static str] {
+        match self {
+            Self::Car => &MODES[2..],
+            Self::Taxi => &MODES,
+        }
+    }
+
+    /// Returns the value of the most specific `key:MODE`, or else that of `key`.
+    pub(crate) fn value<'a>(self, tags: &Tags<'a>, key: &str) -> Option<&'a str> {
+        self.modes().iter().find_map(|mode| tags.sub(key, mode)).or_else(|| tags.get(key))
+    }
+}
+
 /// How cars use a street.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Drive {
@@ -76,6 +131,7 @@ pub(crate) struct Drive {
     pub(crate) back_cms: u32,
     /// Whether it serves only its own addresses and no through traffic.
     pub(crate) own: bool,
+    pub(crate) stopping: Stopping,
 }
 
 /// Why cars do not use a way.
@@ -86,7 +142,7 @@ pub enum Closed {
     NotForCars,
     /// A ferry that carries cars.
     Ferry,
-    /// Closed to cars.
+    /// Closed to cars, or too small for them.
     NoAccess,
     /// Its direction changes by the hour.
     Reversible,
@@ -101,49 +157,103 @@ enum Access {
     Open,
 }
 
-/// Returns what the access tags allow; `None` if there are none. Of a list such as
-/// `bus;delivery`, the value that allows the most counts.
-fn access(tags: &Tags<'_>) -> Option<Access> {
-    let values = tags.first(&ACCESS)?.split(';').map(str::trim);
-    let access = values.map(|value| match value {
-        _ if SHUT.contains(&value) => Access::Shut,
+/// Returns the most specific mode that has a tag for access, and its value. `side` is `forward` or
+/// `backward`.
+fn permission<'a>(
+    tags: &Tags<'a>,
+    vehicle: Vehicle,
+    side: Option<&str>,
+) -> Option<(&'static str, &'a str)> {
+    vehicle.modes().iter().chain(&["access"]).find_map(|mode| {
+        let directed = side.and_then(|side| tags.sub(mode, side));
+        Some((*mode, directed.or_else(|| tags.get(mode))?))
+    })
+}
+
+/// Returns what a value allows. Of a list such as `bus;delivery`, the one that allows the most counts.
+fn access(values: &str, vehicle: Vehicle) -> Access {
+    let access = values.split(';').map(str::trim).map(|value| match value {
+        _ if SHUT.contains(&value) && !vehicle.modes().contains(&value) => Access::Shut,
         _ if OWN.contains(&value) => Access::Own,
         _ => Access::Open,
     });
-    access.max()
+    access.fold(Access::Shut, Access::max)
 }
 
-/// Returns how cars use a way; `None` if it is not a street.
-pub(crate) fn way(tags: &Tags<'_>) -> Option<Result<Drive, Closed>> {
+/// Returns true if no car can pass, whatever it may do.
+fn is_impassable(tags: &Tags<'_>) -> bool {
+    let size = |key| match quantity(tags.get(key)?)? {
+        (size, "" | "m" | "t") => Some(size),
+        (feet, unit) => {
+            let inches = quantity(unit.strip_prefix('\'')?).map_or(0.0, |(inches, _)| inches);
+            Some((feet + inches / 12.0) * METRES_PER_FOOT)
+        }
+    };
+    SIZES.iter().any(|(key, least)| size(key).is_some_and(|size| size > 0.0 && size < *least))
+        || tags.get("smoothness") == Some("impassable")
+        || tags.get("barrier") == Some("bus_trap")
+}
+
+/// Returns how a vehicle uses a way; `None` if it is not a street.
+pub(crate) fn way(tags: &Tags<'_>, vehicle: Vehicle) -> Option<Result<Drive, Closed>> {
     if tags.get("route") == Some("ferry") {
         return Some(Err(Closed::Ferry));
     }
-    let highway = tags.get("highway")?;
-    let Some(class_kmh) = CLASSES.iter().find(|(name, _)| *name == highway).map(|class| class.1)
-    else {
-        return Some(Err(Closed::NotForCars));
+    Some(street(tags, tags.get("highway")?, vehicle))
+}
+
+fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<Drive, Closed> {
+    let kmh_in = |classes: &[(&str, u16)]| classes.iter().find(|it| it.0 == highway).map(|it| it.1);
+    let class_kmh = kmh_in(&CLASSES).or_else(|| kmh_in(&OTHER_CLASSES));
+    let class_kmh =
+        class_kmh.filter(|_| tags.get("area") != Some("yes")).ok_or(Closed::NotForCars)?;
+    let is_for_cars = kmh_in(&CLASSES).is_some() && tags.get("service") != Some("emergency_access");
+    let direction = direction(tags, highway, vehicle).ok_or(Closed::Reversible)?;
+    let side = |side: &str, is_wrong_way: bool| {
+        let (mode, value) = permission(tags, vehicle, Some(side)).unwrap_or(("access", "yes"));
+        let is_invited = !matches!(mode, "vehicle" | "access")
+            && matches!(value, "yes" | "designated" | "permissive" | "destination");
+        let is_contraflow =
+            !Vehicle::Car.modes().contains(&mode) && is_invited && tags.sub(mode, side).is_some();
+        let access = access(value, vehicle);
+        if access == Access::Shut
+            || !(is_for_cars || is_invited)
+            || (is_wrong_way && !is_contraflow)
+        {
+            return (Access::Shut, 0);
+        }
+        let limit =
+            tags.sub("maxspeed", side).or_else(|| tags.first(&["maxspeed", "maxspeed:type"]));
+        let kmh = limit
+            .and_then(limit_kmh)
+            .map_or(f64::from(class_kmh), |limit| limit * OF_LIMIT_PCT / 100.0);
+        (access, whole(kmh * CMS_PER_KMH))
     };
-    if tags.get("area") == Some("yes") {
-        return Some(Err(Closed::NotForCars));
+    let (ahead, ahead_cms) = side("forward", matches!(direction, Direction::Back));
+    let (back, back_cms) = side("backward", matches!(direction, Direction::Ahead));
+    let access = ahead.max(back);
+    if access == Access::Shut || is_impassable(tags) {
+        return Err(if is_for_cars { Closed::NoAccess } else { Closed::NotForCars });
     }
-    let access = access(tags);
-    if access == Some(Access::Shut) {
-        return Some(Err(Closed::NoAccess));
+    Ok(Drive { ahead_cms, back_cms, own: access == Access::Own, stopping: stopping(tags, highway) })
+}
+
+fn stopping(tags: &Tags<'_>, highway: &str) -> Stopping {
+    let has = |key| tags.get(key).is_some_and(|value| value != "no");
+    let is_low = tags.first(&["layer", "level"]).is_some_and(|it| it.starts_with('-'));
+    // An open street that only passes below a bridge can have a low layer too.
+    let is_garage = is_low && (highway == "service" || has("covered"));
+    let is_expressway = highway.starts_with("motorway")
+        || highway == "trunk_link"
+        || (highway == "trunk" && tags.get("foot") == Some("no"))
+        || has("motorroad");
+    if has("tunnel") || is_garage || tags.get("location") == Some("underground") {
+        Stopping::Underground
+    } else if is_expressway || has("bridge") {
+        Stopping::Never
+    } else {
+        Stopping::Allowed
     }
-    let own = access == Some(Access::Own);
-    let speed = |key: &str| {
-        let limit_kmh = tags.get(key).or_else(|| tags.get("maxspeed")).and_then(limit_kmh);
-        let kmh = limit_kmh.map_or(f64::from(class_kmh), |limit| limit * OF_LIMIT_PCT / 100.0);
-        whole(kmh * CMS_PER_KMH)
-    };
-    let ahead_cms = speed("maxspeed:forward");
-    let back_cms = speed("maxspeed:backward");
-    Some(match direction(tags, highway) {
-        Some(Direction::Ahead) => Ok(Drive { ahead_cms, back_cms: 0, own }),
-        Some(Direction::Back) => Ok(Drive { ahead_cms: 0, back_cms, own }),
-        Some(Direction::Both) => Ok(Drive { ahead_cms, back_cms, own }),
-        None => Err(Closed::Reversible),
-    })
 }
 
 enum Direction {
@@ -152,8 +262,8 @@ enum Direction {
     Both,
 }
 
-fn direction(tags: &Tags<'_>, highway: &str) -> Option<Direction> {
-    match tags.first(&["oneway:motorcar", "oneway:motor_vehicle", "oneway:vehicle", "oneway"]) {
+fn direction(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Option<Direction> {
+    match vehicle.value(tags, "oneway") {
         Some("yes" | "true" | "1") => Some(Direction::Ahead),
         Some("-1" | "reverse") => Some(Direction::Back),
         Some("reversible") => None,
@@ -166,16 +276,22 @@ fn direction(tags: &Tags<'_>, highway: &str) -> Option<Direction> {
     }
 }
 
-/// Returns a speed limit in km/h. `None` if the value is not a number with a known unit
-/// (`PT:urban`, `signals`, `none`).
-fn limit_kmh(text: &str) -> Option<f64> {
+/// Splits a text into the number that it begins with, and its unit.
+fn quantity(text: &str) -> Option<(f64, &str)> {
     let text = text.trim();
-    if text == "walk" {
-        return Some(WALK_KMH);
-    }
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let number: f64 = text[..digits].parse().ok()?;
-    let kmh = match text[digits..].trim() {
+    Some((text[..digits].parse().ok()?, text[digits..].trim()))
+}
+
+/// Returns a speed limit in km/h, also that of a zone such as `RO:urban` or `DE:zone30`. `None` for
+/// `signals` and `none`, and for `PT:rural`, where the class says more than the limit.
+fn limit_kmh(text: &str) -> Option<f64> {
+    let (number, unit) = match text.trim().rsplit(':').next()? {
+        "walk" | "living_street" => return Some(WALK_KMH),
+        "urban" | "nsl_restricted" => return Some(URBAN_KMH),
+        limit => quantity(limit.trim_start_matches("zone"))?,
+    };
+    let kmh = match if text.starts_with("GB:") { "mph" } else { unit } {
         "" | "km/h" | "kmh" | "kph" => number,
         "mph" => number * KMH_PER_MPH,
         _ => return None,
@@ -195,14 +311,15 @@ pub(crate) struct Mark {
 }
 
 /// Returns the barriers and signals at a node with these tags.
-pub(crate) fn node(tags: &Tags<'_>) -> Mark {
-    let access = access(tags);
+pub(crate) fn node(tags: &Tags<'_>, vehicle: Vehicle) -> Mark {
+    let access = permission(tags, vehicle, None).map(|(_, value)| access(value, vehicle));
     let barrier = tags.get("barrier").is_some_and(|kind| !PASSED.contains(&kind));
     let rising = tags.get("bollard") == Some("rising");
-    let blocked = match access {
-        Some(access) => access == Access::Shut,
-        None => barrier && !rising,
-    };
+    let blocked = is_impassable(tags)
+        || match access {
+            Some(access) => access == Access::Shut,
+            None => barrier && !rising,
+        };
     let gated = access == Some(Access::Own);
     Mark { blocked, gated, signal: tags.get("highway") == Some("traffic_signals") }
 }
@@ -213,6 +330,14 @@ mod tests {
 
     fn tags<'a>(text: &'a str) -> Tags<'a> {
         Tags(text.split_whitespace().filter_map(|pair| pair.split_once('=')).collect())
+    }
+
+    fn way(tags: &Tags<'_>) -> Option<Result<Drive, Closed>> {
+        super::way(tags, Vehicle::Car)
+    }
+
+    fn node(tags: &Tags<'_>) -> Mark {
+        super::node(tags, Vehicle::Car)
     }
 
     fn kmh(text: &str) -> (u32, u32) {
@@ -245,7 +370,10 @@ mod tests {
             ("highway=residential maxspeed=30mph", (39, 39)),
             ("highway=residential maxspeed=50 maxspeed:backward=30", (40, 24)),
             ("highway=residential maxspeed=walk", (4, 4)),
-            ("highway=residential maxspeed=PT:urban", (25, 25)),
+            ("highway=residential maxspeed=PT:rural", (25, 25)),
+            ("highway=trunk maxspeed=RO:urban", (40, 40)),
+            ("highway=trunk maxspeed=DE:zone:30", (24, 24)),
+            ("highway=trunk maxspeed:type=GB:zone20", (26, 26)),
             ("highway=residential maxspeed=5000", (25, 25)),
             ("highway=residential maxspeed=none", (25, 25)),
         ] {
@@ -283,6 +411,8 @@ mod tests {
         for (text, blocked) in [
             ("barrier=bollard", true),
             ("barrier=block", true),
+            ("barrier=gate maxwidth=1.2", true),
+            ("barrier=gate access=taxi", true),
             ("barrier=bollard bollard=rising", false),
             ("barrier=gate", false),
             ("barrier=gate access=no", true),

@@ -6,6 +6,8 @@ use crate::source::Tags;
 
 /// The longest text that is kept, in bytes.
 const TEXT_MAX: usize = 200;
+/// The most aliases of a feature, in bytes. A capital has names in 200 languages.
+const ALIASES_MAX: usize = 4_000;
 
 /// A key, its values and their kind. An empty list stands for any value. The first row that fits counts.
 type Rule = (&'static str, &'static [&'static str], Kind);
@@ -31,8 +33,10 @@ const SHAPES: &[Rule] = &[
 
 const PLACES: &[Rule] = &[
     ("place", &["city", "town"], Kind::Town),
-    ("place", &["village", "suburb", "quarter", "neighbourhood", "hamlet"], Kind::District),
-    ("aeroway", &["aerodrome", "terminal"], Kind::Airport),
+    ("place", &["village", "hamlet"], Kind::Village),
+    ("place", &["borough", "suburb", "quarter", "neighbourhood"], Kind::District),
+    ("aeroway", &["aerodrome"], Kind::Airport),
+    ("aeroway", &["terminal"], Kind::Terminal),
     ("railway", &["station", "halt"], Kind::Station),
     ("amenity", &["bus_station", "ferry_terminal"], Kind::Station),
     ("amenity", &["hospital"], Kind::Hospital),
@@ -49,11 +53,28 @@ const PLACES: &[Rule] = &[
     ("office", &[], Kind::Business),
     ("leisure", &[], Kind::Business),
     ("tourism", &[], Kind::Business),
+    ("healthcare", &[], Kind::Business),
+    ("craft", &[], Kind::Business),
+    ("historic", &[], Kind::Business),
+    ("place", &["farm", "isolated_dwelling", "locality"], Kind::Business),
     ("building", &[], Kind::Business),
+    ("addr:housename", &[], Kind::Business),
 ];
 
-/// The keys of other names.
-const ALIASES: [&str; 4] = ["alt_name", "short_name", "name:en", "iata"];
+/// The keys of names. Each may be followed by a language or a side, as in `name:sv` and `name:left`.
+const NAMES: [&str; 11] = [
+    "name",
+    "alt_name",
+    "short_name",
+    "official_name",
+    "loc_name",
+    "reg_name",
+    "nat_name",
+    "int_name",
+    "old_name",
+    "iata",
+    "icao",
+];
 
 /// Returns the kind by the first rule that fits, and the value that it fits.
 fn kind<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
@@ -67,10 +88,40 @@ fn text(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_MAX)].to_owned()
 }
 
-fn aliases(tags: &Tags<'_>, more: Option<&str>) -> String {
-    let all: Vec<&str> =
-        more.into_iter().chain(ALIASES.iter().filter_map(|key| tags.get(key))).collect();
-    text(&all.join(" "))
+fn names<'a>(tags: &Tags<'a>) -> impl Iterator<Item = &'a str> {
+    let is_name = |key: &str| {
+        let (key, suffix) = key.split_once(':').unwrap_or((key, ""));
+        let is_language = suffix.find(['-', '_']).unwrap_or(suffix.len()) <= 3;
+        NAMES.contains(&key) && (is_language || matches!(suffix, "left" | "right"))
+    };
+    tags.0.iter().filter(move |(key, _)| is_name(key)).map(|(_, name)| *name)
+}
+
+/// Merges lists of names that are separated by semicolons, and leaves out `name`.
+pub(crate) fn aliases<'a>(name: &str, lists: impl IntoIterator<Item = &'a str>) -> String {
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    for alias in lists.into_iter().flat_map(|list| list.split(';')) {
+        if bytes + alias.len() < ALIASES_MAX
+            && !["", name].contains(&alias)
+            && !all.contains(&alias)
+        {
+            bytes += alias.len() + 1;
+            all.push(alias);
+        }
+    }
+    all.join(";")
+}
+
+/// Gives the features of one element their street, if they have a house number and no street yet.
+pub(crate) fn set_street(features: &mut [Feature], street: &str) {
+    let [others @ .., house] = features else { return };
+    if house.kind == Kind::Address && house.street.is_empty() {
+        house.street = text(street);
+        for place in others.iter_mut().filter(|it| it.kind.form() == Form::Point) {
+            place.street = text(&format!("{street} {}", house.name));
+        }
+    }
 }
 
 /// Returns the features that an element stands for, still without their points. The building of a hotel
@@ -79,23 +130,36 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
     if tags.0.is_empty() {
         return Vec::new();
     }
-    let address = tags.first(&["addr:street", "addr:place"]).zip(tags.get("addr:housenumber"));
-    let house = address.map(|(street, number)| Feature {
-        name: text(number),
-        street: text(street),
-        ..Feature::nameless(Kind::Address, Vec::new())
-    });
-    let place = kind(PLACES, tags).zip(tags.get("name")).map(|((kind, value), name)| Feature {
-        kind,
-        name: text(name),
-        street: address
-            .map(|(street, number)| text(&format!("{street} {number}")))
-            .unwrap_or_default(),
+    let point = |kind, name| {
+        let postal = ["addr:postcode", "addr:suburb"].iter().filter_map(|key| tags.get(key));
+        Feature {
+            name: text(name),
+            town: tags.get("addr:city").map(text).unwrap_or_default(),
+            postal: text(&postal.collect::<Vec<_>>().join(" ")),
+            ..Feature::nameless(kind, Vec::new())
+        }
+    };
+    let street = tags.first(&["addr:street", "addr:place"]);
+    let house = tags.get("addr:housenumber").map(|number| point(Kind::Address, number));
+    let place = kind(PLACES, tags).and_then(|(kind, value)| {
+        let name =
+            tags.get("name").or_else(|| names(tags).next()).or_else(|| tags.get("addr:housename"));
+        // A terminal without a name is still the entrance of its airport.
+        let name = name.or((kind == Kind::Terminal).then_some(""))?;
         // People add the kind to a name that lacks it, as in "hotel aurora".
-        aliases: aliases(tags, Some(if kind == Kind::Airport { "airport" } else { value })),
-        line: Vec::new(),
+        let sort = if matches!(kind, Kind::Airport | Kind::Terminal) { "airport" } else { value };
+        let sort = Some(sort).filter(|sort| *sort != "yes");
+        Some(Feature {
+            aliases: aliases(name, sort.into_iter().chain(names(tags))),
+            street: street.map(text).unwrap_or_default(),
+            ..point(kind, name)
+        })
     });
-    [shape(tags), place, house].into_iter().flatten().collect()
+    let mut features: Vec<Feature> = [shape(tags), place, house].into_iter().flatten().collect();
+    if let Some(street) = street {
+        set_street(&mut features, street);
+    }
+    features
 }
 
 fn shape(tags: &Tags<'_>) -> Option<Feature> {
@@ -111,9 +175,10 @@ fn shape(tags: &Tags<'_>) -> Option<Feature> {
         tags.get("highway").is_some() && (is("area", "yes") || is("type", "multipolygon"));
     let kind = if is_square { Kind::Square } else { kind };
     let mut shape = Feature::nameless(kind, Vec::new());
-    if kind.form() == Form::Street {
-        shape.name = tags.first(&["name", "ref"]).map(text).unwrap_or_default();
-        shape.aliases = aliases(tags, None);
+    if kind.is_way() {
+        let all = || names(tags).chain(tags.get("ref").filter(|_| kind.form() == Form::Street));
+        shape.name = tags.get("name").or_else(|| all().next()).map(text).unwrap_or_default();
+        shape.aliases = aliases(&shape.name, all());
     }
     Some(shape)
 }

@@ -60,6 +60,11 @@ impl<'a> Tags<'a> {
         self.0.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
     }
 
+    /// Returns the value of `key:suffix`.
+    pub(crate) fn sub(&self, key: &str, suffix: &str) -> Option<&'a str> {
+        self.0.iter().find(|it| it.0.split_once(':') == Some((key, suffix))).map(|it| it.1)
+    }
+
     /// Returns the value of the first of these keys that exists.
     pub(crate) fn first(&self, keys: &[&str]) -> Option<&'a str> {
         keys.iter().find_map(|key| self.get(key))
@@ -67,7 +72,7 @@ impl<'a> Tags<'a> {
 }
 
 /// The type of a relation's member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum MemberKind {
     Node,
     Way,

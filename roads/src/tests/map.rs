@@ -13,13 +13,13 @@ fn tags(pairs: &[(&str, &str)]) -> String {
 }
 
 /// Returns a way that is no street.
-fn outline(id: u32, nodes: &[u32], tags: &str) -> String {
+pub(super) fn outline(id: u32, nodes: &[u32], tags: &str) -> String {
     let nodes: String = nodes.iter().map(|node| format!("<nd ref=\"{node}\"/>")).collect();
     format!("<way id=\"{id}\">{nodes}{tags}</way>")
 }
 
 /// Returns the corners of a square, with ids from `first` on, counter-clockwise.
-fn square(first: u32, south: f64, west: f64, side: f64) -> String {
+pub(super) fn square(first: u32, south: f64, west: f64, side: f64) -> String {
     let corners = [(0.0, 0.0), (0.0, side), (side, side), (side, 0.0)];
     (first..).zip(corners).map(|(id, (up, right))| node(id, south + up, west + right, "")).collect()
 }
@@ -129,7 +129,7 @@ fn town() -> Roads {
     block(&(houses.concat() + &hotels.concat() + &shop))
 }
 
-fn at(lat: f64, lng: f64) -> Point {
+pub(super) fn at(lat: f64, lng: f64) -> Point {
     Point::from_degrees(lat, lng).unwrap()
 }
 
@@ -148,7 +148,7 @@ fn a_search_finds_the_beginnings_of_words_without_accents_in_any_order() {
         ("JO sã", "Rua de São João"),
         ("akero", "Åkerövägen"),
         ("ao", ""),
-        ("joao joao", ""),
+        ("joao joao", "~Rua de São João"),
         ("sao joao 12", "Rua de São João 12"),
         ("12, sao joao", "Rua de São João 12"),
         ("joao 14b", "Rua de São João 14 B"),
@@ -156,7 +156,7 @@ fn a_search_finds_the_beginnings_of_words_without_accents_in_any_order() {
         ("joao 77a", "~Rua de São João 77 A"),
         ("31 janeiro", "Rua 31 de Janeiro"),
         ("31 janeiro 3", "~Rua 31 de Janeiro 3"),
-        ("sao joao 12, Porto", "Rua de São João 12"),
+        ("sao joao 12, Porto", "~Rua de São João 12"),
         // Whole words come first, then whole names, then the nearest.
         ("aurora", "Aurora; Aurora Palace; Auroral"),
         ("auro", "Auroral; Aurora; Aurora Palace"),
@@ -184,7 +184,7 @@ fn each_word_may_have_one_typo_if_nothing_else_fits() {
 fn the_places_of_the_firm_come_first_and_places_that_are_not_served_never() {
     let roads = town();
     let (kind, name) = (FoundKind::Firm, "Aurorabad rank".to_owned());
-    let rank = Found { kind, name, detail: String::new(), at: at(1.0, 1.0), approximate: false };
+    let rank = Found::new(kind, name, String::new(), at(1.0, 1.0));
     let firm = Gazetteer::new([(rank, "r7")]);
     let both = [&firm, roads.gazetteer()];
     assert_eq!(names(&both, "aurora"), "Aurorabad rank; Aurora; Aurora Palace; Auroral");
@@ -210,11 +210,16 @@ fn real_addresses_are_found_without_accents_and_with_a_typo() {
     };
     for extract in ["helsinki.osm.pbf", "porto_portugal.osm.pbf"] {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let plan = Plan { sources: vec![data.join("osm").join(extract)], left_hand: false };
+        let plan = Plan { sources: vec![data.join("osm").join(extract)], ..Plan::default() };
         build(&plan, file.path(), &ProgressBar::hidden()).unwrap();
         let roads = Roads::open(file.path(), &Settings::default()).unwrap();
         let quality = measure(&roads, 200, 1, &|| 0);
         let is_good = quality.found >= 190 && quality.found_with_typo >= 160;
         assert!(quality.samples == 200 && is_good, "{extract}: {quality:?}");
+        assert_eq!(quality.without_stop, 0, "{extract}");
+        // Porto's extract has no towns, which would tell its many streets of one name apart.
+        for form in quality.forms.iter().filter(|_| extract.starts_with("helsinki")) {
+            assert!(form.tried >= 150 && form.first * 100 >= form.tried * 95, "{form:?}");
+        }
     }
 }

@@ -20,15 +20,21 @@ pub const SWITCH: &str = "learned-eta";
 /// Gives plain estimates of driving times, in milliseconds. Without better data, or if the policy's `roads_eta` is
 /// false, it uses the straight line and the speed in the policy.
 pub trait Eta: Send + Sync + 'static {
-    /// Returns the time from each of these places to one, in their order.
+    /// Returns the time from each of these cars to one stop, in their order. A car can be on any street, but a
+    /// stop is never on a motorway or in a tunnel.
     fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64>;
-    /// Returns the time for each pair of indices into `places`, from the first to the second.
+    /// Returns the time for each pair of indices into `places`, from the first to the second. A place to which
+    /// no pair leads is a car.
     fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
         pairs.iter().map(|(from, to)| self.drive(policy, places[*from], places[*to]).ms).collect()
     }
 
-    /// Returns the drive from one place to another.
+    /// Returns the drive from one stop to another.
     fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive;
+    /// Returns the nearest place where a car can stop. `None` if no road is near.
+    fn nearest_stop(&self, _: &Policy, place: Point) -> Option<Point> {
+        Some(place)
+    }
     /// Returns true if the estimates come from a road file.
     fn is_by_road(&self, _: &Policy) -> bool {
         false
@@ -113,6 +119,11 @@ pub struct Estimates<'a> {
 }
 
 impl Estimates<'_> {
+    /// Returns the nearest place where a car can stop. `None` if no road is near.
+    pub fn nearest_stop(&self, policy: &Policy, place: Point) -> Option<Point> {
+        self.plain.nearest_stop(policy, place)
+    }
+
     /// Returns the time from each of these places to one, in their order.
     pub fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
         let plain = self.plain.to_one(policy, from, to);

@@ -58,7 +58,7 @@ impl Runtime {
         let Some(booking) = self.applied::<Booking>(Key::Booking(trip.booking)) else { return };
         let RuntimeDeps { eta, policy, clock, .. } = self.deps();
         let (city, from, to) = (booking.need.city, trip.pickup.point, trip.destination.point);
-        let plain_ms = eta.plain.to_one(&policy.load(), &[from], to)[0];
+        let plain_ms = eta.plain.drive(&policy.load(), from, to).ms;
         let sample = sample(eta.hour(city, began), [from, to], plain_ms, took_ms);
         self.0.samples.0.lock().add(clock.wall(), eta.id(city), trip.driver, sample);
     }

@@ -71,6 +71,13 @@ await scenario({}, async (stage) => {
     await chosen('Mill Street 99');
     await page.see('The map lacks this number');
 
+    // A result that contradicts a word is taken only from the list.
+    await type('mill street 4 norbury', 'Enter', 'Tab');
+    await page.see('“norbury” does not fit');
+    assert.equal(await page.run('return field.settled()'), null);
+    await type('ArrowDown', 'Enter');
+    await chosen('Mill Street 4');
+
     await type('xyzzy');
     await page.see('No place has this name');
     assert.equal(await page.run('return field.settled()'), null);

@@ -1,0 +1,259 @@
+//! Ranks an entry for a text. Each typed word is a word of one name, a part of the house number, a further
+//! word of the address, or unmatched.
+
+use super::entries::{Entry, House};
+use super::localities::{Area, Localities};
+use super::words::{Fit, LONG_FROM, Set, Typed, is_number, positions};
+use super::{Found, FoundKind};
+use crate::geometry::{metres, whole};
+use proto::Point;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// The cost of an unmatched word. A typo costs 1.
+const UNMATCHED_COST: u32 = 2;
+/// The cost of an incomplete name beside unmatched words. It outweighs one word that fits by chance, as
+/// "The Crown" does in `mill road 4 at the back`.
+const INCOMPLETE_COST: u32 = 3;
+/// Beside unmatched words, a name must fit a word with this many letters, or be complete.
+const TELLING_FROM: usize = 3;
+/// A postcode begins with at least this many digits.
+const POSTCODE_FROM: usize = 4;
+/// A house across the street counts as this many numbers farther away.
+const ACROSS: u32 = 4;
+
+/// The order of results. The lowest comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank {
+    /// Of typos and unmatched words.
+    pub(super) cost: u32,
+    is_foreign: bool,
+    begun_words: u32,
+    /// Whether the name has words that were not typed, or is an alias of a place, such as its kind.
+    is_longer: bool,
+    /// One street's name can be the former name of another.
+    is_alias: bool,
+    /// Whether its own town was not typed.
+    is_elsewhere: bool,
+    lacks_number: bool,
+    /// As 14 B is for `14`.
+    has_longer_number: bool,
+    /// A city has thousands of shops, and some are always nearer than the station.
+    is_business: bool,
+    distance_m: u32,
+}
+
+/// What a street has for a typed house number.
+#[derive(Clone, Copy, Default)]
+struct Number<'a> {
+    fit: Fit,
+    house: Option<&'a House>,
+    /// If the street lacks the number, how far that of `house` is from it.
+    gap: Option<u32>,
+}
+
+/// An entry that fits.
+#[derive(Clone, Copy)]
+pub(super) struct Match<'a> {
+    pub(super) rank: Rank,
+    pub(super) entry: &'a Entry,
+    pub(super) at: Point,
+    typed: &'a [String],
+    number: Number<'a>,
+    unmatched: Set,
+}
+
+impl Match<'_> {
+    pub(super) const fn gap(&self) -> Option<u32> {
+        self.number.gap
+    }
+
+    /// Returns true if both take the same word for a whole house number.
+    pub(super) const fn has_number_of(&self, other: &Self) -> bool {
+        self.number.fit.whole & other.number.fit.whole != 0
+    }
+
+    pub(super) fn found(&self) -> Found {
+        let Self { entry, at, number, .. } = *self;
+        let words = |set| positions(set).map(|at| self.typed[at].clone()).collect::<Vec<_>>();
+        let found = match (number.gap, number.house) {
+            (Some(_), _) => entry.numbered(
+                FoundKind::Street,
+                &words(number.fit.whole).join(" ").to_ascii_uppercase(),
+                at,
+            ),
+            (None, Some(house)) => entry.numbered(FoundKind::Address, &house.number, at),
+            (None, None) => entry.found.clone(),
+        };
+        let approximate = number.gap.is_some() || self.unmatched != 0;
+        Found { approximate, unmatched: words(self.unmatched), ..found }
+    }
+}
+
+pub(super) fn is_postcode(word: &str) -> bool {
+    word.len() >= POSTCODE_FROM && is_number(word)
+}
+
+/// Returns how far the number of a house, or its range of numbers, is from a wanted one.
+fn gap(house: &House, wanted: &str) -> Option<u32> {
+    let (wanted, first): (u32, u32) = (wanted.parse().ok()?, house.words[0].parse().ok()?);
+    let last = house.number.split_once('-').and_then(|it| it.1.parse().ok()).unwrap_or(first);
+    let apart = wanted.abs_diff(wanted.clamp(first.min(last), first.max(last)));
+    Some(apart.saturating_add(wanted.abs_diff(first) % 2 * ACROSS))
+}
+
+pub(super) struct Query<'a> {
+    pub(super) typed: Typed<'a>,
+    near: Point,
+    localities: &'a Localities,
+    /// The localities whose names were typed, with those words. The nearest comes first.
+    named: Vec<(Set, usize)>,
+    /// The fits of the localities that were compared so far.
+    compared: BTreeMap<usize, Fit>,
+    numbers: Set,
+    telling: Set,
+    long: Set,
+    /// The words of one letter.
+    letters: Set,
+}
+
+impl<'a> Query<'a> {
+    pub(super) fn new(typed: Typed<'a>, near: Point, localities: &'a Localities) -> Self {
+        let mut named = Vec::new();
+        for (number, locality) in localities.all.iter().enumerate() {
+            if locality.named.iter().all(|word| typed.words.contains(word)) {
+                named.push((typed.fit_further(&locality.named).whole, number));
+            }
+        }
+        named.sort_by_key(|(_, it)| whole(metres(near, localities.all[*it].at)));
+        let numbers = typed.those(is_number);
+        let long = typed.those(|word| word.len() >= LONG_FROM) & !numbers;
+        let letters = typed.those(|word| word.len() == 1) & !numbers;
+        let telling = typed.those(|word| word.len() >= TELLING_FROM) & !numbers;
+        Self {
+            typed,
+            near,
+            localities,
+            named,
+            compared: BTreeMap::new(),
+            numbers,
+            telling,
+            long,
+            letters,
+        }
+    }
+
+    /// Returns the fit of all words that say where an entry is.
+    fn fit_address(&mut self, entry: &Entry, area: Area) -> Fit {
+        let Self { typed, localities, compared, .. } = self;
+        let fit = |it: usize| {
+            *compared.entry(it).or_insert_with(|| typed.fit_further(&localities.all[it].words))
+        };
+        area.local
+            .into_iter()
+            .chain(area.town)
+            .map(fit)
+            .fold(typed.fit_further(&entry.further), Fit::or)
+    }
+
+    /// Adds the matches of an entry: one for each name and house that fits.
+    pub(super) fn compare(&mut self, entry: &'a Entry, matches: &mut Vec<Match<'a>>) {
+        let Found { kind, at, .. } = entry.found;
+        let area = if kind == FoundKind::Firm { self.localities.area(at, "") } else { entry.area };
+        let address = self.fit_address(entry, area);
+        // `10 bis mill road` does not mean the bistro in that house.
+        let is_by_number = kind != FoundKind::Street && address.whole & self.numbers != 0;
+        let loose = if is_by_number { self.long } else { Set::MAX };
+        let fits = entry.names.iter().map(|name| self.typed.fit_name(name));
+        let fits: Vec<Fit> = fits
+            .map(|it| Fit { begun: it.begun & loose, mistyped: it.mistyped & loose, ..it })
+            .collect();
+        // The names of a place may be mixed, as in `hotel aurora`. A street's alias could swallow a house number.
+        let mixed =
+            fits.iter().filter(|_| kind != FoundKind::Street).copied().fold(address, Fit::or);
+        for (nth, (name, own)) in entry.names.iter().zip(fits).enumerate() {
+            let is_incomplete = (own.all().count_ones() as usize) < name.len();
+            let (rest, distinct) = (self.typed.all() & !own.all(), own.all() & !address.all());
+            // `mill road ashford` does not mean the Ashford Bakery in that street.
+            if own.all() == 0 || (is_incomplete && rest != 0 && distinct & !self.numbers == 0) {
+                continue;
+            }
+            for number in self.numbers(entry, own.all(), address.whole) {
+                let fit = own.or(number.fit).or(mixed);
+                let left = self.typed.all() & !fit.all();
+                let is_weak = left != 0 && (is_incomplete || own.whole == 0);
+                // `r7` does not mean a house in each street that begins with R.
+                let is_initial =
+                    number.gap.is_some() && is_incomplete && own.all() & !self.letters == 0;
+                if is_initial || (is_weak && distinct & self.telling == 0) {
+                    continue;
+                }
+                let at = number.house.map_or(at, |house| house.at);
+                // Borders are guessed, so a place near a typed locality may well be in it.
+                let meant = self.named.iter().find(|(words, _)| words & left != 0);
+                let from = meant.map_or(self.near, |(_, it)| self.localities.all[*it].at);
+                let rank = Rank {
+                    cost: fit.mistyped.count_ones()
+                        + left.count_ones() * UNMATCHED_COST
+                        + u32::from(left != 0 && is_incomplete) * INCOMPLETE_COST,
+                    is_foreign: kind != FoundKind::Firm,
+                    begun_words: fit.begun.count_ones(),
+                    is_elsewhere: !self
+                        .named
+                        .iter()
+                        .any(|(words, it)| words & rest != 0 && area.town == Some(*it)),
+                    is_longer: is_incomplete || (nth > 0 && kind != FoundKind::Street),
+                    is_alias: nth > 0 && kind == FoundKind::Street,
+                    lacks_number: number.gap.is_some(),
+                    has_longer_number: number.gap.is_none()
+                        && number.house.is_some_and(|it| {
+                            it.words.len() > number.fit.all().count_ones() as usize
+                        }),
+                    is_business: kind == FoundKind::Business,
+                    distance_m: whole(metres(from, at)),
+                };
+                // `mill` may be a typo for "Hill", but not without a look if the map has both.
+                let unmatched = left | (fit.mistyped & self.typed.known);
+                matches.push(Match { rank, entry, at, typed: self.typed.words, number, unmatched });
+            }
+        }
+    }
+
+    /// Returns the houses that fit the typed number, and the nearest one if none has it. Without a number,
+    /// the only result has no house. `name` and `address` are the words that these fit.
+    fn numbers(&self, entry: &'a Entry, name: Set, address: Set) -> Vec<Number<'a>> {
+        let typed = self.typed.words;
+        let common = |house: &House, from: usize| {
+            house.words.iter().zip(&typed[from..]).take_while(|(a, b)| a == b).count()
+        };
+        let postcodes = address & self.typed.those(is_postcode);
+        let free = self.numbers & !name & !postcodes & !((postcodes << 1) & address);
+        // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house 2-10.
+        let first =
+            positions(free).filter(|_| entry.found.kind == FoundKind::Street).min_by_key(|at| {
+                let longest =
+                    entry.houses.iter().map(|house| common(house, *at)).fold(1, usize::max);
+                (Reverse(longest), positions(name).map(|word| word.abs_diff(*at)).min())
+            });
+        let Some(first) = first else { return vec![Number::default()] };
+        let least = 1 + usize::from(self.letters & !name & (2 << first) != 0);
+        let run = |count: usize| Fit { whole: ((1 << count) - 1) << first, ..Fit::default() };
+        let fitting = entry.houses.iter().filter_map(|house| {
+            let is_begun = first + 1 == typed.len() && house.words[0].starts_with(&typed[first]);
+            let fit = match common(house, first) {
+                count if count >= least => run(count),
+                _ if is_begun => Fit { begun: 1 << first, ..Fit::default() },
+                _ => return None,
+            };
+            Some(Number { fit, house: Some(house), gap: None })
+        });
+        let mut numbers: Vec<Number<'a>> = fitting.collect();
+        if numbers.iter().all(|it| it.fit.whole == 0) {
+            let gaps =
+                entry.houses.iter().filter_map(|house| Some((gap(house, &typed[first])?, house)));
+            let (gap, house) = gaps.min_by_key(|(gap, house)| (*gap, house.words.len())).unzip();
+            numbers.push(Number { fit: run(least), house, gap: gap.or(Some(u32::MAX)) });
+        }
+        numbers
+    }
+}

@@ -1,0 +1,143 @@
+//! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao` finds
+//! "São João".
+
+/// The most words of a text or a name that are compared, so that a [`Set`] has a bit for each.
+pub(super) const WORDS_MAX: usize = 24;
+/// The most characters of a text that are read.
+const CHARS_MAX: usize = 200;
+/// Shorter words must have no typo, because nearly every word would fit.
+const TYPO_FROM: usize = 3;
+/// Shorter words fit many others by chance, as a beginning or with a typo.
+pub(super) const LONG_FROM: usize = 5;
+
+/// Some words of a text, as a bit for each position.
+pub(super) type Set = u32;
+
+pub(super) fn positions(set: Set) -> impl Iterator<Item = usize> {
+    (0..(Set::BITS - set.leading_zeros()) as usize).filter(move |at| set & (1 << at) != 0)
+}
+
+/// Returns the folded words of a text. Digits are words of their own, so `12a` equals `12 A`.
+pub(super) fn words(text: &str) -> Vec<String> {
+    let text: String = text.chars().take(CHARS_MAX).collect();
+    let folded = deunicode::deunicode(&text).to_ascii_lowercase().replace('\'', "");
+    let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
+    let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
+    let words = runs.filter(|run| run[0].is_ascii_alphanumeric());
+    words.map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
+pub(super) fn is_number(word: &str) -> bool {
+    word.starts_with(|first: char| first.is_ascii_digit())
+}
+
+/// Returns true if `typed` begins `word` after one letter is removed, added or replaced, or two are swapped.
+fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {
+    let same = word.iter().zip(typed).take_while(|(a, b)| a == b).count();
+    match (&word[same..], &typed[same..]) {
+        (_, [] | [_]) => true,
+        ([], _) => false,
+        (word @ [first, after @ ..], typed @ [a, b, rest @ ..]) => {
+            word.starts_with(&typed[1..])
+                || after.starts_with(typed)
+                || after.starts_with(&typed[1..])
+                || (first == b && after.first() == Some(a) && after[1..].starts_with(rest))
+        }
+    }
+}
+
+/// Returns true if `typed` may be a mistyped beginning of `word`. Numbers have no typos.
+pub(super) fn is_typo(word: &str, typed: &str) -> bool {
+    typed.len() >= TYPO_FROM
+        && !is_number(typed)
+        && begins_with_typo(word.as_bytes(), typed.as_bytes())
+}
+
+/// Returns the words of a text that begin no word of `facts`. It checks a result of another geocoder.
+pub fn unmatched(text: &str, facts: &[String]) -> Vec<String> {
+    let known: Vec<String> = facts.iter().flat_map(|fact| words(fact)).collect();
+    let mut typed = words(text);
+    typed.retain(|typed| {
+        !known.iter().any(|word| word == typed || (!is_number(typed) && word.starts_with(typed)))
+    });
+    typed
+}
+
+/// A text as it is compared.
+pub(super) struct Typed<'a> {
+    /// From one to [`WORDS_MAX`].
+    pub(super) words: &'a [String],
+    /// Those that are whole words of some name. They probably mean what they say.
+    pub(super) known: Set,
+    pub(super) with_typos: bool,
+}
+
+/// The typed words that fit something.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Fit {
+    pub(super) whole: Set,
+    pub(super) begun: Set,
+    pub(super) mistyped: Set,
+}
+
+impl Fit {
+    pub(super) const fn all(self) -> Set {
+        self.whole | self.begun | self.mistyped
+    }
+
+    /// Returns the better fit of each word.
+    pub(super) const fn or(self, other: Self) -> Self {
+        let whole = self.whole | other.whole;
+        let begun = (self.begun | other.begun) & !whole;
+        Self { whole, begun, mistyped: (self.mistyped | other.mistyped) & !whole & !begun }
+    }
+}
+
+impl Typed<'_> {
+    pub(super) const fn all(&self) -> Set {
+        (1 << self.words.len()) - 1
+    }
+
+    pub(super) fn those(&self, test: impl Fn(&str) -> bool) -> Set {
+        positions(self.all()).filter(|at| test(&self.words[*at])).map(|at| 1 << at).sum()
+    }
+
+    /// Gives typed words a word of the name each, the best fits first. A number fits only as a whole.
+    pub(super) fn fit_name(&self, name: &[String]) -> Fit {
+        let mut free: Set = (1 << name.len().min(WORDS_MAX)) - 1;
+        let mut left = self.all();
+        let mut assign = |test: fn(&str, &str) -> bool| {
+            let before = left;
+            for at in positions(before) {
+                if let Some(own) = positions(free).find(|own| test(&name[*own], &self.words[at])) {
+                    free &= !(1 << own);
+                    left &= !(1 << at);
+                }
+            }
+            before ^ left
+        };
+        Fit {
+            whole: assign(|word, typed| word == typed),
+            begun: assign(|word, typed| word.starts_with(typed) && !is_number(typed)),
+            mistyped: if self.with_typos { assign(is_typo) } else { 0 },
+        }
+    }
+
+    /// Compares with further words about a place. This is stricter, so that Newton is not Newtonmore.
+    pub(super) fn fit_further(&self, words: &[String]) -> Fit {
+        if words.is_empty() {
+            return Fit::default();
+        }
+        let any = |test: fn(&str, &str) -> bool| {
+            self.those(|typed| words.iter().any(|word| test(word, typed)))
+        };
+        let is_close = |word: &str, typed: &str| {
+            typed.len() >= LONG_FROM && word.len() <= typed.len() + 1 && is_typo(word, typed)
+        };
+        Fit::default().or(Fit {
+            whole: any(|word, typed| word == typed),
+            begun: any(|word, typed| word.starts_with(typed) && !is_number(typed)) & !self.known,
+            mistyped: if self.with_typos { any(is_close) & !self.known } else { 0 },
+        })
+    }
+}

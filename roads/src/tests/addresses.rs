@@ -1,0 +1,215 @@
+//! Tests of addresses as callers say them, of where a car stops for them, and of the ways that it may take.
+
+use super::map::{at, outline, square};
+use super::{drawn, drawn_with, node, way};
+use crate::{Found, FoundKind, Gazetteer, Roads, metres, unmatched};
+
+/// Returns the XML of tags such as `highway=service, tunnel=yes`.
+fn tags(text: &str) -> String {
+    let pairs = text.split(", ").filter_map(|pair| pair.split_once('='));
+    pairs.map(|(key, value)| format!("<tag k=\"{key}\" v=\"{value}\"/>")).collect()
+}
+
+fn nodes(all: &[(f64, f64)]) -> String {
+    (1..).zip(all).map(|(id, (lat, lng))| node(id, *lat, *lng, "")).collect()
+}
+
+#[test]
+fn a_ride_begins_and_ends_where_a_car_can_stop_and_a_car_can_be_anywhere() {
+    let corners = nodes(&[(50.0, 8.0), (50.0, 8.04), (50.0002, 8.0), (50.0002, 8.04)]);
+    let street = way(1, &[3, 1, 2, 4], &tags("name=Mill Road"));
+    let (kerb, house) = (at(50.0, 8.02), at(50.000_15, 8.02));
+    for (other, may_be_above) in [
+        ("highway=service, tunnel=yes, layer=-2", true),
+        ("highway=service, level=-1", true),
+        ("highway=motorway", false),
+        ("highway=primary, motorroad=yes", false),
+        ("highway=trunk, foot=no", false),
+        ("highway=primary, bridge=viaduct", false),
+    ] {
+        let bypass = outline(2, &[3, 4], &tags(&format!("{other}, name=Bypass")));
+        let roads = drawn(&format!("{corners}{street}{bypass}"));
+        assert_eq!([roads.eta_ms(kerb, house), roads.eta_ms(house, kerb)], [Ok(0); 2], "{other}");
+        assert_eq!(roads.name_of(house).unwrap().name, "Mill Road");
+        assert_eq!(roads.address(house).unwrap().street, "Bypass", "an emergency can be there");
+        let driven_m = roads.route_of_car(house, kerb).unwrap().whole_m();
+        assert_eq!(driven_m < 2_800, may_be_above, "{other}: {driven_m} m");
+    }
+}
+
+#[test]
+fn a_short_cut_is_taken_by_those_who_may_and_can() {
+    let corners = nodes(&[(50.0, 8.0), (50.0, 8.004), (50.01, 8.0), (50.01, 8.004)]);
+    let (all, taxis, nobody) = ([true, true], [false, true], [false, false]);
+    for (cut, expected) in [
+        ("residential, motor_vehicle:forward=no", nobody),
+        ("residential, motor_vehicle:backward=no", all),
+        ("residential, vehicle=no, vehicle:forward=yes", all),
+        ("pedestrian, motor_vehicle=yes", all),
+        ("pedestrian, access=yes", nobody),
+        ("pedestrian, motor_vehicle=delivery", nobody),
+        ("track, motorcar=yes", all),
+        ("construction, motorcar=yes", nobody),
+        ("service, service=emergency_access", nobody),
+        ("residential, maxwidth=1.2", nobody),
+        ("residential, maxwidth=6'6", all),
+        ("residential, maxheight=4'", nobody),
+        ("residential, smoothness=impassable", nobody),
+        ("residential, motor_vehicle=no, taxi=yes", taxis),
+        ("residential, access=no, psv=yes", taxis),
+        ("residential, access=no, psv=yes, taxi=no", nobody),
+        ("residential, access=no, bus=yes", nobody),
+        ("residential, oneway=-1, oneway:taxi=no", taxis),
+        ("residential, oneway=-1, psv:forward=yes", taxis),
+        ("residential, oneway=-1, psv=yes", nobody),
+        ("residential, access=taxi", taxis),
+        ("busway, taxi=yes", taxis),
+    ] {
+        let ways =
+            outline(1, &[1, 2], &tags(&format!("highway={cut}"))) + &way(2, &[1, 3, 4, 2], "");
+        // Cars turn round in these dead ends.
+        let ends = [
+            node(5, 50.0, 7.999, ""),
+            node(6, 50.0, 8.005, ""),
+            way(3, &[5, 1], ""),
+            way(4, &[2, 6], ""),
+        ];
+        let driven_m = [false, true].map(|taxi_lanes| {
+            let roads = drawn_with(&format!("{corners}{ways}{}", ends.concat()), taxi_lanes);
+            roads.route(at(50.0, 8.0), at(50.0, 8.004)).unwrap().whole_m()
+        });
+        assert_eq!(driven_m, expected.map(|takes| if takes { 286 } else { 2_510 }), "{cut}");
+    }
+}
+
+/// Returns two towns and a village. Each has a Station Road.
+fn towns() -> Roads {
+    let house = |number| format!("addr:street=Station Road, addr:housenumber={number}");
+    let points = [
+        (50.0001, 8.019, "addr:housenumber=31"),
+        (50.001, 8.0, "place=town, name=Ashford"),
+        (50.101, 8.0, "place=town, name=Norbury, name:cy=Trenor"),
+        (50.101, 8.02, "place=suburb, name=Eastend"),
+        (50.04, 8.0, "place=village, name=Wick"),
+        (50.0001, 8.001, &house("10")),
+        (50.0001, 8.003, &house("14-20, addr:postcode=12345")),
+        (50.1001, 8.001, &house("10")),
+        (50.1001, 8.019, &house("90")),
+        (50.04, 8.001, &house("7")),
+        (50.018, 8.001, &house("55, addr:city=Wick")),
+        (50.1, 8.002, "addr:street=Hill Road, addr:housenumber=1"),
+        (50.0, 8.002, "addr:street=Mill Road, addr:housenumber=1"),
+        (50.0012, 8.015, "aeroway=terminal, name=Terminal 1"),
+        (50.0, 8.004, "amenity=cafe, name=Beanpot"),
+        (50.1, 8.018, "amenity=cafe, name=Beanpot, addr:street=Quay, addr:housenumber=2"),
+        (50.06, 8.002, "entrance=main"),
+        (50.0001, 8.001, &house("10, amenity=bar, name=Bistro")),
+    ];
+    let points = (100..).zip(points).map(|(id, (lat, lng, text))| node(id, lat, lng, &tags(text)));
+    let members =
+        r#"<member type="way" ref="1" role="street"/><member type="node" ref="100" role="house"/>"#;
+    drawn(
+        &[
+            nodes(&[(50.0, 8.0), (50.0, 8.02), (50.1, 8.0), (50.1, 8.02)]),
+            points.collect(),
+            way(
+                1,
+                &[1, 2],
+                &tags("name=Station Road, name:cy=Heol yr Orsaf, alt_name=Depot Lane;Old Way"),
+            ),
+            way(2, &[3, 4], &tags("name=Station Road")),
+            way(3, &[1, 3], ""),
+            square(10, 50.001, 8.005, 0.02),
+            outline(
+                4,
+                &[10, 11, 12, 13, 10],
+                &tags("aeroway=aerodrome, name=Ashford Airport, iata=XAS"),
+            ),
+            square(20, 50.06, 8.001, 0.02),
+            outline(5, &[20, 116, 21, 22, 23, 20], &tags("tourism=zoo, name=Wildlands")),
+            outline(6, &[20, 21, 22, 20], &tags("leisure=park, name=Greenacre")),
+            format!("<relation id=\"1\">{members}{}</relation>", tags("type=associatedStreet")),
+        ]
+        .concat(),
+    )
+}
+
+fn search(indexes: &[&Gazetteer], text: &str) -> Vec<Found> {
+    Gazetteer::search(indexes, text, at(50.0, 8.0), 8, &|_| true)
+}
+
+/// Returns a result with `~` if it is approximate, and then its unmatched words.
+fn shown(Found { name, detail, approximate, unmatched, .. }: &Found) -> String {
+    format!("{name}, {detail}{}{}", if *approximate { " ~" } else { "" }, unmatched.join(" "))
+}
+
+#[test]
+fn true_words_choose_the_place_and_others_are_reported() {
+    let roads = towns();
+    let rank = Found::new(FoundKind::Firm, "Rank".into(), "Gate 2".into(), at(50.1, 8.0));
+    let firm = Gazetteer::new([(rank, "")]);
+    for (text, expected) in [
+        ("10 Station Road Norbury", "Station Road 10, Norbury"),
+        ("10 Station Road, Norbury", "Station Road 10, Norbury"),
+        ("Station Road, 10, Norbury", "Station Road 10, Norbury"),
+        ("station road 10 norb", "Station Road 10, Norbury"),
+        ("station road 10 norbruy", "Station Road 10, Norbury"),
+        ("trenor stationroad 10", "Station Road 10, Norbury"),
+        ("sta tion road 10 nor bury", "Station Road 10, Norbury"),
+        ("station road 10, 12345 ashford", "Station Road 10, Ashford"),
+        ("station road 90 norbury", "Station Road 90, Eastend"),
+        ("station road, eastend", "Station Road, Eastend"),
+        ("55 station road wick", "Station Road 55, Wick"),
+        ("Heol yr Orsaf", "Station Road, Ashford"),
+        ("Depot Lane 10", "Station Road 10, Ashford"),
+        ("14-20 old way", "Station Road 14-20, Ashford"),
+        ("cafe beanpot norbury", "Beanpot, Quay 2, Eastend"),
+        ("Beanpot, Quay 2, Eastend", "Beanpot, Quay 2, Eastend"),
+        ("rank, gate 2, norbury", "Rank, Gate 2"),
+        ("rank ashford", "Rank, Gate 2 ~ashford"),
+        ("7 station road ashford", "Station Road 7, Ashford ~"),
+        ("station road 10 eastend", "Station Road 10, Norbury ~eastend"),
+        ("mill road 1 norbury", "Hill Road 1, Norbury ~mill"),
+        ("10 bis Station Road", "Station Road 10, Ashford ~bis"),
+        ("flat 31, 10 Station Road", "Station Road 10, Ashford ~flat 31"),
+        ("terminal 2", "Terminal 1, Ashford ~2"),
+    ] {
+        let found = search(&[&firm, roads.gazetteer()], text);
+        let all: Vec<String> = found.iter().map(shown).collect();
+        assert_eq!(all[0], expected, "{text}: {all:?}");
+        if found[0].unmatched.is_empty() {
+            assert_eq!(all, [expected], "{text}");
+        }
+    }
+    let facts = ["Mill Road".to_owned(), "12".to_owned()];
+    assert_eq!(unmatched("mill ro 1, Wick", &facts), ["1", "wick"]);
+}
+
+#[test]
+fn a_result_is_at_the_entrance_or_at_the_nearest_number() {
+    let roads = towns();
+    for (text, lat, lng) in [
+        ("Ashford Airport", 50.0012, 8.015),
+        ("XAS", 50.0012, 8.015),
+        ("wildlands", 50.06, 8.002),
+        ("greenacre", 50.06, 8.001),
+        ("31 Station Road", 50.0001, 8.019),
+        ("33 Station Road Ashford", 50.0001, 8.019),
+        ("20 Station Road", 50.0001, 8.003),
+        ("10 bis Station Road", 50.0001, 8.001),
+        ("88 Station Road Norbury", 50.1001, 8.019),
+    ] {
+        let found = search(&[roads.gazetteer()], text);
+        assert!(metres(found[0].at, at(lat, lng)) < 1.0, "{text}: {found:?}");
+    }
+}
+
+#[test]
+fn a_very_long_text_has_only_approximate_results() {
+    let roads = towns();
+    for filler in ["a1", "9", "ashford ", "stationroad ", "㍿", "10 ", "\0x"] {
+        let found =
+            search(&[roads.gazetteer()], &format!("station road {}", filler.repeat(100_000)));
+        assert!(!found.is_empty() && found.iter().all(|it| it.approximate), "{filler}: {found:?}");
+    }
+}
