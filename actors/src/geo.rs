@@ -8,7 +8,7 @@
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::Point;
 
-/// The widest possible search, in metres: somewhat more than the widest search of a booking.
+/// The widest search that a client may ask for, in metres: somewhat more than a booking's widest circle.
 /// It covers 15 rings of r8 cells, 721 cells in some 25 ring keys, so one search stays a few
 /// messages.
 pub const SEARCH_RADIUS_MAX_M: u32 = 10_000;
@@ -29,6 +29,13 @@ const CORNERS_MAX: usize = 10;
 /// Beyond this latitude, meridians converge too fast for a flat distance, and H3 computes each
 /// cell.
 const FLAT_LAT_MAX_DEG: f64 = 85.0;
+
+/// Returns a car's position as strangers may know it: the centre of its H3 cell of resolution 9, which is up to 200 m
+/// away.
+pub fn blurred(point: Point) -> Point {
+    LatLng::new(point.lat(), point.lng())
+        .map_or(point, |at| center_of(at.to_cell(Resolution::Nine)))
+}
 
 /// Returns the straight distance between two points on the globe, in metres, rounded.
 pub fn distance_m(a: Point, b: Point) -> u32 {

@@ -64,6 +64,8 @@ pub enum SeededBug {
     DaybookDropsRow,
     /// A friend who pays their share again is debited again.
     SharePaidAgain,
+    /// The pickup cap for crowded places applies everywhere, so a booking expires beside an idle car.
+    ShortPickupCap,
 }
 
 /// The seeded bugs.
@@ -101,6 +103,7 @@ impl SeededBugs {
         ("private-ride-shared", SeededBug::PrivateRideShared),
         ("daybook-drops-row", SeededBug::DaybookDropsRow),
         ("share-paid-again", SeededBug::SharePaidAgain),
+        ("short-pickup-cap", SeededBug::ShortPickupCap),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

@@ -129,6 +129,9 @@ export const decided = (search, offer) =>
 /** Returns the offer with which a driver got the booking. @param {Booking} booking */
 export const winner = ({ offers }) => offers.findLast(({ status }) => status === 'ACCEPTED');
 
+/** Counts each driver once, although one who misses an offer gets another. @param {Booking} booking */
+const driversAsked = ({ offers }) => new Set(offers.map(({ driver_id }) => driver_id)).size;
+
 /**
  * Returns the searches without those that only repeat the one before, and how often each was made.
  * @param {Explanation} explanation
@@ -185,7 +188,7 @@ export function whyNoCar(booking, explanation) {
     const radius_m = Math.max(last?.search_radius_m ?? 0, search?.search_radius_m ?? 0);
     if (!radius_m) return NOT_BEGUN;
     const radius = distance(radius_m);
-    const asked = booking.offers.length;
+    const asked = driversAsked(booking);
     if (asked) return `${some(asked, 'driver')} had an offer, and none accepted.`;
     const found = search?.considered.length ?? last?.candidates_found;
     return found
@@ -212,7 +215,7 @@ export function summary(booking, explanation, nameOf) {
     if (offer.rank === 0) return `An operator chose ${nameOf(offer.driver_id) || 'the driver'}: ${way}.`;
     const search = all.find((search) => decided(search, offer));
     const free = search?.considered.length ?? 0;
-    const others = booking.offers.filter(({ offer_id }) => offer_id !== offer.offer_id).length;
+    const others = driversAsked(booking) - 1;
     const before = others ? ` ${some(others, 'other driver')} had an offer before.` : '';
     if (offer.rank === 1) {
         const of = free > 1 ? `had the lowest cost of ${free} free drivers` : 'was the only free driver';

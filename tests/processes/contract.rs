@@ -382,8 +382,7 @@ impl Contract {
         self.refuses(&waits, "DRIVER_BANNED", |request| request.json(&to(&other))).await;
 
         self.cluster.ping(&free, north_of(SQUARE, 150_000.0)).await;
-        self.refuses_reuse(&waits, to_free.clone(), to(&other), |request| request).await;
-        self.refuses(&waits, "OFFER_EXPIRED", |request| request.json(&to_free)).await;
+        self.refuses_reuse(&waits, to_free, to(&other), |request| request).await;
     }
 
     async fn trips(&mut self) {

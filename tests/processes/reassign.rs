@@ -12,6 +12,7 @@ use testkit::{SQUARE, eventually, north_of};
 const FLAGS: &[&str] = &[
     LONG_OFFERS,
     "--set=policy.reassign_max=2",
+    "--set=policy.reassign_within_ms=600000",
     "--set=policy.reassign_rest_ms=500",
     "--set=policy.reassign_every_ms=300",
     "--set=policy.reassign_left_ms=20000",
@@ -154,7 +155,11 @@ const STRANDED_M: f64 = 1_700.0;
 
 #[tokio::test]
 async fn a_driver_on_the_way_is_yielded_to_a_rider_whom_no_other_driver_can_reach() {
-    let flags = ["--set=policy.yield_ms=60000", "--set=policy.reassign_rest_ms=500"];
+    let flags = [
+        "--set=policy.pickup_cap_ms=300000",
+        "--set=policy.yield_ms=60000",
+        "--set=policy.reassign_rest_ms=500",
+    ];
     let cluster = Cluster::start(3, &flags).await;
     let ada = cluster.rider_at(HOME, "ada").await;
     let dee = cluster.free_driver_at(1, "dee", north_of(SQUARE, 900.0)).await;

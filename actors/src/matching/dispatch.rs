@@ -7,6 +7,7 @@
 //!   lost, busy, declined, expired -> the next candidate; none left -> a wider radius
 //!   fewer free drivers than the policy wants to choose from -> a wider radius at once
 //!   no driver, or all lost -> post on the demand boards, search again after 1 s, then every 2 s
+//!   no new driver in the widest circle -> every 5 s, a far search of all nodes
 //! ```
 //!
 //! The policy sets how many offers are pending at once, one by default. Their claims, records and
@@ -24,13 +25,13 @@
 //! later, and searches again soon. This binds neither the driver nor the booking. When the driver
 //! is free, any booking can claim them.
 //!
-//! Binding them was tried, and made riders wait a third longer where cars were scarce
-//! (docs/explanation/matching.md). The policy can still turn it on. Then the driver is offered the booking as
-//! their next ride, like a free one.
+//! If such a driver would arrive minutes before any free one, they are offered the booking as their next ride
+//! instead, which binds both ([`cost::binds`]).
 //!
 //! # Not done
 //! * The fan-out does not adapt to the local acceptance rate.
 
+mod asked;
 pub mod cost;
 mod events;
 mod flight;
@@ -38,8 +39,9 @@ mod radius;
 mod responses;
 mod trace;
 
+pub use asked::AskedDrivers;
 pub use events::{Effect, Event, Findings, Origin, Prospect, Ranked, Start};
-pub use radius::{SEARCH_RADII_M, Step, WIDEST_M};
+pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_M, far_radius_m};
 
 use crate::backup::CLOCKS_DIFFER_MS;
 use crate::policy::Policy;
@@ -84,6 +86,9 @@ pub const UNDER_WAY_MAX: usize = 32;
 /// response normally arrives first, even a late one.
 pub const OFFER_GRACE_MS: u64 = 2_000;
 
+/// The shortest time between two far searches of a booking, in milliseconds.
+const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
+
 /// A node that takes over a booking searches for at least the booking's time divided by this. That
 /// is 10 s of the usual minute. By then, new owners of cells know the cars there.
 const TAKEOVER_PARTS: u64 = 6;
@@ -97,11 +102,21 @@ pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
     policy.max_offers_per_attempt.saturating_mul(2).clamp(CANDIDATES, CANDIDATES_MAX)
 }
 
+/// Returns the driver whom a new booking would claim first, if its search in step `attempt` had this result. `None` if
+/// it would search on. Quotes use this, so that they show only a car that the booking would get.
+pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option<Ranked> {
+    let (now, mut effects) = (MonoMs(0), Vec::new());
+    let start = Start { attempt, ..Start::default() };
+    let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut effects);
+    dispatch.found(now, findings, &mut effects);
+    dispatch.candidates.first().copied()
+}
+
 /// The step that is under way for the whole booking. At most one is at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Doing {
     Nothing,
-    Searching,
+    Searching { radius_m: u32 },
     Expiring,
     Done,
 }
@@ -132,6 +147,13 @@ pub struct Dispatch {
     /// True if the last search had the widest radius and found no free driver that could arrive in
     /// time.
     stranded: bool,
+    /// When the first free driver of the last search would arrive, in milliseconds. Drivers who have missed an offer do
+    /// not count.
+    nearest_free_ms: Option<u64>,
+    /// True if there was no such driver, although the search had the widest radius.
+    exhausted: bool,
+    /// The booking's age at its last far search, in milliseconds.
+    far_search_age_ms: Option<u32>,
     /// When the driver that is counted on would arrive. The next search clears it.
     counted_on: Option<MonoMs>,
     /// When the booking first counted on each of these drivers. A trip that has been about to end
@@ -144,8 +166,7 @@ pub struct Dispatch {
     was_deferred: bool,
     next_search_at: MonoMs,
     flight: Flight,
-    offers_made: usize,
-    passed_over: BTreeSet<DriverId>,
+    asked: AskedDrivers,
     /// Drivers whose actor did not respond to a claim. Their node is probably down, though the
     /// cells still return them. They are skipped until no other driver is found.
     silent: BTreeSet<DriverId>,
@@ -154,6 +175,8 @@ pub struct Dispatch {
     appealed: BTreeSet<DriverId>,
     /// True if a request to yield a driver is under way.
     appeals: bool,
+    /// True until the booking has decided whether it calls an idle car to its area.
+    may_advise: bool,
     trace: Trace,
 }
 
@@ -161,7 +184,7 @@ impl Dispatch {
     /// Starts a search from the state in the booking's record. Pending offers are sent to their
     /// drivers again.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { age_ms, ride_ms, attempt, offers_made, passed_over, pending, origin } = start;
+        let Start { age_ms, ride_ms, attempt, asked, pending, origin } = start;
         let ttl_ms = u64::from(policy.booking_ttl_ms);
         // The age follows from the clocks of two nodes. If this one is ahead, it is too high. If it
         // is higher than that explains, the cluster was down, and the rider has left.
@@ -186,6 +209,9 @@ impl Dispatch {
             crowd: Crowd::default(),
             queued: false,
             stranded: false,
+            nearest_free_ms: None,
+            exhausted: false,
+            far_search_age_ms: None,
             counted_on: None,
             awaited: BTreeMap::new(),
             rounds_lost: 0,
@@ -193,16 +219,15 @@ impl Dispatch {
             was_deferred: false,
             next_search_at: now,
             flight: Flight::default(),
-            offers_made,
-            passed_over,
+            asked,
             silent: BTreeSet::new(),
             appealed: BTreeSet::new(),
             appeals: false,
+            may_advise: attempt == 0 && !origin.is_scheduled,
             trace: Trace::default(),
             policy,
         };
         for offer in pending {
-            dispatch.passed_over.insert(offer.driver);
             dispatch.await_response(now, &offer);
             out.push(Effect::Hold(Box::new(offer)));
         }
@@ -229,7 +254,7 @@ impl Dispatch {
                     OfferNews::Declined => OfferFate::Declined,
                     OfferNews::Expired => OfferFate::Expired,
                 };
-                self.end_offer(offer, fate, out);
+                self.end_offer(now, offer, fate, out);
                 self.look_again(now);
             }
             Event::Woken(prospect) => self.woken(now, &prospect),
@@ -247,7 +272,9 @@ impl Dispatch {
             }
             Event::Tick => {}
         }
+        let advice = self.decide_advice();
         self.go_on(now, out);
+        out.extend(advice);
     }
 
     /// Returns the age of the booking, in milliseconds.
@@ -275,10 +302,11 @@ impl Dispatch {
             ride_ms: self.ride_ms,
             origin: self.origin,
             stranded: self.stranded,
+            nearest_free_ms: self.nearest_free_ms,
         }
     }
 
-    /// Returns the widest radius searched so far, in metres.
+    /// Returns the radius of the current step, in metres. The booking is on the demand boards within it.
     pub fn radius_m(&self) -> u32 {
         self.steps.now().radius_m
     }
@@ -293,9 +321,16 @@ impl Dispatch {
         self.trace.searches()
     }
 
-    /// Returns the drivers that get no further offer: they had one, or cancelled the trip.
-    pub const fn passed_over(&self) -> &BTreeSet<DriverId> {
-        &self.passed_over
+    /// Returns the drivers that a queue zone must skip. Those who have missed an offer get another turn only if no
+    /// other driver is left.
+    pub fn passed_over(&self, now: MonoMs) -> Vec<DriverId> {
+        let has_turn = |driver| self.exhausted && self.asked.may_ask(now, driver);
+        self.asked.drivers().filter(|driver| !has_turn(*driver)).collect()
+    }
+
+    /// Returns true if the booking [is late](BookingFactors::is_late).
+    pub fn is_late(&self, now: MonoMs) -> bool {
+        self.factors(now).is_late()
     }
 
     /// Returns true if the booking has a driver, or has ended.
@@ -309,7 +344,7 @@ impl Dispatch {
         if self.doing != Doing::Nothing {
             return self.wake(out);
         }
-        let over = now >= self.expires_at || self.offers_made >= OFFERS_MAX;
+        let over = now >= self.expires_at || self.asked.drivers().len() >= OFFERS_MAX;
         if over && self.flight.places() == 0 && self.flight.nothing_out() {
             self.doing = Doing::Expiring;
             out.push(Effect::Expire);
@@ -328,10 +363,27 @@ impl Dispatch {
         }
         if now >= self.next_search_at {
             self.steps.widen_if_due(now);
-            self.doing = Doing::Searching;
-            out.push(Effect::Search { radius_m: self.radius_m() });
+            let radius_m = self.begin_far_search(now).unwrap_or(self.radius_m());
+            self.doing = Doing::Searching { radius_m };
+            out.push(Effect::Search { radius_m });
         }
         self.wake(out);
+    }
+
+    /// Returns the radius of a far search in metres, if one is due. Where hundreds of bookings may wait, each makes
+    /// only one in `attempt_ms`.
+    fn begin_far_search(&mut self, now: MonoMs) -> Option<u32> {
+        let (age_ms, is_late) = (self.age_ms(now), self.is_late(now));
+        let due_ms = if cost::is_crowded(&self.policy, self.crowd) && !is_late {
+            self.far_search_age_ms.unwrap_or(0).saturating_add(self.policy.attempt_ms)
+        } else {
+            self.far_search_age_ms.map_or(0, |ms| ms.saturating_add(FAR_SEARCH_INTERVAL_MS))
+        };
+        if !self.exhausted || age_ms < due_ms {
+            return None;
+        }
+        self.far_search_age_ms = Some(age_ms);
+        Some(if is_late { WHOLE_CITY_M } else { far_radius_m(&self.policy) })
     }
 
     /// Claims the best candidates, as many as the policy allows at once.
@@ -354,7 +406,8 @@ impl Dispatch {
     /// Returns how many more drivers may be claimed now.
     fn room(&self) -> usize {
         let at_once = usize::from(self.policy.max_offers_per_attempt);
-        let left = OFFERS_MAX.saturating_sub(self.offers_made + self.flight.not_yet_offers());
+        let left =
+            OFFERS_MAX.saturating_sub(self.asked.drivers().len() + self.flight.not_yet_offers());
         at_once.saturating_sub(self.flight.places()).min(left)
     }
 
@@ -415,18 +468,20 @@ impl Dispatch {
     }
 
     fn await_response(&mut self, now: MonoMs, offer: &Offer) {
+        self.asked.offer_started(offer.driver);
         self.flight.out(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
     }
 
-    fn end_offer(&mut self, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
-        if self.flight.end(offer) {
+    fn end_offer(&mut self, now: MonoMs, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
+        if let Some(driver) = self.flight.end(offer) {
+            self.asked.offer_ended(now, &self.policy, driver, fate);
             out.push(Effect::EndOffer(offer, fate));
         }
     }
 
     fn expire_offers(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         for offer in self.flight.late(now) {
-            self.end_offer(offer, OfferFate::Expired, out);
+            self.end_offer(now, offer, OfferFate::Expired, out);
             self.look_again(now);
         }
     }

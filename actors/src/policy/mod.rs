@@ -62,7 +62,8 @@ const EXTRA_NAME_MAX: usize = 32;
 pub struct Policy {
     /// How long a driver has to respond to an offer, in milliseconds.
     pub offer_ttl_ms: u32,
-    /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`.
+    /// How long the driver's phone shows an offer, in milliseconds. At most `offer_ttl_ms`. It is also the
+    /// first backoff before a driver who missed an offer is asked again.
     pub offer_shown_ms: u32,
     /// How long a booking searches for a driver before it expires, in milliseconds.
     pub booking_ttl_ms: u32,
@@ -81,6 +82,9 @@ pub struct Policy {
     pub claim_reserve_ms: u32,
     /// Maximum driving time of a driver to the pickup, in milliseconds.
     pub pickup_cap_ms: u32,
+    /// The same in a crowded place, where a car that drives far is missing for the other riders. It does
+    /// not apply to a car that has been idle for `attempt_ms`, because no nearer rider wants that one.
+    pub crowded_cap_ms: u32,
     /// Maximum time from the booking to the driver's arrival, in milliseconds: how long riders are
     /// assumed to wait. 0 means no limit.
     pub pickup_within_ms: u32,
@@ -125,9 +129,10 @@ pub struct Policy {
     /// out.
     pub soon_margin_ms: u32,
     /// Drivers whose trip ends within this time, in milliseconds, are offered the booking as their
-    /// next ride. They must reach it sooner than any free driver. A driver that accepts is bound to
-    /// it. 0 turns this off.
+    /// next ride, except in a crowded place. A driver that accepts is bound to it. 0 turns this off.
     pub next_within_ms: u32,
+    /// How much sooner than any free driver they must reach the pickup, in milliseconds.
+    pub next_gain_ms: u32,
     /// How long after its planned pickup a next ride waits for the driver's earlier trip to end, in
     /// milliseconds. Then another booking replaces it, for free drivers only.
     pub next_patience_ms: u32,
@@ -181,10 +186,19 @@ pub struct Policy {
     /// A driver nearer to the pickup than this is not replaced, in milliseconds of estimated
     /// driving.
     pub reassign_left_ms: u32,
+    /// A driver is replaced only within this time after their offer, in milliseconds. That includes
+    /// `offer_ttl_ms` for the response of the new driver.
+    pub reassign_within_ms: u32,
     /// Minimum time that a booking keeps each driver, in milliseconds.
     pub reassign_rest_ms: u32,
     /// Interval between searches for a better driver, in milliseconds.
     pub reassign_every_ms: u32,
+    /// A booking whose first choice needs this long to the pickup calls an idle car to its area, in
+    /// milliseconds. So does one that finds no car. 0 turns [advice](crate::matching::advice) off.
+    pub advice_pickup_ms: u32,
+    /// How long a driver must have waited without advice to get some, in milliseconds. A rider calls
+    /// at most one car in this time.
+    pub advice_rest_ms: u32,
     /// The prices of rides. The currency is that of the city, if the city has a document.
     pub tariff: Tariff,
     /// The tolls and surcharges that a driver may add to a private ride, at most eight.
@@ -196,7 +210,7 @@ pub struct Policy {
     /// Up to three vehicle types that may serve a booking too, at its price.
     #[serde(with = "proto::record::people::vehicle::names")]
     pub also_vehicles: VehicleTypes,
-    /// Seats that apps show for a ride.
+    /// Seats of a vehicle class that names none.
     pub seats: u8,
     /// Half of the width of a quote's price range, in percent.
     pub quote_range_pct: u8,
@@ -286,7 +300,8 @@ impl Default for Policy {
             max_offers_per_attempt: 1,
             claim_window_ms: 300,
             claim_reserve_ms: 500,
-            pickup_cap_ms: 300_000,
+            pickup_cap_ms: 1_200_000,
+            crowded_cap_ms: 300_000,
             pickup_within_ms: 0,
             attempt_cap_pct: [100; ATTEMPTS],
             age_weight_pct: 100,
@@ -298,7 +313,8 @@ impl Default for Policy {
             crowded_age_weight_pct: 20,
             soon_ms: 5_000,
             soon_margin_ms: 30_000,
-            next_within_ms: 0,
+            next_within_ms: 120_000,
+            next_gain_ms: 120_000,
             next_patience_ms: 180_000,
             detour_max_ms: 300_000,
             pickup_slack_ms: 120_000,
@@ -318,11 +334,14 @@ impl Default for Policy {
             roads_eta: true,
             fresh_ms: 10_000,
             yield_ms: 0,
-            reassign_max: 0,
-            reassign_gain_ms: 45_000,
+            reassign_max: 1,
+            reassign_gain_ms: 120_000,
+            reassign_within_ms: 120_000,
             reassign_left_ms: 20_000,
             reassign_rest_ms: 30_000,
             reassign_every_ms: 5_000,
+            advice_pickup_ms: 180_000,
+            advice_rest_ms: 600_000,
             tariff: Tariff {
                 currency: "EUR".parse().expect("three capital letters"),
                 base_minor: 250,

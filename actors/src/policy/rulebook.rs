@@ -99,6 +99,7 @@ impl Rulebook {
             common.next_within_ms = common.next_within_ms.max(own.next_within_ms);
             common.yield_ms = common.yield_ms.max(own.yield_ms);
             common.reassign_max = common.reassign_max.max(own.reassign_max);
+            common.reassign_gain_ms = common.reassign_gain_ms.min(own.reassign_gain_ms);
             tests.push((test, rule.set.clone()));
         }
         let mut city_tests = BTreeMap::new();
@@ -325,7 +326,7 @@ mod tests {
             r#"{"where":{"tiers":[9]},"set":{"pickup_cap_ms":200000}}"#,
         ]);
         let cap = |kind, tier| book.for_subject(&subject(kind, tier)).pickup_cap_ms;
-        assert_eq!(cap(VehicleType::SEDAN, 0), 300_000);
+        assert_eq!(cap(VehicleType::SEDAN, 0), 1_200_000);
         assert_eq!(cap(VehicleType::SUV, 0), 100_000);
         assert_eq!(cap(VehicleType::SUV, 9), 200_000);
         assert_eq!(book.for_subject(&subject(VehicleType::SUV, 9)).seats, 6);
@@ -353,7 +354,7 @@ mod tests {
     fn a_mechanism_is_on_if_any_rule_turns_it_on() {
         let book = book(&[r#"{"where":{"cities":[7]},"set":{"reassign_max":2}}"#]);
         assert_eq!(book.reassign_max, 2);
-        assert_eq!(book.for_subject(&subject(VehicleType::SEDAN, 0)).reassign_max, 0);
+        assert_eq!(book.for_subject(&subject(VehicleType::SEDAN, 0)).reassign_max, 1);
     }
 
     #[test]

@@ -166,6 +166,8 @@ pub struct Supply {
     /// Start of each driver's waiting time, in seconds since 1970. It is outside the entries, which
     /// fill their cache line, because few searches read it.
     idle_since_s: Vec<u32>,
+    /// The same, or the time of the driver's last advice if that is later.
+    rests_since_s: Vec<u32>,
     /// Unused slots of `entries`.
     vacant: Vec<u32>,
     /// Bucket by cell. Empty buckets stay, because a ring key has at most 49 cells.
@@ -199,6 +201,7 @@ impl Supply {
             slot_of: FxHashMap::default(),
             entries: Vec::new(),
             idle_since_s: Vec::new(),
+            rests_since_s: Vec::new(),
             vacant: Vec::new(),
             bucket_of: BTreeMap::new(),
             buckets: Vec::new(),
@@ -419,6 +422,7 @@ impl Supply {
         } else if self.entries.len() < DRIVERS_MAX {
             self.entries.push(entry);
             self.idle_since_s.push(0);
+            self.rests_since_s.push(0);
             index(self.entries.len() - 1)
         } else {
             return None;

@@ -39,7 +39,7 @@ pub enum Decision {
 }
 
 /// Records the intent to offer. Refused if the booking has ended, the attempt is past, the driver
-/// was offered this booking before, or the booking has [`OFFERS_MAX`] offers.
+/// has its offer now, or [`OFFERS_MAX`] others were asked. Only staff may offer it to a driver who has declined.
 pub fn offer_start(
     booking: &mut Booking,
     offer: &Offer,
@@ -47,15 +47,20 @@ pub fn offer_start(
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     searching(booking)?;
-    if let Some((known, _)) = booking.offers.iter().find(|(known, _)| known.driver == offer.driver)
-    {
-        return if known.id == offer.id { Ok(()) } else { Err(Code::OfferExpired) };
+    if booking.offers.iter().any(|(known, _)| known.id == offer.id) {
+        return Ok(());
     }
-    if offer.attempt < booking.attempt || booking.offers.len() >= OFFERS_MAX {
+    let forbids =
+        |state| state == OfferState::Pending || state == OfferState::Declined && offer.rank > 0;
+    if offer.attempt < booking.attempt
+        || booking
+            .offers
+            .iter()
+            .any(|(known, state)| known.driver == offer.driver && forbids(*state))
+    {
         return Err(Code::OfferExpired);
     }
-    booking.attempt = offer.attempt;
-    booking.offers.push((offer.clone(), OfferState::Pending));
+    add_offer(booking, offer)?;
     booking.state = BookingState::Offering;
     attempts::note(booking, attempts, events);
     attempts::offered(booking, offer.attempt);
@@ -71,6 +76,21 @@ pub fn offer_start(
     Ok(())
 }
 
+/// Adds a pending offer. A full record makes room by dropping the oldest offer whose driver has a later one, so
+/// repeated offers never use it up.
+fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
+    let offers = &mut booking.offers;
+    if offers.len() >= OFFERS_MAX {
+        let drivers: Vec<DriverId> =
+            offers.iter().map(|(known, _)| known.driver).chain([offer.driver]).collect();
+        let repeated = (0..offers.len()).find(|at| drivers[at + 1..].contains(&drivers[*at]));
+        offers.remove(repeated.ok_or(Code::OfferExpired)?);
+    }
+    offers.push((offer.clone(), OfferState::Pending));
+    booking.attempt = offer.attempt;
+    Ok(())
+}
+
 /// Ends a pending offer. An offer that ended before does not change.
 pub fn offer_end(
     booking: &mut Booking,
@@ -80,7 +100,7 @@ pub fn offer_end(
 ) -> Result<(), Code> {
     let (state, why) = match fate {
         OfferFate::Declined => (OfferState::Declined, OfferClose::Declined),
-        OfferFate::NotHeld => (OfferState::Declined, OfferClose::NotHeld),
+        OfferFate::NotHeld => (OfferState::Cancelled, OfferClose::NotHeld),
         OfferFate::Expired => (OfferState::Expired, OfferClose::Expired),
     };
     let entry = booking.offers.iter_mut().find(|(known, _)| known.id == offer);
@@ -104,7 +124,7 @@ pub fn assign(
     events: &mut Vec<EventKind>,
 ) -> Result<Decision, Code> {
     // The decision stays after the trip has ended, because the same accept may arrive again.
-    let won = accepted(booking).zip(booking.trip);
+    let won = accepted(booking).map(|offer| offer.id).zip(booking.trip);
     let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
     if let Some((_, created)) = before {
         return Ok(Decision::Again(created));
@@ -272,9 +292,9 @@ pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
 }
 
 /// Returns the accepted offer, which belongs to the current trip.
-fn accepted(booking: &Booking) -> Option<OfferId> {
+pub fn accepted(booking: &Booking) -> Option<&Offer> {
     let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
-    won.map(|(offer, _)| offer.id)
+    won.map(|(offer, _)| offer)
 }
 
 /// Stores the time of the last change.

@@ -76,6 +76,9 @@ const NEW_MS: u32 = 1_000;
 /// several ping periods.
 const WARM_MS: u64 = 5_000;
 
+/// Upper bound of the distance from the centre of a ring key to any of its places, in metres.
+const CELL_RADIUS_MAX_M: u32 = 4_300;
+
 /// The cells of this node, and what they share.
 pub(crate) struct Cells {
     registry: CellRegistry,
@@ -105,6 +108,22 @@ impl Cells {
     /// Returns the cell of a ring key, or `None` if there is none.
     pub(crate) fn find(&self, ring_key: u64) -> Option<Arc<Cell>> {
         self.registry.find(ring_key)
+    }
+
+    /// Returns the cells with these ring keys, nearest first, each with a lower bound of its distance in metres.
+    pub(crate) fn by_distance(
+        &self,
+        from: Point,
+        which: impl Fn(u64) -> bool,
+    ) -> Vec<(u32, Arc<Cell>)> {
+        let measure = |cell: Arc<Cell>| {
+            let center = geo::center_of(CellIndex::try_from(cell.ring_key).ok()?);
+            Some((geo::distance_m(from, center).saturating_sub(CELL_RADIUS_MAX_M), cell))
+        };
+        let mut cells: Vec<_> =
+            self.registry.those(which).into_iter().filter_map(measure).collect();
+        cells.sort_by_key(|(nearest_m, _)| *nearest_m);
+        cells
     }
 
     /// Removes a booking from the demand board of a ring key. `found` is true if it got a driver.
@@ -534,6 +553,7 @@ mod tests {
             rating_gap: 0,
             idle_since: WallMs(0),
             next_stop: None,
+            advised_at: None,
             boxes_free: 0,
             itinerary: None,
         };

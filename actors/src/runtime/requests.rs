@@ -6,6 +6,7 @@ use super::rides::driver;
 use super::stages::{Part, outcome};
 use super::store::LocalAvailability;
 use super::{BATCH_MAX, Runtime, payments};
+use crate::geo::SEARCH_RADIUS_MAX_M;
 use crate::positions::index::{Hits, Query};
 use crate::rides::trip::Mover;
 use crate::runtime::positions::pings_by_cell::PingsByCell;
@@ -13,7 +14,7 @@ use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Entity, Whereabouts};
 use proto::record::payments::{AdjustmentKind, BalanceChange};
 use proto::record::people::party::Party;
-use proto::record::positions::cell::{Demand, Ping, PingFate, PingFates};
+use proto::record::positions::cell::{Crowd, Demand, Ping, PingFate, PingFates};
 use proto::record::positions::pings::{BadPing, PingBatch};
 use proto::record::{Booking, Driver, Initiator, Key, Trip};
 use proto::rpc::{
@@ -350,6 +351,7 @@ pub(crate) async fn serve(
             runtime.note_progress(rpc);
             responder.encode(Ok(()))
         }
+        ActorRequest::AdviseDriver(rpc) => rpc.responder().encode(runtime.advise_driver(rpc).await),
         ActorRequest::NextInQueue(rpc) => rpc.responder().encode(runtime.next_in_queue(rpc).await),
         ActorRequest::GetQueue(rpc) => rpc.responder().encode(runtime.queue(rpc.zone).await),
         ActorRequest::Explain(rpc) => {
@@ -511,7 +513,7 @@ fn pings(runtime: &Runtime, batch: &PingBatch) -> Result<PingFates, Refusal> {
 /// Searches this node's cells within the circle, and those that the caller names. A demand is
 /// posted to every cell that the ring assigns to this node, even to one without any pings. Other
 /// waiting bookings are counted in the nearest of these cells. Its board contains every booking
-/// that searches this far.
+/// that searches this far. A far search also gets the cars of this node's other cells.
 fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
     let deps = runtime.deps();
     let now = deps.clock.mono();
@@ -519,6 +521,7 @@ fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
         request;
     let query =
         Query { center, radius_m, need, seek, fresh_ms, max, ending_m, scope: request.scope };
+    let circle_m = post.map_or(radius_m, |demand| demand.radius_m).min(SEARCH_RADIUS_MAX_M);
     // Both nodes may have different rings for a moment, so the ring keys of either count.
     let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
     let mut owned = Vec::new();
@@ -528,7 +531,7 @@ fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
             return Err(Refusal::new(Code::NotOwner, "copies are missing or too new"));
         }
     } else {
-        let near = deps.membership.view().keys_within(center, radius_m);
+        let near = deps.membership.view().keys_within(center, circle_m);
         let mine = near.into_iter().filter(|key| key.owner == deps.node);
         owned.extend(mine.map(|key| key.ring_key));
         ring_keys.extend(&owned);
@@ -541,12 +544,23 @@ fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
     let waiting = nearest.zip(post).map_or(0, |(cell, demand)| cell.waiting_near(&demand, now));
     // Older bookings have expired, unless a rule lets some of them search for longer.
     let within_ms = u64::from(deps.policy.load().booking_ttl_ms);
+    let far = (radius_m > circle_m).then(|| {
+        let candidates = runtime.search_far(query, &ring_keys, now);
+        Ok(Found {
+            candidates,
+            ending: Vec::new(),
+            waiting,
+            dropped: Vec::new(),
+            crowd: Crowd::default(),
+        })
+    });
     let found = ring_keys.into_iter().filter_map(|ring_key| {
         let cell = cell_of(ring_key)?;
         let Hits { candidates, ending, dropped } = cell.search(&query, post, now);
         let crowd = post.map(|demand| cell.crowd(&demand, within_ms, now)).unwrap_or_default();
         Some(Ok(Found { candidates, ending, waiting, dropped, crowd }))
     });
-    let NearbyResult { candidates, ending, dropped, crowd, .. } = merge(found.map(Some), max);
+    let NearbyResult { candidates, ending, dropped, crowd, .. } =
+        merge(found.chain(far).map(Some), max);
     Ok(Found { candidates, ending, waiting, dropped, crowd })
 }

@@ -7,11 +7,13 @@ use actors::matching::dispatch::{
     self, Dispatch, Effect, Event, Findings, Prospect, Ranked, Start, WIDEST_M,
 };
 use actors::policy::Policy;
+use actors::rides::booking;
 use proptest::prelude::*;
-use proto::record::Offer;
 use proto::record::positions::cell::Candidate;
+use proto::record::rides::booking::OFFERS_MAX;
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::HoldResponse;
+use proto::record::{BookingState, Offer};
+use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -123,7 +125,10 @@ impl Town {
                 Effect::WakeAt(at) => self.send(at, Due::Booking(n, Event::Tick)),
                 Effect::Expire => self.send(soon, Due::Booking(n, Event::Settled(None))),
                 Effect::Release(driver, _) => self.release(driver),
-                Effect::EndOffer(..) | Effect::RequestYield { .. } | Effect::Finish => {}
+                Effect::EndOffer(..)
+                | Effect::RequestYield { .. }
+                | Effect::Advise { .. }
+                | Effect::Finish => {}
             }
         }
     }
@@ -253,6 +258,57 @@ fn reaches(policy: &Policy, driver: Point, pickup: Point) -> bool {
     let distance_m = geo::distance_m(driver, pickup);
     let eta_ms = geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
     distance_m <= WIDEST_M && eta_ms <= u64::from(policy.pickup_cap_ms)
+}
+
+#[test]
+fn after_an_hour_of_missed_offers_a_new_car_is_asked_first() {
+    const HOUR: MonoMs = MonoMs(3_600_000);
+    let pickup = samples::point();
+    let far = Point::from_degrees(pickup.lat() + 0.03, pickup.lng()).unwrap();
+    let [silent, later] = [vec![pickup; 12], [vec![pickup; 12], vec![far]].concat()]
+        .map(|drivers| Town::new(&[pickup], &drivers, 1));
+    let policy = Policy { booking_ttl_ms: 7_200_000, ..Policy::default() };
+    let mut record = samples::booking(BookingState::Open);
+    let (mut now, mut wake_at, mut effects) = (MonoMs(0), MonoMs(0), Vec::new());
+    let mut dispatch = Dispatch::begin(now, policy, Start::default(), &mut effects);
+    let mut offers = 0;
+    loop {
+        let event = match (!effects.is_empty()).then(|| effects.remove(0)) {
+            Some(Effect::Search { radius_m }) => {
+                if now < HOUR { &silent } else { &later }.search(0, radius_m)
+            }
+            Some(Effect::Claim { candidate, .. }) => {
+                Event::Claimed(candidate.driver, Some(ClaimResponse::Granted))
+            }
+            Some(Effect::Start { candidate, attempt }) => {
+                offers += 1;
+                let offer = offer(offers, candidate, attempt);
+                booking::offer_start(&mut record, &offer, &[], &mut Vec::new()).unwrap();
+                if now >= HOUR {
+                    assert_eq!(offer.driver, driver_id(12));
+                    break;
+                }
+                Event::Started(offer.driver, Some(offer))
+            }
+            Some(Effect::Hold(offer)) => Event::Held(offer.id, Some(HoldResponse::Held)),
+            Some(Effect::EndOffer(offer, fate)) => {
+                booking::offer_end(&mut record, offer, fate, &mut Vec::new()).unwrap();
+                continue;
+            }
+            Some(Effect::WakeAt(at)) => {
+                wake_at = at;
+                continue;
+            }
+            Some(other) => panic!("{other:?} at {now:?}"),
+            None => {
+                assert!(now < wake_at, "the search has stopped");
+                now = wake_at;
+                Event::Tick
+            }
+        };
+        dispatch.step(now, event, &mut effects);
+    }
+    assert!(offers > 3 * OFFERS_MAX && record.offers.len() == OFFERS_MAX, "{offers} offers");
 }
 
 proptest! {

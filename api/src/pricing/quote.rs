@@ -102,8 +102,8 @@ pub struct RideQuote {
     pub high_minor: u64,
     /// The factor on the price because of high demand.
     pub surge: f64,
-    /// Time until the nearest free car can be at the pickup, in seconds. `null` if there is none
-    /// nearby.
+    /// Time until the car that a booking would get now can be at the pickup, in seconds. `null` if the
+    /// booking would find none.
     pub pickup_s: Option<u32>,
     /// The payment methods that a booking of this ride can name, the default first. Empty if the
     /// cluster collects nothing: a booking can then name any, and the default is `EXTERNAL`.

@@ -117,7 +117,7 @@ pub struct RideType {
     pub from_minor: u64,
     /// The factor on the price because of high demand.
     pub surge: f64,
-    /// Time until the nearest free car can be here, in seconds. `null` if there is none nearby.
+    /// Time until the car that a booking would get now can be here, in seconds. `null` if there is none.
     pub pickup_s: Option<u32>,
 }
 

@@ -5,6 +5,7 @@ use super::itinerary::Itinerary;
 use super::offer::Offer;
 use super::trip::{Trip, TripStatus};
 use crate::people::party::Initiator;
+use crate::place::LatLng;
 use crate::positions::Fix;
 use crate::schema::api_enum;
 use crate::text;
@@ -108,6 +109,16 @@ pub enum DriverMessage {
         #[serde(skip_serializing_if = "Option::is_none")]
         cursor: Option<String>,
     },
+    /// Advice to an idle driver to wait where cars are lacking. They may ignore it. It ends with an
+    /// offer, newer advice, the arrival or the end of duty, and is not repeated after a reconnect.
+    Advice {
+        /// Where to wait. It is the middle of an area, not the position of a rider.
+        place: LatLng,
+        /// Estimated driving time there, in seconds.
+        eta_sec: u32,
+        /// How long the app shows the advice at most, in milliseconds.
+        expires_in_ms: u64,
+    },
     /// A new cursor, sent while nothing else happens, because old cursors expire.
     Cursor {
         /// The position after this message.
@@ -139,7 +150,7 @@ impl DriverMessage {
             | Self::Trip { cursor, .. }
             | Self::OffDuty { cursor }
             | Self::Cursor { cursor } => cursor.as_deref(),
-            Self::Error { .. } | Self::Unknown => None,
+            Self::Advice { .. } | Self::Error { .. } | Self::Unknown => None,
         }
     }
 }

@@ -21,7 +21,6 @@ const STOPS_MAX = 3;
 const TYPING_MS = 200;
 /** What a dispatcher can do about a refusal. @type {Record<string, string>} */
 const ADVICE = {
-    RIDER_BUSY: 'This caller has a ride already. Only an account can have several at once.',
     PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.',
 };
 

@@ -26,6 +26,7 @@ import {
 import { here } from '../phone/position.js';
 import { EMERGENCY, emergencyButton } from '../phone/safety.js';
 import { closePanel, complain, mount, openPanel, panelTitle, render } from '../phone/shell.js';
+import { currentAdvice } from './advice.js';
 import { canRing, duty, startDuty } from './duty.js';
 import { jobScreen } from './job.js';
 import {
@@ -60,8 +61,8 @@ function carOf() {
     return dotted(`${make ?? ''} ${model ?? ''}`.trim(), plate);
 }
 
-/** @returns {Screen} */
-function idleScreen() {
+/** @param {ReturnType<typeof currentAdvice>} advice @returns {Screen} */
+function idleScreen(advice) {
     const waits = { disabled: isPending('duty') || !shift.driver };
     const statement = () =>
         rows(
@@ -76,6 +77,11 @@ function idleScreen() {
         ? [
               lead('You are online', 'Keep this page on the screen. It rings when there is a ride.'),
               progress(),
+              advice &&
+                  note(
+                      h('strong', `Cars are needed ${minutes(advice.eta_sec)} from here. `),
+                      'You may wait at the pin. You get offers on the way, too.',
+                  ),
               statement(),
               button('Go offline', () => go('offline'), '', waits),
           ]
@@ -84,7 +90,13 @@ function idleScreen() {
               statement(),
               button('Go online', () => go('online'), 'main go', waits),
           ];
-    return { name: `idle ${isOnDuty()}`, frame: [here.last], sheet };
+    const pins = advice ? [{ ...advice.place, kind: /** @type {const} */ ('destination') }] : [];
+    return {
+        name: `idle ${isOnDuty()} ${advice?.until_ms}`,
+        scene: { pins },
+        frame: [here.last, ...pins],
+        sheet,
+    };
 }
 
 /** @param {NonNullable<typeof offer>} offer @returns {Screen} */
@@ -183,8 +195,9 @@ function alerts() {
 /** @returns {Screen} */
 function screen() {
     const job = currentJob();
+    const advice = currentAdvice();
     const isOffered = offer && (Date.now() < offer.until_ms || isPending('accept'));
-    const shown = offer && isOffered ? offerScreen(offer) : job ? jobScreen(job) : idleScreen();
+    const shown = offer && isOffered ? offerScreen(offer) : job ? jobScreen(job) : idleScreen(advice);
     const cars = here.last ? [{ id: 'own', ...here.last }] : [];
     return {
         ...shown,

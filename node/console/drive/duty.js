@@ -6,6 +6,7 @@ import { me } from '../phone/account.js';
 import { background, backoff, call, network, origin } from '../phone/network.js';
 import { here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
+import { setAdvice } from './advice.js';
 import { backUp, hasBegun, isOnDuty, offer, readShift, setOffer, settle, shift } from './shift.js';
 import { record, upload } from './trail.js';
 
@@ -108,6 +109,7 @@ function hangUp() {
 function heard(message) {
     [heardAt, failures, cursor] = [Date.now(), 0, message.cursor ?? cursor];
     if (message.type === 'offer') setOffer(message);
+    if (message.type === 'advice') setAdvice(message);
     if (message.type === 'offer_ended' && message.offer_id === offer?.offer_id) setOffer(null);
     if (['hello', 'trip', 'itinerary', 'off_duty'].includes(message.type)) readShift();
 }

@@ -393,7 +393,7 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
 }
 
 /** Returns the question which free driver gets an offer: the booked class first, and then the nearest. @param {Booking} booking @returns {Promise<Question>} */
-async function offerTo({ booking_id, pickup, city_id, offers, vehicle_type }) {
+async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
     /** @type {[Nearby, { drivers: ListedDriver[] }]} */
     const [nearby, listed] = await Promise.all([
         get(`/v1/nearby?lat=${pickup.lat}&lng=${pickup.lng}&radius_m=${NEAR_M}&limit=32&free_only=true`),
@@ -401,17 +401,11 @@ async function offerTo({ booking_id, pickup, city_id, offers, vehicle_type }) {
     ]);
     const metres = new Map(nearby.drivers.map(({ driver_id, distance_m }) => [driver_id, distance_m]));
     const known = new Map(listed.drivers.map((driver) => [driver.driver_id, driver]));
-    const asked = new Set(offers.map(({ driver_id }) => driver_id));
-    const free = [...new Set([...metres.keys(), ...known.keys()])].filter((id) => !asked.has(id));
+    const free = [...new Set([...metres.keys(), ...known.keys()])];
     const isOther = (/** @type {string} */ id) =>
         (known.get(id)?.vehicle_type ?? vehicle_type) !== vehicle_type;
     free.sort((a, b) => Number(isOther(a)) - Number(isOther(b)));
-    if (!free.length) {
-        const detail = asked.size
-            ? 'All free drivers were asked. Search again to ask them once more.'
-            : 'No driver is free.';
-        throw new Refusal({ detail });
-    }
+    if (!free.length) throw new Refusal({ detail: 'No driver is free.' });
     await loadNames(
         free.filter((id) => !known.has(id)),
         new AbortController().signal,

@@ -83,13 +83,13 @@ pub(crate) fn message(
         }
         EventKind::BookingOpened => (source.booking()?, "booking.opened", BTreeMap::new()),
         EventKind::BookingExpired => (source.booking()?, "booking.expired", BTreeMap::new()),
-        EventKind::OfferMade { offer, attempt, radius_m, candidates, .. } => {
+        EventKind::OfferMade { offer, driver, attempt, radius_m, candidates } => {
             let booking = source.booking()?;
             let content = members(&api::OffersCreated {
                 attempt,
                 search_radius_m: radius_m,
                 candidates_evaluated: candidates,
-                offers: vec![created_offer(&booking, offer)?],
+                offers: vec![created_offer(&booking, offer, driver)?],
             });
             (booking, "offers.created", content)
         }
@@ -353,17 +353,26 @@ fn created(booking: &Booking) -> api::BookingCreated {
     }
 }
 
-fn created_offer(booking: &Booking, id: OfferId) -> Result<api::CreatedOffer, BadEvent> {
-    let made = booking.offers.iter().find(|(offer, _)| offer.id == id);
-    let (offer, _) = made.ok_or(BadEvent::Incomplete)?;
+/// Returns an offer of a booking. A long search drops old offers that it has repeated. If their events are read only
+/// after that, distance and rank are those of the next offer to the same driver.
+fn created_offer(
+    booking: &Booking,
+    id: OfferId,
+    driver: DriverId,
+) -> Result<api::CreatedOffer, BadEvent> {
+    let mut offers = booking.offers.iter().map(|(offer, _)| offer);
+    let own = offers.clone().find(|offer| offer.id == id);
+    let offer = own.or_else(|| offers.find(|offer| offer.driver == driver));
+    let offer = offer.ok_or(BadEvent::Incomplete)?;
+    let created_at = own.map_or(id.created_at(), |offer| offer.created_at);
     Ok(api::CreatedOffer {
-        offer_id: offer.id,
+        offer_id: id,
         driver_id: offer.driver,
         distance_m: offer.distance_m,
         eta_sec: offer.eta_s,
         rank: offer.rank,
         score: offer.cost_ms,
-        expires_at_ms: offer.created_at.plus_ms(offer.ttl_ms.into()).0,
+        expires_at_ms: created_at.plus_ms(offer.ttl_ms.into()).0,
     })
 }
 

@@ -160,7 +160,7 @@ endpoints! {
     ReadBooking: BookingNotFound WrongRegion;
     Explain: BookingNotFound WrongRegion;
     FollowBooking: BookingNotFound WrongRegion;
-    OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired OfferExpired KeyReused WrongRegion;
+    OfferBooking: BookingNotFound BookingScheduled BookingAssigned BookingEnded DriverNotFound DriverNotSeen DriverUnsuitable DriverBusy DriverOffline DriverBanned KycRequired KeyReused WrongRegion;
     ChangeBooking: BookingNotFound Unauthorized BookingEnded KeyReused WrongRegion;
     SearchAgain: BookingNotFound BookingScheduled BookingAssigned BookingEnded RiderBusy KeyReused WrongRegion;
     CancelBooking: BookingNotFound Unauthorized CannotCancelInProgress BookingEnded KeyReused WrongRegion;

@@ -16,7 +16,7 @@ use actors::pricing::fare;
 use actors::rides::booking::schedule::AHEAD_MIN_MS;
 use actors::runtime::NearbyQuery;
 use actors::seeded_bugs::SeededBug;
-use api::{Car, Cars, NewQuote, Quotes, RideQuote, VehicleClass};
+use api::{Car, Cars, NewQuote, Quotes, RideQuote};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -39,8 +39,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 use utoipa::IntoParams;
 
-/// How long the search for the nearest cars may take. The prices do not wait for it.
-const CARS_WITHIN: Duration = Duration::from_millis(300);
+/// How long the search for the nearest cars may take: two rounds with an owner that does not respond. The prices do
+/// not wait for it.
+const CARS_WITHIN: Duration = Duration::from_millis(500);
 /// Number of free cars of each type that riders see.
 const CARS_MAX: usize = 8;
 /// How far the cells of these cars may be away, in metres.
@@ -50,8 +51,6 @@ const CELL_M: u32 = 300;
 /// Number of cars of each type that a search returns. The nearest [`CARS_MAX`] by their cells are
 /// among them, unless the cells have dozens of cars.
 const CARS_SOUGHT: u16 = 64;
-/// The same for the pickup time, which only the nearest one decides.
-const NEAREST_SOUGHT: u16 = 8;
 
 /// Returns the prices of a ride with each vehicle class that its city offers, and that has enough seats.
 ///
@@ -89,12 +88,13 @@ pub(crate) async fn quote(
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
     let mut requested = Vec::new();
-    let fits = |class: &VehicleClass| boxes.is_some() || class.seats.is_none_or(|it| it >= seats);
-    for class in app.documents.current().classes(city).into_iter().filter(fits) {
+    for class in app.documents.current().classes(city) {
         let need = Need { kind: class.name, ..need };
         let policy = policy_of(&book, &need, &way, tier, now);
         let also = policy.also_vehicles;
-        requested.push((Need { also, ..need }, policy));
+        if has_seats(&app, &policy, &need).is_ok() {
+            requested.push((Need { also, ..need }, policy));
+        }
     }
     let search =
         requested.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (&way, drive)));
@@ -281,7 +281,9 @@ pub(crate) async fn price(
         .surge_tables
         .surge_bp(policy, &need, way.pickup, is_off || is_later || has_no_surge)
         .await;
-    let discount_bp = if need.company == Company::Riders { policy.share_discount_bp } else { 0 };
+    // Nobody can join a rider who takes all seats, as on a motorcycle.
+    let shares = need.company == Company::Riders && need.seats < seats_of(app, policy, need.kind);
+    let discount_bp = if shares { policy.share_discount_bp } else { 0 };
     let quote = fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
     let quote = if discount_bp > 0 { fare::priced(Quote { discount_bp, ..quote }) } else { quote };
     Terms {
@@ -303,7 +305,8 @@ pub(crate) async fn priced(
     (way, drive): (&Way, Drive),
 ) -> (Terms, Option<u32>) {
     let soonest = async {
-        if way.pickup_at.is_some() { None } else { pickup_s(app, policy, need, way.pickup).await }
+        let search = app.router.pickup_s(policy, need, (way.pickup, way.destination));
+        if way.pickup_at.is_some() { None } else { timeout(CARS_WITHIN, search).await.ok()? }
     };
     tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }
@@ -345,30 +348,30 @@ fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuot
     }
 }
 
-/// Returns the seats that apps show for a class.
+/// Refuses a ride that needs more seats than its class has.
+pub(crate) fn has_seats(app: &App, policy: &Policy, need: &Need) -> Result<(), Problem> {
+    match need.company {
+        Company::Goods => Ok(()),
+        Company::Alone | Company::Riders => {
+            ride::within_class("seats", need.seats, need.kind, seats_of(app, policy, need.kind))
+        }
+    }
+}
+
+/// Returns the seats of a class: what apps show, and the most that a rider can book.
 pub(crate) fn seats_of(app: &App, policy: &Policy, kind: VehicleType) -> u8 {
     let catalog = app.documents.current().vehicles();
     catalog.class(kind).and_then(|class| class.seats).unwrap_or(policy.seats)
 }
 
-/// Returns the driving time of the nearest free car to the pickup, in seconds. It counts from the
-/// middle of the car's cell, because several exact times would reveal the car's position.
-async fn pickup_s(app: &App, policy: &Policy, need: Need, from: Point) -> Option<u32> {
-    let mut cells = free(app, need, from, NEAREST_SOUGHT).await;
-    cells.dedup();
-    let places: Vec<Point> = cells.into_iter().map(center_of).collect();
-    let ms = app.eta.of(need.city).to_one(policy, &places, from).into_iter().min()?;
-    u32::try_from(ms.div_ceil(1_000)).ok()
-}
-
-/// Returns the cells of free cars around a point, of at most `max` cars.
-async fn free(app: &App, need: Need, center: Point, max: u16) -> Vec<CellIndex> {
+/// Returns the cells of free cars around a point.
+async fn free(app: &App, need: Need, center: Point) -> Vec<CellIndex> {
     let query = NearbyQuery {
         center,
         radius_m: CARS_RADIUS_M + CELL_M,
         need: Some(need),
         seek: Seek::Free,
-        max,
+        max: CARS_SOUGHT,
         fresh_ms: None,
         within_ms: 0,
         scope: app.documents.current().policy.load().cities().scope(need.city),
@@ -433,8 +436,7 @@ pub(crate) async fn cars(
 pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car> {
     let minute = app.clock.wall().0 / 60_000;
     let kinds = app.documents.current().classes(city).into_iter().map(|class| class.name);
-    let search =
-        kinds.clone().map(|kind| free(app, Need { city, ..Need::seat(kind) }, center, CARS_SOUGHT));
+    let search = kinds.clone().map(|kind| free(app, Need { city, ..Need::seat(kind) }, center));
     let found = join_all(search).await;
     let mut cars: Vec<(u32, Car)> = Vec::new();
     for (vehicle_type, found) in kinds.zip(found) {

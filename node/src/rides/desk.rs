@@ -92,7 +92,7 @@ const SEARCH_AGAIN_WITHIN_MS: u32 = 2_600;
 
 /// Begins the search for a driver again.
 ///
-/// For staff. A booking asks each driver only once. This replaces it with a booking that has asked none, and
+/// For staff. A booking does not ask drivers again who have declined. This replaces it with a booking that has asked none, and
 /// that searches for the policy's `desk_ttl_ms`. The old one has `replaced_by`. It must be searching, or have
 /// expired in the last minutes; after that, make a new booking.
 #[utoipa::path(

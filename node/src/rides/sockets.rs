@@ -71,7 +71,7 @@ impl Queue {
                     }
                     self.ended.push_back(*offer);
                 }
-                Push::Offer(_) | Push::Trip { .. } => {}
+                Push::Offer(_) | Push::Trip { .. } | Push::Advice(_) => {}
             }
             self.writing = written;
             return Some(push);

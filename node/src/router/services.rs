@@ -3,11 +3,14 @@
 
 use super::attached::Attached;
 use super::frames::Frames;
+use actors::policy::Policy;
 use actors::runtime::deps::Context;
 use actors::runtime::{NearbyQuery, NearbyResult, Runtime};
 use futures_util::future::BoxFuture;
 use proto::NodeId;
+use proto::Point;
 use proto::code::Refusal;
+use proto::record::rides::booking::Need;
 use proto::rpc::{ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, SosRequest};
 
 /// A part of the node that serves the requests `R`. A returned future may be dropped at any await,
@@ -21,6 +24,13 @@ pub trait Service<R>: Send + Sync + 'static {
 pub trait Actors: Service<ActorRequest> {
     /// Searches for drivers within a circle, at all owners of its cells.
     fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult>;
+    /// See [`Runtime::pickup_s`].
+    fn pickup_s<'a>(
+        &'a self,
+        policy: &'a Policy,
+        need: Need,
+        ride: (Point, Point),
+    ) -> BoxFuture<'a, Option<u32>>;
 }
 
 impl Service<ActorRequest> for Runtime {
@@ -36,6 +46,15 @@ impl Service<ActorRequest> for Runtime {
 impl Actors for Runtime {
     fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
         Box::pin(Self::nearby(self, wanted))
+    }
+
+    fn pickup_s<'a>(
+        &'a self,
+        policy: &'a Policy,
+        need: Need,
+        ride: (Point, Point),
+    ) -> BoxFuture<'a, Option<u32>> {
+        Box::pin(Self::pickup_s(self, policy, need, ride))
     }
 }
 

@@ -2,6 +2,7 @@
 //! three nodes as a cluster.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on should stop")]
 
+mod advice;
 mod apps;
 mod backup;
 mod bad_input;
@@ -31,6 +32,8 @@ mod prices;
 mod repeats;
 mod reports;
 mod search;
+mod seats;
+mod second_car;
 mod sms;
 mod sos;
 mod starting;

@@ -116,7 +116,7 @@ commands! {
         terms: Result<Terms, Code>,
     } => Key::Rider(*rider);
     /// Records the intent to offer, before a driver is held. Refused for a past attempt, and for a
-    /// driver who was offered the booking before.
+    /// driver who has its offer now. Only staff may offer to a driver who has declined.
     OfferStart {
         /// The offer; names booking, driver and attempt.
         offer: Offer,

@@ -6,7 +6,7 @@ mod responses;
 mod table;
 
 pub use responses::{
-    AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage, Followed,
+    Advice, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage, Followed,
     Followee, Following, Found, Happened, HoldResponse, LastPosition, Mark, Now, OfferNews,
     PaymentReply, Push, Session, SinkState, Statement, Turn,
 };
@@ -652,6 +652,16 @@ Actors(ActorRequest) {
         /// The most entries to return.
         max: u16,
     } -> Vec<WalletEntry>, |request| Route::Slot(request.rider.slot());
+
+    // Advice.
+    /// Pushes advice to a driver's phone. Returns false if they are not free, have not rested, or
+    /// have no socket.
+    AdviseDriver {
+        driver: DriverId,
+        advice: Advice,
+        /// As in [`Seek::Rested`].
+        rested_before: WallMs,
+    } -> bool, |request| Route::Slot(request.driver.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

@@ -106,6 +106,16 @@ pub enum Push {
         /// The new state.
         state: TripState,
     },
+    /// A better place to wait.
+    Advice(Advice),
+}
+
+/// Advice to an idle driver to wait where cars are lacking.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Advice {
+    pub place: Point,
+    /// Estimated driving time there, in seconds.
+    pub eta_s: u32,
 }
 
 /// The socket through which a driver is reached. The newest epoch wins.

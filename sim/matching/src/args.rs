@@ -32,6 +32,7 @@ Examples:
   The conditions of the published runs: every 5th request and car, no penalty within 3 minutes
     hansom compare ... --fleet $D/taxis_thesis.csv.gz --demand $D/requests_thesis.csv.gz \\
       --every 5 --seeds 3 --soft-s 180 --patience-s 3600 \\
+      --set booking_ttl_ms=3600000 --set pickup_within_ms=3600000 --set pickup_cap_ms=3600000 \\
       --set attempt_ms=60000 --set attempt_cap_pct=[1,3,100] --set ride_weight_pct=0
 
   Shared rides, if 30 % of the riders are willing, and if all are
@@ -85,7 +86,7 @@ impl Who {
 }
 
 /// Flags that the set of cities would ignore.
-const NOT_FOR_CITIES: [&str; 14] = [
+const NOT_FOR_CITIES: [&str; 15] = [
     "demand",
     "references",
     "cars",
@@ -95,6 +96,7 @@ const NOT_FOR_CITIES: [&str; 14] = [
     "ablations",
     "share_pct",
     "scheduled_pct",
+    "follow_pct",
     "surge",
     "riders_pct",
     "event_riders",
@@ -152,7 +154,8 @@ pub struct Args {
     /// Number of draws for tuning, different from those that are compared
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub tune_seeds: u64,
-    /// How long riders wait for a car to arrive, in seconds
+    /// How long riders wait for a car to arrive, in seconds. A later pickup counts as not served. Batch and nearest
+    /// know this limit; ours does only with --set pickup_within_ms
     #[arg(long, value_name = "S", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=36_000))]
     pub patience_s: u64,
     /// Count pickups later than this as late, in seconds; needed for the cost of the published runs
@@ -165,13 +168,6 @@ pub struct Args {
     /// repeated
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,
-    /// How often ours may replace a rider's car by a better one before the pickup
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub improve: u16,
-    /// How much sooner the better car must arrive, in seconds; a car nearer than this is not
-    /// replaced
-    #[arg(long, value_name = "S", default_value_t = 20)]
-    pub improve_gain_s: u32,
     /// Run only these; without `tuned`, there is no sweep over caps
     #[arg(long, value_name = "WHO,WHO", value_enum, value_delimiter = ',', default_values_t = Who::ALL)]
     pub only: Vec<Who>,
@@ -185,10 +181,14 @@ pub struct Args {
     /// Also run ours with so many percent of the riders booking for later, from minute 20 on
     #[arg(long, value_name = "PCT", value_parser = clap::value_parser!(u8).range(..=100))]
     pub scheduled_pct: Option<u8>,
+    /// Also run ours with advice to idle drivers, once for each share of the drivers who follow it, in
+    /// percent. In all other rows, idle cars stand still
+    #[arg(long, value_name = "PCT,PCT", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(..=100))]
+    pub follow_pct: Vec<u8>,
     /// Compare rules for surge instead of policies, each with the first: none, fixed=1.5, ratio
     /// (of bookings to free cars), feedback (the shipped rule), feedback-soon (counts half of the
     /// cars that come free within 2 minutes)
-    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct"])]
+    #[arg(long, value_name = "RULE,RULE", value_delimiter = ',', conflicts_with_all = ["only", "ablations", "share_pct", "scheduled_pct", "follow_pct"])]
     pub surge: Vec<Rule>,
     /// How strongly riders react to surge: by how many percent bookings fall if the price rises by
     /// one percent
@@ -213,7 +213,7 @@ pub struct Args {
 }
 
 impl Args {
-    /// Returns the shipped policy for these riders, with the values that were set.
+    /// Returns the shipped policy, with the values that were set.
     pub(crate) fn ours(&self) -> Result<Ours, BadSetting> {
         self.ours_with(&self.set)
     }
@@ -229,14 +229,7 @@ impl Args {
     }
 
     fn ours_with(&self, set: &[String]) -> Result<Ours, BadSetting> {
-        let patience_ms = u32::try_from(self.patience_s * 1_000).unwrap_or(u32::MAX);
-        let policy = Policy {
-            booking_ttl_ms: patience_ms,
-            pickup_within_ms: patience_ms,
-            pickup_cap_ms: patience_ms,
-            ..Policy::default()
-        };
-        let mut values = serde_json::to_value(policy).unwrap_or_default();
+        let mut values = serde_json::to_value(Policy::default()).unwrap_or_default();
         for setting in set {
             let bad = |problem: String| BadSetting { setting: setting.clone(), problem };
             let no_pair = || bad("is not NAME=JSON, as in soon_ms=0".into());
@@ -247,15 +240,18 @@ impl Args {
         }
         let all = set.join(" ");
         let bad = |problem: String| BadSetting { setting: all.clone(), problem };
-        let mut policy: Policy =
+        let policy: Policy =
             serde_json::from_value(values).map_err(|error| bad(error.to_string()))?;
-        if self.improve > 0 {
-            let gain_ms = self.improve_gain_s * 1_000;
-            policy.reassign_max = self.improve;
-            (policy.reassign_gain_ms, policy.reassign_left_ms) = (gain_ms, gain_ms);
-        }
         policy.check().map_err(|error| bad(error.to_string()))?;
-        Ok(Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 })
+        Ok(Ours {
+            policy,
+            boards: true,
+            roads: true,
+            surge: None,
+            share_pct: 0,
+            scheduled_pct: 0,
+            follow_pct: 0,
+        })
     }
 
     /// Returns whether a contender runs.
@@ -319,15 +315,15 @@ mod tests {
     #[test]
     fn what_is_set_is_over_the_defaults_and_checked() {
         let set = ours("--patience-s 60 --set soon_ms=0 --set attempt_cap_pct=[10,20,30]").unwrap();
-        let policy = Policy {
-            booking_ttl_ms: 60_000,
-            pickup_within_ms: 60_000,
-            pickup_cap_ms: 60_000,
-            soon_ms: 0,
-            attempt_cap_pct: [10, 20, 30],
-            ..Policy::default()
-        };
+        let policy = Policy { soon_ms: 0, attempt_cap_pct: [10, 20, 30], ..Policy::default() };
         assert_eq!(set.policy, policy);
+        let mut changes = set.changes().0;
+        changes.sort();
+        assert_eq!(
+            changes,
+            ["attempt_cap_pct=[10,20,30] (shipped: [100,100,100])", "soon_ms=0 (shipped: 5000)"]
+        );
+        assert_eq!(ours("--patience-s 60").unwrap().policy, Policy::default());
         let wrong = ["soon=1", "soon_ms", "soon_ms=x", "soon_ms=-1", "age_weight_pct=101"];
         for setting in wrong {
             let error = ours(&format!("--set {setting}")).unwrap_err().to_string();

@@ -106,6 +106,7 @@ pub fn run(
             took_us.push(clock.precise_us().saturating_sub(begun_us));
         }
     }
+    run.street.finish();
     took_us
 }
 

@@ -44,6 +44,8 @@ pub enum Role {
     Sharing,
     /// Ours with bookings for later.
     Scheduling,
+    /// Ours with drivers who follow its advice where to wait.
+    Advising,
     /// The shipped policy with a rule for surge.
     Surge,
 }
@@ -198,6 +200,7 @@ fn contenders(args: &Args, ours: &Ours, swept: &[(Contender, Score)]) -> Vec<(Ro
     }
     all.extend(args.share_pct.iter().map(|pct| (Role::Sharing, Contender::sharing(ours, *pct))));
     all.extend(args.scheduled_pct.map(|pct| (Role::Scheduling, Contender::scheduling(ours, pct))));
+    all.extend(args.follow_pct.iter().map(|pct| (Role::Advising, Contender::advising(ours, *pct))));
     let surging = args.surge().map(|surge| (Role::Surge, Contender::surging(ours, surge)));
     all.extend(surging);
     all
@@ -248,6 +251,7 @@ pub fn steps(args: &Args, ours: &Ours) -> u64 {
         + second_rows
         + ablations
         + args.share_pct.len()
+        + args.follow_pct.len()
         + args.scheduled_pct.iter().len()
         + args.surge().count();
     swept * args.tune_seeds + checked as u64 * args.seeds

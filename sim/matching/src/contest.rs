@@ -113,6 +113,12 @@ impl Contender {
         Self { name, ..Self::ours(&Ours { scheduled_pct, ..ours.clone() }) }
     }
 
+    /// Returns the shipped policy, with so many percent of the drivers following its advice.
+    pub fn advising(ours: &Ours, follow_pct: u8) -> Self {
+        let name = format!("ours, {follow_pct} % follow advice");
+        Self { name, ..Self::ours(&Ours { follow_pct, ..ours.clone() }) }
+    }
+
     /// Returns the shipped policy.
     pub fn ours(ours: &Ours) -> Self {
         Self { name: "ours".into(), family: FAMILIES[3], does: Does::Ours(Box::new(ours.clone())) }
@@ -149,10 +155,8 @@ impl Contender {
             of("nobody counted on", &|it| it.policy.soon_ms = 0),
             of("oldest first", &|it| it.policy.age_weight_pct = 100),
             of("age is nothing", &|it| it.policy.age_weight_pct = 0),
-            of("improving", &|it| {
-                it.policy.reassign_max = 2;
-                (it.policy.reassign_gain_ms, it.policy.reassign_left_ms) = (20_000, 20_000);
-            }),
+            of("no next rides", &|it| it.policy.next_within_ms = 0),
+            of("no change of driver", &|it| it.policy.reassign_max = 0),
             of("fairness 10 %", &|it| it.policy.fairness_pct = 10),
             of("straight lines", &|it| it.roads = false),
         ]
@@ -166,7 +170,8 @@ impl Contender {
         draws: Draws,
         clock: &dyn Clock,
     ) -> Score {
-        let mut street = Fleet::new(roads, requests, stands);
+        let mut street =
+            Fleet { patience_ms: terms.patience_ms, ..Fleet::new(roads, requests, stands) };
         let took_us = match &self.does {
             Does::Reference(policy) => {
                 baselines::run(&mut street, *policy, terms.patience_ms, draws, clock)

@@ -29,8 +29,12 @@ pub struct Car {
     leg: u32,
     /// Time with a rider aboard, in milliseconds. The driver earns by this time.
     pub earning_ms: u64,
-    /// Time on the way to riders without one aboard, in milliseconds.
+    /// Driving time without a rider aboard, in milliseconds.
     pub fetching_ms: u64,
+    /// When the car last became free, in milliseconds.
+    pub idle_since_ms: u64,
+    /// Whether the driver goes where they are advised to wait.
+    pub follows_advice: bool,
 }
 
 /// What happened to a rider.
@@ -42,7 +46,7 @@ pub struct Rider {
     pub pickup_ms: u64,
     /// Time of the arrival at the destination, in milliseconds.
     pub dropoff_ms: u64,
-    /// Whether the rider was picked up.
+    /// Whether the rider was picked up. After [`Fleet::finish`], only a pickup within their patience counts.
     pub served: bool,
     /// How often the car was replaced by another.
     pub swaps: u16,
@@ -90,6 +94,8 @@ pub struct Fleet<'a> {
     pub roads: &'a Matrix,
     /// The requests for rides.
     pub requests: &'a [Request],
+    /// How long riders wait for a car to arrive, in milliseconds.
+    pub patience_ms: u64,
     /// All cars.
     pub cars: Vec<Car>,
     /// What happened to each request.
@@ -105,17 +111,25 @@ pub struct Fleet<'a> {
 }
 
 impl<'a> Fleet<'a> {
-    /// Creates a run with all cars idle at their stands.
+    /// Creates a run with all cars idle at their stands, and with riders who wait for ever.
     pub fn new(roads: &'a Matrix, requests: &'a [Request], stands: &[u32]) -> Self {
         Self {
             roads,
             requests,
+            patience_ms: u64::MAX,
             cars: stands.iter().map(|at| Car { at: *at, ..Car::default() }).collect(),
             riders: vec![Rider::default(); requests.len()],
             deadhead_m: 0,
             driven_m: 0,
             surge: None,
             crowded_share: 0.0,
+        }
+    }
+
+    /// Ends a run. Riders who were picked up too late count as not served, although they have kept a car busy.
+    pub fn finish(&mut self) {
+        for (rider, request) in self.riders.iter_mut().zip(self.requests) {
+            rider.served &= rider.pickup_ms.saturating_sub(request.at_ms) <= self.patience_ms;
         }
     }
 
@@ -201,8 +215,21 @@ impl<'a> Fleet<'a> {
         self.drive_until(car, now_ms);
         let known = &mut self.cars[car];
         known.stops.clear();
+        known.idle_since_ms = known.ready_ms;
         (known.is_busy, known.leg) = (false, known.leg + 1);
         self.riders[rider].car = None;
+    }
+
+    /// Moves a free car along one road towards a junction. Returns when it is at the end of that road, or
+    /// `None` if it has arrived before.
+    pub fn reposition(&mut self, car: usize, goal: u32, now_ms: u64) -> Option<u64> {
+        let known = &mut self.cars[car];
+        let road = self.roads.next(known.at, goal)?;
+        (known.at, known.ready_ms) = (road.to, known.ready_ms.max(now_ms) + u64::from(road.ms));
+        known.fetching_ms += u64::from(road.ms);
+        self.driven_m += u64::from(road.metres);
+        self.deadhead_m += u64::from(road.metres);
+        Some(known.ready_ms)
     }
 
     /// Lets a car arrive. Returns `None` if its stops have changed since the arrival was planned.
@@ -212,6 +239,7 @@ impl<'a> Fleet<'a> {
         }
         let Some((rider, action)) = self.cars[car].stops.first().copied() else {
             self.cars[car].is_busy = false;
+            self.cars[car].idle_since_ms = at_ms;
             return Some(Reached::End);
         };
         self.drive_until(car, u64::MAX);

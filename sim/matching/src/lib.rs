@@ -144,6 +144,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
         left_out: city.left_out,
         seeds: args.seeds,
         patience_s: args.patience_s,
+        policy_changes: ours.changes(),
         command: std::env::args().collect::<Vec<_>>().join(" "),
         tables,
         references: references.unwrap_or_default(),

@@ -67,6 +67,8 @@ pub struct Score {
     pub scheduled_share: f64,
     /// Share of the riders who book for later and whose car is at most a minute late, 0 to 1.
     pub on_time_share: f64,
+    /// Share of the served riders whose driver follows advice, 0 to 1.
+    pub followers_share: f64,
     /// Share of the searches of the shipped policy in a crowded place, 0 to 1.
     pub crowded_share: f64,
     /// What surge did. `None` if the run has no rule for it.
@@ -109,6 +111,7 @@ impl Score {
             street.riders.iter().filter(|it| which(it)).count() as f64
         };
         let shared = count(&|it| it.by_ms.is_some()).max(1.0);
+        let follows = |car: usize| street.cars[car].follows_advice;
         let is_plain = |it: &Rider| !it.shares && !it.is_scheduled;
         let scheduled = count(&|it| it.is_scheduled).max(1.0);
         let on_time = served()
@@ -125,6 +128,7 @@ impl Score {
             private_share: count(&|it| it.served && is_plain(it)) / count(&is_plain).max(1.0),
             scheduled_share: count(&|it| it.served && it.is_scheduled) / scheduled,
             on_time_share: on_time.count() as f64 / scheduled,
+            followers_share: count(&|it| it.served && it.car.is_some_and(follows)) / n.max(1.0),
             served: n,
             share: n / all,
             wait_mean_s: sum_s / n.max(1.0),
@@ -175,6 +179,7 @@ impl Score {
             private_share: of(|it| it.private_share),
             scheduled_share: of(|it| it.scheduled_share),
             on_time_share: of(|it| it.on_time_share),
+            followers_share: of(|it| it.followers_share),
             crowded_share: of(|it| it.crowded_share),
             surge: Figures::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
         }

@@ -1,6 +1,7 @@
 //! Two nodes in one process, with the parts that a request between them needs.
 
 use super::{ForwardError, REQUEST_BYTES, RESPONSE_BYTES};
+use actors::policy::Policy;
 use actors::runtime::deps::{Context, Router as _};
 use actors::runtime::{NearbyQuery, NearbyResult};
 use futures_util::future::BoxFuture;
@@ -21,10 +22,11 @@ use proto::envelope::Subject;
 use proto::record::Ban;
 use proto::record::command::Command;
 use proto::record::positions::cell::Crowd;
+use proto::record::rides::booking::Need;
 use proto::rpc::{ActorRequest, Rpc as _, Submit};
 use proto::slot::SlotMap;
 use proto::units::Clock;
-use proto::{GroupId, NodeId, RiderId, Scope, WallMs};
+use proto::{GroupId, NodeId, Point, RiderId, Scope, WallMs};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -132,6 +134,10 @@ impl Service<ActorRequest> for Constant {
 }
 
 impl Actors for Constant {
+    fn pickup_s(&self, _: &Policy, _: Need, _: (Point, Point)) -> BoxFuture<'_, Option<u32>> {
+        Box::pin(async { None })
+    }
+
     fn nearby(&self, _: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
         Box::pin(async {
             let candidates = Vec::new();

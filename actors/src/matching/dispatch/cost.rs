@@ -14,6 +14,9 @@ const CROWD_PARTS: u64 = 3;
 /// quiet place are no crowd.
 const SERVED_BEFORE: u64 = 10;
 
+/// So many other bookings are no sign of a shortage. They may need another class of car.
+const FEW_OTHERS: u32 = 2;
+
 /// Returns the time until the driver would arrive, in milliseconds.
 pub fn arrival_ms(policy: &Policy, prospect: &Prospect) -> u64 {
     let Prospect { eta_ms, free_in_ms, .. } = *prospect;
@@ -48,13 +51,44 @@ pub struct BookingFactors {
     pub origin: Origin,
     /// True if the widest search found no free driver that could arrive in time.
     pub stranded: bool,
+    /// When the first free driver of the last search would arrive, in milliseconds. `None` if it found none.
+    pub nearest_free_ms: Option<u64>,
+}
+
+impl BookingFactors {
+    /// Returns true if the rider was promised a car, and still has none after the usual search time. No limit on
+    /// the pickup time applies then.
+    pub fn is_late(self) -> bool {
+        self.origin.late_after_ms.is_some_and(|after_ms| self.age_ms >= after_ms)
+    }
 }
 
 /// Returns true if the driver would be offered the booking as their next ride. Their current ride
-/// must end soon enough for the policy, and the booking must not replace another.
+/// must end soon enough, they must be much faster than any free driver, and the booking must not replace another.
 pub fn binds(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> bool {
-    let within = 1..=u64::from(policy.next_within_ms);
-    within.contains(&prospect.free_in_ms) && !factors.origin.is_replacement
+    let BookingFactors { nearest_free_ms, crowd, origin, .. } = factors;
+    (1..=u64::from(policy.next_within_ms)).contains(&prospect.free_in_ms)
+        && !origin.is_replacement
+        // In a busy place, the car will find a nearer rider than one who is many minutes away.
+        && (crowd.recent <= FEW_OTHERS || arrival_ms(policy, prospect) <= policy.crowded_cap_ms.into())
+        && is_worth_binding(policy, arrival_ms(policy, prospect), nearest_free_ms, crowd)
+}
+
+/// Returns true if a next ride with this time to the pickup gains enough against the nearest free driver.
+///
+/// In a shortage it never does, because a nearer rider often turns up before the car is free. The first sign of a
+/// shortage is that no car is free while several others wait. Binding drivers then would keep a crowd from showing, and cost
+/// two in a hundred riders their car in the Manhattan hour.
+fn is_worth_binding(
+    policy: &Policy,
+    arrival_ms: u64,
+    nearest_free_ms: Option<u64>,
+    crowd: Crowd,
+) -> bool {
+    let Some(free_ms) = nearest_free_ms else {
+        return crowd.waiting <= FEW_OTHERS || policy.crowded_pct == 0;
+    };
+    arrival_ms.saturating_add(policy.next_gain_ms.into()) <= free_ms && !is_crowded(policy, crowd)
 }
 
 /// Checks whether the driver may be offered to a booking, or counted on by it.
@@ -66,7 +100,11 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     if prospect.free_in_ms > 0 && !counted_on && !binds(policy, prospect, factors) {
         return Err(Filter::Busy);
     }
-    let cap_ms = cap_ms(policy, factors);
+    if factors.is_late() {
+        return Ok(());
+    }
+    let is_spare = prospect.free_in_ms == 0 && prospect.idle_ms >= policy.attempt_ms.into();
+    let cap_ms = if is_spare { reach_ms(policy, factors) } else { cap_ms(policy, factors) };
     let within_ms = within_ms(policy, age_ms);
     if prospect.eta_ms > cap_ms || arrival_ms(policy, prospect) > within_ms {
         return Err(Filter::PickupCap);
@@ -74,8 +112,17 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     Ok(())
 }
 
-/// Returns the maximum driving time to the pickup, in milliseconds.
+/// Returns the maximum driving time to the pickup for a car that other riders may want, in milliseconds.
 fn cap_ms(policy: &Policy, factors: BookingFactors) -> u64 {
+    let reach_ms = reach_ms(policy, factors);
+    match is_crowded(policy, factors.crowd) {
+        true => reach_ms.min(policy.crowded_cap_ms.into()),
+        false => reach_ms,
+    }
+}
+
+/// Returns the maximum driving time to the pickup for any car, in milliseconds.
+fn reach_ms(policy: &Policy, factors: BookingFactors) -> u64 {
     let pct = policy.attempt_cap_pct[usize::from(factors.attempt).clamp(1, ATTEMPTS) - 1];
     u64::from(policy.pickup_cap_ms) * u64::from(pct) / 100
 }
@@ -108,9 +155,12 @@ fn may_wait(policy: &Policy, prospect: &Prospect, age_ms: u32) -> bool {
 
 /// Returns the maximum distance of a driver from the end of their ride, in straight metres. Only
 /// for drivers within it is the remaining time worth estimating. 0 if the policy neither counts on
-/// drivers nor binds them.
-pub fn ending_m(policy: &Policy) -> u32 {
-    drives_m(policy, policy.soon_ms.max(policy.next_within_ms))
+/// drivers nor binds them. It is shorter if a near free driver or a crowd rules out next rides. `nearest_free_ms` is
+/// `None` if it is not known.
+pub fn ending_m(policy: &Policy, nearest_free_ms: Option<u64>, crowd: Crowd) -> u32 {
+    let free_ms = nearest_free_ms.unwrap_or(u64::MAX);
+    let may_bind = is_worth_binding(policy, policy.soon_margin_ms.into(), Some(free_ms), crowd);
+    drives_m(policy, policy.soon_ms.max(if may_bind { policy.next_within_ms } else { 0 }))
 }
 
 /// Returns how far a driver gets in a time, in straight metres. It is twice the distance at the
@@ -239,29 +289,72 @@ mod tests {
             ride_ms: 0,
             origin: Origin::default(),
             stranded: false,
+            nearest_free_ms: None,
         }
     }
 
     #[test]
-    fn by_default_the_cost_is_the_pickup_time_and_nobody_who_is_busy_fits() {
-        let policy = Policy { soon_ms: 0, ..Policy::default() };
+    fn the_short_cap_applies_only_in_a_crowd_and_only_to_cars_that_others_may_want() {
+        let policy = Policy::default();
+        let fits = |eta_ms, idle_ms, waiting| {
+            fits(&policy, &Prospect { idle_ms, ..prospect(eta_ms) }, factors(0, waiting)).is_ok()
+        };
+        assert!(fits(1_200_000, 0, 18) && !fits(1_200_001, 0, 18));
+        assert!(fits(300_000, 0, 19) && !fits(300_001, 19_999, 19));
+        assert!(fits(1_200_000, 20_000, 19) && !fits(1_200_001, 20_000, 19));
+    }
+
+    #[test]
+    fn a_late_booking_takes_a_car_at_any_distance() {
+        let policy = Policy { pickup_within_ms: 900_000, ..Policy::default() };
+        let origin = Origin { late_after_ms: Some(60_000), ..Origin::default() };
+        let fits = |age_ms| {
+            fits(&policy, &prospect(7_200_000), BookingFactors { origin, ..factors(age_ms, 50) })
+        };
+        assert_eq!([fits(59_999), fits(60_000)], [Err(Filter::PickupCap), Ok(())]);
+    }
+
+    #[test]
+    fn a_next_ride_must_gain_two_minutes_and_is_not_offered_in_a_crowd() {
+        let policy = Policy::default();
+        let ending = Prospect { free_in_ms: 13_000, ..prospect(0) };
+        let binds = |nearest_free_ms, waiting| {
+            binds(&policy, &ending, BookingFactors { nearest_free_ms, ..factors(0, waiting) })
+        };
+        assert!(binds(None, 2) && binds(Some(163_000), 18));
+        assert!(!binds(Some(162_999), 0) && !binds(Some(163_000), 19) && !binds(None, 3));
+        let far = Prospect { eta_ms: 600_000, ..ending };
+        let quiet = BookingFactors { crowd: Crowd::default(), ..factors(0, 0) };
+        assert!(super::binds(&policy, &far, quiet) && !super::binds(&policy, &far, factors(0, 0)));
+        assert_eq!(
+            [149_999, 150_000].map(|ms| ending_m(&policy, Some(ms), Crowd::default())),
+            [46, 1_107]
+        );
+    }
+
+    #[test]
+    fn the_cost_is_the_pickup_time_and_busy_drivers_can_be_ruled_out() {
+        let policy = Policy { soon_ms: 0, next_within_ms: 0, ..Policy::default() };
         assert_eq!(cost_ms(&policy, &prospect(90_000)), 90_000);
-        assert_eq!(fits(&policy, &prospect(300_000), factors(u32::MAX, 9)), Ok(()));
-        assert_eq!(fits(&policy, &prospect(300_001), factors(0, 0)), Err(Filter::PickupCap));
         let busy = Prospect { free_in_ms: 1, ..prospect(0) };
         assert_eq!(fits(&policy, &busy, factors(0, 0)), Err(Filter::Busy));
-        assert_eq!(ending_m(&policy), 0);
+        assert_eq!(ending_m(&policy, None, Crowd::default()), 0);
     }
 
     #[test]
     fn one_whose_trip_ends_soon_costs_the_time_until_then_and_what_it_may_be_late_by() {
-        let policy = Policy { soon_ms: 30_000, soon_margin_ms: 5_000, ..Policy::default() };
+        let policy = Policy {
+            soon_ms: 30_000,
+            soon_margin_ms: 5_000,
+            next_within_ms: 0,
+            ..Policy::default()
+        };
         let soon = |free_in_ms| Prospect { free_in_ms, ..prospect(40_000) };
         assert_eq!(cost_ms(&policy, &soon(30_000)), 75_000);
         assert_eq!(fits(&policy, &soon(30_000), factors(0, 0)), Ok(()));
         assert_eq!(fits(&policy, &soon(30_001), factors(0, 0)), Err(Filter::Busy));
         // 6 m/s with 30 % of detour are 138 m in half a minute. The search doubles that.
-        assert_eq!(ending_m(&policy), 276);
+        assert_eq!(ending_m(&policy, None, Crowd::default()), 276);
     }
 
     #[test]
@@ -273,7 +366,7 @@ mod tests {
         let origin = Origin { is_replacement: true, ..Origin::default() };
         let replacement = BookingFactors { origin, ..factors(0, 0) };
         assert_eq!(fits(&policy, &next(60_000), replacement), Err(Filter::Busy));
-        assert_eq!(ending_m(&policy), 553);
+        assert_eq!(ending_m(&policy, None, Crowd::default()), 553);
     }
 
     #[test]
@@ -377,7 +470,7 @@ mod tests {
 
     #[test]
     fn an_early_attempt_has_a_lower_cap() {
-        let policy = Policy { attempt_cap_pct: [40, 100, 100], ..Policy::default() };
+        let policy = Policy { attempt_cap_pct: [10, 25, 25], ..Policy::default() };
         let fits = |eta_ms, attempt| {
             fits(&policy, &prospect(eta_ms), BookingFactors { attempt, ..factors(0, 0) })
         };

@@ -1,5 +1,6 @@
 //! Events and effects of a dispatch.
 
+use super::AskedDrivers;
 use crate::matching::insertion::Fit;
 use proto::record::Offer;
 use proto::record::command::OfferFate;
@@ -102,10 +103,8 @@ pub struct Start {
     pub ride_ms: u64,
     /// The last attempt. 0 before the first.
     pub attempt: u16,
-    /// Number of offers made so far.
-    pub offers_made: usize,
-    /// Drivers that get no further offer: they had one, or cancelled the trip.
-    pub passed_over: BTreeSet<DriverId>,
+    /// The drivers who had an offer, or have cancelled the trip.
+    pub asked: AskedDrivers,
     /// Offers that were pending when the last actor stopped.
     pub pending: Vec<Offer>,
     pub origin: Origin,
@@ -118,6 +117,8 @@ pub struct Origin {
     pub is_replacement: bool,
     /// It was booked for later. So it has the priority of a stranded booking.
     pub is_scheduled: bool,
+    /// The age from which the booking takes a car at any distance, in milliseconds. `None` if it never does.
+    pub late_after_ms: Option<u32>,
 }
 
 /// An event for a dispatch.
@@ -157,7 +158,7 @@ pub enum Effect {
     /// Search the cells within a radius, and post on their boards. Response: `Found` or
     /// `Deferred`.
     Search {
-        /// In metres.
+        /// In metres. Boards beyond [`WIDEST_M`](super::WIDEST_M) get no post.
         radius_m: u32,
     },
     /// Claim a driver. Response: `Claimed` or `Taken`.
@@ -189,6 +190,12 @@ pub enum Effect {
         within_ms: u64,
         /// Drivers that were requested before, without success.
         but_not: BTreeSet<DriverId>,
+    },
+    /// [Advise](crate::matching::advice) an idle driver to wait in the area of the pickup. It has no
+    /// response.
+    Advise {
+        /// The booking's own first choice.
+        chosen: Option<DriverId>,
     },
     /// Record that the search ended without a driver. Response: `Settled`.
     Expire,

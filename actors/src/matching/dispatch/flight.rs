@@ -91,9 +91,9 @@ impl Flight {
         }
     }
 
-    /// Removes an ended offer. Returns false if it was not pending.
-    pub(super) fn end(&mut self, offer: OfferId) -> bool {
-        self.out.remove(&offer).is_some()
+    /// Removes an ended offer, and returns its driver. `None` if it was not pending.
+    pub(super) fn end(&mut self, offer: OfferId) -> Option<DriverId> {
+        self.out.remove(&offer).map(|out| out.driver)
     }
 
     /// Returns true if this offer is pending.

@@ -5,6 +5,7 @@ use super::{
     CANDIDATES_MAX, Dispatch, Doing, Effect, Findings, OFFER_GRACE_MS, Prospect, REBID_MAX_MS,
     REBID_MS, Ranked, cost,
 };
+use crate::matching::advice;
 use crate::policy::Policy;
 use proto::record::Offer;
 use proto::record::command::OfferFate;
@@ -16,9 +17,7 @@ use std::cmp::Reverse;
 
 impl Dispatch {
     pub(super) fn found(&mut self, now: MonoMs, mut findings: Findings, out: &mut Vec<Effect>) {
-        if self.doing != Doing::Searching {
-            return;
-        }
+        let Doing::Searching { radius_m } = self.doing else { return };
         self.doing = Doing::Nothing;
         self.found_at = now;
         self.rounds_lost = 0;
@@ -27,30 +26,13 @@ impl Dispatch {
         self.crowd = findings.crowd;
         self.queued = findings.queued;
         self.counted_on = None;
-        let mut fitting = Vec::new();
-        let mut unfit = Vec::with_capacity(findings.candidates.len());
-        for prospect in &findings.candidates {
-            match self.appraise(now, prospect) {
-                Ok(fit) => fitting.push((fit, prospect.idle_ms)),
-                Err(filter) => {
-                    let Candidate { driver, distance_m, .. } = prospect.candidate;
-                    unfit.push(Dropped { driver, filter, distance_m });
-                }
-            }
-        }
-        if !self.queued {
-            // Drivers who stand at one place cost the same. The longest waiting one comes first.
-            fitting.sort_by_key(|(fit, idle_ms)| (fit.cost_ms, Reverse(*idle_ms), fit.driver));
-        }
-        let mut ranked: Vec<Ranked> = fitting.into_iter().map(|(fit, _)| fit).collect();
-        ranked.dedup_by_key(|candidate| candidate.driver);
-        for (place, candidate) in (1..).zip(&mut ranked) {
-            candidate.rank = place;
-        }
+        self.nearest_free_ms = self.nearest_free_ms(now, &findings.candidates);
+        self.exhausted = self.nearest_free_ms.is_none() && self.steps.is_widest();
+        let (ranked, unfit) = self.rank(now, &findings.candidates);
         let nobody_free = !self.queued && ranked.iter().all(|candidate| candidate.soon);
         self.stranded = nobody_free && self.steps.is_widest();
         self.steps.found(findings.candidates.len());
-        let search = (self.steps.now().number, self.radius_m(), self.age_ms(now));
+        let search = (self.steps.now().number, radius_m, self.age_ms(now));
         self.trace.searched(search, &mut findings, &ranked, unfit);
         self.candidates = ranked;
         self.found_some = !self.candidates.is_empty();
@@ -62,7 +44,8 @@ impl Dispatch {
         // still be accepted. With a wider radius, a free driver may also arrive before a trip here
         // ends.
         let soon = self.candidates.first().is_some_and(|best| best.soon);
-        if (soon || self.has_few()) && self.flight.nothing_out() && self.steps.widen(now) {
+        let widens = (soon || self.has_few()) && self.flight.nothing_out() && self.steps.widen(now);
+        if widens || self.needs_far_search() {
             self.candidates.clear();
             self.found_some = false;
             self.next_search_at = now;
@@ -74,23 +57,79 @@ impl Dispatch {
         self.next_search_at = self.rebid_at(now, REBID_MS);
     }
 
+    /// Returns true if the booking would repeat an offer before it has looked for new drivers far away.
+    fn needs_far_search(&self) -> bool {
+        self.exhausted
+            && self.far_search_age_ms.is_none()
+            && !cost::is_crowded(&self.policy, self.crowd)
+            && self.candidates.first().is_some_and(|best| self.asked.offers_to(best.driver) > 0)
+    }
+
+    /// Returns when the first free driver who has not been asked would arrive, in milliseconds.
+    fn nearest_free_ms(&self, now: MonoMs, prospects: &[Prospect]) -> Option<u64> {
+        let is_new = |it: &&Prospect| self.asked.offers_to(it.candidate.driver) == 0;
+        let free = prospects.iter().filter(|it| it.free_in_ms == 0).filter(is_new);
+        free.filter(|it| self.appraise(now, it).is_ok()).map(|it| it.eta_ms).min()
+    }
+
+    /// Returns the drivers who may get an offer, the best first, and the others with their reasons. A driver who has
+    /// missed an offer comes after all who have had none.
+    fn rank(&self, now: MonoMs, prospects: &[Prospect]) -> (Vec<Ranked>, Vec<Dropped>) {
+        let mut fitting = Vec::new();
+        let mut unfit = Vec::with_capacity(prospects.len());
+        for prospect in prospects {
+            match self.appraise(now, prospect) {
+                Ok(fit) => fitting.push((fit, prospect.idle_ms)),
+                Err(filter) => {
+                    let Candidate { driver, distance_m, .. } = prospect.candidate;
+                    unfit.push(Dropped { driver, filter, distance_m });
+                }
+            }
+        }
+        if !self.queued {
+            // Drivers who stand at one place cost the same. The longest waiting one comes first.
+            fitting.sort_by_key(|(fit, idle_ms)| {
+                (self.asked.offers_to(fit.driver), fit.cost_ms, Reverse(*idle_ms), fit.driver)
+            });
+        }
+        let mut ranked: Vec<Ranked> = fitting.into_iter().map(|(fit, _)| fit).collect();
+        ranked.dedup_by_key(|candidate| candidate.driver);
+        for (place, candidate) in (1..).zip(&mut ranked) {
+            candidate.rank = place;
+        }
+        (ranked, unfit)
+    }
+
     /// Returns true if the last search found fewer free drivers than the booking wants to choose
     /// from. In a queue zone, only the next driver counts.
+    ///
+    /// A driver across a river can be near in a straight line, and far by road. A wider circle may have a better one,
+    /// so they do not count. Nor does one who has missed an offer.
     fn has_few(&self) -> bool {
-        let free = self.candidates.iter().filter(|candidate| !candidate.soon).count();
+        let is_near = |it: &Ranked| it.eta_s <= self.policy.crowded_cap_ms.div_ceil(1_000);
+        let is_good = |it: &Ranked| !it.soon && is_near(it) && self.asked.offers_to(it.driver) == 0;
+        let free = self.candidates.iter().filter(|it| self.queued || is_good(it)).count();
         let wanted = if self.queued { 1 } else { self.policy.search_drivers };
         free < usize::from(wanted)
     }
 
     /// Delays the search. The booking still claims drivers that the boards wake it for.
     pub(super) fn deferred(&mut self, now: MonoMs) {
-        if self.doing == Doing::Searching {
+        if matches!(self.doing, Doing::Searching { .. }) {
             self.doing = Doing::Nothing;
             // The first retry comes before the booking's post on the boards expires.
             let pause_ms = if self.was_deferred { REBID_MAX_MS } else { REBID_MS };
             self.was_deferred = true;
             self.next_search_at = now.plus_ms(pause_ms);
         }
+    }
+
+    /// Decides once whether to call an idle car: at the first choice, or if the widest circle has none.
+    pub(super) fn decide_advice(&mut self) -> Option<Effect> {
+        let first = self.candidates.first();
+        let decides = (first.is_some() || self.stranded) && std::mem::take(&mut self.may_advise);
+        (decides && !self.queued && advice::is_due(&self.policy, first.map(|it| it.eta_s)))
+            .then(|| Effect::Advise { chosen: first.map(|it| it.driver) })
     }
 
     /// Requests that another booking yield its driver, if no free driver can come.
@@ -117,7 +156,7 @@ impl Dispatch {
     /// Returns a driver with their cost, or the reason why they may not be offered this booking.
     fn appraise(&self, now: MonoMs, prospect: &Prospect) -> Result<Ranked, Filter> {
         let Candidate { driver, distance_m, version, .. } = prospect.candidate;
-        if self.passed_over.contains(&driver) {
+        if !self.asked.may_ask(now, driver) {
             return Err(Filter::OfferedBefore);
         }
         if self.silent.contains(&driver) {
@@ -180,6 +219,9 @@ impl Dispatch {
         if fate == Fate::Silent {
             self.silent.insert(driver);
         }
+        // A driver who rests after many missed offers looks free in each search, and must not hide the far ones.
+        self.exhausted |=
+            fate == Fate::Busy(None) && self.candidates.is_empty() && self.steps.is_widest();
         self.rounds_lost += 1;
         if self.rounds_lost == self.rounds_max() {
             self.candidates.clear();
@@ -228,8 +270,6 @@ impl Dispatch {
         if self.flight.is_out(offer.id) {
             return;
         }
-        self.offers_made += 1;
-        self.passed_over.insert(offer.driver);
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
         self.trace.offered(offer.driver, offer.id);
         self.await_response(now, offer);
@@ -249,11 +289,11 @@ impl Dispatch {
                 self.flight.wait_until(offer, now.plus_ms(wait_ms));
             }
             Some(HoldResponse::Busy | HoldResponse::Gone) => {
-                self.end_offer(offer, OfferFate::NotHeld, out);
+                self.end_offer(now, offer, OfferFate::NotHeld, out);
             }
             // The hold timed out. If the driver has the offer all the same, their own timer frees
             // them.
-            None => self.end_offer(offer, OfferFate::Expired, out),
+            None => self.end_offer(now, offer, OfferFate::Expired, out),
         }
     }
 

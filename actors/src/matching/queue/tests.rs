@@ -80,6 +80,7 @@ fn availability(n: usize, status: DriverStatus, version: u64) -> DriverAvailabil
         rating_gap: 0,
         idle_since,
         next_stop,
+        advised_at: None,
         boxes_free: 0,
         itinerary: None,
     }

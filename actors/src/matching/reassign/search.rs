@@ -8,7 +8,7 @@
 //! It releases the new driver only after the booking has decided to keep the old one. Until then,
 //! an accept that is under way may still succeed.
 
-use super::{better, instead, look_in_ms};
+use super::{better, instead, look_in_ms, window_ms};
 use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, Ranked, cost};
 use crate::policy::Policy;
 use proto::record::Offer;
@@ -24,12 +24,16 @@ pub struct Start {
     pub changes: u16,
     /// The last attempt of the booking.
     pub attempt: u16,
-    /// Drivers that get no further offer: they had one, or cancelled the trip.
+    /// Drivers that get no further offer: they have declined one, or have had the trip.
     pub passed_over: BTreeSet<DriverId>,
     /// The offer that was pending when the last actor stopped.
     pub pending: Option<Offer>,
     /// True if the search begins with a request to yield the driver.
     pub yields: bool,
+    /// Time since the offer to the assigned driver, in milliseconds.
+    pub driven_ms: u64,
+    /// True if that driver [is never replaced](super::is_protected).
+    pub is_protected: bool,
 }
 
 /// The result of a check.
@@ -109,6 +113,8 @@ pub struct ReassignSearch {
     changes: u16,
     attempt: u16,
     passed_over: BTreeSet<DriverId>,
+    /// From then on, no other driver is asked.
+    deadline: MonoMs,
     doing: Doing,
 }
 
@@ -116,9 +122,12 @@ impl ReassignSearch {
     /// Starts the search for a booking that has just got its driver, or from the state in its
     /// record.
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
-        let Start { changes, attempt, passed_over, pending, yields } = start;
+        let Start { changes, attempt, passed_over, pending, yields, driven_ms, is_protected } =
+            start;
+        let deadline = now.plus_ms(if is_protected { 0 } else { window_ms(&policy, driven_ms) });
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
-        let mut watch = Self { policy, changes, attempt, passed_over, doing: Doing::Done };
+        let mut watch =
+            Self { policy, changes, attempt, passed_over, deadline, doing: Doing::Done };
         match pending {
             Some(offer) => watch.request(now, offer, out),
             None if yields => watch.look(yields, out),
@@ -198,6 +207,9 @@ impl ReassignSearch {
         seen: Option<CheckResult>,
         out: &mut Vec<Effect>,
     ) {
+        if now >= self.deadline {
+            return self.finish(out);
+        }
         let Some(CheckResult { left_ms, within_ms, mut near }) = seen else {
             return self.rest(now, out);
         };
@@ -257,6 +269,9 @@ impl ReassignSearch {
     }
 
     fn rest_until(&mut self, until: MonoMs, out: &mut Vec<Effect>) {
+        if until >= self.deadline {
+            return self.finish(out);
+        }
         self.doing = Doing::Rests(until);
         out.push(Effect::WakeAt(until));
     }

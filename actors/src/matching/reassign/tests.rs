@@ -32,7 +32,11 @@ fn prospect(driver: u64, eta_ms: u64, free_in_ms: u64) -> Prospect {
 }
 
 fn twice() -> Policy {
-    Policy { reassign_max: 2, ..Policy::default() }
+    Policy { reassign_max: 2, reassign_gain_ms: 45_000, ..Policy::default() }
+}
+
+fn never() -> Policy {
+    Policy { reassign_max: 0, ..twice() }
 }
 
 #[test]
@@ -44,7 +48,7 @@ fn a_change_must_gain_enough_and_only_the_free_count() {
     assert_eq!(chosen(&twice(), 120_000, 0), Some(3));
     assert_eq!(chosen(&twice(), 119_999, 0), None);
     assert_eq!(chosen(&twice(), 120_000, 2), None, "two changes are the limit");
-    assert_eq!(chosen(&Policy::default(), 120_000, 0), None, "changes are off");
+    assert_eq!(chosen(&never(), 120_000, 0), None, "changes are off");
 }
 
 #[test]
@@ -158,7 +162,7 @@ fn a_driver_who_is_nearly_there_ends_the_watch_and_one_unseen_does_not() {
 }
 
 fn yielding() -> Policy {
-    Policy { yield_ms: 60_000, ..Policy::default() }
+    Policy { yield_ms: 60_000, ..never() }
 }
 
 #[test]
@@ -173,7 +177,7 @@ fn a_driver_is_yielded_if_another_comes_not_much_later_and_in_time() {
     assert_eq!(chosen(&yielding(), 150_000, 169_999, 0), None, "later than the rider waits");
     assert_eq!(chosen(&yielding(), 110_000, u64::MAX, 1), None, "it may yield only once");
     assert_eq!(chosen(&twice(), 200_000, u64::MAX, 0), Some(2), "no later than the own driver");
-    assert_eq!(chosen(&Policy::default(), 200_000, u64::MAX, 0), None, "yielding is off");
+    assert_eq!(chosen(&never(), 200_000, u64::MAX, 0), None, "yielding is off");
     let next_door = [prospect(1, 1, 0)];
     let left = (20_000, u64::MAX, 0);
     assert_eq!(instead(&yielding(), left, &next_door), None, "the driver is nearly there");
@@ -213,4 +217,21 @@ fn a_booking_with_a_yield_request_looks_once() {
     assert_eq!(run.after(1, Event::Yield), [], "a check is under way");
     let out = run.after(1, seen(200_000, vec![prospect(7, 200_001, 0)]));
     assert!(matches!(out[..], [Effect::WakeAt(_)]), "{out:?}");
+}
+
+#[test]
+fn a_driver_keeps_the_ride_after_two_minutes_or_if_staff_chose_them() {
+    let claims = |driven_ms, is_protected| {
+        let mut out = Vec::new();
+        let start = Start { driven_ms, is_protected, ..Start::default() };
+        let mut search = ReassignSearch::begin(MonoMs(0), Policy::default(), start, &mut out);
+        let near = vec![prospect(1, 0, 0)];
+        let seen = CheckResult { left_ms: 600_000, within_ms: u64::MAX, near };
+        search.step(MonoMs(30_000), Event::Tick, &mut out);
+        search.step(MonoMs(30_000), Event::Looked(Some(seen)), &mut out);
+        out.iter().any(|effect| matches!(effect, Effect::Claim(_)))
+    };
+    // The first check comes after 30 s, and the other driver has 15 s to accept.
+    assert!(claims(74_999, false) && !claims(75_000, false));
+    assert!(!claims(0, true));
 }

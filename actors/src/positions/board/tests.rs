@@ -38,6 +38,7 @@ fn availability() -> DriverAvailability {
         rating_gap: 0,
         idle_since: WallMs(0),
         next_stop: None,
+        advised_at: None,
         boxes_free: 0,
         itinerary: None,
     }

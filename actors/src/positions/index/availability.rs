@@ -156,8 +156,10 @@ impl Supply {
             self.left.put(driver, (area.cell, kind), now);
         }
         entry.request_at = request_at;
+        let seconds = |at: WallMs| u32::try_from(at.0 / 1_000).unwrap_or(u32::MAX);
+        self.rests_since_s[slot as usize] = seconds(availability.rests_since());
         let idle_since_s = &mut self.idle_since_s[slot as usize];
-        *idle_since_s = u32::try_from(idle_since.0 / 1_000).unwrap_or(u32::MAX);
+        *idle_since_s = seconds(idle_since);
         match next_stop.filter(|_| status == DriverStatus::Accepted) {
             Some(stop) => self.stops.insert(slot, stop),
             None => self.stops.remove(&slot),

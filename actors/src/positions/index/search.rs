@@ -5,7 +5,7 @@
 
 use super::availability::at_second;
 use super::{Entry, IndexedAvailability, SEARCH_LOAD, Supply};
-use crate::geo::{Flat, SEARCH_RADIUS_MAX_M, distance_within};
+use crate::geo::{Flat, distance_within};
 use crate::positions::{spare_of, unmet};
 use h3o::CellIndex;
 use proto::record::VehicleType;
@@ -21,7 +21,7 @@ use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 pub struct Query {
     /// Centre of the circle. It need not lie in this ring key.
     pub center: Point,
-    /// Radius in metres, inclusive. At most [`SEARCH_RADIUS_MAX_M`].
+    /// Radius in metres, inclusive. Beyond 25 km, a driver close to the rim may be missed.
     pub radius_m: u32,
     /// The requirements of the booking. `None` finds all drivers.
     pub need: Option<Need>,
@@ -72,11 +72,10 @@ impl Supply {
     pub fn find(&mut self, query: &Query, now: MonoMs, tell: bool) -> Hits {
         self.counts.searches += 1;
         let max = usize::from(query.max);
-        let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
+        let radius_m = query.radius_m;
         if max == 0 {
             return Hits::default();
         }
-        let query = &Query { radius_m, ..*query };
         let flat = Flat::around(query.center);
         let mut order: Vec<(u32, CellIndex, usize)> = self
             .buckets
@@ -115,6 +114,11 @@ impl Supply {
                     && let Some(NextStop::Dropoff { .. }) = self.stops.get(slot)
                 {
                     continue; // a rider is aboard
+                }
+                if let Seek::Rested(before) = query.seek
+                    && at_second(self.rests_since_s[*slot as usize]) >= before
+                {
+                    continue;
                 }
                 let filter = match entry.candidate(query, &self.kinds, &flat, now) {
                     Ok(candidate) => {
@@ -206,7 +210,7 @@ impl Entry {
         let version = version.into();
         let Self { driver, point, at, seen, .. } = *self;
         let sought = match query.seek {
-            Seek::Free => status == DriverStatus::Free,
+            Seek::Free | Seek::Rested(_) => status == DriverStatus::Free,
             Seek::Fetching => status == DriverStatus::Accepted,
             Seek::All => true,
         };
@@ -238,6 +242,7 @@ impl Entry {
                 idle_since,
                 next_stop,
                 itinerary: None,
+                advised_at: None,
             };
             unmet(&availability, &need).map_or(Ok(()), Err)?;
             spare = spare_of(&availability, &need);

@@ -52,6 +52,7 @@ fn availability(id: u64, status: DriverStatus, version: u64) -> DriverAvailabili
         rating_gap: 0,
         idle_since: IDLE_SINCE,
         next_stop: None,
+        advised_at: None,
         boxes_free: 0,
         itinerary: None,
     }

@@ -58,7 +58,7 @@ pub(super) fn won(booking: &mut Booking, number: u16) {
         if Some(place) == winner {
             (row.status, row.error, row.ended_at) = (AttemptStatus::Assigned, None, None);
         } else {
-            end(row, AttemptStatus::Expired, Some(AttemptError::NobodyAccepted));
+            end(row, AttemptStatus::Expired, Some(unserved(row)));
         }
     }
 }
@@ -127,9 +127,11 @@ fn end(row: &mut Attempt, status: AttemptStatus, error: Option<AttemptError>) {
     }
 }
 
+/// Returns why an attempt that is still open would end without a driver.
 const fn unserved(row: &Attempt) -> AttemptError {
-    match row.candidates_found {
-        0 => AttemptError::NobodyFound,
-        _ => AttemptError::NobodyAccepted,
+    if matches!(row.status, AttemptStatus::OffersSent) {
+        AttemptError::NobodyAccepted
+    } else {
+        AttemptError::NobodyFound
     }
 }

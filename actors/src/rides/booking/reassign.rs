@@ -10,10 +10,10 @@
 //! ```
 
 use proto::record::events::event::EventKind;
-use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
+use proto::record::rides::booking::{Booking, BookingState, Offer, OfferState};
 use proto::record::rides::itinerary::Company;
 use proto::record::{Trip, TripState};
-use proto::{Code, OfferId, TripId, WallMs};
+use proto::{Code, DriverId, OfferId, TripId, WallMs};
 
 /// Limits on the changes of a booking's driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Limits {
 }
 
 /// Records the intent to change the driver. Refused if the ride is not private, the driver has arrived, another
-/// offer is pending, this driver had an offer before, or a limit is reached.
+/// offer is pending, this driver is [`passed_over`], or a limit is reached.
 pub fn reassign(
     booking: &mut Booking,
     trip: Option<&Trip>,
@@ -45,9 +45,9 @@ pub fn reassign(
     let is_private = on_the_way.is_some_and(|trip| trip.spec.company == Company::Alone);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
     let has_pending = booking.offers.iter().any(|(_, state)| is_pending(*state));
-    let requested = booking.offers.iter().any(|(known, _)| known.driver == offer.driver)
-        || booking.passed_over.contains(&offer.driver);
-    let full = changes(booking) >= limits.max.into() || booking.offers.len() >= OFFERS_MAX;
+    let requested = booking.offers.iter().any(|(known, _)| known.id == offer.id)
+        || passed_over(booking).any(|driver| driver == offer.driver);
+    let full = changes(booking) >= limits.max.into();
     if !is_private
         || !rested
         || has_pending
@@ -57,11 +57,17 @@ pub fn reassign(
     {
         return Err(Code::OfferExpired);
     }
-    booking.attempt = offer.attempt;
-    booking.offers.push((offer.clone(), OfferState::Pending));
+    super::add_offer(booking, offer)?;
     let Offer { id, driver, attempt, .. } = *offer;
     events.push(EventKind::OfferMade { offer: id, driver, attempt, radius_m: 0, candidates: 0 });
     Ok(())
+}
+
+/// Returns the drivers who cannot become the better driver. One who has only missed an offer still can.
+pub fn passed_over(booking: &Booking) -> impl Iterator<Item = DriverId> {
+    let was_missed = |state| matches!(state, OfferState::Expired | OfferState::Cancelled);
+    let others = booking.offers.iter().filter(move |(_, state)| !was_missed(*state));
+    others.map(|(offer, _)| offer.driver).chain(booking.passed_over.iter().copied())
 }
 
 /// Returns the number of driver changes.

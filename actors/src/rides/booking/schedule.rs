@@ -84,8 +84,20 @@ pub fn policy(usual: &Policy, lead_ms: u64) -> Policy {
         booking_ttl_ms: time_ms,
         pickup_within_ms: time_ms,
         pickup_cap_ms: time_ms,
+        crowded_cap_ms: time_ms,
         ..usual.clone()
     }
+}
+
+/// Returns the age from which a booking takes a car at any distance, in milliseconds. That is for riders who were
+/// promised a car: by a dispatcher, or by the confirmation of a ride for later. `None` for all others.
+pub fn late_after_ms(usual: &Policy, booking: &Booking) -> Option<u32> {
+    if booking.is_by_dispatcher() {
+        return Some(usual.booking_ttl_ms);
+    }
+    // A search that begins after the time of the pickup lasts only for the usual time.
+    let is_overdue = booking.pickup_at().is_some_and(|at| at <= booking.opened_at);
+    is_booked_ahead(booking).then_some(if is_overdue { 0 } else { usual.booking_ttl_ms })
 }
 
 /// Returns the policy with which a booking searches. One that opens after the time of its pickup, such

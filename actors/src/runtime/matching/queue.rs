@@ -5,7 +5,7 @@
 mod scan;
 mod turn;
 
-pub(crate) use turn::{keep_order, more_than_wait};
+pub(crate) use turn::{keep_order, likely_turn, more_than_wait};
 
 use self::turn::TURN_MS;
 use crate::matching::queue::tracker::{DriverRecord, QueueTracker, Rules, STEPS_MAX, SeenDriver};

@@ -4,6 +4,7 @@
 pub(crate) mod ending_rides;
 mod sharing;
 
+use crate::geo::SEARCH_RADIUS_MAX_M;
 use crate::matching::dispatch::Prospect;
 use crate::matching::hedge::Hedge;
 use crate::policy::Policy;
@@ -19,8 +20,8 @@ use proto::record::matching::explain::{DROPPED_MAX, Dropped};
 use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, Seek};
 use proto::record::rides::booking::Need;
 use proto::rpc::{Found, Search};
-use proto::{NodeId, Point, Scope};
-use std::collections::BTreeMap;
+use proto::{MonoMs, NodeId, Point, Scope};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -142,6 +143,27 @@ impl Runtime {
         NearbyResult { candidates: found, ending, expected, waiting: 0, partial, dropped, crowd }
     }
 
+    /// Returns the nearest drivers in the cells that this node owns, apart from those `searched` already. It visits
+    /// only cells that exist, so empty land costs nothing.
+    pub(crate) fn search_far(
+        &self,
+        query: Query,
+        searched: &BTreeSet<u64>,
+        now: MonoMs,
+    ) -> Vec<Candidate> {
+        let view = self.deps().membership.view();
+        let is_left = |key| !searched.contains(&key) && view.cell_owner(key) == Some(view.me());
+        let mut query = Query { ending_m: 0, ..query };
+        let mut found = Vec::new();
+        for (nearest_m, cell) in self.0.cells.by_distance(query.center, is_left) {
+            if nearest_m > query.radius_m {
+                break;
+            }
+            join(&mut found, cell.search(&query, None, now).candidates, &mut query);
+        }
+        found
+    }
+
     /// Returns drivers whose rides end soon, with the estimated driving time until then.
     pub(crate) fn riding(
         &self,
@@ -189,7 +211,9 @@ impl Runtime {
     /// counts, and the other request is cancelled.
     async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
         let deps = self.deps();
-        if deps.cell_replicas <= 1 || request.node == deps.node {
+        // A far search does not name its cells, so their copies cannot stand in.
+        let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
+        if deps.cell_replicas <= 1 || is_far || request.node == deps.node {
             return self.query_one(request).await;
         }
         let begun_us = deps.clock.precise_us();

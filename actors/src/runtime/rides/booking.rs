@@ -2,6 +2,7 @@
 //! a driver. Changes of the booking itself (assign, cancel) go directly to the ledger. The actor
 //! only receives that the booking is settled, and then stops.
 
+mod advice;
 mod cancel;
 mod candidates;
 mod chosen;
@@ -11,12 +12,18 @@ mod reassign;
 mod release;
 mod yield_request;
 
-use crate::matching::dispatch::{Dispatch, Effect, Event, Origin, Prospect, Ranked, Start};
+use crate::matching::advice::CallLimiter;
+use crate::matching::dispatch::{
+    AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, Ranked, Start,
+};
 use crate::rides::booking::{self, attempts, schedule};
 use crate::runtime::registry::Registry;
 use crate::runtime::stages::Part;
 use crate::runtime::{REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
+use crate::seeded_bugs::SeededBug;
+use candidates::BookingSearch;
 use futures_util::future::join;
+use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::matching::explain::Explanation;
@@ -42,6 +49,7 @@ pub(crate) struct Bookings {
     actors: Registry<BookingId, Message>,
     /// Actors that search for a better driver.
     watches: Registry<BookingId, reassign::Message>,
+    advice_calls: Mutex<CallLimiter>,
 }
 
 impl Bookings {
@@ -243,21 +251,24 @@ impl BookingActor {
         let deps = self.runtime.deps();
         let now = deps.clock.mono();
         let age_ms = attempts::age_ms(&booking, deps.clock.wall());
-        let offered = booking.offers.iter().map(|(offer, _)| offer.driver);
+        let usual = deps.policy.load().of(&booking);
         let start = Start {
             age_ms,
             ride_ms: u64::from(booking.quote.duration_s) * 1_000,
             attempt: booking.attempt,
-            offers_made: booking.offers.len(),
-            passed_over: offered.chain(booking.passed_over.iter().copied()).collect(),
+            asked: AskedDrivers::of(&booking),
             pending: booking::pending(&booking).cloned().collect(),
             origin: Origin {
                 is_replacement: booking.replaces.is_some(),
                 is_scheduled: schedule::is_booked_ahead(&booking),
+                late_after_ms: schedule::late_after_ms(&usual, &booking),
             },
         };
         let mut effects = Vec::new();
-        let policy = schedule::policy_of(&deps.policy.load().of(&booking), &booking);
+        let mut policy = schedule::policy_of(&usual, &booking);
+        if deps.seeded_bugs.has(SeededBug::ShortPickupCap) {
+            policy.pickup_cap_ms = policy.crowded_cap_ms;
+        }
         let dispatch = Dispatch::begin(now, policy, start, &mut effects);
         let partitions = &deps.partitions;
         let led = partitions.ledger().leadership();
@@ -327,6 +338,7 @@ impl BookingActor {
                 Effect::RequestYield { within_ms, but_not } => {
                     self.request_yield(myself, running, within_ms, but_not);
                 }
+                Effect::Advise { chosen } => self.runtime.call_idle_car(&running.booking, chosen),
                 Effect::Expire => self.expire(myself, state).await,
                 Effect::WakeAt(at) => self.wake_at(myself, running, at),
                 Effect::Finish => {
@@ -366,11 +378,23 @@ impl BookingActor {
         let wait_max_ms = running.dispatch.wait_max_ms(now);
         let early_ms =
             running.booking.pickup_at().map_or(0, |at| at.since(runtime.deps().clock.wall()));
-        let passed_over = running.dispatch.passed_over().iter().copied().collect();
-        let demand = Demand { booking: self.id, pickup, need, age_ms, radius_m, priority_ms };
+        let post_m = running.dispatch.radius_m();
+        let search = BookingSearch {
+            demand: Demand {
+                booking: self.id,
+                pickup,
+                need,
+                age_ms,
+                radius_m: post_m,
+                priority_ms,
+            },
+            radius_m,
+            passed_over: running.dispatch.passed_over(now),
+            is_late: running.dispatch.is_late(now),
+        };
         let policy = runtime.deps().policy.load().of(&running.booking);
         tokio::spawn(async move {
-            let alone = runtime.candidates(&policy, demand, passed_over);
+            let alone = runtime.candidates(&policy, search);
             let sharing = runtime.cars_to_share(&policy, need, (pickup, dropoff), wait_max_ms);
             let (mut found, shared) = join(alone, sharing).await;
             // A car with other jobs cannot wait for the time of a pickup, and has no place in a queue.

@@ -3,6 +3,7 @@
 //! booking gives a definite response, however long that takes.
 
 mod accepts;
+mod advice;
 mod availability;
 mod claims;
 mod next;

@@ -2,7 +2,7 @@
 
 use super::names::{driver, offer, offer_id, shorten};
 use actors::geo;
-use actors::matching::dispatch::Origin;
+use actors::matching::dispatch::{AskedDrivers, Origin};
 use actors::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use actors::policy::Policy;
 use proto::record::Offer;
@@ -12,7 +12,7 @@ use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::itinerary::Placement;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, WallMs};
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// A dispatch, and the drivers of its pending requests.
 #[derive(Default)]
@@ -40,8 +40,8 @@ impl Stage {
                 if let Some(seconds) = rest.get(2) {
                     policy.booking_ttl_ms = seconds.parse::<u32>().unwrap() * 1_000;
                 }
-                let offers_made = usize::from(number(1, 0));
-                let start = Start { offers_made, ..Start::default() };
+                let earlier = (1_000..).take(number(1, 0).into()).map(DriverId::from_raw);
+                let start = Start { asked: AskedDrivers::declined(earlier), ..Start::default() };
                 self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
             }
             // With a policy that allows requests to yield a driver.
@@ -64,8 +64,7 @@ impl Stage {
                     age_ms: age_ms.strip_suffix("ms").unwrap().parse().unwrap(),
                     ride_ms: 0,
                     attempt: 2,
-                    offers_made: 1,
-                    passed_over: BTreeSet::from([driver(to)]),
+                    asked: AskedDrivers::default(),
                     pending: vec![offer(id, "b1", to, 2)],
                     origin: Origin::default(),
                 };
@@ -226,6 +225,7 @@ fn say(effect: &Effect) -> String {
             let but_not: Vec<String> = but_not.iter().map(|it| format!(" not {it}")).collect();
             format!("appeal within {within_ms}ms{}", but_not.concat())
         }
+        Effect::Advise { .. } => "advise".into(),
         Effect::Expire => "expire".into(),
         Effect::Finish => "finish".into(),
         Effect::WakeAt(at) => format!("wake at {}ms", at.0),

@@ -1,11 +1,11 @@
 // Rides that go wrong, on both pages: a declined offer, a driver who cancels, a parcel that nobody takes, and
-// cash that is not paid, which the rider then pays by card.
+// cash that is not paid, which the rider then pays by card. At last, a rider whom no car can reach.
 
 import assert from 'node:assert/strict';
 import { assertDocumented, choosePlace, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { PLACES, scenario } from '../stage.mjs';
 
-const { hotel, museum } = PLACES;
+const { airport, hotel, museum } = PLACES;
 
 await scenario({ payments: true }, async (stage) => {
     await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH', 'CARD'], no_show_ms: 2_000 });
@@ -62,5 +62,17 @@ await scenario({ payments: true }, async (stage) => {
 
     await press(rider, 'Done', 'Menu', 'Sign out', 'Sign out');
     await rider.see('open the link of your invitation');
+
+    await setPolicy(stage, { ...PATIENT, pickup_cap_ms: 1_000, advice_rest_ms: 1 });
+    await driver.click('Go online');
+    await driveTo(stage, driver, dee, museum);
+    const [pickup, destination] = [airport, hotel].map(({ lat, lng }) => ({ lat, lng }));
+    const { token } = await stage.rider({ name: 'Bea Holm' });
+    await stage.api('POST', '/v1/bookings', { pickup, destination, vehicle_type: 'SEDAN' }, { token });
+    await driver.see('Cars are needed');
+    await driver.audit('drive-advice');
+    await press(driver, 'Go offline', 'Go online');
+    await driver.see('You are online');
+    await driver.gone('Cars are needed');
     await assertDocumented(stage);
 });

@@ -4,6 +4,7 @@ use super::cursor;
 use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, Told, Why};
 use crate::rides::views::{offer, trip_status};
+use actors::matching::advice::DRIVE_MAX_MS;
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use proto::{DriverId, NodeId, RegionId, WallMs};
 
@@ -47,6 +48,11 @@ pub(crate) fn message(
             cursor,
         },
         DriverEvent::OffDuty => DriverMessage::OffDuty { cursor },
+        DriverEvent::Advice(advice) => DriverMessage::Advice {
+            place: advice.place.into(),
+            eta_sec: advice.eta_s,
+            expires_in_ms: DRIVE_MAX_MS,
+        },
         DriverEvent::Still => DriverMessage::Cursor { cursor },
     }
 }

@@ -125,6 +125,8 @@ impl End {
 /// * `off_duty`: the driver is offline, so the app can stop sending positions. Reasons are three
 ///   minutes without a position, a ban, or the end of the verification. It also follows a `hello`
 ///   with `afresh`. An app that has just put the driver online ignores it.
+/// * `advice`: a better `place` for an idle driver to wait, with `eta_sec` and `expires_in_ms`. It
+///   is not repeated after a reconnect.
 /// * `cursor`: a new cursor, sent every 30 seconds. If no message comes for a minute, the
 ///   connection is lost. Open another one.
 /// * `error`: a message, or some of its positions, was refused. It has `code` and `detail`.

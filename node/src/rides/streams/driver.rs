@@ -102,6 +102,11 @@ impl DriverStream {
         self.place.as_ref().map_or(&[], |place| &place.jobs)
     }
 
+    fn is_idle(&self) -> bool {
+        let has_no_offer = |place: &Place| place.jobs.is_empty() && place.ahead.is_none();
+        self.caught_up && self.place.as_ref().is_some_and(has_no_offer)
+    }
+
     fn job_mut(&mut self, offer: OfferId) -> Option<&mut Job> {
         self.place.as_mut()?.jobs.iter_mut().find(|job| job.offer == offer)
     }
@@ -139,7 +144,11 @@ impl DriverStream {
                 }
                 return Vec::new();
             }
-            Push::Offer(_) | Push::Trip { .. } => return Vec::new(),
+            // An offer ends advice, and may have overtaken it.
+            Push::Advice(advice) if self.is_idle() => {
+                return vec![self.told(DriverEvent::Advice(advice))];
+            }
+            Push::Offer(_) | Push::Trip { .. } | Push::Advice(_) => return Vec::new(),
         };
         // The driver had no other job when they got this offer. So earlier ones have ended, even if their end was not pushed.
         let over = |offer| self.ended.is_some_and(|ended| !is_later(offer, ended));

@@ -31,7 +31,7 @@ pub enum Filter {
     Seats,
     /// The driver is outside the search radius.
     TooFar,
-    /// The driver was offered this booking before, or cancelled it.
+    /// The driver has declined or cancelled this booking, has its offer now, or has just missed it.
     OfferedBefore,
     /// The driver's node did not respond to a claim.
     Silent,

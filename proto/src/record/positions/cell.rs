@@ -140,6 +140,8 @@ pub enum Seek {
     Free,
     /// Drivers on the way to a pickup, as far as known: committed, with no rider on board.
     Fetching,
+    /// Free drivers whose wait began before this time, and who have had no advice since.
+    Rested(WallMs),
 }
 
 impl Seek {

@@ -27,9 +27,9 @@ pub enum AttemptStatus {
 /// Why an attempt found no driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AttemptError {
-    /// No eligible driver was nearby.
+    /// No driver got an offer, because none was free and near enough.
     NobodyFound,
-    /// Eligible drivers were nearby, but none was available or accepted.
+    /// Drivers got offers, but none accepted.
     NobodyAccepted,
     /// Another node became leader of the booking's partition and started a row of its own.
     LeaderChanged,

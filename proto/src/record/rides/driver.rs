@@ -205,9 +205,16 @@ pub struct DriverAvailability {
     /// The remaining stops, if the car can take a further shared ride or delivery. They too change
     /// without a new version.
     pub itinerary: Option<Box<Itinerary>>,
+    /// When the driver was last advised where to wait. This too changes without a new version.
+    pub advised_at: Option<WallMs>,
 }
 
 impl DriverAvailability {
+    /// Returns since when a free driver has waited without advice.
+    pub fn rests_since(&self) -> WallMs {
+        self.advised_at.map_or(self.idle_since, |at| at.max(self.idle_since))
+    }
+
     /// Returns where the driver becomes free, if bookings may count on them there.
     pub const fn ends(&self) -> Option<Point> {
         match self.next_stop {
@@ -251,6 +258,7 @@ impl Driver {
             idle_since: self.idle_since,
             next_stop,
             itinerary: None,
+            advised_at: None,
         }
     }
     /// Returns the share of recent offers that the driver accepted, in basis points. It covers the

@@ -23,7 +23,7 @@ mod tests;
 
 use super::Violation;
 use crate::city::travel::Routes;
-use crate::history::dispatch::{DispatchObservation, Searching};
+use crate::history::dispatch::{DispatchObservation, SLOW_MS, STALL_MS, Searching};
 use crate::history::{AtEnd, Observation, Operation};
 use periods::Periods;
 use proto::units::Point;
@@ -37,10 +37,6 @@ pub const OFFER_WITHIN_MS: u64 = 4_000;
 /// How long a fault has effects after its end. A cell that has missed the message that a driver is
 /// free asks again within this time.
 pub const RECOVERY_MS: u64 = 15_000;
-/// A node that needs this long for a read may also miss the timeout of a search.
-pub(crate) const SLOW_MS: u64 = 150;
-/// A stall of this length counts as a fault, because messages between nodes may time out.
-pub(crate) const STALL_MS: u64 = 500;
 /// If more bookings than this wait, load shedding may defer their searches although no read is slow.
 const WAITING_MAX: usize = 100;
 /// A phone that reconnects within this time has no gap in its positions.

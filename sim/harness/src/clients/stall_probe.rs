@@ -2,9 +2,8 @@
 //! each stall, and [`crate::checker::liveness`] must not blame dispatch for one.
 
 use super::client::Client;
-use crate::checker::liveness::{SLOW_MS, STALL_MS};
 use crate::history::History;
-use crate::history::dispatch::DispatchObservation;
+use crate::history::dispatch::{DispatchObservation, SLOW_MS, STALL_MS};
 use futures_util::future::try_join_all;
 use std::convert::Infallible;
 use std::time::Duration;

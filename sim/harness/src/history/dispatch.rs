@@ -6,6 +6,11 @@ use proto::units::Point;
 use proto::{BookingId, DriverId, OfferId};
 use serde::Serialize;
 
+/// A node that needs this long for a read may also miss the timeout of a search.
+pub(crate) const SLOW_MS: u64 = 150;
+/// A stall of this length counts as a fault, because messages between nodes may time out.
+pub(crate) const STALL_MS: u64 = 500;
+
 /// An observation about the search for drivers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]

@@ -46,6 +46,7 @@ pub fn run(args: &Args, half: Half, clock: &dyn Clock) -> Result<(), CompareErro
         half,
         seeds: args.seeds,
         patience_s: args.patience_s,
+        policy_changes: args.ours()?.changes(),
         command: std::env::args().collect::<Vec<_>>().join(" "),
         summaries: trial::summaries(&places),
         places,

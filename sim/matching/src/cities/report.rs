@@ -3,6 +3,7 @@
 use super::trial::{Place, Row, Summary};
 use crate::args::Half;
 use crate::score::Difference;
+use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
 use serde::Serialize;
 use std::fmt::Write as _;
@@ -16,6 +17,7 @@ pub struct Report {
     pub seeds: u64,
     /// How long riders wait, in seconds.
     pub patience_s: u64,
+    pub policy_changes: PolicyChanges,
     /// The command that repeats the comparison.
     pub command: String,
     /// The results of each policy over all cities.
@@ -27,14 +29,14 @@ pub struct Report {
 impl Report {
     /// Returns the report as Markdown.
     pub fn markdown(&self) -> String {
-        let Self { seeds, patience_s, command, .. } = self;
+        let Self { seeds, patience_s, policy_changes, command, .. } = self;
         let half = match self.half {
             Half::Tune => "for choosing settings",
             Half::Holdout => "held out",
         };
         let mut out = format!(
             "# Cities {half}\n\nPatience {patience_s} s, {seeds} paired seeds. Differences are to \
-             batch, +- half a 95 % interval.\n\n`{command}`\n"
+             batch, +- half a 95 % interval.\n\n`{command}`\n\n{policy_changes}\n"
         );
         let policies = self.places.first().map_or(0, |place| place.rows.len());
         for policy in 0..policies {

@@ -73,8 +73,15 @@ fn ours(town: &Town, seeds: u64) -> Score {
         pickup_cap_ms: TIMEOUT_MS,
         ..Policy::default()
     };
-    let ours =
-        Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 };
+    let ours = Ours {
+        policy,
+        boards: true,
+        roads: true,
+        surge: None,
+        share_pct: 0,
+        scheduled_pct: 0,
+        follow_pct: 0,
+    };
     let run = |seed| {
         let Draw { requests, stands, draws } = town.draw(seed);
         let mut street = Fleet::new(&town.city.network, &requests, &stands);
@@ -157,7 +164,9 @@ fn every_policy_has_a_table_and_a_summary() {
     assert_eq!(policies, ["ours", "ours, soon_ms=0"]);
     let half = Half::Tune;
     let command = String::new();
-    let report = Report { half, seeds: 2, patience_s: 150, command, summaries, places };
+    let policy_changes = shipped_policy::PolicyChanges::default();
+    let report =
+        Report { half, seeds: 2, patience_s: 150, policy_changes, command, summaries, places };
     let text = report.markdown();
     for part in ["## batch 10 s", "## ours, soon_ms=0", "| even ", "of 1 ("] {
         assert!(text.contains(part), "no {part} in\n{text}");

@@ -7,6 +7,7 @@ use crate::city::LeftOut;
 use crate::compare::{Role, Row, Swept, Table};
 use crate::contest::FAMILIES;
 use crate::score::{Difference, Score, TIE_SHARE};
+use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
 use roads::demand::Published;
 use serde::Serialize;
@@ -28,6 +29,7 @@ pub struct Report {
     pub seeds: u64,
     /// How long riders wait, in seconds.
     pub patience_s: u64,
+    pub policy_changes: PolicyChanges,
     /// The command that repeats the comparison.
     pub command: String,
     /// One table for each fleet and set of disturbances.
@@ -49,10 +51,11 @@ impl Report {
 
     /// Returns the page as Markdown.
     pub fn markdown(&self) -> String {
-        let Self { city, requests, left_out, seeds, patience_s, command, .. } = self;
+        let Self { city, requests, left_out, seeds, patience_s, policy_changes, command, .. } =
+            self;
         let mut out = format!(
             "# {city}\n\n{requests} riders, patience {patience_s} s, {seeds} paired seeds.{left_out}\n\n\
-             `{command}`\n"
+             `{command}`\n\n{policy_changes}\n"
         );
         for table in &self.tables {
             self.section(table, &mut out);
@@ -141,6 +144,9 @@ impl Report {
                  time. Of the other riders, {others:.2} % are served.\n"
             );
         }
+        if table.row(Role::Advising).is_some() {
+            advice(table, out);
+        }
         if !table.swept.is_empty() {
             sweep(table, out);
         }
@@ -197,6 +203,30 @@ fn sharing(table: &Table, out: &mut String) {
         "\nShared rides. The delay at the drop-off is the wait plus the detour. A stop is late after the \
          deadline of its offer.\n\n{grid}\n"
     );
+}
+
+/// Writes what advice gains, and what it costs the drivers.
+fn advice(table: &Table, out: &mut String) {
+    let mut grid = comfy_table::Table::new();
+    grid.load_preset(ASCII_MARKDOWN).set_header([
+        "policy",
+        "served %",
+        "wait mean s",
+        "driving min a ride",
+        "rides of followers %",
+    ]);
+    let rows = table.rows.iter().filter(|row| matches!(row.role, Role::Ours | Role::Advising));
+    for Row { policy, mean, .. } in rows {
+        grid.add_row([
+            policy.clone(),
+            format!("{:.2}", mean.share * 100.0),
+            format!("{:.1}", mean.wait_mean_s),
+            format!("{:.2}", mean.driving_min / mean.served.max(1.0)),
+            format!("{:.1}", mean.followers_share * 100.0),
+        ]);
+    }
+    let _infallible =
+        writeln!(out, "\nAdvice to idle drivers. Driving includes the advised ways.\n\n{grid}\n");
 }
 
 /// Writes the cost of each policy as in the published runs, and the lower bound for every policy.

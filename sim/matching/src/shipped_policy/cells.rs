@@ -25,6 +25,9 @@ const BELIEVED_MS: u64 = 1 << 40;
 /// Upper bound of the distance from the middle of an r6 cell to a place in its r8 cells, in metres.
 const KEY_REACH_M: u32 = 5_000;
 
+/// When a free driver began to wait, and when they last got advice.
+pub(super) type Rest = (WallMs, Option<WallMs>);
+
 /// The drivers and the recent riders of one ring key.
 struct Area {
     /// The surroundings of the middle of the cell.
@@ -85,15 +88,26 @@ impl Cells {
         &mut self,
         driver: DriverId,
         point: Point,
+        rest: Rest,
         policy: &Policy,
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
-        self.vanish(driver);
-        let (restood, availability) =
-            self.stand(driver, point, DriverStatus::Free, (None, None), now);
+        let (restood, availability) = self.place_free(driver, point, rest, now);
         let AvailabilityChange::Freed(car) = restood else { return Vec::new() };
         let eta_ms = |metres| geo::eta_ms(metres, policy.speed_cms, policy.detour_pct);
         self.board.wake(&car, &availability, eta_ms, WAKE_MAX, now)
+    }
+
+    /// Puts a free driver at a place, and wakes no booking.
+    pub(super) fn place_free(
+        &mut self,
+        driver: DriverId,
+        point: Point,
+        rest: Rest,
+        now: MonoMs,
+    ) -> (AvailabilityChange, DriverAvailability) {
+        self.vanish(driver);
+        self.stand(driver, point, DriverStatus::Free, (None, None), rest, now)
     }
 
     /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is their
@@ -109,7 +123,14 @@ impl Cells {
         if self.seen.get(&driver).is_some_and(|key| *key != self.key(point)) {
             self.vanish(driver);
         }
-        self.stand(driver, point, DriverStatus::Accepted, (ends, itinerary), now);
+        self.stand(
+            driver,
+            point,
+            DriverStatus::Accepted,
+            (ends, itinerary),
+            (WallMs(0), None),
+            now,
+        );
     }
 
     fn key(&self, point: Point) -> u64 {
@@ -123,6 +144,7 @@ impl Cells {
         point: Point,
         status: DriverStatus,
         (ends, itinerary): (Option<Point>, Option<Itinerary>),
+        (idle_since, advised_at): Rest,
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
         self.pings += 1;
@@ -146,7 +168,8 @@ impl Cells {
             version: self.pings,
             accepts_pct: 100,
             rating_gap: 0,
-            idle_since: WallMs(0), // `Fleet` has it
+            idle_since,
+            advised_at,
             next_stop: ends.map(|at| NextStop::Dropoff { at, counts: true }),
         };
         (supply.update_availability(&availability, now), availability)

@@ -15,6 +15,7 @@
 //!   replaces one that is yielded to another booking. In a cluster, these drivers get an offer
 //!   first.
 
+mod advice;
 mod cells;
 mod rides;
 mod sharing;
@@ -26,7 +27,7 @@ use crate::fleet::{Arrival, Fleet};
 use crate::random_draws::Draws;
 use crate::surge::{self, Prices, Surge};
 use actors::matching::claim::{self, Claim, Claims};
-use actors::matching::dispatch::{Dispatch, Effect, Event, Origin, Ranked, Start};
+use actors::matching::dispatch::{AskedDrivers, Dispatch, Effect, Event, Origin, Ranked, Start};
 use actors::policy::Policy;
 use actors::rides::booking::schedule;
 use cells::Cells;
@@ -36,6 +37,7 @@ use proto::units::Clock;
 use proto::{BookingId, DriverId, MonoMs, OfferId, Point, Slot, WallMs};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// How long the partitions of a killed node have no leader, in milliseconds.
 const TAKEOVER_MS: u64 = 1_200;
@@ -65,6 +67,40 @@ pub struct Ours {
     pub share_pct: u8,
     /// Share of the riders who book for later, in percent, from minute 20 on.
     pub scheduled_pct: u8,
+    /// Share of the drivers who follow advice where to wait, in percent.
+    pub follow_pct: u8,
+}
+
+impl Ours {
+    /// Returns the values of the policy that are not the shipped ones.
+    pub fn changes(&self) -> PolicyChanges {
+        let [own, shipped] = [&self.policy, &Policy::default()]
+            .map(|it| serde_json::to_value(it).unwrap_or_default());
+        let changed =
+            own.as_object().into_iter().flatten().filter(|(name, value)| shipped[*name] != **value);
+        PolicyChanges(
+            changed
+                .map(|(name, value)| format!("{name}={value} (shipped: {})", shipped[name]))
+                .collect(),
+        )
+    }
+}
+
+/// The values in which a policy differs from the shipped one, each as in `soon_ms=0 (shipped: 5000)`.
+#[derive(Debug, Clone, Default, serde::Serialize)]
+pub struct PolicyChanges(pub Vec<String>);
+
+impl fmt::Display for PolicyChanges {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.is_empty() {
+            true => write!(
+                f,
+                "Ours runs the shipped policy unchanged. Unlike the others, it does not know when riders give up: \
+                 --set pickup_within_ms tells it."
+            ),
+            false => write!(f, "Ours differs from the shipped policy: {}.", self.0.join(", ")),
+        }
+    }
 }
 
 /// An event of a run.
@@ -85,6 +121,8 @@ enum Due {
     Ping(usize),
     /// A booking that has changed its car so often looks for a better one.
     Improve(usize, u16),
+    /// A car that follows the advice of this time is at a junction.
+    Reposition(usize, WallMs),
     Kill(usize),
     /// The city counts riders and cars for its surge.
     Count,
@@ -108,6 +146,8 @@ struct BookingActor {
     /// The offers, each with the candidate that it was made of.
     offers: BTreeMap<OfferId, (Offer, Ranked)>,
     assigned: bool,
+    /// Until when another car may replace the rider's, in milliseconds.
+    reassign_until_ms: u64,
 }
 
 /// The actor of one driver.
@@ -120,6 +160,9 @@ struct Desk {
     version: u64,
     /// Whether a [`Due::Ping`] is in the queue.
     is_pinging: bool,
+    advised_at: Option<WallMs>,
+    /// The junction to which the driver follows advice.
+    goal: Option<u32>,
 }
 
 struct Run<'s, 'a> {
@@ -175,7 +218,10 @@ pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock)
         draws,
         clock,
     };
+    let follow_pct = usize::from(ours.follow_pct);
     for car in 0..cars {
+        // Evenly spread: at 50 %, every second car.
+        run.street.cars[car].follows_advice = car * follow_pct % 100 < follow_pct;
         run.appear(0, car);
     }
     if run.prices.is_some() {
@@ -188,6 +234,7 @@ pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock)
     while let Some((now_ms, due)) = run.queue.pop() {
         run.due(now_ms, due);
     }
+    run.street.finish();
     let served = |rider: usize| run.street.riders[rider].served;
     let figures = run.prices.map(|prices| prices.figures(run.street.requests, served));
     run.street.surge = figures;
@@ -257,6 +304,7 @@ impl Run<'_, '_> {
             Due::Arrive(arrival) => self.arrive(arrival),
             Due::Ping(car) => self.ping(now_ms, car),
             Due::Improve(rider, swaps) => self.improve(now_ms, rider, swaps),
+            Due::Reposition(car, advised_at) => self.reposition(now_ms, car, advised_at),
             Due::Kill(node) => self.kill(now_ms, node),
             Due::Count => self.count(now_ms),
         }
@@ -264,18 +312,22 @@ impl Run<'_, '_> {
 
     /// Starts the actor of a booking, in the state that its record has.
     fn begin(&mut self, now_ms: u64, rider: usize) {
-        let (age_ms, policy) = (now_ms - self.opens_ms(rider), self.policy(rider).into_owned());
+        let (age_ms, mut policy) = (now_ms - self.opens_ms(rider), self.policy(rider).into_owned());
+        if self.ours.follow_pct == 0 {
+            policy.advice_pickup_ms = 0;
+        }
         let actor = &mut self.actors[rider];
         let offered = actor.offers.values().map(|(offer, _)| offer);
+        let is_scheduled = self.street.riders[rider].is_scheduled;
         let start = Start {
             age_ms,
             ride_ms: self.street.ride_ms(rider),
             attempt: offered.clone().map(|offer| offer.attempt).max().unwrap_or_default(),
-            offers_made: actor.offers.len(),
-            passed_over: offered.map(|offer| offer.driver).collect(),
+            asked: AskedDrivers::declined(offered.map(|offer| offer.driver)),
             pending: Vec::new(),
             origin: Origin {
-                is_scheduled: self.street.riders[rider].is_scheduled,
+                is_scheduled,
+                late_after_ms: is_scheduled.then_some(self.ours.policy.booking_ttl_ms),
                 ..Origin::default()
             },
         };
@@ -325,7 +377,6 @@ impl Run<'_, '_> {
                     let heard_ms = at_ms + self.delay_ms(rider);
                     self.queue.push(heard_ms, Due::Step(rider, life, started));
                 }
-                // There are no next rides here: a driver with a rider aboard is busy.
                 Effect::Hold(offer) => self.queue.push(at_ms, Due::Hold(rider, life, offer)),
                 Effect::Release(driver, offer) => {
                     let desk = &mut self.desks[car_of(driver)];
@@ -355,6 +406,7 @@ impl Run<'_, '_> {
                     let appealed = Due::Step(rider, life, Event::YieldRequested(requested));
                     self.queue.push(at_ms, appealed);
                 }
+                Effect::Advise { chosen } => self.advise(now_ms, rider, chosen),
                 Effect::EndOffer(..) => {}
             }
         }
@@ -437,6 +489,7 @@ impl Run<'_, '_> {
         let response = if free { HoldResponse::Held } else { HoldResponse::Busy };
         if free {
             self.desks[car].held = Some(offer.id);
+            self.desks[car].goal = None;
             self.cells.vanish(driver(car));
             let (_, after_ms) = self.draws.respond(rider, car);
             self.queue.push(now_ms + after_ms, Due::Response(rider, car, offer.id));
@@ -453,6 +506,9 @@ impl Run<'_, '_> {
         let Desk { held, version, .. } = self.desks[car];
         match candidate.insertion {
             Some(_) => held.is_none() && version == candidate.version,
+            None if candidate.binds && self.street.is_ending(car) => {
+                held.is_none() && !self.is_shared(car)
+            }
             None => self.is_free(car),
         }
     }

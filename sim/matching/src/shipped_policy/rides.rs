@@ -36,14 +36,15 @@ impl Run<'_, '_> {
         let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
         let booking = booking(rider);
         let need = need();
-        let demand = Demand { booking, pickup, need, age_ms, radius_m, priority_ms };
+        let demand =
+            Demand { booking, pickup, need, age_ms, radius_m: radius_m.min(WIDEST_M), priority_ms };
         let policy = &self.ours.policy;
         let within_ms = self.policy(rider).booking_ttl_ms.into();
         let (waiting, crowd) = self.cells.post(demand, within_ms, MonoMs(now_ms));
         self.searches += 1;
         self.crowded += u64::from(cost::is_crowded(policy, crowd));
         let max = dispatch::candidates_max(policy, radius_m);
-        let ending_m = cost::ending_m(policy);
+        let ending_m = cost::ending_m(policy, None, crowd);
         let (near, ending, partial) = self.near(now_ms, rider, radius_m, (max, ending_m));
         let mut candidates: Vec<Prospect> =
             near.into_iter().map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
@@ -87,7 +88,7 @@ impl Run<'_, '_> {
             false => geo::eta_ms(candidate.distance_m, policy.speed_cms, policy.detour_pct),
         };
         let eta_ms = self.draws.estimate(rider, car, drive_ms);
-        let idle_ms = now_ms.saturating_sub(self.street.cars[car].ready_ms);
+        let idle_ms = now_ms.saturating_sub(self.street.cars[car].idle_since_ms);
         let eta_ms = eta_ms + self.street.ready_in_ms(car, now_ms);
         Prospect { idle_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) }
     }
@@ -138,7 +139,13 @@ impl Run<'_, '_> {
             return self.show(now_ms, car);
         }
         let point = self.place(self.street.cars[car].at);
-        let woken = self.cells.appear(driver(car), point, &self.ours.policy, MonoMs(now_ms));
+        let woken = self.cells.appear(
+            driver(car),
+            point,
+            self.rest(car),
+            &self.ours.policy,
+            MonoMs(now_ms),
+        );
         if !self.ours.boards {
             return;
         }
@@ -214,6 +221,7 @@ impl Run<'_, '_> {
     fn send(&mut self, now_ms: u64, rider: usize, car: usize, place: Insertion) {
         self.cells.vanish(driver(car));
         self.desks[car].version += 1;
+        self.desks[car].goal = None;
         let arrival = self.street.send(car, rider, place, now_ms);
         self.queue.push(arrival.at_ms, Due::Arrive(arrival));
         if self.is_shared(car) {
@@ -221,9 +229,20 @@ impl Run<'_, '_> {
             return self.ping_at(now_ms + PING_MS, car);
         }
         let Rider { pickup_ms, swaps, .. } = self.street.riders[rider];
-        if let Some(in_ms) = reassign::look_in_ms(&self.ours.policy, pickup_ms - now_ms, swaps) {
-            self.queue.push(now_ms + in_ms, Due::Improve(rider, swaps));
+        let policy = &self.ours.policy;
+        if self.street.fetches(car) != Some(rider) {
+            return;
         }
+        self.actors[rider].reassign_until_ms = now_ms + reassign::window_ms(policy, 0);
+        if let Some(in_ms) = reassign::look_in_ms(policy, pickup_ms - now_ms, swaps) {
+            let rest_ms = in_ms.max(policy.reassign_rest_ms.into());
+            self.queue.push(now_ms + rest_ms, Due::Improve(rider, swaps));
+        }
+    }
+
+    /// Returns the rider that a car is on its way to, if another car may still replace it.
+    fn replaceable_for(&self, now_ms: u64, car: usize) -> Option<usize> {
+        self.street.fetches(car).filter(|rider| now_ms < self.actors[*rider].reassign_until_ms)
     }
 
     pub(in crate::shipped_policy) fn arrive(&mut self, arrival: Arrival) {
@@ -235,7 +254,7 @@ impl Run<'_, '_> {
         };
         self.queue.push(next.at_ms, Due::Arrive(next));
         self.desks[car].version += u64::from(action == Action::Dropoff);
-        let soon_ms = u64::from(self.ours.policy.soon_ms);
+        let soon_ms = u64::from(self.ours.policy.soon_ms.max(self.ours.policy.next_within_ms));
         if self.shares(rider) {
             self.show(now_ms, car);
         } else if action == Action::Pickup && soon_ms > 0 {
@@ -251,7 +270,7 @@ impl Run<'_, '_> {
     pub(in crate::shipped_policy) fn improve(&mut self, now_ms: u64, rider: usize, swaps: u16) {
         let known = self.street.riders[rider];
         let Some(old) = known.car else { return };
-        if known.swaps != swaps || self.street.fetches(old) != Some(rider) {
+        if known.swaps != swaps || self.replaceable_for(now_ms, old) != Some(rider) {
             return;
         }
         let left_ms = known.pickup_ms.saturating_sub(now_ms);
@@ -280,7 +299,7 @@ impl Run<'_, '_> {
     ) -> Option<DriverId> {
         let mut in_time: Vec<(usize, usize, u64)> = (0..self.street.cars.len())
             .filter_map(|car| {
-                let of = self.street.fetches(car)?;
+                let of = self.replaceable_for(now_ms, car)?;
                 let next = self.street.passes(car, now_ms);
                 let drive_ms =
                     self.street.roads.ms(next.junction, self.street.requests[rider].from);

@@ -33,7 +33,15 @@ fn ours(patience_ms: u32) -> Ours {
         reassign_left_ms: 20_000,
         ..Policy::default()
     };
-    Ours { policy, boards: true, roads: true, surge: None, share_pct: 0, scheduled_pct: 0 }
+    Ours {
+        policy,
+        boards: true,
+        roads: true,
+        surge: None,
+        share_pct: 0,
+        scheduled_pct: 0,
+        follow_pct: 0,
+    }
 }
 
 /// Returns a road with junctions 100 m and 20 s apart, in both directions.
@@ -120,6 +128,7 @@ fn a_car_that_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
         let mut street = Fleet::new(&network, &requests, &[19, 34]);
         let mut ours = ours(300_000);
         (ours.policy.soon_ms, ours.policy.reassign_max) = (soon_ms, 0);
+        ours.policy.next_within_ms = 0;
         let draws = Draws { seed: 1, realism: Realism::NONE };
         crate::shipped_policy::run(&mut street, &ours, draws, &Still);
         (street.riders[1].car.unwrap(), street.riders[1].pickup_ms / 1_000)
@@ -141,6 +150,7 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
         let mut street = Fleet::new(&network, &requests, &[20, 15]);
         let mut ours = ours(300_000);
         (ours.policy.soon_ms, ours.policy.reassign_max) = (0, 0);
+        ours.policy.next_within_ms = 0;
         ours.policy.last_chance_pct = last_chance_pct;
         let draws = Draws { seed: 1, realism: Realism::NONE };
         crate::shipped_policy::run(&mut street, &ours, draws, &Still);

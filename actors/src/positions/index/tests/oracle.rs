@@ -124,6 +124,11 @@ impl Oracle {
                     let aboard = matches!(availability.next_stop, Some(NextStop::Dropoff { .. }));
                     status == DriverStatus::Accepted && !aboard
                 }
+                Seek::Rested(before) => {
+                    status == DriverStatus::Free
+                        && idle_since < before
+                        && availability.advised_at.is_none_or(|at| at < before)
+                }
                 Seek::All => true,
             };
             if fits && fresh && free && distance_m <= query.radius_m {
@@ -235,6 +240,7 @@ fn any_availability() -> impl Strategy<Value = DriverAvailability> {
                 next_stop,
                 boxes_free: 0,
                 itinerary: None,
+                advised_at: (bits == 1).then_some(WallMs(id * 250_000)),
             }
         },
     )
@@ -252,7 +258,8 @@ fn any_query() -> impl Strategy<Value = Query> {
         ..Need::seat(kind)
     });
     let need = prop::option::of(need);
-    let seek = prop_oneof![Just(Seek::Free), Just(Seek::Fetching), Just(Seek::All)];
+    let rested = (0..4_000_000_u64).prop_map(|ms| Seek::Rested(WallMs(ms)));
+    let seek = prop_oneof![rested, Just(Seek::Free), Just(Seek::Fetching), Just(Seek::All)];
     let ending_m = prop_oneof![Just(0), 0..2_000_u32];
     (any_point(), 0..9_000_u32, need, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
         |(center, radius_m, need, seek, fresh_ms, max, ending_m)| Query {

@@ -11,7 +11,7 @@ use proto::record::matching::queue::QUEUE_MAX;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::rides::driver::DriverStatus;
 use proto::rpc::{NextInQueue, Turn};
-use proto::{DriverId, MonoMs, Scope, WallMs};
+use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 use std::collections::BTreeSet;
 
 /// Maximum number of records that one response may read. Drivers who are known to have an offer are
@@ -124,24 +124,45 @@ impl Runtime {
 
 /// Returns how many drivers a search requests, so that enough remain without those who wait in
 /// queues.
-pub(crate) fn more_than_wait(policy: &Policy, scope: Scope, demand: &Demand, max: u16) -> u16 {
-    let near = policy.queue_zones.near(scope, demand.pickup, demand.radius_m);
+pub(crate) fn more_than_wait(
+    policy: &Policy,
+    scope: Scope,
+    (pickup, radius_m): (Point, u32),
+    max: u16,
+) -> u16 {
+    let near = policy.queue_zones.near(scope, pickup, radius_m);
     let waiting = if near.is_empty() { 0 } else { QUEUE_MAX };
     max.saturating_add(u16::try_from(waiting).unwrap_or(u16::MAX))
 }
 
-/// Removes the drivers who wait in queues from a search's result. If the queue of the pickup's zone
-/// decides, all other drivers are removed too. Returns true in that case.
+/// Returns the cars of which one would have the turn at a pickup. `None` if it is in no queue zone, or none waits there.
+/// A quote cannot ask the queue itself, because that reserves the driver whom it names.
+pub(crate) fn likely_turn(
+    policy: &Policy,
+    scope: Scope,
+    pickup: Point,
+    cars: &[Candidate],
+) -> Option<Turn> {
+    let zone_at = |point| policy.queue_zones.at(scope, point).map(|zone| zone.id());
+    let zone = zone_at(pickup)?;
+    let waiting: Vec<Candidate> =
+        cars.iter().copied().filter(|car| zone_at(car.point) == Some(zone)).collect();
+    (!waiting.is_empty()).then_some(Turn::Next(waiting))
+}
+
+/// Removes the drivers who wait in queues from a search's result, unless the booking is late. If the queue of the
+/// pickup's zone decides, all other drivers are removed too. Returns true in that case.
 pub(crate) fn keep_order(
     policy: &Policy,
     scope: Scope,
     turn: Option<Turn>,
+    is_late: bool,
     nearby: &mut NearbyResult,
 ) -> bool {
     let zones = &policy.queue_zones;
     let found = std::mem::take(&mut nearby.candidates);
     let by_turn = matches!(turn, Some(Turn::Next(_) | Turn::Wait));
-    let kept = |car: &Candidate| !by_turn && zones.at(scope, car.point).is_none();
+    let kept = |car: &Candidate| !by_turn && (is_late || zones.at(scope, car.point).is_none());
     let (kept, left): (Vec<Candidate>, Vec<Candidate>) = found.into_iter().partition(kept);
     nearby.candidates = match turn {
         Some(Turn::Next(next)) => next,

@@ -23,6 +23,16 @@ use tokio::sync::oneshot;
 /// booking has.
 const PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
 
+/// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that is rare.
+fn for_staff(refusal: impl Into<Refusal>) -> Refusal {
+    let refusal = refusal.into();
+    if refusal.code != Code::OfferExpired {
+        return refusal;
+    }
+    let detail = "the search has just made an offer itself, or has asked 64 drivers; try once more, or search again";
+    Refusal::new(Code::DriverBusy, detail)
+}
+
 impl Runtime {
     /// Offers a booking to a driver, and waits until the offer has reached them. A repeated request
     /// makes no other offer.
@@ -33,7 +43,7 @@ impl Runtime {
         if let Some(requested) = idempotency
             && let Some(first) = self.responded_before(booking.rider, requested, now).await?
         {
-            first?;
+            first.map_err(for_staff)?;
             let booking = self.booking(id).await?;
             return self.send_chosen(booking, driver).await;
         }
@@ -53,7 +63,8 @@ impl Runtime {
         let attempt = attempts.last().map_or(booking.attempt, |row| row.number).max(1);
         let offer = self.new_offer(&booking, chosen, attempt);
         let command = Command::OfferStart { offer: offer.clone(), attempts };
-        let offered = self.record(&offer, idempotency, command, || true).await?;
+        let offered =
+            self.record(&offer, idempotency, command, || true).await.map_err(for_staff)?;
         self.send_chosen(offered, driver).await
     }
 
@@ -93,10 +104,6 @@ impl Runtime {
     ) -> Result<Ranked, Refusal> {
         if !self.scope_of(booking.id.slot()).owns(driver.slot()) {
             return Err(Code::DriverNotFound.into());
-        }
-        if booking.offers.iter().any(|(offer, _)| offer.driver == driver) {
-            let detail = "the driver was offered this booking before";
-            return Err(Refusal::new(Code::OfferExpired, detail));
         }
         let RuntimeDeps { router, policy, eta, .. } = self.deps();
         let record = router.request(GetDriver { driver }, self.background()).await?;

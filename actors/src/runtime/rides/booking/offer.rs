@@ -21,8 +21,7 @@ use proto::{BookingId, DriverId, WallMs};
 use std::time::Duration;
 
 /// How long to retry until an offer reaches its driver's actor, in milliseconds: a takeover of the
-/// partition, with reserve. A booking asks a driver only once, so giving up loses the driver for
-/// it.
+/// partition, with reserve. After that, the booking asks other drivers first.
 const REACHED_WITHIN_MS: u64 = 4_000;
 /// Timeout of a hold, in milliseconds: one commit, even on a busy disk.
 const HOLD_MS: u32 = 1_000;

@@ -12,9 +12,9 @@
 
 use crate::geo::distance_m;
 use crate::matching::dispatch::{CANDIDATES_MAX, Prospect, Ranked, WIDEST_M, cost};
-use crate::matching::reassign::{CheckResult, Effect, Event, ReassignSearch, Start};
+use crate::matching::reassign::{CheckResult, Effect, Event, ReassignSearch, Start, is_protected};
 use crate::policy::Policy;
-use crate::rides::booking::{attempts, pending, reassign};
+use crate::rides::booking::{accepted, attempts, pending, reassign};
 use crate::runtime::matching::search::NearbyQuery;
 use crate::runtime::positions::locate::Directory;
 use crate::runtime::rides::trip;
@@ -142,17 +142,19 @@ impl ReassignActor {
         let BookingState::Assigned { driver, trip, .. } = booking.state else {
             return self.runtime.0.bookings.watches.retire(self.id, myself);
         };
-        let offered = booking.offers.iter().map(|(offer, _)| offer.driver);
+        let RuntimeDeps { clock, policy, .. } = self.runtime.deps();
+        let policy = Policy::clone(&policy.load().of(&booking));
+        let (won, scope) = (accepted(&booking), self.runtime.scope_of(self.id.slot()));
         let start = Start {
             changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
             attempt: booking.attempt,
-            passed_over: offered.chain(booking.passed_over.iter().copied()).collect(),
+            passed_over: reassign::passed_over(&booking).collect(),
             pending: pending(&booking).next().cloned(),
             yields: yields == Some(driver),
+            driven_ms: won.map_or(0, |offer| clock.wall().since(offer.created_at)),
+            is_protected: won.is_none_or(|offer| is_protected(&policy, scope, &booking, offer)),
         };
-        let RuntimeDeps { clock, policy, .. } = self.runtime.deps();
         let mut effects = Vec::new();
-        let policy = Policy::clone(&policy.load().of(&booking));
         let watch = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
         *state = Some(Running { booking, driver, trip, watch });
         self.act(myself, state, effects).await;
@@ -294,7 +296,11 @@ impl Runtime {
             return;
         }
         let is_private = trip.spec.company == Company::Alone && trip.pickup_at.is_none();
-        if is_private && trip.after.is_none() && self.deps().policy.load().reassign_max > 0 {
+        let RuntimeDeps { policy, clock, .. } = self.deps();
+        let policy = policy.load();
+        // Most drivers are so near that no other can gain enough. Their bookings need no actor.
+        let may_gain = trip.spec.pickup_by.since(clock.wall()) >= policy.reassign_gain_ms.into();
+        if is_private && trip.after.is_none() && policy.reassign_max > 0 && may_gain {
             self.tell_watch(trip.booking, message);
         } else {
             self.0.bookings.watches.send_if_running(trip.booking, message);
@@ -396,6 +402,7 @@ mod tests {
             ride_ms: 4 * 60 * 60 * 1_000,
             origin: crate::matching::dispatch::Origin::default(),
             stranded: false,
+            nearest_free_ms: None,
         };
         let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
         assert!(cost::priority_ms(&policy, factors, 0) > PRIORITY_MS);

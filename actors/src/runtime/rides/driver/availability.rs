@@ -42,7 +42,11 @@ fn report(trip: &Trip) -> SetProgress {
 impl Runtime {
     /// Returns a driver's availability, including where they are going.
     pub(crate) fn stands(&self, driver: &Driver) -> DriverAvailability {
-        itinerary::availability(driver, |offer| self.0.drivers.presence.progress(driver.id, offer))
+        let presence = &self.0.drivers.presence;
+        DriverAvailability {
+            advised_at: presence.advised_at(driver.id),
+            ..itinerary::availability(driver, |offer| presence.progress(driver.id, offer))
+        }
     }
 
     /// Sends the progress of a trip to its driver's partition. That has it from the assignment until the

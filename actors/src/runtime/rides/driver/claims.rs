@@ -34,7 +34,7 @@ impl DriverActor {
             // A change may be committed after this actor has given up on it.
             self.note(state, driver);
         }
-        // A booking asks each driver only once, so it must learn now if its insertion is out of date.
+        // A refused offer costs the booking a backoff, so it must learn now if its insertion is out of date.
         let is_current = state.driver.as_ref().is_some_and(|driver| joins == Some(driver.version));
         let free = is_free(state) || is_current && has_room(state);
         let claim = Claim { ticket, ..claim };

@@ -19,7 +19,7 @@ impl DriverActor {
     /// Stores a recorded offer at the driver, if it fits their jobs.
     ///
     /// A reservation for another booking does not count. Recording an offer may take longer than
-    /// its own reservation lasts, and a booking asks each driver only once.
+    /// its own reservation lasts, and a refusal costs the booking a backoff.
     pub(super) async fn hold(
         &self,
         myself: &ActorRef<Message>,

@@ -43,6 +43,8 @@ struct Entry {
     heard: Option<MonoMs>,
     /// The offer whose timer was started last, and when it ends.
     timer: Option<(OfferId, MonoMs)>,
+    /// When the driver was last advised where to wait.
+    advised_at: Option<WallMs>,
 }
 
 #[derive(Debug, Default)]
@@ -187,6 +189,21 @@ impl DriverPresence {
     pub(super) fn left_ms(&self, driver: DriverId, offer: OfferId, now: MonoMs) -> Option<u64> {
         let (timed, ends_at) = self.drivers.lock().get(&driver)?.timer?;
         (timed == offer).then(|| ends_at.since(now))
+    }
+
+    /// Stores that a driver gets advice now. Returns false if they have had some since `rested_before`.
+    pub(super) fn note_advice(&self, driver: DriverId, rested_before: WallMs, now: WallMs) -> bool {
+        let mut drivers = self.drivers.lock();
+        let advised_at = &mut drivers.entry(driver).or_default().advised_at;
+        let is_rested = advised_at.is_none_or(|at| at < rested_before);
+        if is_rested {
+            *advised_at = Some(now);
+        }
+        is_rested
+    }
+
+    pub(super) fn advised_at(&self, driver: DriverId) -> Option<WallMs> {
+        self.drivers.lock().get(&driver)?.advised_at
     }
 
     pub(super) fn ring_key(&self, driver: DriverId) -> Option<u64> {

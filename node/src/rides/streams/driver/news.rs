@@ -3,7 +3,7 @@
 
 use proto::record::rides::trip::Transition;
 use proto::record::{Booking, BookingState, Offer, OfferState};
-use proto::rpc::Mark;
+use proto::rpc::{Advice, Mark};
 use proto::{BookingId, OfferId, TripId};
 
 /// An offer of the driver, or the trip that came from it.
@@ -54,6 +54,8 @@ pub(crate) enum DriverEvent {
     Trip { trip: TripId, booking: BookingId, step: Transition },
     /// The driver is off duty.
     OffDuty,
+    /// A better place to wait. It is not in the log.
+    Advice(Advice),
     /// Nothing happened.
     Still,
 }

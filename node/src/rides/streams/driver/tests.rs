@@ -293,6 +293,7 @@ impl Phone {
                 DriverEvent::Hello { .. }
                 | DriverEvent::Itinerary
                 | DriverEvent::OffDuty
+                | DriverEvent::Advice(_)
                 | DriverEvent::Still => {}
             }
         }

@@ -85,7 +85,7 @@ impl Town {
         check(&self.seen, &at_end, &limits, excluded)
     }
 
-    fn is_violated(self) -> bool {
+    fn breaks_invariant(self) -> bool {
         !self.check(None).1.is_empty()
     }
 }
@@ -110,8 +110,8 @@ fn a_booking_with_an_offer_in_time_counts_as_checked() {
 fn each_offer_starts_the_time_again() {
     let other = [EndedOffer { offer: offer(1), driver: DriverId::from_raw(2), is_final: true }];
     let town = || Town::with_car(10.0).waits(1, 100_000..103_000, &[]);
-    assert!(!town().waits(1, 104_000..107_000, &other).is_violated());
-    assert!(town().waits(1, 104_000..108_000, &other).is_violated());
+    assert!(!town().waits(1, 104_000..107_000, &other).breaks_invariant());
+    assert!(town().waits(1, 104_000..108_000, &other).breaks_invariant());
 }
 
 #[test]
@@ -125,14 +125,17 @@ fn a_car_out_of_reach_or_of_another_city_does_not_count() {
 #[test]
 fn a_car_must_be_idle_all_the_time() {
     let leaves = |at_ms| Town::unserved().at(at_ms, Unavailable { driver: driver() });
-    assert!(!leaves(103_000).is_violated());
-    assert!(leaves(104_000).is_violated());
+    assert!(!leaves(103_000).breaks_invariant());
+    assert!(leaves(104_000).breaks_invariant());
     let returns = |at_ms| leaves(1).at(at_ms, Parked { driver: driver(), at: minutes_away(1.0) });
-    assert!(!returns(83_000).is_violated());
-    assert!(returns(82_000).is_violated());
-    assert!(!Town::unserved().offered(103_000).is_violated());
-    assert!(Town::unserved().offered(60_000).is_violated());
-    assert!(!Town::unserved().offered(40_000).offered(60_000).is_violated(), "the driver rests");
+    assert!(!returns(83_000).breaks_invariant());
+    assert!(returns(82_000).breaks_invariant());
+    assert!(!Town::unserved().offered(103_000).breaks_invariant());
+    assert!(Town::unserved().offered(60_000).breaks_invariant());
+    assert!(
+        !Town::unserved().offered(40_000).offered(60_000).breaks_invariant(),
+        "the driver rests"
+    );
 }
 
 #[test]
@@ -141,31 +144,31 @@ fn a_phone_must_report_but_may_reconnect() {
         let reporting = |is_on| Reporting { driver: driver(), is_on };
         Town::unserved().at(102_000, reporting(false)).at(at_ms, reporting(true))
     };
-    assert!(back_at(102_300).is_violated());
-    assert!(!back_at(104_000).is_violated());
+    assert!(back_at(102_300).breaks_invariant());
+    assert!(!back_at(104_000).breaks_invariant());
 }
 
 #[test]
 fn a_driver_who_missed_the_offer_counts_after_the_backoff_and_one_who_declined_never() {
-    let is_violated = |is_final, count, waits_ms: u64| {
+    let breaks_invariant = |is_final, count, waits_ms: u64| {
         let ended = |number| EndedOffer { offer: offer(number), driver: driver(), is_final };
         let offers: Vec<_> = (0..count).map(ended).collect();
-        Town::with_car(1.0).waits(1, 100_000..100_000 + waits_ms, &offers).is_violated()
+        Town::with_car(1.0).waits(1, 100_000..100_000 + waits_ms, &offers).breaks_invariant()
     };
     for (missed, backoff_ms) in [(1, 10_000), (2, 20_000), (4, 80_000), (9, 120_000)] {
-        assert!(!is_violated(false, missed, backoff_ms + 3_999), "{missed}");
-        assert!(is_violated(false, missed, backoff_ms + 4_000), "{missed}");
+        assert!(!breaks_invariant(false, missed, backoff_ms + 3_999), "{missed}");
+        assert!(breaks_invariant(false, missed, backoff_ms + 4_000), "{missed}");
     }
-    assert!(!is_violated(true, 1, 9_000_000));
+    assert!(!breaks_invariant(true, 1, 9_000_000));
 }
 
 #[test]
 fn a_booking_may_wait_for_a_nearer_ride_that_is_about_to_end() {
     let ends =
         |at_ms, minutes| Town::unserved().at(at_ms, DroppedOff { at: minutes_away(minutes) });
-    assert!(!ends(130_000, 2.0).is_violated());
-    assert!(ends(130_000, 11.0).is_violated());
-    assert!(ends(140_000, 2.0).is_violated());
+    assert!(!ends(130_000, 2.0).breaks_invariant());
+    assert!(ends(130_000, 11.0).breaks_invariant());
+    assert!(ends(140_000, 2.0).breaks_invariant());
 }
 
 #[test]
@@ -179,13 +182,13 @@ fn faults_and_their_recovery_are_excluded_and_counted() {
 #[test]
 fn a_slow_machine_violates_nothing() {
     let stalls = |since_ms, at_ms| Town::unserved().at(at_ms, Stalled { since_ms });
-    assert!(!stalls(103_000, 103_200).is_violated());
-    assert!(stalls(95_000, 95_200).is_violated(), "a short stall loses no message");
-    assert!(!stalls(95_000, 96_000).is_violated());
-    assert!(!Town::unserved().polls(2, 103_000..103_200, &[]).is_violated());
+    assert!(!stalls(103_000, 103_200).breaks_invariant());
+    assert!(stalls(95_000, 95_200).breaks_invariant(), "a short stall loses no message");
+    assert!(!stalls(95_000, 96_000).breaks_invariant());
+    assert!(!Town::unserved().polls(2, 103_000..103_200, &[]).breaks_invariant());
     let waiting = |count| {
         (2..=count).fold(Town::unserved(), |town, number| town.waits(number, 100_000..106_000, &[]))
     };
-    assert!(waiting(100).is_violated());
-    assert!(!waiting(101).is_violated(), "load shedding may defer searches");
+    assert!(waiting(100).breaks_invariant());
+    assert!(!waiting(101).breaks_invariant(), "load shedding may defer searches");
 }

@@ -4,11 +4,10 @@
 
 use super::Me;
 use super::arrival::arrive;
-use crate::checker::liveness::STALL_MS;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::network::Connection;
-use crate::history::dispatch::DispatchObservation;
+use crate::history::dispatch::{DispatchObservation, STALL_MS};
 use crate::history::{IncidentObservation, Operation, Shown, Step};
 use crate::random::SeededRng;
 use api::{DriverMessage, Fix, Offer, Trip};
