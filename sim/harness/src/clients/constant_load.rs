@@ -4,7 +4,6 @@
 //! the rest.
 
 use crate::city::pace::Pace;
-use crate::clients::context::Habits;
 use crate::random::SeededRng;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -61,9 +60,9 @@ impl PollInterval {
     }
 
     /// Returns the pause of a rider who has a driver.
-    pub(crate) fn served(&self, last: Duration, habits: &Habits) -> Duration {
+    pub(crate) fn served(&self, last: Duration, riding_poll: Duration) -> Duration {
         match self {
-            Self::Growing => habits.riding_poll,
+            Self::Growing => riding_poll,
             Self::Paced(_) => last,
         }
     }

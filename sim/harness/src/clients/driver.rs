@@ -9,7 +9,7 @@ mod arrival;
 mod copies;
 mod phone;
 #[cfg(test)]
-mod region_tests;
+mod tests;
 mod trips;
 
 use crate::city::pace::CityMs;
@@ -152,22 +152,4 @@ pub(crate) fn start(
         false => tasks.spawn(phone::carry(Arc::clone(context), Arc::clone(me), rng, jobs)),
     };
     tasks.spawn(trips::hold(Arc::clone(context), Arc::clone(me), wheel_rng, to_drive));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::{Slot, WallMs};
-
-    #[test]
-    fn an_offer_sent_again_gets_no_second_response() {
-        let me = Me::new(DriverId::from_raw(1), Point::from_degrees(0.0, 0.0).unwrap());
-        let offer = |n| OfferId::generate(Slot(1), WallMs(1), n);
-        assert!(me.is_news(offer(1)));
-        assert!(!me.is_news(offer(1)));
-        for n in 2..=u64::try_from(OFFERS_MAX).unwrap() + 1 {
-            assert!(me.is_news(offer(n)));
-        }
-        assert!(me.is_news(offer(1)), "only the last {OFFERS_MAX} are remembered");
-    }
 }

@@ -140,7 +140,7 @@ async fn ride_once(
         assigned = now.status == BookingStatus::Assigned;
         counted = Counted::new(if assigned { &counters.riding } else { &counters.searching });
         if assigned {
-            pause = looks.served(pause, habits).max(region.poll_pause());
+            pause = looks.served(pause, habits.riding_poll).max(region.poll_pause());
         }
         let waited = Duration::from_millis(client.mono().since(booked_at));
         let cancels = cancels_after.take_if(|after| *after <= waited && context.may_cancel());

@@ -1,4 +1,4 @@
-//! A driver whose region is lost after it has confirmed a step, and before the phone has a copy of it.
+//! Mostly a driver whose region is lost after it has confirmed a step, and before the phone has a copy of it.
 //! The regions are a stub and time is paused, so each race goes the same way in every run.
 
 use super::*;
@@ -169,4 +169,16 @@ async fn a_lost_arrival_is_repeated_before_the_start() {
 async fn a_start_is_repeated_although_the_car_serves_another_trip() {
     let trips = [trip(1, DriverArrived, "CARD"), trip(2, InProgress, "CARD")];
     all_end_in_the_next_region(&trips, |_| {}).await;
+}
+
+#[test]
+fn an_offer_sent_again_gets_no_second_response() {
+    let me = Me::new(DriverId::from_raw(1), Point::from_degrees(0.0, 0.0).unwrap());
+    let offer = |n| OfferId::generate(Slot(1), WallMs(1), n);
+    assert!(me.is_news(offer(1)));
+    assert!(!me.is_news(offer(1)));
+    for n in 2..=u64::try_from(OFFERS_MAX).unwrap() + 1 {
+        assert!(me.is_news(offer(n)));
+    }
+    assert!(me.is_news(offer(1)), "only the last {OFFERS_MAX} are remembered");
 }
