@@ -3,7 +3,6 @@
 
 use crate::support::{ClockAhead, TestNode, solo_with_clock};
 use proto::record::pricing::fare::Tariff;
-use proto::units::Clock;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -62,7 +61,11 @@ impl Scene {
 
     async fn start(self) -> Self {
         self.ride.step(&["start"]).await;
-        Self { began_ms: self.clock.wall().0, ..self }
+        // Entries within one millisecond put the log's time ahead of the clock, and a position from before the start
+        // does not count.
+        let trip = self.ride.read().await;
+        let start = trip["transitions"].as_array().unwrap().last().unwrap();
+        Self { began_ms: start["at_ms"].as_u64().unwrap(), ..self }
     }
 
     /// Drives the straight way to the destination in five minutes.
