@@ -20,9 +20,7 @@ const STOPS_MAX = 3;
 /** A price is requested after this pause in typing, in milliseconds. */
 const TYPING_MS = 200;
 /** What a dispatcher can do about a refusal. @type {Record<string, string>} */
-const ADVICE = {
-    PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.',
-};
+const ADVICE = { PRICE_CHANGED: 'The price has changed. Tell the caller the new one, and book again.' };
 
 /**
  * @typedef {object} Desk what the form needs of the desk
