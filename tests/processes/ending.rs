@@ -17,7 +17,12 @@ fn considered(explanation: &Value) -> Vec<(Value, Value)> {
 
 #[tokio::test]
 async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
-    let flags = ["--set=policy.soon_ms=60000", "--set=policy.booking_ttl_ms=600000"];
+    // Otherwise the driver would be offered a next ride, as in `next.rs`.
+    let flags = [
+        "--set=policy.next_within_ms=0",
+        "--set=policy.soon_ms=60000",
+        "--set=policy.booking_ttl_ms=600000",
+    ];
     let cluster = Cluster::start(3, &flags).await;
     let near = cluster.free_driver_at(1, "near", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
