@@ -21,7 +21,6 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("testkit", &["proto"], &[]),
     ("api", &["proto"], &["api", "fuzz"]),
     ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
-    ("base2histogram", &[], &[]),
     ("membership", &["proto"], &["fuzz"]),
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
     ("actors", &["ledger", "membership", "proto"], &["samples"]),

@@ -218,30 +218,40 @@ impl Format for raft::AppendEntriesRequest<Types> {
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum AppendResponse {
-    Success,
-    /// The entries up to this one were appended.
-    PartialSuccess(Option<LogId>),
-    Conflict,
+    /// The follower's log matches up to this entry.
+    Accepted(Option<LogId>),
+    /// The follower lacks the entry `previous`. `hint` describes its log, to shorten the leader's search.
+    Conflict {
+        previous: LogId,
+        hint: Option<Vec<LogId>>,
+    },
     HigherVote(Vote),
 }
 
-impl Format for raft::AppendEntriesResponse<Types> {
+impl Format for raft::AppendResult<Types> {
     type Own = AppendResponse;
 
     fn to_own(&self) -> AppendResponse {
         match self {
-            Self::Success => AppendResponse::Success,
-            Self::PartialSuccess(last) => AppendResponse::PartialSuccess(last.to_own()),
-            Self::Conflict => AppendResponse::Conflict,
-            Self::HigherVote(vote) => AppendResponse::HigherVote(vote.to_own()),
+            Ok(last) => AppendResponse::Accepted(last.to_own()),
+            Err(raft::AppendError::Conflict { log_id, hint }) => AppendResponse::Conflict {
+                previous: log_id.to_own(),
+                hint: hint.as_ref().map(|it| it.log_ids.iter().map(Format::to_own).collect()),
+            },
+            Err(raft::AppendError::HigherVote(vote)) => AppendResponse::HigherVote(vote.to_own()),
         }
     }
     fn from_own(own: AppendResponse) -> Self {
         match own {
-            AppendResponse::Success => Self::Success,
-            AppendResponse::PartialSuccess(last) => Self::PartialSuccess(Format::from_own(last)),
-            AppendResponse::Conflict => Self::Conflict,
-            AppendResponse::HigherVote(vote) => Self::HigherVote(Format::from_own(vote)),
+            AppendResponse::Accepted(last) => Ok(Format::from_own(last)),
+            AppendResponse::Conflict { previous, hint } => {
+                let hint = hint.map(|ids| ids.into_iter().map(Format::from_own).collect());
+                let hint = hint.map(raft::ConflictHint::new);
+                Err(raft::AppendError::Conflict { log_id: Format::from_own(previous), hint })
+            }
+            AppendResponse::HigherVote(vote) => {
+                Err(raft::AppendError::HigherVote(Format::from_own(vote)))
+            }
         }
     }
 }
@@ -251,26 +261,26 @@ impl Format for raft::AppendEntriesResponse<Types> {
 pub(crate) struct VoteRequest {
     vote: Vote,
     last: Option<LogId>,
-    /// True if the leader has handed the group to the candidate.
-    is_handed_over: bool,
+    /// The vote of the leader that has handed the group to the candidate.
+    handed_over_by: Option<Vote>,
 }
 
 impl Format for raft::VoteRequest<Types> {
     type Own = VoteRequest;
 
     fn to_own(&self) -> VoteRequest {
-        let Self { vote, last_log_id, leadership_transfer } = self;
+        let Self { vote, last_log_id, leadership_transfer_from } = self;
         VoteRequest {
             vote: vote.to_own(),
             last: last_log_id.to_own(),
-            is_handed_over: *leadership_transfer,
+            handed_over_by: leadership_transfer_from.to_own(),
         }
     }
-    fn from_own(VoteRequest { vote, last, is_handed_over }: VoteRequest) -> Self {
+    fn from_own(VoteRequest { vote, last, handed_over_by }: VoteRequest) -> Self {
         Self {
             vote: Format::from_own(vote),
             last_log_id: Format::from_own(last),
-            leadership_transfer: is_handed_over,
+            leadership_transfer_from: Format::from_own(handed_over_by),
         }
     }
 }

@@ -18,8 +18,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{EmptyNode, EntryPayload, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::Mutex;
@@ -303,8 +303,8 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         mut rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
-        let cut = cut(&mut rpc);
+    ) -> RpcResult<AppendResult<Types>> {
+        cut(&mut rpc);
         if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
             let bytes = format::encode(&rpc).into();
             let request = RaftRequest { group: self.group, kind: Kind::Append, bytes };
@@ -312,19 +312,9 @@ impl RaftNetworkV2<Types> for Client {
             let to = self.to;
             let urgent = self.urgent;
             tokio::spawn(async move { sender.send(to, urgent, request).await });
-            let last = rpc.entries.last().map(|last| last.log_id);
-            return Ok(match last.filter(|_| cut) {
-                Some(last) => AppendEntriesResponse::PartialSuccess(Some(last)),
-                None => AppendEntriesResponse::Success,
-            });
+            return Ok(Ok(rpc.last_log_id()));
         }
-        let response = self.request(Kind::Append, &rpc, &option).await?;
-        Ok(match (cut, response) {
-            (true, AppendEntriesResponse::Success) => {
-                AppendEntriesResponse::PartialSuccess(rpc.entries.last().map(|last| last.log_id))
-            }
-            (_, response) => response,
-        })
+        self.request(Kind::Append, &rpc, &option).await
     }
 
     /// After each commit, the library sends an append without entries, only to announce the commit.
@@ -335,7 +325,7 @@ impl RaftNetworkV2<Types> for Client {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -390,9 +380,9 @@ fn unreachable(why: String) -> StreamingError<Types> {
     StreamingError::Unreachable(Unreachable::from_string(why))
 }
 
-/// Cuts an append to what fits in a frame, but at least one entry. Returns true if it removed
-/// entries.
-fn cut(rpc: &mut AppendEntriesRequest<Types>) -> bool {
+/// Cuts an append to what fits in a frame, but at least one entry. The response tells the library
+/// how far the follower got.
+fn cut(rpc: &mut AppendEntriesRequest<Types>) {
     let mut bytes = 0;
     let fits = |entry: &&Entry| {
         bytes += match &entry.payload {
@@ -403,7 +393,5 @@ fn cut(rpc: &mut AppendEntriesRequest<Types>) -> bool {
         bytes <= APPEND_BYTES
     };
     let keep = rpc.entries.iter().take_while(fits).count().max(1);
-    let cut = keep < rpc.entries.len();
     rpc.entries.truncate(keep);
-    cut
 }

@@ -8,9 +8,7 @@ use crate::replicated::raft::types::{Snapshot, SnapshotMeta, Types, Vote};
 use crate::replicated::state::snapshot::SnapshotAssembler;
 use crate::replicated::state::values::listed;
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use parking_lot::Mutex;
 use proto::{GroupId, NodeId, codec};
 use std::collections::BTreeMap;
@@ -53,7 +51,7 @@ pub(crate) async fn respond(
                 first_commit.get_or_init(|| commit.index);
             }
             let response = raft.append_entries(append).await;
-            let heard = !matches!(response, Ok(AppendEntriesResponse::HigherVote(_)) | Err(_));
+            let heard = !matches!(response, Ok(Err(AppendError::HigherVote(_))) | Err(_));
             Ok((encoded(response)?, heard))
         }
         Kind::Vote => {

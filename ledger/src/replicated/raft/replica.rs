@@ -160,7 +160,7 @@ impl Replica {
             metrics.membership_config.log_id() == metrics.committed_membership_config.log_id();
         Membership {
             voters: stored.voter_ids().map(NodeId).collect(),
-            learners: stored.learner_ids().map(NodeId).collect(),
+            learners: stored.non_write_voter_ids().map(NodeId).collect(),
             agreed: agreed.voter_ids().map(NodeId).collect(),
             joint: joint || !settled,
             towards: quorums.last().filter(|_| joint && settled).cloned(),
@@ -257,6 +257,7 @@ pub(in crate::replicated::raft) fn config(group: GroupId, timers: Timers) -> Con
         // 64 idle groups on 3 nodes that costs a quarter of a core. `run_maintenance` starts
         // heartbeats and elections for all groups at once, so that they share wake-ups and frames.
         enable_tick: false,
+        enable_elect: false,
         // Starts nothing here. The library uses it as the time limit of an append or a heartbeat,
         // and waits for three quarters of it. On a slow link a reply may take longer than the time
         // between two heartbeats. The value must stay below the shortest election timeout by a good
@@ -266,16 +267,15 @@ pub(in crate::replicated::raft) fn config(group: GroupId, timers: Timers) -> Con
         election_timeout_max: timers.election_ms.1,
         max_payload_entries: APPEND_ENTRIES,
         enable_pre_vote: Some(true),
-        // A leader that restarts must be elected again. Restored without a vote, it would call
-        // reads linearizable that lack commands it had acknowledged.
+        // A leader that restarts waits for its election timeout, because it has probably been replaced.
         enable_leader_restore: Some(false),
         // `run_maintenance` decides when to take snapshots and to purge.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         install_snapshot_timeout: 5_000,
         // The library reserves room for a whole batch in each group.
-        api_batch_capacity: APPEND_ENTRIES,
-        backoff: "50ms 100ms 200ms ..200ms".into(),
+        api_batch_capacity: Some(APPEND_ENTRIES),
+        backoff: Some("50ms 100ms 200ms ..200ms".into()),
         ..Config::default()
     }
 }

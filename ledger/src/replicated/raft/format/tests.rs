@@ -6,7 +6,7 @@ use crate::replicated::raft::types::{
 };
 use crate::replicated::state::Stamped;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, ConflictHint, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use proto::WallMs;
@@ -58,16 +58,17 @@ fn raft_messages_keep_their_bytes() {
     };
     let probe = append(None, Vec::new(), None);
     check("append", [("Probe", probe), ("Entries", append(last, vec![command()], earlier))]);
+    let hint = Some(ConflictHint::<Types>::new(vec![id(1), id(298)]));
     let responses = [
-        ("Success", AppendEntriesResponse::<Types>::Success),
-        ("PartialSuccess", AppendEntriesResponse::PartialSuccess(last)),
-        ("Conflict", AppendEntriesResponse::Conflict),
-        ("HigherVote", AppendEntriesResponse::HigherVote(higher)),
+        ("Accepted", Ok(last)),
+        ("Conflict", Err(AppendError::Conflict { log_id: id(299), hint })),
+        ("HigherVote", Err(AppendError::HigherVote(higher))),
     ];
     check("append_response", responses);
 
     let election = VoteRequest::<Types>::new(higher, None);
-    let handed = VoteRequest { vote: higher, last_log_id: last, leadership_transfer: true };
+    let handed =
+        VoteRequest { vote: higher, last_log_id: last, leadership_transfer_from: Some(vote) };
     check("vote_request", [("Election", election), ("HandedOver", handed)]);
     let granted = VoteResponse::<Types>::new(higher, None, true);
     let refused = VoteResponse::new(vote, last, false);
