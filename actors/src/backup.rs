@@ -38,7 +38,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// How long after its assignment a trip can come back from a phone, in milliseconds: 24 hours.
 pub const RESTORABLE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// More than the clocks of two nodes can differ, in milliseconds: an hour.
-pub(crate) const CLOCKS_DIFFER_MS: u64 = 60 * 60 * 1_000;
+const CLOCKS_DIFFER_MS: u64 = 60 * 60 * 1_000;
 
 /// What the region knows of a trip, in its state or in its archive.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -76,12 +76,6 @@ pub fn is_whole(copy: &PersonCopy) -> bool {
     }
 }
 
-/// Returns the latest time in a copy.
-pub fn latest(copy: &PersonCopy) -> WallMs {
-    let stamps = copy.parts.iter().map(|(stamp, _)| *stamp);
-    stamps.chain(copy.erasure.map(|erasure| erasure.erased_at)).max().unwrap_or_default()
-}
-
 /// Returns true if a copy has nothing but an expired tombstone. Regions delete those at different
 /// moments, so one must count as absent. Otherwise it would erase a later registration.
 pub fn is_forgotten(copy: &PersonCopy, now: WallMs) -> bool {

@@ -66,6 +66,8 @@ pub enum SeededBug {
     SharePaidAgain,
     /// The pickup cap for crowded places applies everywhere, so a booking expires beside an idle car.
     ShortPickupCap,
+    /// A cell has one owner, which gossip alone chooses, even if that node cannot respond in time.
+    RingTrustsGossip,
 }
 
 /// The seeded bugs.
@@ -104,6 +106,7 @@ impl SeededBugs {
         ("daybook-drops-row", SeededBug::DaybookDropsRow),
         ("share-paid-again", SeededBug::SharePaidAgain),
         ("short-pickup-cap", SeededBug::ShortPickupCap),
+        ("ring-trusts-gossip", SeededBug::RingTrustsGossip),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

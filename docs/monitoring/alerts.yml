@@ -159,6 +159,15 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomclockwrong
           action: Check NTP on the machine. If only two nodes run, check both.
 
+      - alert: HansomTimeInDoubt
+        expr: hansom_time_in_doubt_bool == 1
+        for: 15s
+        labels: { severity: page }
+        annotations:
+          summary: The time of {{ $labels.instance }} is in doubt, so it deletes nothing and opens no rides for later
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomtimeindoubt
+          action: Check the clocks now. After five minutes, the node can accept the new time.
+
       - alert: HansomMemberMissing
         expr: hansom_members_live < on (job, region) group_left () count by (job, region) (up{job="hansom"})
         for: 60s
@@ -166,7 +175,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} members, and Prometheus watches more nodes"
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansommembermissing
-          action: Compare `hansom ring` on each node, and check UDP 7101.
+          action: Compare `hansom ring` on each node, and check TCP 7101.
 
       - alert: HansomPartitionWithoutLeader
         expr: sum by (job, region) (hansom_partitions_led) < max by (job, region) (hansom_partitions)
@@ -301,16 +310,6 @@ groups:
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomrestarts
           action: The last line of the log before each start says why.
 
-      - alert: HansomForeignDatagrams
-        expr: >
-          sum by (job, region, instance) (rate(hansom_gossip_datagrams_total{fate=~"unsealed|garbled|late"}[5m])) > 0.1
-        for: 5m
-        labels: { severity: ticket }
-        annotations:
-          summary: "{{ $labels.instance }} gets gossip that is not from its cluster"
-          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomforeigndatagrams
-          action: Another program or cluster sends to UDP 7101, or an attacker repeats messages.
-
       - alert: HansomSearchesPartial
         expr: sum by (job, region) (rate(hansom_searches_partial_total[5m])) > 1
         for: 5m
@@ -318,7 +317,7 @@ groups:
         annotations:
           summary: Searches miss the drivers of a node that responds too late
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomsearchespartial
-          action: Set `--cell-replicas 2` on all nodes.
+          action: Find the slow nodes with `hansom ring`, and relieve them.
 
       - alert: HansomPingsLost
         expr: >

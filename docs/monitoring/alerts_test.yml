@@ -14,6 +14,7 @@ tests:
       - { series: 'up{job="hansom",instance="c"}', values: 1x480 }
       - { series: 'hansom_ready_bool{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_clock_offset_seconds{job="hansom",instance="a"}', values: -0.04x480 }
+      - { series: 'hansom_time_in_doubt_bool{job="hansom",instance="a"}', values: 0x480 }
       - { series: 'hansom_members_live{job="hansom",instance="a"}', values: 3x480 }
       - { series: 'hansom_peers_connected{job="hansom",instance="a"}', values: 2x480 }
       - { series: 'hansom_partitions{job="hansom",instance="a"}', values: 65x480 }
@@ -33,7 +34,6 @@ tests:
       - { series: 'hansom_leadership_return_seconds_count{job="hansom",instance="a"}', values: 0x119 65x360 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="OK"}', values: 0+990x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="RETRY"}', values: 0+10x480 }
-      - { series: 'hansom_gossip_datagrams_total{job="hansom",instance="a",fate="late"}', values: 4x480 }
       - { series: 'hansom_journal_syncs_total{job="hansom",instance="a"}', values: 0+900x480 }
       - { series: 'hansom_journal_syncs_total{job="hansom",instance="b"}', values: 0+300x480 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="applied"}', values: 0+9990x480 }
@@ -100,6 +100,7 @@ tests:
       - { series: 'hansom_ready_bool{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_ready_bool{job="hansom",instance="b"}', values: 1x480 }
       - { series: 'hansom_clock_offset_seconds{job="hansom",instance="a"}', values: -31x480 }
+      - { series: 'hansom_time_in_doubt_bool{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_members_live{job="hansom",instance="a"}', values: 3x460 2x20 }
       - { series: 'hansom_peers_connected{job="hansom",instance="a"}', values: 0x480 }
       - { series: 'hansom_partitions{job="hansom",instance="a"}', values: 65x480 }
@@ -115,7 +116,6 @@ tests:
       - { series: 'hansom_provider_breaker_bool{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="OK"}', values: 0+900x480 }
       - { series: 'hansom_ledger_frames_total{job="hansom",instance="a",outcome="RETRY"}', values: 0+100x480 }
-      - { series: 'hansom_gossip_datagrams_total{job="hansom",instance="a",fate="unsealed"}', values: 0+3x480 }
       - { series: 'hansom_journal_syncs_total{job="hansom",instance="a"}', values: 0+900x480 }
       - { series: 'hansom_journal_syncs_total{job="hansom",instance="b"}', values: 0+300x440 132000x40 }
       - { series: 'hansom_pings_total{job="hansom",instance="a",fate="applied"}', values: 0+900x480 }
@@ -185,6 +185,7 @@ tests:
           - { labels: '{alertname="HansomTripOpen"}', value: 1 }
           - { labels: '{alertname="HansomCertificateExpires"}', value: 1 }
           - { labels: '{alertname="HansomClockWrong"}', value: 1 }
+          - { labels: '{alertname="HansomTimeInDoubt"}', value: 1 }
           - { labels: '{alertname="HansomDecisionSlow"}', value: 1 }
           - { labels: '{alertname="HansomDiskFills"}', value: 1 }
           - { labels: '{alertname="HansomDiskHangs"}', value: 1 }
@@ -192,7 +193,6 @@ tests:
           - { labels: '{alertname="HansomDrillFailed"}', value: 1 }
           - { labels: '{alertname="HansomEventsPileUp"}', value: 1 }
           - { labels: '{alertname="HansomEventsUndelivered"}', value: 1 }
-          - { labels: '{alertname="HansomForeignDatagrams"}', value: 1 }
           - { labels: '{alertname="HansomLag"}', value: 1 }
           - { labels: '{alertname="HansomLedgerFramesFail"}', value: 1 }
           - { labels: '{alertname="HansomLogLinesDropped"}', value: 1 }

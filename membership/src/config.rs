@@ -2,10 +2,8 @@
 
 use crate::member::Member;
 use crate::ring::WEIGHT_MAX;
-use crate::seal::KeyRing;
 use crate::split::SplitTable;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 
 /// The longest zone and version, in bytes, because they are sent with gossip.
 pub const NAME_LEN_MAX: usize = 64;
@@ -15,17 +13,12 @@ pub const NAME_LEN_MAX: usize = 64;
 pub struct Config {
     /// The cluster's name and id. Gossip of other clusters is dropped.
     pub cluster: String,
-    /// The keys that seal gossip, derived for [`crate::seal::Purpose::Gossip`].
-    pub keys: KeyRing,
     /// This member's properties for the others. `start` sets `split_version` from `splits`.
     pub me: Member,
-    /// Where other members probably are. [`crate::Membership::set_seeds`] adds addresses later.
+    /// Where other members probably are. [`crate::Membership::set_seeds`] replaces them later.
     pub seeds: Vec<SocketAddr>,
     /// The split cells.
     pub splits: SplitTable,
-    /// The directory for the stamps of received gossip, which protect a restarted member against
-    /// recorded datagrams. `None` for members without a disk.
-    pub kept_in: Option<PathBuf>,
 }
 
 /// Why a configuration was refused.
@@ -40,7 +33,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// Checks everything that needs no socket. `start` does the same.
+    /// Checks everything that needs no network. `start` does the same.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.me.weight > WEIGHT_MAX {
             return Err(ConfigError::Weight);

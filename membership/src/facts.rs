@@ -4,6 +4,7 @@ use crate::config::NAME_LEN_MAX;
 use crate::member::Member;
 use crate::ring::WEIGHT_MAX;
 use proto::NodeId;
+use std::collections::BTreeSet;
 
 /// The address for peers. Sent again when the member's host name moves.
 pub(crate) const PEER: &str = "peer";
@@ -15,6 +16,8 @@ pub(crate) const WEIGHT: &str = "weight";
 const VERSION: &str = "version";
 /// The version of the split table. Sent again when it changes.
 pub(crate) const SPLIT: &str = "split";
+/// The members that fail its health checks. Sent again when they change.
+pub(crate) const UNREACHABLE: &str = "unreachable";
 /// Present once a member has said goodbye.
 pub(crate) const LEFT: &str = "left";
 
@@ -39,6 +42,7 @@ pub(crate) fn announce(me: &Member) -> Vec<(String, String)> {
         weight,
         version,
         split_version,
+        unreachable,
     } = me;
     vec![
         (PEER.to_owned(), peer.to_string()),
@@ -48,7 +52,13 @@ pub(crate) fn announce(me: &Member) -> Vec<(String, String)> {
         (WEIGHT.to_owned(), weight.to_string()),
         (VERSION.to_owned(), version.clone()),
         (SPLIT.to_owned(), split_version.to_string()),
+        (UNREACHABLE.to_owned(), id_list(unreachable)),
     ]
+}
+
+/// Returns the numbers of some members, separated by spaces.
+pub(crate) fn id_list(ids: &BTreeSet<NodeId>) -> String {
+    ids.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(" ")
 }
 
 /// Parses a member's properties. `None` while some are missing, or if one is invalid.
@@ -58,6 +68,7 @@ pub(crate) fn read<'a>(
     fact: impl Fn(&str) -> Option<&'a str>,
 ) -> Option<Sighting> {
     let name = |key| fact(key).filter(|text| text.len() <= NAME_LEN_MAX).map(str::to_owned);
+    let unreachable = fact(UNREACHABLE)?.split_whitespace().map(|id| id.parse().ok().map(NodeId));
     let member = Member {
         id,
         generation,
@@ -68,6 +79,7 @@ pub(crate) fn read<'a>(
         weight: fact(WEIGHT)?.parse().ok().filter(|weight| *weight <= WEIGHT_MAX)?,
         version: name(VERSION)?,
         split_version: fact(SPLIT)?.parse().ok()?,
+        unreachable: unreachable.collect::<Option<_>>()?,
     };
     Some(Sighting { member, left: fact(LEFT).is_some() })
 }
@@ -90,6 +102,7 @@ mod tests {
             weight: 2,
             version: "0.1.0".to_owned(),
             split_version: 77,
+            unreachable: [NodeId(1), NodeId(12)].into(),
         }
     }
 

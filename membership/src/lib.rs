@@ -27,11 +27,10 @@
 //!   [persisted](generation) and rises, identifies one start of the node. Gossip never takes back a
 //!   generation that it has seen die. For some 100 ms after a restart it shows both, and the higher
 //!   one counts.
-//! * **Encryption.** Datagrams are [sealed](seal) with a key derived from the cluster's secret,
-//!   together with the cluster's name and id. A datagram that does not open is dropped and counted.
-//! * **Members.** A process is a member if its datagrams open. So a node starts gossip only once it
-//!   knows its cluster and its id, which `node::peer::discovery` finds out. A node that has just
-//!   started owns no cells until it can serve them ([`Membership::take_weight`]).
+//! * **Members.** A process is a member if the [`Transport`] delivers its messages. In a node, that is
+//!   `node::peer::gossip`, whose connections need the cluster's key and id. So a node starts gossip
+//!   only once it knows its cluster and its id, which `node::peer::discovery` finds out. A node that
+//!   has just started owns no cells until it can serve them ([`Membership::take_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member
 //!   for a second. The two ticks before a removal alone hide most of it. Without both, the process
@@ -40,7 +39,7 @@
 //! # Consistency
 //!
 //! Nothing here is decided by consensus. Views converge within some 0.3 s of a join and 0.8 s of a
-//! death, if the network delivers datagrams. Until then two members may both act as the owner of a
+//! death, if the network delivers messages. Until then two members may both act as the owner of a
 //! cell, or neither. That is harmless, because cells only nominate drivers and the partition
 //! decides. Two things *are* the same everywhere, without any message. One is the ring of a given
 //! set of members ([`Ring::version`] shows whether two sets are equal). The other is the ring key
@@ -48,34 +47,25 @@
 //!
 //! # Use in a simulation
 //!
-//! Everything outside is passed to `start` as four values. They are the configuration, a socket
-//! ([`Datagrams`]; [`Udp`] in production), a [`Clock`](proto::units::Clock), which only measures
-//! ticks, and a random number generator for nonces. Timers are tokio's, so a simulation that
+//! Everything outside is passed to `start` as three values: the configuration, a [`Transport`], and a
+//! [`Clock`](proto::units::Clock), which only measures ticks. Timers are tokio's, so a simulation that
 //! controls tokio's time controls this too. chitchat chooses its gossip peers with the process's
 //! own randomness. A simulation that must be replayable has to seed that at a lower level.
 //!
 //! # Not done
 //!
-//! * Replays to a member without stored stamps. An attacker who records sealed datagrams can send
-//!   them again. Live members ignore old heartbeats and versions, and a restarted member ignores
-//!   what it received before its last start. A member that starts for the first time, or has lost
-//!   its file of stamps, has no such protection. It could be shown a dead member for as long as the
-//!   recording lasts. It would cost forwards that fail, no durable state.
 //! * The caller must agree on the split table. Members with different tables refuse each other's
 //!   forwards for the cells concerned. A difference of 5 s is logged, and nothing repairs it.
 //! * Load is not gossiped, and the ring does not follow it. A weight changes when a node begins to
 //!   serve.
-//! * A message is one datagram of 65,507 bytes, enough for about 200 members. With more, joins
-//!   would stall. Counted as `oversized`.
 
 pub mod address;
 pub mod config;
 pub mod cover;
-pub mod datagrams;
 mod facts;
 pub mod generation;
 mod gossip;
-mod heard;
+pub mod links;
 pub mod member;
 pub mod membership;
 pub mod ready;
@@ -83,18 +73,19 @@ pub mod ring;
 mod roster;
 pub mod seal;
 pub mod split;
+pub mod transport;
 pub mod view;
 
 pub use address::{Address, BadAddress};
 pub use config::{Config, ConfigError};
 pub use cover::KeyNear;
-pub use datagrams::{BoxFuture, Datagrams, Udp};
 pub use generation::{GenerationError, next_generation};
-pub use gossip::{GOSSIP_INTERVAL, GossipCounts};
+pub use gossip::GOSSIP_INTERVAL;
 pub use member::Member;
 pub use membership::{Membership, MembershipError};
 pub use ready::NotReady;
 pub use ring::Ring;
 pub use seal::{ClusterKey, KeyRing, Purpose, Seal};
 pub use split::{SplitError, SplitTable};
+pub use transport::Transport;
 pub use view::{Parts, View};

@@ -2,6 +2,7 @@
 
 use crate::address::Address;
 use proto::NodeId;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 /// A live process of the cluster.
@@ -11,7 +12,7 @@ pub struct Member {
     pub id: NodeId,
     /// Rises with every start of the node.
     pub generation: u64,
-    /// The address for peers: TCP for calls, UDP at the same port for gossip.
+    /// The address for peers.
     pub peer: SocketAddr,
     /// The same address as the node's operator has given it, perhaps with a host name. By that name
     /// the others find the node after it has moved.
@@ -20,12 +21,14 @@ pub struct Member {
     pub http: Address,
     /// The failure domain, such as a rack. Empty if not configured.
     pub zone: String,
-    /// Its weight on the ring, in units: 0 to [`crate::ring::WEIGHT_MAX`].
+    /// Its weight on the ring, in units: 0 to [`crate::ring::WEIGHT_MAX`]. A view shows 0 for a degraded member.
     pub weight: u32,
     /// The version of its build.
     pub version: String,
     /// The version of its split table.
     pub split_version: u64,
+    /// The members that fail its health checks; see [`crate::links`].
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 impl Member {
@@ -41,6 +44,7 @@ impl Member {
             weight: 1,
             version: String::new(),
             split_version: 0,
+            unreachable: BTreeSet::new(),
         }
     }
 }

@@ -1,21 +1,20 @@
 //! The node's handle on the cluster's members, and the task that updates it.
 
 use crate::config::{Config, ConfigError};
-use crate::datagrams::Datagrams;
 use crate::facts;
-use crate::gossip::{self, Counters, GOSSIP_INTERVAL, GossipCounts, SealedSocket};
-use crate::heard::Heard;
+use crate::gossip::{self, GOSSIP_INTERVAL, GossipSocket};
+use crate::member::Member;
 use crate::ready::NotReady;
 use crate::ring::WEIGHT_MAX;
 use crate::roster::Roster;
 use crate::split::SplitTable;
+use crate::transport::Transport;
 use crate::view::{Parts, View};
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use chitchat::ChitchatHandle;
 use parking_lot::Mutex;
 use proto::NodeId;
 use proto::units::{Clock, MonoMs};
-use rand::CryptoRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,8 +33,6 @@ const GOODBYE: Duration = Duration::from_millis(300);
 const ASTRAY_TICKS: u32 = 50;
 /// Ticks between two messages to a seed that is no live member: half a second.
 const SEEDS_TICKS: u64 = 5;
-/// Ticks between two warnings about datagrams that do not open: a minute.
-const UNSEALED_TICKS: u64 = 600;
 
 /// Why a member did not start.
 #[derive(Debug, thiserror::Error)]
@@ -65,11 +62,11 @@ struct Shared {
     splits: Mutex<Arc<SplitTable>>,
     /// The weight on the ring that this member wants.
     weight: AtomicU32,
-    /// The address for peers, if it has changed since the start.
-    peer: ArcSwapOption<SocketAddr>,
+    unreachable: ArcSwap<BTreeSet<NodeId>>,
+    /// The address for peers.
+    peer: Arc<ArcSwap<SocketAddr>>,
     seeds: ArcSwap<BTreeSet<SocketAddr>>,
     changes: watch::Sender<Arc<View>>,
-    counters: Arc<Counters>,
 }
 
 /// The task. It ends when `stop` is sent or dropped.
@@ -86,8 +83,10 @@ impl Shared {
         let current = ArcSwap::new(Arc::clone(&view));
         let splits = Mutex::new(view.split_table());
         let weight = AtomicU32::new(view.member(view.me()).map_or(0, |me| me.weight));
-        let (peer, seeds, counters) = Default::default();
-        Arc::new(Self { current, splits, weight, peer, seeds, changes, counters })
+        let peer = view.member(view.me()).map_or(([0; 4], 0).into(), |me| me.peer);
+        let peer = Arc::new(ArcSwap::from_pointee(peer));
+        let (unreachable, seeds) = Default::default();
+        Arc::new(Self { current, splits, weight, unreachable, peer, seeds, changes })
     }
 
     /// Publishes a view with the newest split table, if it differs from the last view. Returns both
@@ -107,15 +106,11 @@ impl Shared {
 }
 
 impl Membership {
-    /// Starts gossip on a socket that is bound to the member's peer address. Returns at once. The
-    /// first view contains only this member.
-    /// `rng` creates the nonces that seal datagrams. It must be seeded by the operating system,
-    /// except in a simulation.
+    /// Starts gossip. Returns at once. The first view contains only this member.
     pub async fn start(
         mut config: Config,
-        datagrams: impl Datagrams,
+        transport: impl Transport,
         clock: Arc<dyn Clock>,
-        rng: impl CryptoRng + Send + Sync + 'static,
     ) -> Result<Self, MembershipError> {
         config.check()?;
         config.me.split_version = config.splits.version();
@@ -127,14 +122,12 @@ impl Membership {
             last_tick: clock.mono(),
             clock,
             ticks: 0,
-            quiet_until: 0,
             moved: Vec::new(),
         };
         let shared = Shared::new(View::new(observer.parts()));
-        let heard = Heard::start(config.kept_in.clone(), config.me.id, config.me.generation);
-        let counters = Arc::clone(&shared.counters);
+        shared.seeds.store(Arc::new(config.seeds.iter().copied().collect()));
         let socket =
-            SealedSocket::new(Box::new(datagrams), &config, heard, Box::new(rng), counters);
+            GossipSocket { transport: Box::new(transport), own_address: Arc::clone(&shared.peer) };
         let gossip =
             gossip::start(&config, &config.me, socket).await.map_err(MembershipError::Gossip)?;
         let (stop, stopped) = watch::channel(false);
@@ -178,29 +171,30 @@ impl Membership {
         self.shared.weight.store(weight, Ordering::Relaxed);
         let shows = |view: &Arc<View>| {
             let ended = view.ready() == Err(NotReady::GossipEnded);
-            ended || view.member(view.me()).is_some_and(|me| me.weight == weight)
+            let is_degraded = view.broken_links().is_degraded(view.me());
+            ended || is_degraded || view.member(view.me()).is_some_and(|me| me.weight == weight)
         };
         let mut views = self.watch();
         // An error would mean that this handle was dropped, which is not the case.
         drop(views.wait_for(shows).await);
     }
 
+    /// Reports the members that fail this one's health checks. The others receive them with the next gossip.
+    pub fn set_unreachable(&self, peers: BTreeSet<NodeId>) {
+        self.shared.unreachable.store(Arc::new(peers));
+    }
+
     /// Changes the address under which the other members reach this one, after its host name has
     /// moved. They receive it with the next gossip.
     pub fn set_peer(&self, peer: SocketAddr) {
-        self.shared.peer.store(Some(Arc::new(peer)));
+        self.shared.peer.store(Arc::new(peer));
     }
 
-    /// Sets the addresses at which missing members may be. Gossip forgets a silent member after an
-    /// hour, and never learns where it has moved. So this member calls each of these addresses
+    /// Sets the addresses at which missing members may be. Gossip forgets a silent member after ten
+    /// seconds, and never learns where it has moved. So this member calls each of these addresses
     /// twice a second while no live member has it.
     pub fn set_seeds(&self, seeds: BTreeSet<SocketAddr>) {
         self.shared.seeds.store(Arc::new(seeds));
-    }
-
-    /// Returns counters of gossip datagrams.
-    pub fn gossip_counts(&self) -> GossipCounts {
-        self.shared.counters.read()
     }
 
     /// Returns once gossip has failed. Never returns if it was stopped.
@@ -244,8 +238,6 @@ struct Observer {
     clock: Arc<dyn Clock>,
     last_tick: MonoMs,
     ticks: u64,
-    /// The first tick at which a datagram that does not open is logged again.
-    quiet_until: u64,
     /// The addresses of live members that have moved since their start.
     moved: Vec<SocketAddr>,
 }
@@ -291,10 +283,10 @@ impl Observer {
                     self.tick();
                     self.say_splits(shared, &gossip).await;
                     self.say_weight(shared, &gossip).await;
+                    self.say_unreachable(shared, &gossip).await;
                     self.look_for_strays();
                     self.say_peer(shared, &gossip).await;
                     self.call_seeds(shared, &gossip);
-                    self.log_unsealed(shared);
                 }
                 Turn::Ended => {
                     tracing::error!(member = %self.me, "gossip has failed, restart this node");
@@ -355,6 +347,17 @@ impl Observer {
         }
     }
 
+    /// Gossips the unreachable members if they have changed.
+    async fn say_unreachable(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+        let peers = shared.unreachable.load_full();
+        if self.roster.set_unreachable(&peers) {
+            let text = facts::id_list(&peers);
+            gossip
+                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::UNREACHABLE, &text))
+                .await;
+        }
+    }
+
     /// Logs members whose split table differs for too long, once each. For a moment after a change
     /// this is normal.
     fn look_for_strays(&mut self) {
@@ -376,9 +379,8 @@ impl Observer {
 
     /// Gossips the address for peers if it is new.
     async fn say_peer(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
-        if let Some(peer) = shared.peer.load_full()
-            && self.roster.set_peer(*peer)
-        {
+        let peer = **shared.peer.load();
+        if self.roster.set_peer(peer) {
             let text = peer.to_string();
             gossip
                 .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::PEER, &text))
@@ -390,27 +392,11 @@ impl Observer {
     fn call_seeds(&self, shared: &Shared, gossip: &ChitchatHandle) {
         let view = shared.current.load();
         let seeds = shared.seeds.load();
-        let is_due = self.ticks.is_multiple_of(SEEDS_TICKS);
+        let is_due = self.ticks % SEEDS_TICKS == 1; // from the first tick on
         let is_missing = |at: &&SocketAddr| view.members().iter().all(|live| live.peer != **at);
         for peer in seeds.iter().filter(|at| is_due && is_missing(at)).chain(&self.moved) {
             // It fails if gossip has ended, which the next turn handles.
             let _ended = gossip.gossip(*peer);
-        }
-    }
-
-    /// Logs datagrams that did not open, at most once a minute. With a wrong cluster key, they are
-    /// all that a node receives.
-    fn log_unsealed(&mut self, shared: &Shared) {
-        if self.ticks >= self.quiet_until
-            && let Some(from) = shared.counters.unsealed_from().take()
-        {
-            self.quiet_until = self.ticks + UNSEALED_TICKS;
-            tracing::warn!(
-                %from,
-                total = shared.counters.read().unsealed,
-                "dropping gossip that does not open: its sender has another cluster key, or \
-                 belongs to another cluster"
-            );
         }
     }
 
@@ -437,6 +423,19 @@ fn log_changes(last: &View, next: &View) {
                 peer = %member.peer,
                 "member joined"
             );
+        }
+        let Member { id, peer, .. } = member;
+        match [last, next].map(|view| view.broken_links().contains(view.me(), *id)) {
+            [false, true] => {
+                tracing::warn!(member = %id, %peer, "link to peer fails its health checks")
+            }
+            [true, false] => tracing::info!(member = %id, %peer, "link to peer has recovered"),
+            _ => {}
+        }
+        match [last, next].map(|view| view.broken_links().is_degraded(*id)) {
+            [false, true] => tracing::warn!(member = %id, "member is degraded, moving its cells"),
+            [true, false] => tracing::info!(member = %id, "member is no longer degraded"),
+            _ => {}
         }
     }
     for member in last.members() {

@@ -57,6 +57,11 @@ impl Roster {
         news
     }
 
+    /// Sets the members that this one cannot reach. Returns false if they are unchanged.
+    pub(crate) fn set_unreachable(&mut self, peers: &BTreeSet<NodeId>) -> bool {
+        std::mem::replace(&mut self.me.unreachable, peers.clone()) != *peers
+    }
+
     /// Sets this member's address for peers. Returns false if it is unchanged.
     pub(crate) fn set_peer(&mut self, peer: SocketAddr) -> bool {
         std::mem::replace(&mut self.me.peer, peer) != peer

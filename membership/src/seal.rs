@@ -1,14 +1,14 @@
-//! Seals datagrams. Without the cluster's secret, a process can neither read gossip nor take part
-//! in it.
+//! The keys that are derived from the cluster's secret, and the sealing of values that clients hold,
+//! such as quotes.
 //!
-//! A datagram is `version 1 | nonce 12 | ciphertext | tag 16`, ChaCha20-Poly1305 (RFC 8439) with
-//! the gossip key. The layout version and the cluster's name are associated data. The key is
+//! A sealed value is `version 1 | nonce 12 | ciphertext | tag 16`, with ChaCha20-Poly1305 (RFC
+//! 8439). The layout version and the cluster's name are associated data. The key is
 //! HKDF-SHA256 (RFC 5869) of the secret: salt = the cluster's name, info = `hansom/` and the
 //! purpose and `/1`. HKDF does not slow guessing down, so the secret must be random, not a
 //! password. [`SECRET_LEN_MIN`] only prevents accidents.
 //!
-//! The nonce is random. After 2^32 datagrams with one key, the probability that two ever shared a
-//! nonce is 2^-33. Five members send some 500 a second, so that takes 100 days. Change the secret
+//! The nonce is random. After 2^32 values with one key, the probability that two ever shared a
+//! nonce is 2^-33. At 100 quotes a second, that takes 500 days. Change the secret
 //! yearly.
 
 use hkdf::Hkdf;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 /// The shortest secret, in bytes.
 pub const SECRET_LEN_MIN: usize = 16;
-/// Bytes that sealing adds to a datagram.
+/// Bytes that sealing adds to a value.
 pub const OVERHEAD: usize = 1 + NONCE_LEN + 16;
 
 const LAYOUT: u8 = 1;
@@ -29,8 +29,6 @@ const NONCE_LEN: usize = 12;
 /// The use of a key. Keys for different purposes reveal nothing about each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Sealing gossip datagrams.
-    Gossip,
     /// Proving possession of the secret to a peer, when a connection is opened.
     Hello,
     /// Sealing prices that clients hold.
@@ -42,7 +40,6 @@ pub enum Purpose {
 impl Purpose {
     const fn info(self) -> &'static [u8] {
         match self {
-            Self::Gossip => b"hansom/gossip/1",
             Self::Hello => b"hansom/hello/1",
             Self::Quote => b"hansom/quote/1",
             Self::Backup => b"hansom/backup/1",
@@ -139,7 +136,7 @@ impl KeyRing {
     }
 }
 
-/// Seals and opens the datagrams of one cluster.
+/// Seals and opens the values of one cluster.
 pub struct Seal {
     keys: KeyRing,
     associated: Vec<u8>,
@@ -168,30 +165,30 @@ impl Seal {
     pub fn seal(&self, rng: &mut dyn Rng, message: &[u8]) -> Vec<u8> {
         let mut nonce = [0; NONCE_LEN];
         rng.fill_bytes(&mut nonce);
-        let mut datagram = Vec::with_capacity(message.len() + OVERHEAD);
-        datagram.push(LAYOUT);
-        datagram.extend_from_slice(&nonce);
-        datagram.extend_from_slice(message);
+        let mut value = Vec::with_capacity(message.len() + OVERHEAD);
+        value.push(LAYOUT);
+        value.extend_from_slice(&nonce);
+        value.extend_from_slice(message);
         let nonce = Nonce::assume_unique_for_key(nonce);
-        let text = &mut datagram[1 + NONCE_LEN..];
+        let text = &mut value[1 + NONCE_LEN..];
         let tag = self
             .keys
             .first()
             .cipher()
             .seal_in_place_separate_tag(nonce, Aad::from(&self.associated), text)
             .expect("a message is shorter than 256 GiB");
-        datagram.extend_from_slice(tag.as_ref());
-        datagram
+        value.extend_from_slice(tag.as_ref());
+        value
     }
 
-    /// Opens a datagram. `None` if it was not sealed for this cluster with one of its keys.
-    pub fn open(&self, datagram: &[u8]) -> Option<Vec<u8>> {
-        let (layout, rest) = datagram.split_first()?;
+    /// Opens a value. `None` if it was not sealed for this cluster with one of its keys.
+    pub fn open(&self, value: &[u8]) -> Option<Vec<u8>> {
+        let (layout, rest) = value.split_first()?;
         let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
         if *layout != LAYOUT {
             return None;
         }
-        // A datagram does not name its key. There are several only during a rotation.
+        // A value does not name its key. There are several only during a rotation.
         self.keys.0.borrow().iter().find_map(|key| {
             let nonce = Nonce::assume_unique_for_key(*nonce);
             let mut message = sealed.to_vec();
@@ -214,7 +211,7 @@ mod tests {
     const SECRET: &str = "a secret of sixteen bytes or more";
 
     fn seal(cluster: &str, secret: &str) -> Seal {
-        Seal::new(cluster, &ClusterKey::derive(cluster, secret, Purpose::Gossip).unwrap())
+        Seal::new(cluster, &ClusterKey::derive(cluster, secret, Purpose::Quote).unwrap())
     }
 
     fn hex(bytes: &[u8]) -> String {
@@ -224,58 +221,58 @@ mod tests {
     #[test]
     fn keys_are_frozen_and_differ_by_cluster_secret_and_purpose() {
         let key = |cluster, secret, purpose| ClusterKey::derive(cluster, secret, purpose).unwrap();
-        let gossip = key("hansom", SECRET, Purpose::Gossip);
+        let quote = key("hansom", SECRET, Purpose::Quote);
         assert_eq!(
-            hex(gossip.bytes()),
-            "45c4b738476589a50e6129b6a3524db71c50f170271c7ead17456953a84cb42c"
+            hex(quote.bytes()),
+            "be13d6ff01d13ee66dd75c53baea18b5dc15d7d4793178b7be806fb074f9930f"
         );
         assert_eq!(
             hex(key("hansom", SECRET, Purpose::Hello).bytes()),
             "2ba71d369ac04c0ea910e32ecf178de5608b76f7a402fde653aeb4a2d9a7fde0"
         );
-        assert_ne!(gossip, key("handsome", SECRET, Purpose::Gossip));
-        assert_ne!(gossip, key("hansom", "another secret of that length", Purpose::Gossip));
+        assert_ne!(quote, key("handsome", SECRET, Purpose::Quote));
+        assert_ne!(quote, key("hansom", "another secret of that length", Purpose::Quote));
     }
 
     #[test]
     fn a_short_secret_is_refused() {
         assert_eq!(
-            ClusterKey::derive("hansom", "fifteen letters", Purpose::Gossip),
+            ClusterKey::derive("hansom", "fifteen letters", Purpose::Quote),
             Err(SecretTooShort)
         );
     }
 
     #[test]
     fn a_key_is_never_printed() {
-        let key = ClusterKey::derive("hansom", SECRET, Purpose::Gossip).unwrap();
+        let key = ClusterKey::derive("hansom", SECRET, Purpose::Quote).unwrap();
         assert_eq!(format!("{key:?}"), "ClusterKey(hidden)");
     }
 
     #[test]
-    fn the_datagram_is_frozen() {
-        let datagram = seal("hansom", SECRET).seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
+    fn the_layout_is_frozen() {
+        let value = seal("hansom", SECRET).seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
         assert_eq!(
-            hex(&datagram),
-            "019a3744504560639ec670b7a1855834fc38e32055545cf3ce77fbb4ef961e5a725e"
+            hex(&value),
+            "019a3744504560639ec670b7a1f6e90b38415587293baa78ae8fec33743bd95512cf"
         );
     }
 
     #[test]
     fn another_cluster_another_secret_and_another_layout_do_not_open() {
         let ours = seal("hansom", SECRET);
-        let mut datagram = ours.seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
-        assert_eq!(ours.open(&datagram).as_deref(), Some(&b"hello"[..]));
-        assert_eq!(seal("handsome", SECRET).open(&datagram), None);
-        assert_eq!(seal("hansom", "another secret of that length").open(&datagram), None);
-        datagram[0] = 2;
-        assert_eq!(ours.open(&datagram), None);
+        let mut value = ours.seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
+        assert_eq!(ours.open(&value).as_deref(), Some(&b"hello"[..]));
+        assert_eq!(seal("handsome", SECRET).open(&value), None);
+        assert_eq!(seal("hansom", "another secret of that length").open(&value), None);
+        value[0] = 2;
+        assert_eq!(ours.open(&value), None);
     }
 
     #[test]
     fn the_first_key_seals_and_every_key_opens() {
         let ring = |secrets: &[&str]| {
             let secrets: Vec<String> = secrets.iter().map(|it| format!("{it}: {SECRET}")).collect();
-            KeyRing::derive("hansom", &secrets, Purpose::Gossip).unwrap()
+            KeyRing::derive("hansom", &secrets, Purpose::Quote).unwrap()
         };
         let keys = ring(&["old"]);
         let ours = Seal::with_keys("hansom", keys.clone());
@@ -286,14 +283,14 @@ mod tests {
         assert!(ours.open(&by_old).is_some() && ours.open(&by_new).is_some());
         keys.replace_by(&ring(&["new"]));
         assert!(ours.open(&by_old).is_none() && ours.open(&by_new).is_some());
-        assert!(KeyRing::derive("hansom", &[], Purpose::Gossip).is_err());
+        assert!(KeyRing::derive("hansom", &[], Purpose::Quote).is_err());
     }
 
     #[test]
     fn the_clusters_name_is_sealed_in_even_under_one_key() {
-        let key = ClusterKey::derive("hansom", SECRET, Purpose::Gossip).unwrap();
-        let datagram = Seal::new("hansom", &key).seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
-        assert_eq!(Seal::new("handsome", &key).open(&datagram), None);
+        let key = ClusterKey::derive("hansom", SECRET, Purpose::Quote).unwrap();
+        let value = Seal::new("hansom", &key).seal(&mut ChaCha20Rng::seed_from_u64(1), b"hello");
+        assert_eq!(Seal::new("handsome", &key).open(&value), None);
     }
 
     proptest! {
@@ -305,13 +302,13 @@ mod tests {
             bend in 1u8..,
         ) {
             let seal = seal("hansom", SECRET);
-            let mut datagram = seal.seal(&mut ChaCha20Rng::seed_from_u64(seed), &message);
-            prop_assert_eq!(datagram.len(), message.len() + OVERHEAD);
-            prop_assert_eq!(seal.open(&datagram), Some(message));
-            let place = place.index(datagram.len());
-            prop_assert_eq!(seal.open(&datagram[..place]), None);
-            datagram[place] ^= bend;
-            prop_assert_eq!(seal.open(&datagram), None);
+            let mut value = seal.seal(&mut ChaCha20Rng::seed_from_u64(seed), &message);
+            prop_assert_eq!(value.len(), message.len() + OVERHEAD);
+            prop_assert_eq!(seal.open(&value), Some(message));
+            let place = place.index(value.len());
+            prop_assert_eq!(seal.open(&value[..place]), None);
+            value[place] ^= bend;
+            prop_assert_eq!(seal.open(&value), None);
         }
 
         #[test]
@@ -321,13 +318,13 @@ mod tests {
     }
 
     #[test]
-    fn fuzz_datagrams() {
+    fn fuzz_sealed_values() {
         let seal = seal("hansom", SECRET);
         let mut rng = ChaCha20Rng::seed_from_u64(1);
-        let sealed = seal.seal(&mut rng, b"gossip");
-        proptest!(|(datagram in fuzz::corrupted(vec![sealed.clone()]))| {
-            let opened = seal.open(&datagram);
-            prop_assert_eq!(opened.is_some(), datagram == sealed, "only the sealed datagram opens");
+        let sealed = seal.seal(&mut rng, b"quote");
+        proptest!(|(value in fuzz::corrupted(vec![sealed.clone()]))| {
+            let opened = seal.open(&value);
+            prop_assert_eq!(opened.is_some(), value == sealed, "only the sealed value opens");
         });
     }
 }

@@ -2,6 +2,7 @@
 //! whole. A request uses one view from beginning to end, and never sees half of a change.
 
 use crate::cover::{KeyNear, Surroundings};
+use crate::links::BrokenLinks;
 use crate::member::Member;
 use crate::ready::NotReady;
 use crate::ring::Ring;
@@ -28,6 +29,7 @@ pub struct Parts {
 #[derive(Debug, Clone)]
 pub struct View {
     parts: Parts,
+    broken_links: BrokenLinks,
     ring: Arc<Ring>,
     /// The owners of the ring keys that splits have created.
     placed: Arc<BTreeMap<u64, NodeId>>,
@@ -50,6 +52,10 @@ impl View {
             }
         }
         parts.members = newest.into_values().collect();
+        let broken_links = BrokenLinks::among(&parts.members);
+        for member in parts.members.iter_mut().filter(|it| broken_links.is_degraded(it.id)) {
+            member.weight = 0;
+        }
         let weights = |members: &[Member]| -> Vec<(NodeId, u32, String)> {
             members.iter().map(|m| (m.id, m.weight, m.zone.clone())).collect()
         };
@@ -65,7 +71,7 @@ impl View {
             }
             Some(_) | None => (Arc::new(placed(&ring, &parts.splits)), Arc::default()),
         };
-        Self { parts, ring, placed, around }
+        Self { parts, broken_links, ring, placed, around }
     }
 
     /// Returns the contents of the view.
@@ -102,6 +108,11 @@ impl View {
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         let at = self.parts.members.binary_search_by_key(&id, |member| member.id).ok()?;
         self.parts.members.get(at)
+    }
+
+    /// Returns the links between live members that do not work.
+    pub const fn broken_links(&self) -> &BrokenLinks {
+        &self.broken_links
     }
 
     /// Returns the ring of the live members.

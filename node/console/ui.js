@@ -30,7 +30,16 @@ export const nodeLink = (node) =>
 
 /** Returns true if riders wait, or data may be lost. @param {string} kind of a warning */
 export const isUrgent = (kind) =>
-    ['NO_LEADER', 'NODE_MISSING', 'FOREIGN_CLUSTER', 'UNDER_REPLICATED', 'DAMAGE', 'LOSSY'].includes(kind);
+    [
+        'CUT_OFF',
+        'NO_LEADER',
+        'NODE_MISSING',
+        'NODE_DEGRADED',
+        'FOREIGN_CLUSTER',
+        'UNDER_REPLICATED',
+        'DAMAGE',
+        'LOSSY',
+    ].includes(kind);
 
 /**
  * What each status means, with the shape that the map has for it.

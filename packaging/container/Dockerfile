@@ -10,6 +10,6 @@ COPY --chown=65532:65532 container/empty /var/backups/hansom
 USER 65532:65532
 ENV HANSOM_DATA_DIR=/var/lib/hansom/data HANSOM_HTTP=0.0.0.0:8001
 # Clients, emergencies, and other nodes.
-EXPOSE 8001 9001 7101 7101/udp
+EXPOSE 8001 9001 7101
 ENTRYPOINT ["/usr/bin/hansom"]
 CMD ["node", "--config", "/etc/hansom/hansom.toml"]

@@ -7,6 +7,7 @@
 //! * [`tenant`]: which slots belong to which of the firms that share a cluster.
 //! * [`units`]: times, distances, coordinates; integers only. [`digits`]: digits of other scripts.
 //!   [`mod@plus_code`]: places as short texts.
+//! * [`time`]: the order and the time of day of log entries.
 //! * [`code`]: the reasons for refusing a request, each with a stable number.
 //! * [`cipher`]: the encryption of stored values.
 //! * [`codec`]: the only place where values are converted to bytes.
@@ -36,6 +37,7 @@ pub mod rpc;
 pub mod schema;
 pub mod slot;
 pub mod tenant;
+pub mod time;
 pub mod units;
 
 pub use code::Code;

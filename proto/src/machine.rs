@@ -2,6 +2,7 @@
 //! acknowledges bytes. The state machine interprets them. `actors` implements it.
 
 use crate::codec::CodecError;
+use crate::time::{Correction, LogTime};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -52,12 +53,24 @@ pub struct Applied {
 /// hash order. It never fails: it refuses invalid commands in their outcome.
 pub trait StateMachine: Send + 'static {
     /// Applies one committed command. `at` is the command's own time, and `level` the level at
-    /// which it is executed. Neither ever decreases.
+    /// which it is executed. The level never decreases, but the time may.
     fn apply(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied;
 
-    /// Does the same where no proposer waits, as on a follower. The outcome may be left empty.
-    fn replay(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied {
-        self.apply(at, level, command)
+    /// Does the same with all that the log knows of the time. The ledger calls this one. Where no proposer
+    /// waits, as on a follower, the outcome is not wanted and may be left empty.
+    fn execute(
+        &mut self,
+        time: LogTime,
+        level: Level,
+        command: &[u8],
+        _wants_outcome: bool,
+    ) -> Applied {
+        self.apply(time.at, level, command)
+    }
+
+    /// Moves the times of what is under way, before the first entry with a corrected time. Returns the changed keys.
+    fn correct(&mut self, _: Correction) -> Vec<Vec<u8>> {
+        Vec::new()
     }
 
     /// Returns the value of a key.
@@ -92,9 +105,9 @@ pub trait StateMachine: Send + 'static {
         Some(archived)
     }
 
-    /// Removes what is too old at `at`. The ledger calls this about once an hour, at the same place in
+    /// Removes what is too old at the trusted time. The ledger calls this about once an hour, at the same place in
     /// the log on every replica. So a partition without commands forgets too.
-    fn sweep(&mut self, _at: WallMs, _: Level) -> Applied {
+    fn sweep(&mut self, _: LogTime, _: Level) -> Applied {
         Applied::default()
     }
 }

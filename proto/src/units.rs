@@ -54,6 +54,64 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn wall_us(&self) -> u64 {
         self.wall().0.saturating_mul(1_000)
     }
+    /// Returns how this clock is compared with those of other nodes. `None` if it is always trusted.
+    fn agreement(&self) -> Option<&dyn Agreement> {
+        None
+    }
+    /// Returns `Some` while the wall-clock time may be wrong. Nothing must be deleted by it then.
+    fn doubt(&self) -> Option<Doubt> {
+        self.agreement()?.doubt()
+    }
+    /// Returns the time by which things expire: the wall-clock time, unless that is in doubt.
+    fn trusted(&self) -> WallMs {
+        self.doubt().map_or_else(|| self.wall(), |doubt| doubt.trusted)
+    }
+}
+
+/// The part of a node's [`Clock`] that decides whether to believe the machine's clock.
+pub trait Agreement: Send + Sync {
+    /// Begins with the last trusted time on the node's disk. `None` if that is empty.
+    fn resume(&self, stored: Option<WallMs>);
+    fn reading(&self) -> Reading;
+    /// Decides the time, from the readings of other members and when they were taken. `members` counts all, with this one.
+    fn compare(&self, others: &[(MonoMs, Reading)], members: usize);
+    /// See [`Clock::doubt`].
+    fn doubt(&self) -> Option<Doubt>;
+    /// Returns the time just after its last step. A duration that began earlier has the step in it.
+    fn stepped_at(&self) -> Option<WallMs>;
+    /// Returns how far the machine's clock was ahead of the other machines or of the agreed time at the last
+    /// comparison, in milliseconds. Of two nodes that differ, both see a difference.
+    fn machine_ahead_ms(&self) -> i64;
+}
+
+/// The times between which a node cannot decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Doubt {
+    /// The last trusted time, advanced by the monotonic clock.
+    pub trusted: WallMs,
+    /// What the machine's clock shows.
+    pub machine: WallMs,
+}
+
+/// How far a node trusts its machine's clock, the least first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Trust {
+    /// It has jumped in the last five minutes.
+    Jumped,
+    /// The node has started with it in the last five minutes, hours from the time on its disk.
+    Unconfirmed,
+    Plausible,
+    /// It shows the agreed time.
+    Confirmed,
+}
+
+/// What a node tells others of its clocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reading {
+    pub machine: WallMs,
+    pub trust: Trust,
+    /// The time that the node uses. `None` if it has agreed on none since its start.
+    pub agreed: Option<WallMs>,
 }
 
 /// The coordinate is not on the globe.

@@ -1,4 +1,4 @@
-//! Invalid bytes on WebSockets, on the port between nodes and on its gossip. The sender is
+//! Invalid bytes on WebSockets and on the port between nodes. The sender is
 //! disconnected or ignored, and all others are served.
 
 use crate::support::nodes::{Cluster, SECRET, hansom, number};
@@ -21,12 +21,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use testkit::{Phone, SQUARE, WITHIN, eventually, free_address, now_ms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::{Error, Message};
-
-/// The largest UDP datagram that the system sends, in bytes.
-const DATAGRAM_MAX: usize = if cfg!(target_os = "macos") { 9_216 } else { 65_507 };
 
 /// Opens a socket of a driver who is off duty, and reads what it begins with.
 async fn open(cluster: &Cluster, node: u64, driver: &str) -> Phone {
@@ -286,24 +283,6 @@ async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
 #[tokio::test]
 async fn strangers_to_the_gossip_are_not_heard() {
     let (cluster, riders) = Cluster::with_riders().await;
-    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-    for node in cluster.running() {
-        for datagram in [
-            &[][..],
-            &[0],
-            &[1; 24],
-            &[1; 25],
-            &[0xff; 1_400],
-            &[1; DATAGRAM_MAX],
-            b"GET / HTTP/1.1",
-        ] {
-            for _ in 0..20 {
-                socket.send_to(datagram, cluster.peer(node)).await.unwrap();
-            }
-        }
-    }
-    cluster.all_serve_all(&riders).await;
-
     // A node without the right key gets no id, and never gossips.
     let directory = tempfile::tempdir().unwrap();
     let http = free_address();
@@ -331,9 +310,9 @@ async fn strangers_to_the_gossip_are_not_heard() {
         sleep(Duration::from_millis(50)).await;
     }
     let ready = client.get(format!("http://{http}/readyz")).send().await.unwrap();
+    let is_logged = async || cluster.read_log(1).contains("peer refused").then_some(());
+    eventually("the seed logs the refusal", is_logged).await;
     drop(keyless);
     assert_eq!((refused, ready.status().as_u16()), (503, 503));
-    let log = cluster.read_log(1);
-    assert_eq!(log.matches("dropping gossip that does not open").count(), 1, "{log}");
     cluster.all_serve_all(&riders).await;
 }

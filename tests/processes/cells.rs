@@ -53,8 +53,8 @@ impl Rank {
 }
 
 #[tokio::test]
-async fn cars_are_found_and_matched_again_one_ping_after_their_cells_owner_died() {
-    let mut rank = Rank::of(&[]).await;
+async fn without_copies_cars_are_found_and_matched_one_ping_after_their_cells_owner_died() {
+    let mut rank = Rank::of(&["--cell-replicas", "1"]).await;
     let owner = rank.owner().await;
     let other = 1 + owner % 3;
     let rider = rank.cluster.rider_at(other, "ada").await;
@@ -82,7 +82,7 @@ async fn cars_are_found_and_matched_again_one_ping_after_their_cells_owner_died(
 async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
     // A search waits 200 ms for an owner. If a node has no CPU core for longer, the response is
     // partial.
-    let cluster = Cluster::start_alone(3, &["--cell-replicas", "2"]).await;
+    let cluster = Cluster::start_alone(3, &[]).await;
     let mut rank = Rank::in_cluster(cluster).await;
     let owner = rank.owner().await;
     let others = [1 + owner % 3, 1 + (owner + 1) % 3];
@@ -91,8 +91,8 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
         rank.ping().await;
         sleep(PING_EVERY).await;
     }
-    // Searches earn the right to query copies early. One node has earned it. The other one queries
-    // the copies only after the owner's timeout.
+    // One node reads its own copy. The other one sends backup requests: early if its searches have
+    // earned that, and else after the owner's timeout.
     for _ in 0..220 {
         assert_eq!(rank.seen(others[0]).await.0, CARS);
     }

@@ -133,6 +133,21 @@ fn nodes_with_a_flipped_bit_or_an_older_disk_repair_themselves() {
 }
 
 #[test]
+#[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
+fn riders_are_served_beside_a_distant_node_and_billed_right_after_wrong_clocks() {
+    let has_faketime = || crate::support::skip::has("faketime", "install the package faketime");
+    if !crate::support::tiers::is_full() || !has_loopback_range() || !has_faketime() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let kinds = ["gray-delay", "clock-jump", "clock-at-start"];
+    let (report, _) = chaos(&["--minutes", "0.1", "--faults", &kinds.join(",")], directory.path());
+    survives(&report, &kinds);
+    let counts = &report["figures"]["availability"];
+    assert!(counts["during_faults"].as_u64() > Some(0), "{counts}");
+}
+
+#[test]
 fn a_fault_that_cannot_be_done_is_refused_by_name() {
     for (flags, word) in [
         (&["--nodes", "3", "--faults", "ring"][..], "ring takes --nodes 4"),

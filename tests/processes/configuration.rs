@@ -377,8 +377,6 @@ async fn the_cluster_key_rotates_under_load_and_the_old_one_is_refused_afterward
     cluster.step(&ride.driver, &ride.trip, &["end"]).await;
     cluster.free_driver_at(3, "eve", SQUARE).await;
     for node in 1..=3 {
-        let unread = r#"hansom_gossip_datagrams_total{fate="unsealed"}"#;
-        assert_eq!(cluster.metric(node, unread).await, 0);
         let log = cluster.read_log(node);
         assert!(!log.contains("reason Key") && !log.contains("key was removed"), "{log}");
     }

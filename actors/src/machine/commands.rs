@@ -188,7 +188,7 @@ impl Machine {
                 })
             }
             Command::Penalise { party, strikes_max, ban_s } => {
-                let until = at.plus_ms(u64::from(ban_s) * 1_000);
+                let until = effects.time.trusted.plus_ms(u64::from(ban_s) * 1_000);
                 self.penalise(at, party, Penalty { strikes_max, until }, effects)
             }
             Command::EndSilentDuty { driver } => {

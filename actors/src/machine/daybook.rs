@@ -12,7 +12,10 @@ use proto::{BookingId, Code, TripId, WallMs, codec};
 impl Effects {
     /// Appends a row to the daybook.
     pub(super) fn enter(&mut self, at: WallMs, row: &Row) {
-        self.archive(None, (Key::Daybook(at, row.ride.booking), codec::encode(row)));
+        self.archive(
+            None,
+            (Key::Daybook(at, row.ride.booking, self.time.position), codec::encode(row)),
+        );
     }
 }
 

@@ -71,7 +71,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let known = self.tombstones.get(&party);
-        // The last erasure may have the time of another region's clock.
+        // A hybrid clock: between regions the later erasure wins, whichever clock has dated the last one.
         let erased_at = known.map_or(at, |known| at.max(known.erased_at.plus_ms(1)));
         match repeats {
             Some(repeated) if known == Some(&repeated) => return Ok(Entity::Nothing),

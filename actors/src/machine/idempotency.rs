@@ -7,12 +7,13 @@
 //!
 //! The table has the newest [`RESPONSES_MAX`] responses of its partition. Older ones move to the
 //! archive, which deletes them after a day. A state machine cannot read the archive, so the proposer
-//! of a command searches it first. The proposal says up to which time it has searched. If a later
+//! of a command searches it first. The proposal says up to which position it has searched. If a later
 //! response has left the table since, the command is refused with `RETRY`.
 
 use proto::record::Key;
 use proto::record::command::{Idempotency, Outcome, StoredResponse, is_drivers};
 use proto::record::people::party::Party;
+use proto::time::{Correction, LogTime};
 use proto::{Code, WallMs, codec};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -54,8 +55,8 @@ pub struct IdempotencyTable {
     by_key: BTreeMap<(Party, u64), StoredResponse>,
     /// Each party's keys, oldest first. Keys of drivers in a rider's partition have their own list.
     order: BTreeMap<(Party, bool), VecDeque<u64>>,
-    /// All keys, oldest first.
-    by_age: BTreeSet<(WallMs, Party, u64)>,
+    /// All keys, by their position in the log.
+    by_age: BTreeSet<(u64, Party, u64)>,
 }
 
 /// Returns what a stored response means for a request with its key: the first outcome, or an error if
@@ -83,9 +84,10 @@ impl IdempotencyTable {
         repeated(self.get(party, requested.key)?, requested, now)
     }
 
-    /// Returns true if a response from after this time may have moved to the archive.
-    pub fn has_evicted_after(&self, time: WallMs) -> bool {
-        self.by_key.len() >= RESPONSES_MAX && self.by_age.first().is_some_and(|(at, ..)| *at > time)
+    /// Returns true if a response from after this position may have moved to the archive.
+    pub fn has_evicted_after(&self, position: u64) -> bool {
+        self.by_key.len() >= RESPONSES_MAX
+            && self.by_age.first().is_some_and(|(first, ..)| *first > position)
     }
 
     /// Stores a first response, and drops the party's oldest if it has too many. Returns the changed
@@ -94,13 +96,14 @@ impl IdempotencyTable {
         &mut self,
         party: Party,
         requested: Idempotency,
-        at: WallMs,
+        LogTime { position, at, .. }: LogTime,
         outcome: &Outcome,
     ) -> Vec<Key> {
         let Idempotency { key, body } = requested;
         self.remove(party, key); // it may be used again after its retention time
-        self.by_age.insert((at, party, key));
-        self.by_key.insert((party, key), StoredResponse { body, at, outcome: outcome.clone() });
+        self.by_age.insert((position, party, key));
+        self.by_key
+            .insert((party, key), StoredResponse { body, at, position, outcome: outcome.clone() });
         let keys = self.order.entry((party, is_drivers(key))).or_default();
         keys.push_back(key);
         let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX);
@@ -112,7 +115,7 @@ impl IdempotencyTable {
 
     fn remove(&mut self, party: Party, key: u64) -> Option<StoredResponse> {
         let response = self.by_key.remove(&(party, key))?;
-        self.by_age.remove(&(response.at, party, key));
+        self.by_age.remove(&(response.position, party, key));
         if let Entry::Occupied(mut keys) = self.order.entry((party, is_drivers(key))) {
             keys.get_mut().retain(|known| *known != key);
             if keys.get().is_empty() {
@@ -124,8 +127,8 @@ impl IdempotencyTable {
 
     /// Removes the oldest response, if it is too old or the table is too large.
     pub fn evict(&mut self, now: WallMs) -> Option<Evicted> {
-        let (at, party, key) = self.by_age.first().copied()?;
-        let counts = now.since(at) <= RETENTION_MS;
+        let (_, party, key) = self.by_age.first().copied()?;
+        let counts = now.since(self.get(party, key)?.at) <= RETENTION_MS;
         if counts && self.by_key.len() <= RESPONSES_MAX {
             return None;
         }
@@ -142,6 +145,13 @@ impl IdempotencyTable {
         keys.into_iter().map(|key| party.key(key)).collect()
     }
 
+    /// Lets all responses keep their age when a clock is corrected. Returns the changed keys.
+    pub fn correct_times(&mut self, correction: Correction) -> Vec<Key> {
+        let all = self.by_key.iter_mut();
+        all.filter_map(|((party, key), it)| correction.apply(&mut it.at).then(|| party.key(*key)))
+            .collect()
+    }
+
     /// Returns a stored response.
     pub fn get(&self, party: Party, key: u64) -> Option<&StoredResponse> {
         self.by_key.get(&(party, key))
@@ -152,15 +162,17 @@ impl IdempotencyTable {
         self.by_key.keys().map(|(party, key)| party.key(*key))
     }
 
-    /// Restores a stored response, at its position by time.
+    /// Restores a stored response, at its position.
     pub fn restore(&mut self, party: Party, key: u64, response: StoredResponse) {
         let Self { by_key, order, by_age } = self;
-        let at = response.at;
-        by_age.insert((at, party, key));
+        let position = response.position;
+        by_age.insert((position, party, key));
         by_key.insert((party, key), response);
         let keys = order.entry((party, is_drivers(key))).or_default();
         let place = keys.partition_point(|known| {
-            by_key.get(&(party, *known)).is_some_and(|other| (other.at, *known) < (at, key))
+            by_key
+                .get(&(party, *known))
+                .is_some_and(|other| (other.position, *known) < (position, key))
         });
         keys.insert(place, key);
     }
@@ -180,10 +192,10 @@ mod tests {
     #[test]
     fn a_driver_who_uses_many_keys_leaves_the_riders_alone() {
         let mut responses = IdempotencyTable::default();
-        responses.keep(PARTY, requested(1, 1), WallMs(1), &Err(Code::RiderBusy));
+        responses.keep(PARTY, requested(1, 1), WallMs(1).into(), &Err(Code::RiderBusy));
         for key in 0..=KEYS_MAX as u64 {
             let drivers = requested(key | proto::record::command::DRIVERS, 1);
-            responses.keep(PARTY, drivers, WallMs(2), &Err(Code::TripNotStarted));
+            responses.keep(PARTY, drivers, WallMs(2).into(), &Err(Code::TripNotStarted));
         }
         assert_eq!(responses.known(PARTY, requested(1, 1), WallMs(3)), Some(Err(Code::RiderBusy)));
         let first = requested(proto::record::command::DRIVERS, 1);
@@ -197,7 +209,7 @@ mod tests {
     #[test]
     fn the_first_response_is_given_again_and_another_body_is_refused() {
         let mut responses = IdempotencyTable::default();
-        responses.keep(PARTY, requested(7, 1), WallMs(10), &Err(Code::RiderBusy));
+        responses.keep(PARTY, requested(7, 1), WallMs(10).into(), &Err(Code::RiderBusy));
         assert_eq!(responses.known(PARTY, requested(7, 1), WallMs(11)), Some(Err(Code::RiderBusy)));
         assert_eq!(responses.known(PARTY, requested(7, 2), WallMs(11)), Some(Err(Code::KeyReused)));
         assert_eq!(responses.known(PARTY, requested(8, 1), WallMs(11)), None);
@@ -207,7 +219,7 @@ mod tests {
     fn the_last_64_keys_of_a_day_are_remembered() {
         let mut responses = IdempotencyTable::default();
         for key in 0..=KEYS_MAX as u64 {
-            responses.keep(PARTY, requested(key, 1), WallMs(key), &Err(Code::RiderBusy));
+            responses.keep(PARTY, requested(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
         }
         assert_eq!(responses.known(PARTY, requested(0, 1), WallMs(99)), None);
         assert!(responses.known(PARTY, requested(1, 1), WallMs(99)).is_some());
@@ -219,7 +231,7 @@ mod tests {
     fn a_party_without_new_requests_is_forgotten_too() {
         let mut responses = IdempotencyTable::default();
         for key in 0..5 {
-            responses.keep(PARTY, requested(key, 1), WallMs(key), &Err(Code::RiderBusy));
+            responses.keep(PARTY, requested(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
         }
         assert_eq!(responses.evict(WallMs(RETENTION_MS)), None);
         let mut gone = |now| std::iter::from_fn(|| responses.evict(now)).collect::<Vec<_>>();
@@ -234,32 +246,34 @@ mod tests {
         let mut responses = IdempotencyTable::default();
         let party = |n| Party::Rider(RiderId::from_raw(n));
         for n in 1..=RESPONSES_MAX as u64 {
-            responses.keep(party(n), requested(7, 1), WallMs(n), &Err(Code::RiderBusy));
+            responses.keep(party(n), requested(7, 1), WallMs(n).into(), &Err(Code::RiderBusy));
         }
         let now = WallMs(9_000);
         assert_eq!(responses.evict(now), None);
-        responses.keep(PARTY, requested(8, 1), now, &Err(Code::RiderBusy));
-        let first = StoredResponse { body: 1, at: WallMs(1), outcome: Err(Code::RiderBusy) };
+        responses.keep(PARTY, requested(8, 1), now.into(), &Err(Code::RiderBusy));
+        let first =
+            StoredResponse { body: 1, at: WallMs(1), position: 1, outcome: Err(Code::RiderBusy) };
         let archived = Some((PARTY.old_key(7), codec::encode(&first)));
         assert_eq!(
             responses.evict(now),
             Some(Evicted { party: PARTY, key: PARTY.key(7), archived })
         );
         assert_eq!(responses.evict(now), None);
-        assert_eq!([0, 2].map(|time| responses.has_evicted_after(WallMs(time))), [true, false]);
+        assert_eq!([0, 2].map(|position| responses.has_evicted_after(position)), [true, false]);
     }
 
     #[test]
-    fn a_restored_table_forgets_in_the_same_order() {
+    fn a_restored_table_forgets_in_the_order_of_the_log_although_time_went_back() {
         let mut first = IdempotencyTable::default();
-        for key in [5, 3, 9, 1] {
-            first.keep(PARTY, requested(key, 1), WallMs(100 - key), &Err(Code::RiderBusy));
+        for (position, key) in (1..).zip([5, 3, 9, 1]) {
+            let time = LogTime { position, ..WallMs(100 - key).into() };
+            first.keep(PARTY, requested(key, 1), time, &Err(Code::RiderBusy));
         }
         let mut second = IdempotencyTable::default();
         for key in [9, 5, 1, 3] {
             second.restore(PARTY, key, first.get(PARTY, key).cloned().expect("kept"));
         }
         let order: Vec<u64> = second.order[&(PARTY, false)].iter().copied().collect();
-        assert_eq!(order, [9, 5, 3, 1]);
+        assert_eq!(order, [5, 3, 9, 1]);
     }
 }

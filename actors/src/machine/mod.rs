@@ -9,6 +9,7 @@
 
 mod backup;
 mod commands;
+mod correction;
 mod daybook;
 mod erasure;
 mod events;
@@ -50,6 +51,7 @@ use proto::record::rides::trail::TrailPiece;
 use proto::record::{
     Booking, CityId, Driver, Key, Payment, Queue, Refunds, Rider, Trip, TripState,
 };
+use proto::time::LogTime;
 use proto::{
     BookingId, Code, DriverId, PaymentId, RiderId, Slot, Tenancy, TripId, WallMs, ZoneId, codec,
 };
@@ -88,7 +90,7 @@ pub struct Machine {
     /// When the parts of each person were changed. Those who were erased are here with their tombstone.
     stamps: BTreeMap<Person, Stamps>,
     /// The change feed: the people of `stamps`, in the order of their last changes.
-    changes: BTreeSet<(WallMs, Person)>,
+    changes: BTreeSet<(u64, Person)>,
     /// Copies from other regions that cannot be merged before a ride has ended.
     waiting: BTreeMap<Person, PersonCopy>,
     /// How far other regions have the feed, under the first slot of the partition.
@@ -112,6 +114,8 @@ pub struct Machine {
 /// The changes that one command has made so far.
 #[derive(Debug, Default)]
 struct Effects {
+    /// The time of the command.
+    time: LogTime,
     changed: BTreeSet<Key>,
     events: Vec<Event>,
     archived: Vec<Archived>,
@@ -146,11 +150,12 @@ impl Machine {
     }
 
     /// Applies one command, or returns the stored response of its idempotency key.
-    fn propose(&mut self, at: WallMs, proposal: Proposal, effects: &mut Effects) -> Outcome {
+    fn propose(&mut self, proposal: Proposal, effects: &mut Effects) -> Outcome {
+        let time @ LogTime { at, trusted, .. } = effects.time;
         let Proposal { idempotency, command, searched_until, secret } = proposal;
         let requested = idempotency.zip(self.party(&command));
         if let Some((requested, party)) = requested
-            && let Some(outcome) = self.responses.known(party, requested, at)
+            && let Some(outcome) = self.responses.known(party, requested, trusted)
         {
             let again = matches!(command, Command::Accept { .. });
             if again && self.seeded_bugs.has(SeededBug::AcceptAgainRefused) {
@@ -158,7 +163,7 @@ impl Machine {
             }
             return outcome;
         }
-        if searched_until.is_some_and(|time| self.responses.has_evicted_after(time)) {
+        if searched_until.is_some_and(|position| self.responses.has_evicted_after(position)) {
             return Err(Code::Retry);
         }
         let newcomer = self.party(&command).filter(|_| command.may_add_person());
@@ -181,9 +186,9 @@ impl Machine {
         let is_final = !stranger && !is_temporary;
         let keeps = |party: Party| self.exists(party) && is_final;
         if let Some((requested, party)) = requested.filter(|(_, party)| keeps(*party)) {
-            effects.changed.extend(self.responses.keep(party, requested, at, &outcome));
+            effects.changed.extend(self.responses.keep(party, requested, time, &outcome));
         }
-        self.settle(at, history::LEAVE_AT_ONCE, effects);
+        self.settle(trusted, history::LEAVE_AT_ONCE, effects);
         outcome
     }
 
@@ -196,20 +201,22 @@ impl Machine {
 
     /// Does what depends on time alone, also in a partition without commands: cancels abandoned trips,
     /// deletes old tombstones, and archives all that is due.
-    fn sweep_at(&mut self, at: WallMs, effects: &mut Effects) {
-        let abandoned = self.trips.values().filter(|trip| trip::is_abandoned(trip, at));
+    fn sweep_expired(&mut self, effects: &mut Effects) {
+        let LogTime { at, trusted, .. } = effects.time;
+        let abandoned = self.trips.values().filter(|trip| trip::is_abandoned(trip, trusted));
         for id in abandoned.map(|trip| trip.booking).collect::<Vec<_>>() {
             let stamp = Stamp { at, region: id.region() };
             let _has_ended = self.end_booking(stamp, id, trip::ABANDONED, effects);
         }
-        let expired = self.tombstones.extract_if(.., |_, tombstone| has_expired(*tombstone, at));
+        let expired =
+            self.tombstones.extract_if(.., |_, tombstone| has_expired(*tombstone, trusted));
         for (party, _) in expired.collect::<Vec<_>>() {
             effects.changed.insert(Key::Tombstone(party));
             if !self.exists(party) {
                 self.forget_stamps(Person::Party(party), effects);
             }
         }
-        self.settle(at, usize::MAX, effects);
+        self.settle(trusted, usize::MAX, effects);
     }
 
     /// Returns the party whose table stores the response. `None` if the command's entity does not

@@ -259,7 +259,10 @@ impl Machine {
             };
             let owed_minor = earnings::owed(driver, adjustment.currency);
             let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
-            effects.archive(Party::Driver(id), (Key::Adjustment(id, at), codec::encode(&past)));
+            effects.archive(
+                Party::Driver(id),
+                (Key::Adjustment(id, at, effects.time.position), codec::encode(&past)),
+            );
         }
         self.post(id.slot(), adjustment.currency, posting, effects);
         self.on_driver(at, id, effects, |_, _| Ok(()))

@@ -115,7 +115,7 @@ impl Machine {
             Some(old) if old != part => stamp.plus_ms(1).max(least),
             Some(_) | None => stamp,
         });
-        let stamps = Stamps { changed_at: at, parts: parts.collect(), home, erasure };
+        let stamps = Stamps { parts: parts.collect(), home, erasure, ..Stamps::default() };
         self.feed(person, stamps, effects);
         if self.waiting.get(&person).is_some_and(|waiting| waiting.erasure < erasure) {
             self.waiting.remove(&person);
@@ -125,19 +125,19 @@ impl Machine {
 
     /// Stores the stamps of a person, and moves them to the end of the feed.
     fn feed(&mut self, person: Person, mut stamps: Stamps, effects: &mut Effects) {
-        let end = self.changes.last().map_or(WallMs(0), |(last, _)| last.plus_ms(1));
-        stamps.changed_at = stamps.changed_at.max(end);
+        let end = self.changes.last().map_or(0, |(last, _)| last.saturating_add(1));
+        (stamps.changed_at, stamps.position) = (effects.time.at, effects.time.position.max(end));
         self.forget_stamps(person, effects);
-        self.changes.insert((stamps.changed_at, person));
-        effects.changed.extend([Key::Stamps(person), Key::Change(stamps.changed_at, person)]);
+        self.changes.insert((stamps.position, person));
+        effects.changed.extend([Key::Stamps(person), Key::Change(stamps.position, person)]);
         self.stamps.insert(person, stamps);
     }
 
     /// Removes a person from the feed.
     pub(super) fn forget_stamps(&mut self, person: Person, effects: &mut Effects) {
-        if let Some(Stamps { changed_at, .. }) = self.stamps.remove(&person) {
-            self.changes.remove(&(changed_at, person));
-            effects.changed.extend([Key::Stamps(person), Key::Change(changed_at, person)]);
+        if let Some(Stamps { position, .. }) = self.stamps.remove(&person) {
+            self.changes.remove(&(position, person));
+            effects.changed.extend([Key::Stamps(person), Key::Change(position, person)]);
         }
     }
 
@@ -210,7 +210,7 @@ impl Machine {
         };
         if !self.is_riding(party) && self.erase(at, party, goal.erasure, effects).is_ok() {
             let PersonCopy { person, home, erasure, .. } = *goal;
-            self.feed(person, Stamps { changed_at: at, parts: Vec::new(), home, erasure }, effects);
+            self.feed(person, Stamps { home, erasure, ..Stamps::default() }, effects);
         }
         last
     }
@@ -253,9 +253,9 @@ impl Machine {
                 known.parts.get(index).copied().unwrap_or_default()
             });
         }
-        let stamps = Stamps { changed_at: known.changed_at, parts: stamps, home, erasure };
+        let stamps = Stamps { parts: stamps, home, erasure, ..known };
         if stamps != known || self.parts(person) != old {
-            self.feed(person, Stamps { changed_at: at, ..stamps }, effects);
+            self.feed(person, stamps, effects);
         }
     }
 
@@ -326,7 +326,7 @@ impl Machine {
     /// Returns the keys of the records of this module.
     pub(super) fn copy_keys(&self) -> impl Iterator<Item = Key> {
         let stamps = self.stamps.keys().map(|person| Key::Stamps(*person));
-        let changes = self.changes.iter().map(|(at, person)| Key::Change(*at, *person));
+        let changes = self.changes.iter().map(|(position, person)| Key::Change(*position, *person));
         let waiting = self.waiting.keys().map(|person| Key::Waiting(*person));
         let cursors = self.copy_cursors.keys().map(|slot| Key::CopyCursors(*slot));
         stamps.chain(changes).chain(waiting).chain(cursors)

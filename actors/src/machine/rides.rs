@@ -64,7 +64,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
-        if schedule::due(booking).is_none_or(|due_at| at < due_at) {
+        if schedule::due(booking).is_none_or(|due_at| effects.time.trusted < due_at) {
             return Ok(Entity::Booking(Box::new(booking.clone())));
         }
         let rider = self.riders.get(&booking.rider).ok_or(Code::RiderNotFound)?;
@@ -337,7 +337,7 @@ impl Machine {
                 let extended = EventKind::TrailExtended { skip, count };
                 effects.changed(Key::TripTrail(id, *since), vec![extended]);
                 // A second piece of this trip in the batch would get the same key.
-                if *since < at && newest.len() >= history::TRAIL_POINTS {
+                if *since != at && newest.len() >= history::TRAIL_POINTS {
                     self.archive_trail(id, rider, effects);
                 }
             }

@@ -9,6 +9,7 @@ use proto::machine::{Applied, Class, Level, StateMachine};
 use proto::record::Key;
 use proto::record::command::{Proposal, StoredResponse};
 use proto::record::people::party::Party;
+use proto::time::{Correction, LogTime};
 use proto::{Code, WallMs};
 
 /// How many bookings for later are among the open work: the first ones, however many there are. The
@@ -43,16 +44,6 @@ impl Machine {
         entities.chain(self.responses.keys()).chain(of_riders).chain(trails).chain(others)
     }
 
-    /// Applies an encoded command, and encodes its outcome if that is wanted.
-    fn execute(&mut self, at: WallMs, command: &[u8], wants_outcome: bool) -> Applied {
-        let mut effects = Effects::default();
-        let outcome = match codec::decode::<Proposal>(command) {
-            Ok(proposal) => self.propose(at, proposal, &mut effects),
-            Err(_) => Err(Code::BadRequest),
-        };
-        self.applied(if wants_outcome { codec::encode(&outcome) } else { Vec::new() }, effects)
-    }
-
     fn applied(&self, outcome: Vec<u8>, effects: Effects) -> Applied {
         Applied {
             outcome,
@@ -64,12 +55,23 @@ impl Machine {
 }
 
 impl StateMachine for Machine {
-    fn apply(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
-        self.execute(at, command, true)
+    fn apply(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied {
+        self.execute(at.into(), level, command, true)
     }
 
-    fn replay(&mut self, at: WallMs, _: Level, command: &[u8]) -> Applied {
-        self.execute(at, command, false)
+    fn execute(&mut self, time: LogTime, _: Level, command: &[u8], wants_outcome: bool) -> Applied {
+        let mut effects = Effects { time, ..Effects::default() };
+        let outcome = match codec::decode::<Proposal>(command) {
+            Ok(proposal) => self.propose(proposal, &mut effects),
+            Err(_) => Err(Code::BadRequest),
+        };
+        self.applied(if wants_outcome { codec::encode(&outcome) } else { Vec::new() }, effects)
+    }
+
+    fn correct(&mut self, correction: Correction) -> Vec<Vec<u8>> {
+        let mut effects = Effects::default();
+        self.correct_times(correction, &mut effects);
+        self.applied(Vec::new(), effects).changed
     }
 
     fn read(&self, key: &[u8]) -> Option<Vec<u8>> {
@@ -104,7 +106,9 @@ impl StateMachine for Machine {
                 newest.map(|(_, piece)| codec::encode(piece))
             }
             Key::Stamps(person) => self.stamps.get(&person).map(codec::encode),
-            Key::Change(at, person) => self.changes.contains(&(at, person)).then(Vec::new),
+            Key::Change(position, person) => {
+                self.changes.contains(&(position, person)).then(Vec::new)
+            }
             Key::Waiting(person) => self.waiting.get(&person).map(codec::encode),
             Key::CopyCursors(slot) => self.copy_cursors.get(&slot).map(codec::encode),
             Key::Secret(party) => self.secrets.get(&party).map(codec::encode),
@@ -141,7 +145,7 @@ impl StateMachine for Machine {
                 self.trails.insert(trip, (at, codec::decode(value)?)).map(drop)
             }
             Key::Stamps(person) => self.stamps.insert(person, codec::decode(value)?).map(drop),
-            Key::Change(at, person) => self.changes.replace((at, person)).map(drop),
+            Key::Change(position, person) => self.changes.replace((position, person)).map(drop),
             Key::Waiting(person) => self.waiting.insert(person, codec::decode(value)?).map(drop),
             Key::CopyCursors(slot) => {
                 self.copy_cursors.insert(slot, codec::decode(value)?).map(drop)
@@ -201,9 +205,9 @@ impl StateMachine for Machine {
         erasure::open(key, archived, |party| self.secrets.get(&party))
     }
 
-    fn sweep(&mut self, at: WallMs, _: Level) -> Applied {
-        let mut effects = Effects::default();
-        self.sweep_at(at, &mut effects);
+    fn sweep(&mut self, time: LogTime, _: Level) -> Applied {
+        let mut effects = Effects { time, ..Effects::default() };
+        self.sweep_expired(&mut effects);
         self.applied(Vec::new(), effects)
     }
 }

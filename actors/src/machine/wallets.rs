@@ -29,7 +29,7 @@ impl Machine {
         self.on_rider(id, effects, |_| Ok(()))
     }
 
-    /// Changes a balance. A command calls this at most once, because its time is the key in the statement.
+    /// Changes a balance. A command calls this at most once, because its time and position are the key in the statement.
     pub(super) fn move_money(&mut self, at: WallMs, movement: Movement, effects: &mut Effects) {
         let other = movement.account();
         let Movement { rider: id, cause, change_minor, currency } = movement;
@@ -42,7 +42,10 @@ impl Machine {
         let posting = Posting::signed(other, Account::Wallets, change_minor);
         self.post(id.slot(), currency, posting, effects);
         let entry = WalletEntry { at, cause, change_minor, currency, balance_minor };
-        effects.archive(Party::Rider(id), (Key::WalletEntry(id, at), codec::encode(&entry)));
+        effects.archive(
+            Party::Rider(id),
+            (Key::WalletEntry(id, at, effects.time.position), codec::encode(&entry)),
+        );
     }
 
     pub(super) fn split_fare(

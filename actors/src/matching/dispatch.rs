@@ -43,7 +43,6 @@ pub use asked::AskedDrivers;
 pub use events::{Effect, Event, Findings, Origin, Prospect, Ranked, Start};
 pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_M, far_radius_m};
 
-use crate::backup::CLOCKS_DIFFER_MS;
 use crate::policy::Policy;
 use cost::BookingFactors;
 use flight::{Flight, Out};
@@ -88,10 +87,6 @@ pub const OFFER_GRACE_MS: u64 = 2_000;
 
 /// The shortest time between two far searches of a booking, in milliseconds.
 const FAR_SEARCH_INTERVAL_MS: u32 = 5_000;
-
-/// A node that takes over a booking searches for at least the booking's time divided by this. That
-/// is 10 s of the usual minute. By then, new owners of cells know the cars there.
-const TAKEOVER_PARTS: u64 = 6;
 
 /// Returns how many candidates a search of this radius returns under a policy. It is twice the
 /// number of simultaneous offers, and the maximum from the second radius on.
@@ -186,13 +181,6 @@ impl Dispatch {
     pub fn begin(now: MonoMs, policy: Policy, start: Start, out: &mut Vec<Effect>) -> Self {
         let Start { age_ms, ride_ms, attempt, asked, pending, origin } = start;
         let ttl_ms = u64::from(policy.booking_ttl_ms);
-        // The age follows from the clocks of two nodes. If this one is ahead, it is too high. If it
-        // is higher than that explains, the cluster was down, and the rider has left.
-        let excess_ms = age_ms.saturating_sub(ttl_ms - ttl_ms / TAKEOVER_PARTS);
-        // A booking for later has its end at a time of day, which no takeover moves.
-        let excess_ms =
-            if excess_ms > CLOCKS_DIFFER_MS || origin.is_scheduled { 0 } else { excess_ms };
-        let age_ms = age_ms - excess_ms;
         let left_ms = ttl_ms.saturating_sub(age_ms);
         let mut dispatch = Self {
             began_at: now,

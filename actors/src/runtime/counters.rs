@@ -68,7 +68,7 @@ counters! {
     claims_lost;
     /// Claims on drivers who were not free.
     claims_busy;
-    /// Pings applied by this node's cells.
+    /// Pings applied by the cells that this node owns, without copies.
     pings_applied;
     /// Pings older than the known position of the driver.
     pings_stale;

@@ -10,7 +10,7 @@
 //! | watch (`rides/booking/reassign.rs`) | booking id | the search for a better driver, or for a replacement | assignment, takeover, a yield request | the driver has arrived or nearly has |
 //! | trip | trip id | the release in progress; where a waiting car was | first step, takeover | the driver is released, or it is idle |
 //! | trail | partition | points of its trips for the next batch | first point | idle |
-//! | cell | ring key | positions, the demand board | first ping or search | empty for a while, or owned by another node |
+//! | cell | ring key | positions, the demand board | first ping or search | empty for a while, or moved to other nodes |
 //! | payment | payment id | none | the end of a trip, a request, takeover | its result is known |
 //! | queue | zone id | the drivers in a queue zone | leadership, checked twice a second | another node leads, or the zone was removed |
 //!
@@ -137,6 +137,8 @@ pub struct RuntimeDeps {
     pub off: Arc<ArcSwap<BTreeSet<String>>>,
     /// Number of members that keep each cell, including its owner.
     pub cell_replicas: usize,
+    /// The longest round trip to a healthy node, in milliseconds. Time limits for the owners of cells follow from it.
+    pub round_trip_max_ms: u32,
     /// Threads without long queues, even while the actors are overloaded.
     pub control_runtime: Handle,
     /// The time that the threads let work collect on purpose. It is no sign of overload.
@@ -286,9 +288,6 @@ impl Runtime {
         runtime.keep("surge", Self::run_surge);
         runtime.keep("travel times", Self::exchange_travel_times);
         runtime.keep("silent drivers", Self::end_silent_duties);
-        if runtime.deps().cell_replicas > 1 {
-            runtime.keep("copies of cells", Self::mirror);
-        }
         let measuring = runtime.deps().monitor.must_run("overload", runtime.clone().measure_lag());
         runtime.0.tasks.lock().spawn_on(measuring, &runtime.deps().control_runtime);
         runtime
@@ -416,10 +415,11 @@ impl Runtime {
         let mut views = self.deps().membership.watch();
         let mut known = None;
         loop {
-            let view = Arc::clone(&views.borrow_and_update());
+            views.mark_unchanged();
+            let view = self.placement().view;
             let versions = Some((view.ring_version(), view.split_version()));
             if known != versions {
-                self.0.cells.check_owners(&view, self.deps().clock.mono());
+                self.0.cells.check_owners();
             }
             known = versions;
             if views.changed().await.is_err() {
@@ -492,9 +492,12 @@ impl Runtime {
     }
 
     fn recover(&self, group: GroupId, key: &[u8]) {
+        let clock = &self.deps().clock;
         match Key::from_bytes(key) {
             Ok(Key::Booking(id)) => self.recover_booking(id),
-            Ok(Key::Due(at, id)) if at <= self.deps().clock.wall() => self.open_booking(id),
+            Ok(Key::Due(at, id)) if clock.doubt().is_none() && at <= clock.wall() => {
+                self.open_booking(id)
+            }
             Ok(Key::Driver(id)) => self.tell_driver(id, driver::Message::Recover),
             Ok(Key::Trip(id)) => self.tell_trip(id, trip::Message::Recover),
             Ok(Key::Queue(id)) => self.tell_queue(id, queue::Message::Look),

@@ -1,4 +1,4 @@
-//! Cells: the supply and the demand board of each ring key that this node owns, and their actors.
+//! Cells: the supply and the demand board of each ring key on this node, and their actors.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
 //! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
@@ -18,7 +18,7 @@ pub mod locate;
 mod map;
 pub(crate) mod pings_by_cell;
 mod registry;
-mod replicas;
+pub(crate) mod replicas;
 mod ring_key_cache;
 
 use super::Runtime;
@@ -34,7 +34,6 @@ use crate::positions::recent::{RecentRiders, Rider};
 use availability_lookup::{AvailabilityLookup, Question};
 use h3o::{CellIndex, Resolution};
 use handover::Whose;
-use membership::View;
 use parking_lot::Mutex;
 use proto::record::VehicleType;
 use proto::record::positions::cell::{Candidate, Crowd, Demand, Ping, PingCounts, PingFate};
@@ -45,7 +44,7 @@ use proto::slot::frozen_hash;
 use proto::{BookingId, DriverId, MonoMs, NodeId, Point, Scope, Slot, Tenancy, WallMs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use registry::CellRegistry;
-use replicas::ReplicaQueue;
+use replicas::Placement;
 use ring_key_cache::RingKeyCache;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +56,8 @@ use tokio::sync::mpsc;
 const TICK_MS: u64 = 500;
 /// Maximum age of a driver's availability before the cell requests it again, in milliseconds.
 /// Changes are sent at once. This limits how long a cell may use a wrong availability after a lost
-/// update. 300,000 drivers cause 28,000 requests a second, and each reads and decodes a record.
+/// update. 300,000 drivers cause 28,000 requests a second for each replica, and each reads and
+/// decodes a record.
 const VERIFY_MS: u64 = 15_000;
 /// Drivers without a ping for this long are removed, in milliseconds. It is far above any freshness
 /// that searches use, so that drivers do not disappear and reappear.
@@ -72,10 +72,6 @@ const EMPTY_TICKS: u32 = 120;
 /// its creation. An older booking is posted again because its entry had expired.
 const NEW_MS: u32 = 1_000;
 
-/// A copy younger than this, in milliseconds, may not contain all drivers yet. The time covers
-/// several ping periods.
-const WARM_MS: u64 = 5_000;
-
 /// Upper bound of the distance from the centre of a ring key to any of its places, in metres.
 const CELL_RADIUS_MAX_M: u32 = 4_300;
 
@@ -84,9 +80,8 @@ pub(crate) struct Cells {
     registry: CellRegistry,
     ring_keys: RingKeyCache,
     lookup: AvailabilityLookup,
-    replicas: ReplicaQueue,
-    /// The versions of the ring and the split table, and since when they are in force.
-    ring: Mutex<((u64, u64), MonoMs)>,
+    /// `None` until its first use.
+    placement: Mutex<Option<Placement>>,
 }
 
 impl Cells {
@@ -95,9 +90,7 @@ impl Cells {
         let (lookup, questions) = AvailabilityLookup::new();
         let registry = CellRegistry::default();
         let ring_keys = RingKeyCache::new();
-        let replicas = ReplicaQueue::default();
-        let ring = Mutex::default();
-        (Self { registry, ring_keys, lookup, replicas, ring }, questions)
+        (Self { registry, ring_keys, lookup, placement: Mutex::default() }, questions)
     }
 
     /// Returns the number of cells.
@@ -142,19 +135,8 @@ impl Cells {
     }
 
     /// Makes all cells check their owner, because the ring or the split table has changed.
-    pub(crate) fn check_owners(&self, view: &View, now: MonoMs) {
-        self.ring_since(view, now);
+    pub(crate) fn check_owners(&self) {
         self.registry.reowned();
-    }
-
-    /// Returns since when ring and split table are as in this view.
-    fn ring_since(&self, view: &View, now: MonoMs) -> MonoMs {
-        let versions = (view.ring_version(), view.split_version());
-        let mut ring = self.ring.lock();
-        if ring.0 != versions {
-            *ring = (versions, now);
-        }
-        ring.1
     }
 
     /// Stops all actors.
@@ -170,8 +152,6 @@ enum Message {
     Restand(Vec<DriverAvailability>),
     /// Availability from replicas that do not lead, so it may be stale.
     StaleAvailability(Vec<DriverAvailability>),
-    /// Availability that the cell's owner has received, for a copy.
-    CopyAvailability(DriverAvailability),
     Forget(DriverId, Option<WallMs>),
     /// The ring or the split table has changed.
     Reowned,
@@ -181,8 +161,7 @@ enum Message {
 /// The supply and the demand board of one ring key, behind a lock. The lock is held for
 /// microseconds. A batch of 4,096 pings that all lie in this cell holds it for two milliseconds.
 pub(crate) struct Cell {
-    ring_key: u64,
-    created_at: MonoMs,
+    pub(crate) ring_key: u64,
     tenancy: Tenancy,
     state: Mutex<State>,
 }
@@ -234,24 +213,19 @@ type Take = fn(&mut Supply, &DriverAvailability, MonoMs) -> AvailabilityChange;
 
 impl Cell {
     /// Creates an empty cell. `owner_since` is since when this node owns it, if it does.
-    fn new(ring_key: u64, tenancy: Tenancy, created_at: MonoMs, owner_since: MonoMs) -> Arc<Self> {
+    fn new(ring_key: u64, tenancy: Tenancy, owner_since: MonoMs) -> Arc<Self> {
         let supply = Supply::new(VERIFY_MS);
         let markets = BTreeMap::new();
         let empty_ticks = 0;
         let whose = Whose::since(owner_since);
         let left = false;
         let state = State { supply, markets, empty_ticks, whose, left };
-        Arc::new(Self { ring_key, created_at, tenancy, state: Mutex::new(state) })
+        Arc::new(Self { ring_key, tenancy, state: Mutex::new(state) })
     }
 
     /// Returns the market of the booking or driver with this slot.
     fn market<'a>(&self, state: &'a mut State, slot: Slot) -> &'a mut Market {
         state.markets.entry(self.tenancy.scope_of(slot)).or_default()
-    }
-
-    /// Returns true if a copy is old enough to contain everything that its owner has.
-    pub(crate) const fn is_warm(&self, now: MonoMs) -> bool {
-        now.since(self.created_at) >= WARM_MS
     }
 
     /// Requests the availability of those drivers whose last confirmation is too old. A cell that
@@ -265,23 +239,21 @@ impl Cell {
     }
 
     /// Applies the pings with the indices `items`, and stores the result of each in `fates`.
-    /// Requests the availability of drivers for whom the cell has none. Returns the counts, and the
-    /// items that moved no driver but show that the driver is still active.
+    /// Requests the availability of drivers for whom the cell has none.
     fn apply(
         &self,
         runtime: &Runtime,
         pings: &[Ping],
         items: &[u32],
         fates: &mut [PingFate],
-        as_owner: bool,
-    ) -> Result<(PingCounts, Vec<u32>), Left> {
+    ) -> Result<PingCounts, Left> {
         let now = runtime.deps().clock.mono();
         let mut state = self.state.lock();
         if state.left {
             return Err(Left);
         }
         let mut counts = PingCounts::default();
-        let mut signs = Vec::new();
+        let mut any_heard = false;
         state.supply.ping_all(pings, items, now, |item, outcome| {
             let fate = match outcome {
                 PingOutcome::Applied { request, .. } => {
@@ -292,7 +264,7 @@ impl Cell {
                     PingFate::Applied
                 }
                 PingOutcome::Stale { heard } => {
-                    signs.extend(heard.then_some(item));
+                    any_heard |= heard;
                     PingFate::Stale
                 }
                 PingOutcome::Full => PingFate::Refused,
@@ -300,10 +272,10 @@ impl Cell {
             fates[item as usize] = fate;
             counts.count(fate);
         });
-        if as_owner && (counts.applied > 0 || !signs.is_empty()) {
-            state.whose.taken_for_owner();
+        if counts.applied > 0 || any_heard {
+            state.whose.taken_for_replica();
         }
-        Ok((counts, signs))
+        Ok(counts)
     }
 
     /// Returns the drivers near a place, and puts a demand on the board if one is given.
@@ -460,15 +432,11 @@ impl Actor for CellActor {
                 availabilities.iter().for_each(|availability| {
                     self.update_availability(availability, Supply::update_availability)
                 });
-                self.runtime.mirror_availabilities(self.cell.ring_key, &availabilities);
             }
             Message::StaleAvailability(availabilities) => {
                 availabilities.iter().for_each(|availability| {
                     self.update_availability(availability, Supply::hearsay)
                 });
-            }
-            Message::CopyAvailability(availability) => {
-                self.update_availability(&availability, Supply::update_availability)
             }
             Message::Forget(driver, at) => {
                 self.cell.state.lock().supply.forget(driver, at);
@@ -560,7 +528,7 @@ mod tests {
         let policy = Policy::default();
         // The driver lets an offer expire, so many milliseconds after the last position.
         let woken = |silent_ms| {
-            let cell = Cell::new(0, Tenancy::Single, MonoMs(0), MonoMs(0));
+            let cell = Cell::new(0, Tenancy::Single, MonoMs(0));
             let at = WallMs(1);
             let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
             cell.state.lock().supply.ping(&ping, MonoMs(0));

@@ -38,6 +38,7 @@ pub(crate) const fn needs_no_task(request: &ActorRequest) -> bool {
             | ActorRequest::Pings(_)
             | ActorRequest::GetAvailability(_)
             | ActorRequest::UpdateAvailability(_)
+            | ActorRequest::UpdateCopy(_)
             | ActorRequest::SetProgress(_)
             | ActorRequest::SearchSharing(_)
             | ActorRequest::TellBooking(_)
@@ -166,18 +167,17 @@ pub(crate) async fn serve(
         ActorRequest::CreateBooking(rpc) => {
             let responder = rpc.responder();
             let deps = runtime.deps();
-            let slot = rpc.rider.slot();
+            let id = deps.booking_id(rpc.rider.slot());
             let command = Command::CreateBooking {
-                booking: deps.booking_id(slot),
+                booking: id,
                 rider: rpc.rider,
                 details: rpc.details,
                 terms: rpc.terms,
             };
-            let (booking, at) = runtime.commit(rpc.idempotency, command).await?;
-            let booking = Booking::try_from(booking)?;
+            let booking: Booking = runtime.propose(rpc.idempotency, command).await?;
             if !booking.state.is_searching() {
                 // A booking for later has no actor until it is due.
-            } else if booking.created_at == at {
+            } else if booking.id == id {
                 // This command has created the booking. A repeat returns an old snapshot.
                 runtime.stage_ended(booking.id, Part::Create, came_us, "OK");
                 runtime.dispatch(booking.clone());
@@ -286,9 +286,9 @@ pub(crate) async fn serve(
             }
             responder.encode(found)
         }
-        ActorRequest::ReplicateCells(rpc) => {
+        ActorRequest::UpdateCopy(rpc) => {
             let responder = rpc.responder();
-            runtime.take_copies(rpc);
+            runtime.0.cells.update_availability(rpc.ring_key, rpc.availability);
             responder.encode(Ok(()))
         }
         ActorRequest::OneWay(rpc) => rpc.responder().encode(runtime.take_one_way(rpc).await),
@@ -344,7 +344,7 @@ pub(crate) async fn serve(
             rpc.responder().encode(Ok(runtime.deps().sockets.has(rpc.session)))
         }
         ActorRequest::SearchSharing(rpc) => {
-            rpc.responder().encode(Ok(runtime.search_sharing(&rpc.query)))
+            rpc.responder().encode(Ok(runtime.search_sharing(&rpc.query, &rpc.ring_keys)))
         }
         ActorRequest::SetProgress(rpc) => {
             let responder = rpc.responder();
@@ -383,7 +383,7 @@ impl Runtime {
             return self.merge_person(copy).await;
         }
         if let Command::Erase { party: Party::Driver(id), .. } = *command {
-            let (erased, _) = self.commit(None, *command).await?;
+            let erased = self.commit(None, *command).await?;
             self.0.drivers.stop_those(|driver| *driver == id);
             self.0.backups.forget_those(|driver| *driver == id);
             return Ok(erased);
@@ -414,7 +414,7 @@ impl Runtime {
             *command,
             Command::FundWallet { .. } | Command::PayShare { .. } | Command::CreditShare { .. }
         );
-        let (entity, _) = self.commit(idempotency, *command).await?;
+        let entity = self.commit(idempotency, *command).await?;
         if moves_money && let Entity::Rider(rider) = &entity {
             self.send_outbox(rider.id);
         }
@@ -481,10 +481,10 @@ fn availabilities(
             }
             None => continue,
         }
-        if let Some((ring_key, at)) = runtime.0.drivers.seen(driver, ring_key, at, now)
-            && let Some(owner) = view.cell_owner(ring_key)
-        {
-            moved.entry(owner).or_default().push((ring_key, driver, at));
+        if let Some((ring_key, at)) = runtime.0.drivers.seen(driver, ring_key, at, now) {
+            for node in runtime.replicas_of(&view, ring_key) {
+                moved.entry(node).or_default().push((ring_key, driver, at));
+            }
         }
     }
     for (node, moved) in moved {
@@ -494,7 +494,7 @@ fn availabilities(
     Ok(stand)
 }
 
-/// Applies pings of cells that this node owns in the sender's ring.
+/// Applies pings of cells of which this node is a replica in the sender's ring.
 fn pings(runtime: &Runtime, batch: &PingBatch) -> Result<PingFates, Refusal> {
     if batch.len() > BATCH_MAX {
         return Err(Code::TooLarge.into());
@@ -526,8 +526,8 @@ fn search(runtime: &Runtime, request: Search) -> Result<Found, Refusal> {
     let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
     let mut owned = Vec::new();
     if copies {
-        let warm = |key: &u64| runtime.0.cells.find(*key).is_some_and(|cell| cell.is_warm(now));
-        if !ring_keys.iter().all(warm) {
+        let placement = runtime.placement();
+        if !ring_keys.iter().all(|key| placement.is_warm_here(*key)) {
             return Err(Refusal::new(Code::NotOwner, "copies are missing or too new"));
         }
     } else {

@@ -117,34 +117,33 @@ impl Runtime {
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<T, Refusal> {
-        self.commit(idempotency, command).await?.0.try_into()
+        self.commit(idempotency, command).await?.try_into()
     }
 
-    /// Does the same for any outcome, and also returns the time that was stamped into the command.
-    /// For a repeated request, that time is later than the first response.
+    /// Does the same for any outcome.
     pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
         command: Command,
-    ) -> Result<(Entity, WallMs), Refusal> {
+    ) -> Result<Entity, Refusal> {
         let partitions = &self.deps().partitions;
         let group = partitions.group(command.subject().slot());
         let mut proposal = Proposal::new(idempotency, command);
         proposal.secret = proposal.command.may_add_person().then(|| self.deps().rng.secret());
         if let Some(requested) = idempotency {
-            // The time is read first. Whatever is stored later, the state machine still has, or it
+            // The position is read first. Whatever is stored later, the state machine still has, or it
             // knows that it may have lost it.
-            let mut until = partitions.ledger().applied_until(group).map_err(refusal)?;
+            let (mut until, _) = partitions.ledger().applied_until(group).map_err(refusal)?;
             let party = self.party(proposal.command.subject())?;
             let stored = party.map(|party| stored_response(partitions, party, requested.key));
-            let now = until.max(self.deps().clock.wall());
+            let now = self.deps().clock.trusted();
             match stored.transpose()?.flatten() {
                 Some(Stored::Live(response)) if now.since(response.at) <= RETENTION_MS => {
-                    until = WallMs(response.at.0.saturating_sub(1));
+                    until = response.position.saturating_sub(1);
                 }
                 Some(Stored::Archived(response)) => {
                     if let Some(outcome) = repeated(&response, requested, now) {
-                        return Ok((outcome?, response.at.plus_ms(1)));
+                        return Ok(outcome?);
                     }
                 }
                 Some(Stored::Live(_)) | None => {}
@@ -166,7 +165,7 @@ impl Runtime {
             }
             outcome => outcome,
         };
-        Ok((outcome?, committed.at))
+        Ok(outcome?)
     }
 
     /// Returns the party whose responses include those about a record. `None` if there is no such
@@ -201,7 +200,7 @@ impl Runtime {
         };
         let booking = self.booking(booking).await?;
         if let Some(requested) = idempotency
-            && let Some(outcome) = self.responded_before(booking.rider, requested, at).await?
+            && let Some(outcome) = self.responded_before(booking.rider, requested).await?
         {
             return Ok(outcome);
         }
@@ -218,8 +217,8 @@ impl Runtime {
         &self,
         rider: RiderId,
         requested: Idempotency,
-        at: WallMs,
     ) -> Result<Option<Outcome>, Refusal> {
+        let at = self.deps().clock.trusted();
         let party = Party::Rider(rider);
         let response = match self.find(party.key(requested.key)).await? {
             None => read_applied(&self.deps().partitions, party.old_key(requested.key))?,
@@ -281,7 +280,7 @@ impl Runtime {
     ) -> Result<Vec<PastAdjustment>, Refusal> {
         let DriverAdjustments { driver, before, max } = request;
         self.driver(driver).await?;
-        let before = before.map(|at| Key::Adjustment(driver, at).to_bytes());
+        let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
         let page = self.archived(driver.slot(), Key::of_adjustments(driver), before, max).await?;
         page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
     }
@@ -292,7 +291,7 @@ impl Runtime {
         request: WalletEntries,
     ) -> Result<Vec<WalletEntry>, Refusal> {
         let WalletEntries { rider, before, max } = request;
-        let before = before.map(|at| Key::WalletEntry(rider, at).to_bytes());
+        let before = before.map(|at| Key::WalletEntry(rider, at, 0).to_bytes());
         let page = self.archived(rider.slot(), Key::of_wallet(rider), before, max).await?;
         page.into_iter().map(|(_, entry)| codec::decode(&entry).map_err(malformed)).collect()
     }

@@ -186,7 +186,7 @@ impl Partition {
                 let posting = accounts::of_release(&past.earned.unwrap());
                 let change = posting.map_or(0, |(posting, _)| earnings::owed_by(posting));
                 entries.insert(at, (change, past.owed_minor));
-            } else if let Key::Adjustment(_, at) = key {
+            } else if let Key::Adjustment(_, at, _) = key {
                 let past: PastAdjustment = codec::decode(value).unwrap();
                 let (posting, _) = accounts::of_adjustment(&past.adjustment);
                 entries.insert(at, (earnings::owed_by(posting), past.owed_minor));

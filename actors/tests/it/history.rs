@@ -202,7 +202,7 @@ fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
 fn a_command_is_not_applied_again_when_its_response_leaves_while_the_repeat_is_on_its_way() {
     let mut partition = Partition::new();
     let idempotency = Some(Idempotency { key: 8, body: 1 });
-    let searched_until = Some(WallMs(partition.now));
+    let searched_until = Some(partition.now);
     let create =
         |n| codec::encode(&Proposal { idempotency, command: new(n), searched_until, secret: None });
     let first = partition.propose(&create(1));
@@ -236,7 +236,7 @@ fn of_the_archive_only_responses_are_temporary() {
         Key::TripTrail(trip_id(1), at),
         Key::Payment(payment),
         Key::Refunds(payment),
-        Key::Daybook(at, booking_id(1)),
+        Key::Daybook(at, booking_id(1), 1),
         Key::SurgeTable(CityId(1), 5),
     ];
     let temporary: Vec<Key> = responses.into_iter().chain(others).filter(is_temporary).collect();

@@ -12,4 +12,5 @@ mod payments;
 mod regions;
 mod schedule;
 mod script;
+mod time;
 mod wallets;

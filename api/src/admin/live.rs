@@ -171,10 +171,16 @@ api_enum! {
     /// The kinds of warnings, the most urgent first.
     #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
     pub enum WarningKind {
+        /// The responding node reaches no majority, so it cannot tell how the others are.
+        CutOff,
         /// No node has led a partition for 2 s.
         NoLeader,
         /// The cluster lists a node as active, and gossip does not see it.
         NodeMissing,
+        /// A node is alive, but too slow or unreachable for a majority. The others do its work.
+        NodeDegraded,
+        /// The link between two live nodes is down, or too slow for Raft.
+        LinkBroken,
         /// A node of another cluster calls a member, or is among its seeds.
         ForeignCluster,
         /// A partition has fewer voters than `--replicas`, in a cluster of several nodes.
@@ -183,6 +189,8 @@ api_enum! {
         Damage,
         /// The cluster continued after a restore or `unsafe-recover`, and confirmed data may be lost.
         Lossy,
+        /// A machine's clock is over 5 s off, or the time of a node is in doubt.
+        Clock,
         /// Less than 20 % of a disk is free.
         Disk,
         /// A partition has fewer replicas than planned, or one is over 128 entries behind.

@@ -93,7 +93,7 @@ impl Replicated {
     }
 
     async fn try_cut(&self, cut: u64) -> Result<Cut, CutError> {
-        let at = self.0.time();
+        let at = self.0.clock.wall();
         let slots = self.0.member.cluster.slots();
         let groups = std::iter::once(CLUSTER_GROUP).chain(slots.groups());
         // Nothing is held unless every group has a leader.
@@ -217,6 +217,6 @@ impl Replicated {
 
     /// Records in group 0 that a backup of the state at this time is complete. Works on every node.
     pub async fn backed_up(&self, at: WallMs) -> Result<(), Refused> {
-        self.have_changed(Change::BackedUp(at.min(self.0.time()))).await.map(drop)
+        self.have_changed(Change::BackedUp(at.min(self.0.clock.wall()))).await.map(drop)
     }
 }

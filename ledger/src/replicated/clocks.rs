@@ -1,101 +1,283 @@
-//! Compares the wall clocks of the members.
+//! The agreed clock, from which all parts of a node read the time of day.
 //!
-//! The time of a group never goes back. If a leader stamps one command an hour ahead, the time of
-//! its group stands still for an hour. So a node whose clock is far from those of a majority stamps
-//! the majority's time. It also gives its groups away, because the actors of a leader read the
-//! clock of their node.
+//! It is the monotonic clock plus an offset, so a jump of the machine's clock changes nothing by itself.
+//! Only a comparison with the other members moves the offset. The first row that applies decides:
 //!
-//! While no majority agrees, the last agreement counts. So a clock that jumps does no harm while
-//! another node is down. Replicas cannot check a time in `apply`, because their clocks differ.
+//! | if | the node uses |
+//! |---|---|
+//! | a majority of the machines agree, and have not jumped | their time |
+//! | a machine shows an agreed time, and has not jumped | that time |
+//! | this node or another one has agreed on a time, and a jump is recent | that time |
+//! | a machine has neither jumped, nor started hours from its stored time | that time |
+//! | otherwise | its machine's time, or the stored time if that is later |
+//!
+//! Without a majority, the time is *in doubt* while the node distrusts its own machine or finds no machine to follow.
+//! It distrusts its machine for five minutes, or until the clock returns.
 //!
 //! # Not done
 //!
-//! A node that has seen no agreement since its start uses its own clock. This happens if only two
-//! nodes run, and their clocks differ from the beginning.
+//! A wrong time is accepted if a majority starts with it, or keeps it for five minutes.
 
-use proto::{MonoMs, NodeId, WallMs};
-use std::collections::{BTreeMap, BTreeSet};
+use parking_lot::{Mutex, MutexGuard};
+use proto::time::TOLERANCE_MS;
+use proto::units::{Agreement, Clock, Doubt, Reading, Trust};
+use proto::{MonoMs, WallMs};
+use std::cmp::Reverse;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
-/// A clock that differs by more is wrong, in milliseconds. With NTP, machines differ by less than
-/// 100 ms.
-pub(super) const WRONG_MS: u64 = 5_000;
-/// A node gets groups only if its clock differs by at most this, in milliseconds. So a clock that
-/// drifts slowly past [`WRONG_MS`] does not move groups back and forth.
-const FIT_MS: u64 = WRONG_MS / 2;
-/// Clusters are hardly ever stopped for longer, in milliseconds: a year.
-const STOPPED_MAX_MS: u64 = 365 * 24 * 60 * 60 * 1_000;
-
-fn signed(ms: u64) -> i64 {
-    i64::try_from(ms).unwrap_or(i64::MAX)
-}
+/// How long a machine's clock must be steady before it is trusted again, in milliseconds.
+const DOUBT_TIMEOUT_MS: u64 = 5 * 60 * 1_000;
+/// A start further from the stored time needs a confirmation, in milliseconds. An idle partition stores
+/// its time once an hour.
+const START_GAP_MS: i64 = 2 * 60 * 60 * 1_000;
+/// A smaller difference is not corrected, in milliseconds, so that the time does not jitter.
+const STEP_MIN_MS: u64 = 1_000;
+/// How often the machine's clock is read for one sample.
+const READS: usize = 3;
 
 /// Returns how far a wall clock is ahead of this node's monotonic clock, in milliseconds. So clocks
 /// can be compared that were read at different moments.
-pub(super) fn offset(wall: WallMs, mono: MonoMs) -> i64 {
-    signed(wall.0).saturating_sub(signed(mono.0))
+fn offset(wall: WallMs, mono: MonoMs) -> i64 {
+    wall.0.wrapping_sub(mono.0).cast_signed()
 }
 
-/// Returns how far the clock is ahead of the newest command on disk at the start of a node, in
-/// milliseconds, if that is doubtful: it is behind, or a year ahead. `newest` is zero without a
-/// command.
-pub(super) fn doubtful_start_ms(now: WallMs, newest: WallMs) -> Option<i64> {
-    let is_doubtful = newest.since(now) > WRONG_MS || now.since(newest) > STOPPED_MAX_MS;
-    (newest > WallMs(0) && is_doubtful).then(|| signed(now.0).saturating_sub(signed(newest.0)))
+fn wall(offset: i64, mono: MonoMs) -> WallMs {
+    WallMs(mono.0.saturating_add_signed(offset))
 }
 
-/// The clocks of the members, as [`offset`]s.
-#[derive(Debug, Default)]
-pub(super) struct Clocks {
-    /// The last reply of each other member.
-    others: BTreeMap<NodeId, i64>,
-    /// The middle of all clocks when a majority last agreed. `None` before, and without others.
+fn agree(a: i64, b: i64) -> bool {
+    a.abs_diff(b) <= TOLERANCE_MS
+}
+
+fn around(first: i64, last: i64) -> RangeInclusive<i64> {
+    first.saturating_sub_unsigned(TOLERANCE_MS)..=last.saturating_add_unsigned(TOLERANCE_MS)
+}
+
+/// Returns the [`offset`] of a machine's clock. A pause of the process between reading its two clocks would
+/// look like a jump ahead, so the least of several counts.
+fn sample(machine: &dyn Clock) -> i64 {
+    let read = |_| {
+        let mono = machine.mono();
+        offset(machine.wall(), mono)
+    };
+    (0..READS).map(read).min().unwrap_or(0)
+}
+
+/// A [`Reading`], in [`offset`]s.
+#[derive(Debug, Clone, Copy)]
+struct Vote {
+    machine: i64,
+    trust: Trust,
     agreed: Option<i64>,
-    /// How far this node's clock was ahead of the middle in the last comparison, in milliseconds.
-    ahead_ms: i64,
 }
 
-impl Clocks {
-    /// Compares this node's clock with the replies of others. `members` has all nodes that count
-    /// for a majority, with this one. Returns true if a majority agrees.
-    pub(super) fn compare(
-        &mut self,
-        own: i64,
-        replies: BTreeMap<NodeId, i64>,
-        members: &BTreeSet<NodeId>,
-    ) -> bool {
-        let mut all: Vec<i64> = replies.values().copied().chain([own]).collect();
-        all.sort_unstable();
-        // Of two middle ones, the one that differs more. So each of two nodes sees a difference.
-        let middles = [all[(all.len() - 1) / 2], all[all.len() / 2]];
-        let middle = middles.into_iter().max_by_key(|it| it.abs_diff(own)).unwrap_or(own);
-        let agree = all.iter().filter(|it| it.abs_diff(middle) <= WRONG_MS).count();
-        self.ahead_ms = own.saturating_sub(middle);
-        self.others.retain(|node, _| members.contains(node));
-        self.others.extend(replies);
-        let is_agreed = agree > members.len() / 2;
-        if is_agreed {
-            self.agreed = (members.len() > 1).then_some(middle);
+/// The rules, without a clock. All times of day are [`offset`]s.
+#[derive(Debug, Default)]
+struct State {
+    /// The last sample of the machine's clock.
+    machine: i64,
+    /// The last trusted time on disk, as if the node had started at that moment.
+    stored: Option<i64>,
+    agreed: Option<i64>,
+    /// Why the machine's clock is distrusted, and since when.
+    distrust: Option<(Trust, MonoMs)>,
+    /// The time that was trusted before the present one. A jump to it is a correction.
+    previous: Option<RangeInclusive<i64>>,
+    is_trusted: bool,
+    stepped_at: Option<MonoMs>,
+    machine_ahead_ms: i64,
+}
+
+impl State {
+    /// Returns the time that the node uses.
+    fn offset(&self) -> i64 {
+        let floor = self.stored.filter(|_| self.distrust.is_some());
+        self.agreed.unwrap_or(floor.map_or(self.machine, |floor| floor.max(self.machine)))
+    }
+
+    fn resume(&mut self, stored: Option<i64>, now: MonoMs) {
+        let gap_ms = stored.map(|stored| self.machine.saturating_sub(stored));
+        let gap_ms = gap_ms.filter(|gap_ms| (-START_GAP_MS..START_GAP_MS).contains(gap_ms));
+        let downtime_ms = gap_ms.unwrap_or(START_GAP_MS).max(0);
+        self.stored = stored;
+        self.previous = stored.map(|stored| around(stored, stored.saturating_add(downtime_ms)));
+        self.distrust = gap_ms.is_none().then_some((Trust::Unconfirmed, now));
+    }
+
+    fn observe(&mut self, machine: i64, now: MonoMs) {
+        let has_jumped = !agree(machine, self.machine);
+        self.machine = machine;
+        if has_jumped {
+            let has_returned = self.agreed.is_some_and(|agreed| agree(agreed, machine))
+                || self.previous.as_ref().is_some_and(|previous| previous.contains(&machine));
+            self.distrust = (!has_returned).then_some((Trust::Jumped, now));
         }
-        is_agreed
     }
 
-    /// Returns how far this node's clock was ahead of the others in the last comparison, in
-    /// milliseconds.
-    pub(super) const fn ahead_ms(&self) -> i64 {
-        self.ahead_ms
+    fn vote(&self) -> Vote {
+        let trust = match (self.distrust, self.agreed) {
+            (Some((trust, _)), _) => trust,
+            (None, Some(agreed)) if agree(agreed, self.machine) => Trust::Confirmed,
+            (None, _) => Trust::Plausible,
+        };
+        Vote { machine: self.machine, trust, agreed: self.agreed }
     }
 
-    /// Returns how far this node's clock is ahead of what a majority agreed on, in milliseconds.
-    /// `None` if it is right, or if there was no agreement.
-    pub(super) fn error_ms(&self, own: i64) -> Option<i64> {
-        let error_ms = own.saturating_sub(self.agreed?);
-        (error_ms.unsigned_abs() > WRONG_MS).then_some(error_ms)
+    fn compare(&mut self, mut votes: Vec<Vote>, members: usize, now: MonoMs) {
+        // A member that reaches nobody commits nothing, but it could delete its emergencies.
+        let is_isolated = members > 1 && votes.is_empty();
+        let is_first_start = members == 1 && self.stored.or(self.agreed).is_none();
+        self.distrust.take_if(|(_, since)| {
+            is_first_start || !is_isolated && now.since(*since) >= DOUBT_TIMEOUT_MS
+        });
+        votes.push(self.vote());
+        votes.sort_by_key(|vote| vote.machine);
+
+        let majority = majority(&votes, members);
+        let held = self.agreed.or_else(|| votes.iter().find_map(|vote| vote.agreed));
+        // A node that has just started has agreed on nothing, but its machine may show the agreed time.
+        for vote in votes.iter_mut().filter(|vote| vote.trust > Trust::Jumped) {
+            if held.is_some_and(|held| agree(held, vote.machine)) {
+                vote.trust = Trust::Confirmed;
+            }
+        }
+        let has_jump = votes.iter().any(|vote| vote.trust == Trust::Jumped);
+        let waits = is_isolated || held.is_some() && has_jump;
+        let least = if waits { Trust::Confirmed } else { Trust::Plausible };
+        // Of two equal votes the earlier time wins, because it deletes less.
+        let best = votes.iter().max_by_key(|vote| (vote.trust, Reverse(vote.machine)));
+        let source = majority.or(best.filter(|best| best.trust >= least).map(|best| best.machine));
+        if let Some(time) = source.or(held) {
+            self.follow(time, now);
+        }
+        self.is_trusted = majority.is_some()
+            || self.distrust.is_none() && (source.is_some() || self.agreed.is_none());
+
+        // Of two middle ones, the one that differs more. So each of two nodes sees a difference.
+        let middles = [votes[(votes.len() - 1) / 2].machine, votes[votes.len() / 2].machine];
+        let others = middles.into_iter().chain([self.offset()]);
+        let differences = others.map(|other| self.machine.saturating_sub(other));
+        self.machine_ahead_ms = differences.max_by_key(|ms| ms.unsigned_abs()).unwrap_or(0);
     }
 
-    /// Returns true if another member may get groups, as far as its clock is known.
-    pub(super) fn is_fit(&self, node: NodeId) -> bool {
-        let known = self.others.get(&node).zip(self.agreed);
-        known.is_none_or(|(offset, agreed)| offset.abs_diff(agreed) <= FIT_MS)
+    /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is more precise.
+    fn follow(&mut self, mut time: i64, now: MonoMs) {
+        let before = self.offset();
+        if agree(time, self.machine) {
+            (time, self.distrust) = (self.machine, None);
+        } else if let Some((trust, _)) = &mut self.distrust {
+            // Otherwise a rolling restart would collect a majority for a wrong time.
+            *trust = Trust::Jumped;
+        }
+        if !agree(time, before) {
+            self.stepped_at = Some(now);
+            let is_correction = self.previous.take_if(|it| it.contains(&time)).is_some();
+            if self.agreed.is_some() && !is_correction {
+                self.previous = Some(around(before, before));
+            }
+        }
+        self.agreed = Some(if time.abs_diff(before) < STEP_MIN_MS { before } else { time });
+    }
+}
+
+/// Returns the median of the machines that have not jumped, if a majority of the members agree with it.
+/// `votes` are sorted by time.
+fn majority(votes: &[Vote], members: usize) -> Option<i64> {
+    // A node cannot confirm its own start.
+    let least = if members > 1 { Trust::Unconfirmed } else { Trust::Plausible };
+    let steady = || votes.iter().filter(|vote| vote.trust >= least).map(|vote| vote.machine);
+    let median = steady().nth(steady().count() / 2)?;
+    (steady().filter(|time| agree(*time, median)).count() > members / 2).then_some(median)
+}
+
+/// The clock of a node. The ledger that gets it keeps it in agreement with the other members. Until that
+/// ledger is open, it shows the machine's time, in doubt.
+#[derive(Debug)]
+pub struct AgreedClock {
+    machine: Arc<dyn Clock>,
+    state: Mutex<State>,
+    /// A copy of [`State::offset`], so that reading the time takes no lock. Or [`Self::NOT_OPEN`].
+    offset: AtomicI64,
+}
+
+impl AgreedClock {
+    const NOT_OPEN: i64 = i64::MIN;
+
+    /// Creates the clock on top of a machine's clock, which may be wrong and may jump.
+    pub fn new(machine: Arc<dyn Clock>) -> Self {
+        Self { machine, state: Mutex::default(), offset: AtomicI64::new(Self::NOT_OPEN) }
+    }
+
+    /// Returns the state, with a new sample of the machine's clock.
+    fn observed(&self) -> MutexGuard<'_, State> {
+        let mut state = self.state.lock();
+        state.observe(sample(&*self.machine), self.mono());
+        state
+    }
+}
+
+impl Clock for AgreedClock {
+    fn mono(&self) -> MonoMs {
+        self.machine.mono()
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(self.wall_us() / 1_000)
+    }
+    fn precise_us(&self) -> u64 {
+        self.machine.precise_us()
+    }
+    fn wall_us(&self) -> u64 {
+        match self.offset.load(Ordering::Relaxed) {
+            Self::NOT_OPEN => self.machine.wall_us(),
+            offset => self.precise_us().saturating_add_signed(offset.saturating_mul(1_000)),
+        }
+    }
+    fn agreement(&self) -> Option<&dyn Agreement> {
+        Some(self)
+    }
+}
+
+impl Agreement for AgreedClock {
+    fn resume(&self, stored: Option<WallMs>) {
+        let (mut state, now) = (self.observed(), self.mono());
+        state.resume(stored.map(|stored| offset(stored, now)), now);
+        self.offset.store(state.offset(), Ordering::Relaxed);
+    }
+
+    fn reading(&self) -> Reading {
+        let (Vote { machine, trust, agreed }, now) = (self.observed().vote(), self.mono());
+        Reading { machine: wall(machine, now), trust, agreed: agreed.map(|it| wall(it, now)) }
+    }
+
+    fn compare(&self, others: &[(MonoMs, Reading)], members: usize) {
+        let vote = |&(at, Reading { machine, trust, agreed }): &(MonoMs, Reading)| Vote {
+            machine: offset(machine, at),
+            trust,
+            agreed: agreed.map(|agreed| offset(agreed, at)),
+        };
+        let mut state = self.observed();
+        state.compare(others.iter().map(vote).collect(), members, self.mono());
+        self.offset.store(state.offset(), Ordering::Relaxed);
+    }
+
+    fn doubt(&self) -> Option<Doubt> {
+        let state = self.state.lock();
+        (!state.is_trusted).then(|| {
+            let machine = self.machine.wall();
+            let trusted = state.agreed.or(state.stored.filter(|_| state.distrust.is_some()));
+            Doubt { trusted: trusted.map_or(machine, |it| wall(it, self.mono())), machine }
+        })
+    }
+
+    fn stepped_at(&self) -> Option<WallMs> {
+        let state = self.state.lock();
+        state.stepped_at.map(|at| wall(state.offset(), at))
+    }
+
+    fn machine_ahead_ms(&self) -> i64 {
+        self.state.lock().machine_ahead_ms
     }
 }
 
@@ -103,70 +285,125 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    const HOUR_MS: i64 = 3_600_000;
+    const DAY: i64 = 24 * 60 * 60 * 1_000;
+    /// The time that a node uses, and whether it trusts it. The right time is 0.
+    const RIGHT: (i64, bool) = (0, true);
+    const RIGHT_IN_DOUBT: (i64, bool) = (0, false);
 
-    /// Compares the clock of node 1 with those of nodes 2 and on. `None` is a node that is down.
-    fn compare<const N: usize>(clocks: &mut Clocks, own: i64, others: [Option<i64>; N]) -> bool {
-        let ids = (2..).map(NodeId);
-        let members = ids.clone().take(N).chain([NodeId(1)]).collect();
-        let replies = ids.zip(others).filter_map(|(node, offset)| Some((node, offset?)));
-        clocks.compare(own, replies.collect(), &members)
+    /// The members that run and reach each other.
+    struct Nodes {
+        states: Vec<State>,
+        members: usize,
+        now: MonoMs,
     }
 
-    #[test]
-    fn the_clock_that_differs_from_a_majority_is_wrong() {
-        for error_ms in [HOUR_MS, -HOUR_MS] {
-            let mut wrong = Clocks::default();
-            assert!(compare(&mut wrong, 50 + error_ms, [Some(50), Some(50)]));
-            assert_eq!(wrong.error_ms(50 + error_ms), Some(error_ms));
-            assert_eq!(wrong.error_ms(20), None, "once it is corrected");
-            let mut right = Clocks::default();
-            assert!(compare(&mut right, 0, [Some(50), Some(error_ms)]));
-            assert_eq!(right.error_ms(0), None);
-            assert!(right.is_fit(NodeId(2)) && !right.is_fit(NodeId(3)));
-            assert!(right.ahead_ms().abs() <= 50, "{right:?}");
+    impl Nodes {
+        fn start(members: usize, machines: &[i64]) -> Self {
+            let mut nodes = Self { states: Vec::new(), members, now: MonoMs(0) };
+            machines.iter().for_each(|machine| nodes.add(*machine));
+            nodes.after_s(4, machines);
+            nodes
+        }
+
+        /// Starts a node that was down for a minute. At first it sees no other.
+        fn add(&mut self, machine: i64) {
+            let mut state = State { machine, ..State::default() };
+            state.resume(Some(-60_000), self.now);
+            state.compare(Vec::new(), self.members, self.now);
+            self.states.push(state);
+        }
+
+        /// Sets the machines' clocks, and lets time pass.
+        fn after_s(&mut self, seconds: u64, machines: &[i64]) -> Vec<(i64, bool)> {
+            for (state, machine) in self.states.iter_mut().zip(machines) {
+                state.observe(*machine, self.now);
+            }
+            for _ in 0..seconds / 2 {
+                self.now = self.now.plus_ms(2_000);
+                for node in 0..self.states.len() {
+                    let mut others: Vec<Vote> = self.states.iter().map(State::vote).collect();
+                    others.remove(node);
+                    self.states[node].compare(others, self.members, self.now);
+                }
+            }
+            self.states.iter().map(|state| (state.offset(), state.is_trusted)).collect()
         }
     }
 
     #[test]
-    fn without_a_majority_the_last_agreement_counts() {
-        let mut clocks = Clocks::default();
-        assert!(!compare(&mut clocks, 0, [Some(HOUR_MS)]), "one of two nodes is wrong");
-        assert_eq!((clocks.error_ms(0), clocks.ahead_ms()), (None, -HOUR_MS));
-        assert!(compare(&mut clocks, 0, [Some(10)]));
-        assert!(!compare(&mut clocks, HOUR_MS, [Some(10)]));
-        assert_eq!(clocks.error_ms(HOUR_MS), Some(HOUR_MS - 10));
-        assert!(compare(&mut clocks, HOUR_MS, [Some(HOUR_MS)]), "both were corrected");
-        assert_eq!(clocks.error_ms(HOUR_MS), None);
-
-        let mut three = Clocks::default();
-        assert!(compare(&mut three, 0, [Some(0), Some(HOUR_MS)]));
-        assert!(!compare(&mut three, 0, [None, Some(HOUR_MS)]));
-        assert!(three.error_ms(0).is_none() && !three.is_fit(NodeId(3)), "node 2 restarts");
+    fn a_majority_outvotes_a_wrong_clock_for_any_time() {
+        for wrong in [DAY, -DAY, 6_000] {
+            for at_start in [0, wrong] {
+                let mut nodes = Nodes::start(3, &[at_start, 0, 0]);
+                assert_eq!(nodes.after_s(2, &[wrong, 0, 0]), [RIGHT; 3]);
+                assert_eq!(nodes.after_s(600, &[wrong, 0, 0]), [RIGHT; 3]);
+                let ahead: Vec<i64> = nodes.states.iter().map(|it| it.machine_ahead_ms).collect();
+                assert_eq!(ahead, [wrong, 0, 0]);
+            }
+        }
     }
 
     #[test]
-    fn a_node_alone_is_always_right() {
-        let mut clocks = Clocks::default();
-        assert!(compare(&mut clocks, 0, []));
-        assert_eq!((clocks.error_ms(HOUR_MS), clocks.ahead_ms()), (None, 0));
+    fn a_jump_of_all_clocks_is_in_doubt_until_they_return_or_five_minutes_have_passed() {
+        for (n, jump) in [(1, DAY / 12), (1, -DAY), (3, 365 * DAY), (3, -DAY)] {
+            let (right, jumped) = (vec![0; n], vec![jump; n]);
+            let mut nodes = Nodes::start(n, &right);
+            assert_eq!(nodes.after_s(290, &jumped), vec![RIGHT_IN_DOUBT; n]);
+            assert_eq!(nodes.after_s(2, &right), vec![RIGHT; n]);
+            assert_eq!(nodes.states[0].stepped_at, None);
+            assert_eq!(nodes.after_s(304, &jumped), vec![(jump, true); n]);
+            assert!(nodes.states[0].stepped_at.is_some());
+            assert_eq!(nodes.after_s(2, &right), vec![RIGHT; n], "a correction counts at once");
+            assert_eq!(nodes.after_s(2, &jumped), vec![RIGHT_IN_DOUBT; n]);
+        }
     }
 
     #[test]
-    fn a_clock_that_drifts_loses_its_groups_later_than_it_gets_none() {
-        let mut clocks = Clocks::default();
-        assert!(compare(&mut clocks, 0, [Some(0), Some(3_000)]));
-        assert!(!clocks.is_fit(NodeId(3)));
-        assert_eq!(clocks.error_ms(3_000), None);
+    fn of_two_nodes_the_one_near_its_stored_time_is_followed() {
+        for wrong in [DAY, -DAY] {
+            let mut nodes = Nodes::start(3, &[wrong, 0]);
+            assert_eq!(nodes.after_s(2, &[wrong, 0]), [RIGHT_IN_DOUBT, RIGHT]);
+            assert_eq!(nodes.after_s(600, &[wrong, 0]), [RIGHT; 2]);
+            nodes.states.pop();
+            nodes.add(0);
+            assert_eq!(nodes.after_s(2, &[wrong, 0]), [RIGHT; 2], "also after its restart");
+        }
     }
 
     #[test]
-    fn a_start_is_doubtful_before_the_newest_command_or_a_year_after_it() {
-        let newest = WallMs(1_800_000_000_000);
-        let after = |ms| doubtful_start_ms(newest.plus_ms(ms), newest);
-        assert_eq!((after(0), after(STOPPED_MAX_MS)), (None, None));
-        assert_eq!(after(STOPPED_MAX_MS + 1), Some(signed(STOPPED_MAX_MS) + 1));
-        assert_eq!(doubtful_start_ms(WallMs(newest.0 - 60_000), newest), Some(-60_000));
-        assert_eq!(doubtful_start_ms(newest, WallMs(0)), None, "nothing is on disk");
+    fn a_long_downtime_needs_a_majority_or_five_minutes() {
+        assert_eq!(Nodes::start(3, &[DAY, DAY]).after_s(0, &[]), [(DAY, true); 2]);
+        let mut single = Nodes::start(1, &[DAY]);
+        assert_eq!(single.after_s(290, &[DAY]), [(DAY, false)]);
+        assert_eq!(single.after_s(10, &[DAY]), [(DAY, true)]);
+        assert_eq!(Nodes::start(3, &[DAY]).after_s(600, &[DAY]), [(DAY, false)], "it is isolated");
+    }
+
+    #[test]
+    fn a_wrong_start_ends_when_the_clock_is_corrected() {
+        assert_eq!(Nodes::start(1, &[-DAY]).after_s(0, &[]), [(-60_000, false)]);
+        for wrong in [DAY, -DAY, DAY / 24] {
+            assert_eq!(Nodes::start(1, &[wrong]).after_s(2, &[0]), [RIGHT]);
+            assert_eq!(Nodes::start(3, &[wrong; 2]).after_s(2, &[0; 2]), [RIGHT; 2]);
+        }
+    }
+
+    #[test]
+    fn a_rolling_restart_does_not_confirm_a_jump() {
+        let mut nodes = Nodes::start(3, &[0; 3]);
+        for _ in 0..3 {
+            nodes.states.remove(0);
+            nodes.add(DAY);
+            assert_eq!(nodes.after_s(4, &[DAY; 3]), [RIGHT_IN_DOUBT; 3]);
+        }
+    }
+
+    #[test]
+    fn a_paused_machine_takes_the_time_of_the_others_at_once() {
+        let mut nodes = Nodes::start(3, &[0, 0]);
+        // Its monotonic clock has stood still for a day.
+        (nodes.states[0].machine, nodes.states[0].agreed) = (-DAY, Some(-DAY));
+        nodes.states[0].previous = None;
+        assert_eq!(nodes.after_s(2, &[0, 0]), [RIGHT; 2]);
     }
 }

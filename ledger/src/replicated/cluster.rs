@@ -260,7 +260,7 @@ impl Cluster {
                 self.nodes.remove(&node).ok_or(ChangeRejected::Unknown)?;
             }
             Change::AcknowledgeLoss => self.lossy = 0,
-            Change::BackedUp(at) => self.backed_up_at = self.backed_up_at.max(Some(at)),
+            Change::BackedUp(at) => self.backed_up_at = Some(at),
             Change::Stand(node, status) => {
                 let active = self.active().count();
                 let agreed = self.level;

@@ -9,6 +9,7 @@ use super::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use super::rollback::{Stamp, Synced, Witnessed};
 use super::state::snapshot::{Header, Progress};
 use super::state::sweep::{Sweep, Swept};
+use super::state::timeline::Timeline;
 use super::state::values::{Piece, Position, Segment, SegmentId, Track};
 use super::state::{Stamped, Upkeep, archive, snapshot_files};
 use super::{
@@ -19,6 +20,8 @@ use crate::store::{DiskId, KeyId, KeysInUse};
 use bytes::Bytes;
 use membership::Address;
 use proto::machine::{Class, Level};
+use proto::time::Correction;
+use proto::units::{Reading, Trust};
 use proto::{GroupId, NodeId, Tenancy, WallMs};
 use samples::frozen::{check, check_one, each_variant};
 use std::net::SocketAddr;
@@ -63,7 +66,7 @@ fn new_document() -> NewDocument {
         by: "ann".into(),
         why: "rain".into(),
         body: b"{}".into(),
-        at: Some(AT),
+        at: Some((AT, AT)),
     }
 }
 
@@ -83,6 +86,11 @@ fn header() -> Header {
         lost_upto: (8, 9),
         offset: 1 << 40,
         swept,
+        timeline: Timeline {
+            clock: AT,
+            trusted: WallMs(16),
+            last_correction: Some(Correction { from: WallMs(18), to: WallMs(17) }),
+        },
     };
     let waiting_since = [(Class::Trail, AT)].into();
     let archive = archive::Manifest { last: (10, 11), digest: 1 << 55, waiting_since };
@@ -107,7 +115,7 @@ fn the_state_of_group_0_keeps_its_bytes() {
     check_one("ledger/cluster.hex", cluster());
     check_one("ledger/splits.hex", Splits { version: 4, cells: vec![CELL] });
     let NewDocument { by, why, body, .. } = new_document();
-    check_one("ledger/document.hex", Document { version: 4, at: AT, by, why, body });
+    check_one("ledger/document.hex", Document { version: 4, at: AT, stamp: AT, by, why, body });
     let statuses = vec![NodeStatus::Active, NodeStatus::Draining, NodeStatus::Dead];
     check("ledger/node_status.hex", each_variant(statuses));
     check("ledger/tenancy.hex", each_variant(vec![Tenancy::Single, Tenancy::Multi]));
@@ -177,7 +185,16 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
     let keep = Keep { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
     let upkeeps = vec![Upkeep::Sweep(Sweep { keep, fingerprint: (6, 7) }), Upkeep::Recovery];
     let stamped = |(name, upkeep)| {
-        (name, Stamped { at: AT, level: LEVEL, command: BYTES, upkeep: Some(upkeep) })
+        (
+            name,
+            Stamped {
+                at: AT,
+                is_in_doubt: false,
+                level: LEVEL,
+                command: BYTES,
+                upkeep: Some(upkeep),
+            },
+        )
     };
     check("ledger/stamped.hex", each_variant(upkeeps).into_iter().map(stamped).collect());
 
@@ -247,8 +264,8 @@ fn frames_between_ledgers_keep_their_bytes() {
         Reply::UnknownNode,
         Reply::Malformed,
         Reply::IsMember(true),
-        Reply::DocumentSet(Ok(StoredVersion { version: 4, at: AT })),
-        Reply::Time(AT),
+        Reply::DocumentSet(Ok(StoredVersion { version: 4, at: AT, stamp: AT })),
+        Reply::Time(Some(Reading { machine: AT, trust: Trust::Confirmed, agreed: Some(AT) })),
         Reply::Segment(BYTES),
         Reply::Leads(Strength::Quorum),
         Reply::LastCommand(300),

@@ -100,8 +100,9 @@ impl Ledger for Replicated {
         Ok(Cursor { index: here.replica.store().position(), n: u32::MAX })
     }
 
-    fn applied_until(&self, group: GroupId) -> Result<WallMs, Refused> {
-        Ok(self.local_replica(group)?.replica.store().held().state.lazy().progress.at)
+    fn applied_until(&self, group: GroupId) -> Result<(u64, WallMs), Refused> {
+        let progress = self.local_replica(group)?.replica.store().held().state.lazy().progress;
+        Ok((progress.index.saturating_add(progress.offset), progress.at))
     }
 
     fn applied(&self) -> watch::Receiver<()> {

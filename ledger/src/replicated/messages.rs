@@ -12,7 +12,8 @@ use crate::replicated::state::snapshot::Header;
 use crate::replicated::state::values::{Piece, Segment, SegmentId};
 use crate::store::DiskId;
 use bytes::Bytes;
-use proto::{GroupId, NodeId, WallMs};
+use proto::units::Reading;
+use proto::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// A request to a peer. The response is a [`Stamp`] and a [`Reply`].
@@ -93,7 +94,7 @@ pub(crate) enum Reply {
     /// True if the sender is a member of the group.
     IsMember(bool),
     DocumentSet(Result<StoredVersion, ChangeRejected>),
-    Time(WallMs),
+    Time(Option<Reading>),
     Segment(Bytes),
     Leads(Strength),
     /// The log index of the last command that a group has applied.

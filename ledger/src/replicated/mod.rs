@@ -23,7 +23,7 @@
 //! | `journal` | the write-ahead log of the node |
 //! | `settings` | settings, dependencies and errors |
 //! | `cluster` | the state of group 0: nodes, and the plan for replicas |
-//! | `clocks` | which wall clocks are right |
+//! | `clocks` | the agreed clock of a node |
 //! | `handover` | how long a group has no leader during a hand-over |
 //! | `figures` | the progress of replicas, and groups taken over after a failure |
 
@@ -57,6 +57,7 @@ mod strength;
 mod tasks;
 
 pub use crate::replicated::cluster::splits::{SplitCell, Splits};
+pub use clocks::AgreedClock;
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan, Recovery};
@@ -213,9 +214,15 @@ impl Replicated {
         let here = self.led(group)?;
         let Ok(_room) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
         self.wait_while_held(&here).await;
-        let at = self.0.time();
+        // In this order, because the time may step when the doubt ends.
+        let is_in_doubt = self.0.clock.doubt().is_some();
+        let mut at = self.0.clock.wall();
+        if self.0.settings.seeded_bugs.has(SeededBug::TimeNeverReturns) {
+            let machine = self.0.clock.agreement().map_or(at, |clock| clock.reading().machine);
+            at = machine.max(self.applied_until(group)?.1);
+        }
         let level = self.0.level();
-        let stamped = Stamped { at, level, command, upkeep };
+        let stamped = Stamped { at, is_in_doubt, level, command, upkeep };
         let proposed = tokio::time::timeout(PROPOSE_WITHIN, here.replica.propose(stamped)).await;
         let proposed = proposed.unwrap_or(Err(Refused::Unknown));
         if proposed.is_ok() {

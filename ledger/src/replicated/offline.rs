@@ -191,7 +191,13 @@ pub fn go_on_alone(
 /// Returns the entry with which a group continues after a recovery. `change` is for group 0.
 pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> Stamped {
     let command = if group == CLUSTER_GROUP { codec::encode(change) } else { Vec::new() };
-    Stamped { at, level: Level::FIRST, command: command.into(), upkeep: Some(Upkeep::Recovery) }
+    Stamped {
+        at,
+        is_in_doubt: false,
+        level: Level::FIRST,
+        command: command.into(),
+        upkeep: Some(Upkeep::Recovery),
+    }
 }
 
 /// Returns the writes for that, and the number of groups.

@@ -1,6 +1,5 @@
 //! Starts the replicas from what is on disk.
 
-use super::clocks::{self, Clocks};
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
 use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
@@ -128,15 +127,11 @@ impl Replicated {
             return Err(OpenReplicatedError::NoMember);
         };
         log::all_known(&tails, &kept, settings.level)?;
-        let in_snapshots = kept.values().map(|kept| kept.snapshot.progress.at);
-        let newest = tails.values().filter_map(StoredLog::time).chain(in_snapshots).max();
-        if let Some(ahead_ms) = clocks::doubtful_start_ms(clock.wall(), newest.unwrap_or_default())
-        {
-            tracing::warn!(
-                ahead_s = ahead_ms / 1_000,
-                "the clock of this node is far from the time of the newest change on disk; check NTP, \
-                 because the time of a partition never goes back"
-            );
+        if let Some(clock) = clock.agreement() {
+            let in_snapshot = |group| Some(kept.get(group)?.snapshot.progress.timeline.trusted);
+            let last = |group| tails.get(group).and_then(StoredLog::time).or(in_snapshot(group));
+            let newest = tails.keys().chain(kept.keys()).filter_map(last).max();
+            clock.resume(newest.filter(|at| at.0 > 0));
         }
         let node = member.node;
         let machines = move |group: GroupId| -> Box<dyn StateMachine> {
@@ -167,9 +162,9 @@ impl Replicated {
             settings,
             member,
             clock,
-            clocks: Mutex::new(Clocks::default()),
             has_compared: watch::Sender::new(false),
             living,
+            broken_links: Mutex::default(),
             journal,
             snapshot_journal,
             arrivals: IncomingSnapshots::default(),

@@ -5,6 +5,7 @@ use crate::contract::BoxFuture;
 use crate::peers::{Lane, Receive};
 use crate::replicated::messages::{Body, Frame, Kind, Reply};
 use crate::replicated::raft::receive;
+use proto::units::Agreement;
 use proto::{NodeId, codec};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -81,7 +82,7 @@ impl Replicated {
                 });
                 Reply::Responses(futures_util::future::join_all(responses).await)
             }
-            Body::GetTime => Reply::Time(core.clock.wall()),
+            Body::GetTime => Reply::Time(core.clock.agreement().map(Agreement::reading)),
             Body::GetSegment(address, segment) => {
                 let bytes = core.deps.segments.load(address, segment).await;
                 bytes.map_or(Reply::Busy, |bytes| Reply::Segment(bytes.into()))

@@ -24,8 +24,8 @@ pub enum SeededBug {
     SegmentNotWritten,
     /// A leader stamps commands with the level of its own build instead of the cluster's level.
     StampOwnLevel,
-    /// A leader stamps commands with the time of its own clock, even if that is wrong.
-    StampOwnTime,
+    /// A leader stamps commands with its machine's clock, and the time of a group never goes back.
+    TimeNeverReturns,
     /// A node that acts as the leader serves reads without confirmation by a quorum.
     ReadWithoutBarrier,
     /// A backup takes the images of its first round, without holding proposals or checking them again.
@@ -47,6 +47,7 @@ impl SeededBugs {
         ("bootstrap-with-majority", SeededBug::BootstrapWithMajority),
         ("purge-above-snapshot", SeededBug::PurgeAboveSnapshot),
         ("read-without-barrier", SeededBug::ReadWithoutBarrier),
+        ("time-never-returns", SeededBug::TimeNeverReturns),
         ("cut-in-one-round", SeededBug::CutInOneRound),
     ];
 

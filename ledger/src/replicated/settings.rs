@@ -291,12 +291,10 @@ impl Timers {
         2 * self.election_ms.1
     }
 
-    /// A leader without quorum sends a heartbeat only once in this many beats. A follower that
-    /// receives it, but could be elected by nodes that do not, then has time to start an election.
-    /// The leader does not stop its heartbeats: if its log is longer than all others, only it can
-    /// lead once it is reachable again.
-    pub(crate) const fn doubtful_beats(self) -> u64 {
-        self.quorum_timeout_ms().div_ceil(self.heartbeat_ms)
+    /// Returns the time limit for the response to an append or a heartbeat: 180 ms by default. A link with a longer
+    /// round trip cannot carry consensus.
+    pub fn response_timeout_ms(self) -> u32 {
+        u32::try_from(self.election_ms.0 * 3 / 5).unwrap_or(u32::MAX)
     }
 }
 

@@ -1,7 +1,6 @@
 //! The state that all parts of a replicated ledger share, and its updates.
 
 use super::bootstrap::MemberRecord;
-use super::clocks::{self, Clocks};
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, Plan, SPLITS_KEY};
 use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
@@ -22,7 +21,7 @@ use crate::task_monitor::TaskMonitor;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use proto::machine::Level;
 use proto::units::{Clock, MonoMs};
-use proto::{GroupId, NodeId, WallMs, codec};
+use proto::{GroupId, NodeId, codec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -81,10 +80,11 @@ pub(super) struct Shared {
     pub(super) settings: Settings,
     pub(super) member: MemberRecord,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) clocks: Mutex<Clocks>,
     /// True once this node has compared its clock with the others', or has given up.
     pub(super) has_compared: watch::Sender<bool>,
     pub(super) living: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
+    /// The number of broken links of each live node.
+    pub(super) broken_links: Mutex<BTreeMap<NodeId, usize>>,
     pub(super) journal: Journal,
     pub(super) snapshot_journal: Journal,
     pub(super) sender: Arc<PeerSender>,
@@ -137,10 +137,6 @@ pub struct ClusterInfo {
 impl Shared {
     pub(super) fn me(&self) -> NodeId {
         self.member.node
-    }
-
-    pub(super) fn clocks(&self) -> MutexGuard<'_, Clocks> {
-        self.clocks.lock()
     }
 
     pub(super) fn heard(&self) -> MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
@@ -247,17 +243,6 @@ impl Shared {
         let listed = self.cluster.borrow().cluster.nodes.get(&node).map(|listed| listed.disk);
         listed.is_some_and(|listed| listed != disk)
             && !self.settings.seeded_bugs.has(SeededBug::WipedIsKnown)
-    }
-
-    /// Returns the time to stamp into a command: that of a majority, if this node's clock is wrong.
-    pub(in crate::replicated) fn time(&self) -> WallMs {
-        let wall = self.clock.wall();
-        if self.settings.seeded_bugs.has(SeededBug::StampOwnTime) {
-            return wall;
-        }
-        let own = clocks::offset(wall, self.clock.mono());
-        let error_ms = self.clocks().error_ms(own).unwrap_or(0);
-        WallMs(wall.0.saturating_add_signed(error_ms.saturating_neg()))
     }
 
     /// Returns the level to stamp into a command.

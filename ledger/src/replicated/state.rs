@@ -10,6 +10,7 @@ pub(super) mod segment_files;
 pub(super) mod snapshot;
 pub(super) mod snapshot_files;
 pub(super) mod sweep;
+pub(super) mod timeline;
 pub(super) mod values;
 
 use super::settings::Retention;
@@ -20,6 +21,7 @@ use crate::replicated::state::values::{Piece, Place, Segment, SegmentId, Track, 
 use crate::store::scan_back_to;
 use proto::WallMs;
 use proto::machine::{Applied, Class, Level, StateMachine};
+use proto::time::LogTime;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -75,20 +77,15 @@ impl State {
 
     /// Applies a command. Equal commands at equal indexes give equal states on every replica.
     pub(crate) fn apply(&mut self, index: u64, stamped: &Stamped) -> Committed {
-        self.execute(index, stamped, StateMachine::apply)
+        self.execute(index, stamped, true)
     }
 
     /// Does the same where no proposer waits for the outcome.
     pub(crate) fn replay(&mut self, index: u64, stamped: &Stamped) {
-        self.execute(index, stamped, StateMachine::replay);
+        self.execute(index, stamped, false);
     }
 
-    fn execute(
-        &mut self,
-        index: u64,
-        stamped: &Stamped,
-        apply: fn(&mut (dyn StateMachine + 'static), WallMs, Level, &[u8]) -> Applied,
-    ) -> Committed {
+    fn execute(&mut self, index: u64, stamped: &Stamped, wants_outcome: bool) -> Committed {
         // The digest serves as jitter, so that not all groups write back at the same moment.
         let jitter =
             usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * CHANGED_MAX / 512;
@@ -96,7 +93,13 @@ impl State {
             self.write_back();
         }
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
-        let at = stamped.at.max(progress.at.plus_ms(1));
+        let (at, correction) = progress.timeline.advance(progress.at, stamped.at);
+        if let Some(correction) = correction {
+            self.changed.extend(self.machine.correct(correction));
+        }
+        if !stamped.is_in_doubt {
+            progress.timeline.trusted = at;
+        }
         let level = stamped.level.max(progress.level);
         if progress.swept.born == WallMs(0) {
             (progress.swept.born, progress.swept.at) = (at, stamped.at);
@@ -105,32 +108,41 @@ impl State {
             let by_clock = (at.0 / 1_000).saturating_mul(ENTRIES_PER_S_MAX);
             progress.offset = by_clock.max(progress.offset.saturating_add(ENTRIES_PER_S_MAX));
         }
+        let position = index.saturating_add(progress.offset);
+        let time = LogTime { position, at, trusted: progress.timeline.trusted.min(at) };
         let applied = match stamped.upkeep {
             Some(Upkeep::Sweep(Sweep { keep, .. })) => {
-                self.machine.sweep(progress.swept.trust(stamped.at, keep, self.retention), level)
+                let trusted = progress.swept.trust(stamped.at, keep, self.retention);
+                self.machine.sweep(LogTime { trusted, ..time }, level)
             }
             Some(Upkeep::Recovery) if stamped.command.is_empty() => Applied::default(),
-            Some(Upkeep::Recovery) | None => apply(&mut *self.machine, at, level, &stamped.command),
+            Some(Upkeep::Recovery) | None => {
+                self.machine.execute(time, level, &stamped.command, wants_outcome)
+            }
         };
-        let position = index.saturating_add(progress.offset);
         self.changed.extend(applied.changed);
         for (n, event) in (0u32..).zip(applied.events) {
             events.insert_mut((position, n), (at, event));
         }
         let upto = (position, u32::MAX);
+        // A clock that is behind must not make records old.
+        let archived_at = at.max(progress.swept.trusted);
         for (key, value) in applied.archived {
-            archive.keep(self.machine.class(&key), key, value, at);
-            archive.seal_if_full(self.retention.segment_bytes, upto, at);
+            archive.keep(self.machine.class(&key), key, value, archived_at);
+            archive.seal_if_full(self.retention.segment_bytes, upto, archived_at);
         }
         let is_new_second = at.0 / 1_000 > progress.at.0 / 1_000;
         (progress.index, progress.at, progress.level) = (index, at, level);
-        if is_new_second {
+        if is_new_second
+            && !stamped.is_in_doubt
+            && !progress.timeline.has_returned_within(self.retention.ms)
+        {
             self.expire(at);
         }
         self.seal_events();
         if let Some(Upkeep::Sweep(Sweep { keep, fingerprint })) = stamped.upkeep {
             let StateSnapshot { archive, progress, .. } = &mut self.snapshot;
-            progress.swept.sweep(archive, keep, [stamped.at, at], upto, self.retention);
+            progress.swept.sweep(archive, keep, [stamped.at, archived_at], upto, self.retention);
             let own = self.snapshot.progress.swept.fingerprint;
             self.differs = own.0 == fingerprint.0 && own != fingerprint;
             self.snapshot.progress.swept.fingerprint = self.current().fingerprint();
@@ -178,13 +190,15 @@ impl State {
             let is_wanted = wanted.is_some_and(|wanted| place > wanted) && at >= oldest_wanted;
             at < oldest && !is_wanted
         };
-        archive.expire(Track::Records(Class::Day), |segment, _| segment.at < oldest);
-        let lost = archive.expire(Track::Events, |segment, bytes| {
+        archive.expire(Track::Records(Class::Day), now, |segment, _| segment.at < oldest);
+        let lost = archive.expire(Track::Events, now, |segment, bytes| {
             let surplus = segment.at < oldest && bytes > wanted_bytes;
             surplus || is_over(segment.upto, segment.at)
         });
         progress.lost_upto = lost.unwrap_or(progress.lost_upto);
-        while let Some((place, at)) = events.first().map(|(place, (at, _))| (*place, *at))
+        // An event with a date in the future is at least as old as the next one, as in `Archive::expire`.
+        while let Some(place) = events.first().map(|(place, _)| *place)
+            && let Some(at) = events.values().map(|(at, _)| *at).find(|at| *at <= now)
             && is_over(place, at)
         {
             events.remove_mut(&place);
@@ -328,8 +342,10 @@ impl State {
 /// A command as stored in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stamped {
-    /// The proposer's clock. `apply` makes the times rise.
+    /// The proposer's agreed clock.
     pub(crate) at: WallMs,
+    /// Nothing grows old by a time that is in doubt.
+    pub(crate) is_in_doubt: bool,
     /// The cluster's feature level, as the proposer last received it. `apply` never lowers it.
     pub(crate) level: Level,
     pub(crate) command: bytes::Bytes,
@@ -372,7 +388,7 @@ mod tests {
 
     fn stamped(at: u64, level: u16, command: &str) -> Stamped {
         let command = bytes::Bytes::copy_from_slice(command.as_bytes());
-        Stamped { at: WallMs(at), level: Level(level), command, upkeep: None }
+        Stamped { at: WallMs(at), is_in_doubt: false, level: Level(level), command, upkeep: None }
     }
 
     /// Each command sets a value and archives a record.
@@ -483,14 +499,32 @@ mod tests {
     }
 
     #[test]
-    fn time_rises_whatever_the_leaders_clocks_say() {
+    fn time_rises_unless_a_clock_is_corrected() {
         let mut state = state(0);
-        let times: Vec<u64> = [500, 400, 400, 900]
+        let times: Vec<u64> = [500, 400, 400, 90_000, 900, 900]
             .iter()
             .zip(1..)
             .map(|(at, index)| state.apply(index, &stamped(*at, 1, "k=v")).at.0)
             .collect();
-        assert_eq!(times, [500, 501, 502, 900]);
+        assert_eq!(times, [500, 501, 502, 90_000, 900, 901]);
+    }
+
+    #[test]
+    fn a_corrected_jump_neither_drops_events_nor_keeps_them_for_longer() {
+        let now = 100 * SOME.ms;
+        for (wrong, is_in_doubt) in [(2 * now, true), (1, false)] {
+            let mut state = state(0);
+            for n in 1..=300 {
+                let entry = match n {
+                    101..=200 => Stamped { is_in_doubt, ..stamped(wrong + n * 50, 1, "a=b") },
+                    _ => stamped(now + n * 50, 1, "a=b"),
+                };
+                assert_eq!(state.apply(n, &entry).at, entry.at);
+            }
+            assert_eq!(all_events(&state).len(), 300);
+            state.apply(301, &stamped(now + 2 * SOME.ms, 1, "a=b"));
+            assert_eq!(all_events(&state).len(), 1);
+        }
     }
 
     #[test]

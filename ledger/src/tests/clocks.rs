@@ -1,4 +1,4 @@
-//! The time of a group does not follow a wrong clock, and the node with that clock leads no group.
+//! The time of a group does not follow a wrong clock.
 
 use super::cluster::{Cluster, groups};
 use super::toy::Toy;
@@ -24,43 +24,32 @@ async fn jump(cluster: &Cluster) -> (NodeId, WallMs) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_leader_whose_clock_jumps_stamps_right_times_and_leads_no_more_until_it_is_right() {
+async fn a_leader_whose_clock_jumps_goes_on_with_the_right_time() {
     let cluster = Cluster::of(3).await;
     let (wrong, at) = jump(&cluster).await;
     assert!(at < SOON, "{at:?}");
-    let error_ms = cluster.up[&wrong].clock_error_ms().unwrap();
-    assert!(error_ms.unsigned_abs().abs_diff(YEAR_MS) < 1_000, "{error_ms}");
-    let others_lead = |cluster: &Cluster| {
-        let leaders: Vec<_> = groups().map(|group| cluster.leader(group)).collect();
-        leaders.iter().all(|leader| leader.is_some_and(|leader| leader != wrong))
-    };
-    cluster.until("the others lead all groups", others_lead).await;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert!(others_lead(&cluster), "no group goes back to the wrong clock");
+    let ahead_ms = cluster.up[&wrong].clock_ahead_ms();
+    assert!(ahead_ms.abs_diff(YEAR_MS.cast_signed()) < 1_000, "{ahead_ms}");
+    assert_eq!(cluster.leader(GROUP), Some(wrong));
     assert!(cluster.set(GROUP, "a=2").await.at < SOON);
-
-    cluster.set_clock(wrong, 0);
-    assert_eq!(cluster.up[&wrong].clock_error_ms(), None);
-    cluster.until("the node leads its group again", |c| c.leader(GROUP) == Some(wrong)).await;
-    cluster.until_whole().await;
-    cluster.check_equal();
 }
 
 #[tokio::test(start_paused = true)]
-async fn clocks_that_jump_together_move_no_group() {
+async fn clocks_that_jump_together_are_followed_after_five_minutes_and_back_at_once() {
     let cluster = Cluster::of(3).await;
     cluster.until_whole().await;
-    let plan = cluster.up[&NodeId(1)].known().borrow().plan.clone();
-    let is_planned = |c: &Cluster| groups().all(|group| c.leader(group) == Some(plan[&group][0]));
-    cluster.until("the preferred nodes lead", is_planned).await;
-    for node in [1, 2, 3].map(NodeId) {
-        cluster.set_clock(node, YEAR_MS);
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    for (ahead_ms, wait_s, is_in_doubt, is_ahead) in
+        [(YEAR_MS, 290, true, false), (YEAR_MS, 20, false, true), (0, 5, false, false)]
+    {
+        cluster.up.keys().for_each(|node| cluster.set_clock(*node, ahead_ms));
+        tokio::time::sleep(Duration::from_secs(wait_s)).await;
+        assert!(cluster.up.values().all(|node| node.is_time_in_doubt() == is_in_doubt));
+        assert_eq!(cluster.set(GROUP, "a=1").await.at > SOON, is_ahead);
     }
-    for _ in 0..60 {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-        assert!(is_planned(&cluster));
-    }
-    assert!(cluster.set(GROUP, "a=1").await.at > WallMs(YEAR_MS));
+    cluster.until_whole().await;
+    cluster.check_equal();
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,7 +72,7 @@ async fn after_a_restart_of_all_nodes_clocks_are_compared_before_the_first_comma
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_trusts_its_own_clock_would_be_noticed() {
-    let seeded_bugs = SeededBugs(Some(SeededBug::StampOwnTime));
+    let seeded_bugs = SeededBugs(Some(SeededBug::TimeNeverReturns));
     let cluster = Cluster::with(3, seeded_bugs, Toy::boxed).await;
     let (_, at) = jump(&cluster).await;
     assert!(at > WallMs(YEAR_MS), "{at:?}");

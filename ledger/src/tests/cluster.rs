@@ -3,6 +3,7 @@
 
 use super::toy::Toy;
 use crate::peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
+use crate::replicated::AgreedClock;
 use crate::replicated::bootstrap::{
     self, ClusterId, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
 };
@@ -279,7 +280,7 @@ impl Cluster {
             snapshots: disks.snapshots.open(),
             pages: self.pages.get(&node).cloned().unwrap_or_default(),
             simulated: Some(Duration::from_millis(1)),
-            clock,
+            clock: Arc::new(AgreedClock::new(clock)),
             peers: Arc::new(Line { me: node, board: board.clone() }),
             living: Arc::new(move || board.living(node)),
             new_machine: Arc::new(machine),

@@ -6,6 +6,7 @@ mod candidacy;
 mod clocks;
 mod cluster;
 mod documents;
+mod gray_failures;
 mod healing;
 mod heartbeats;
 mod history;

@@ -1,11 +1,9 @@
 //! The life of a member: join, crash, restart and stop.
 
 use crate::net::{Net, RuntimeClock, address, cluster, config, ids, seeds, start, until};
-use membership::{ClusterKey, Membership, NotReady, Purpose, SplitTable, View};
+use membership::{Membership, NotReady, SplitTable, View};
 use proto::NodeId;
 use proto::units::Clock;
-use rand::SeedableRng;
-use rand::rngs::ChaCha20Rng;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -65,7 +63,7 @@ async fn nobody_is_dropped_from_a_healthy_cluster() {
     }
 }
 
-/// Each member talks to a few others in a round, however many there are. Only its datagrams grow,
+/// Each member talks to a few others in a round, however many there are. Only its messages grow,
 /// because they list all members.
 #[tokio::test(start_paused = true)]
 async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
@@ -78,8 +76,8 @@ async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
     watches.iter_mut().for_each(|views| views.mark_unchanged());
     net.take_sent();
     tokio::time::sleep(Duration::from_secs(CALM_S as u64)).await;
-    let (datagrams, bytes) = net.take_sent();
-    let (datagrams, kb) = (datagrams / SIZE / CALM_S, bytes / SIZE / CALM_S / 1_000);
+    let (messages, bytes) = net.take_sent();
+    let (messages, kb) = (messages / SIZE / CALM_S, bytes / SIZE / CALM_S / 1_000);
     let ring = members[&1].view().ring_version();
     for views in &watches {
         assert!(!views.has_changed().unwrap() && views.borrow().ring_version() == ring);
@@ -91,8 +89,8 @@ async fn fifty_members_agree_drop_nobody_and_notice_a_crash() {
         until(member, |view| view.members().len() == SIZE - 1).await;
     }
     let detected_ms = clock.mono().0;
-    println!("{datagrams} datagrams and {kb} KB a second from each; detected in {detected_ms} ms");
-    assert!(datagrams <= 150 && kb <= 300, "{datagrams} datagrams, {kb} KB");
+    println!("{messages} messages and {kb} KB a second from each; detected in {detected_ms} ms");
+    assert!(messages <= 150 && kb <= 300, "{messages} messages, {kb} KB");
     assert!(detected_ms <= 3_000, "{detected_ms}");
 }
 
@@ -149,7 +147,7 @@ async fn a_joiner_is_counted_by_all() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_find_each_other_after_an_hour_by_the_seeds_that_were_set() {
+async fn members_find_each_other_after_a_minute_by_the_seeds_that_were_set() {
     let net = Net::default();
     let members = cluster(&net, 1).await;
     let seed = start(config(3, 1, vec![address(1)]), net.plug(3)).await;
@@ -159,7 +157,7 @@ async fn members_find_each_other_after_an_hour_by_the_seeds_that_were_set() {
     until(&members[&1], |view| ids(view) == [1, 2, 3]).await;
     drop(seed);
     net.silence(2);
-    tokio::time::sleep(Duration::from_secs(3_700)).await; // gossip forgets the dead after 3,600 s
+    tokio::time::sleep(Duration::from_secs(60)).await; // gossip forgets the dead after 10 s
     assert_eq!((ids(&members[&1].view()), ids(&cut_off.view())), (vec![1], vec![2]));
     net.reconnect(2);
     members[&1].set_seeds([address(2)].into());
@@ -168,23 +166,51 @@ async fn members_find_each_other_after_an_hour_by_the_seeds_that_were_set() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_key_and_another_cluster_are_not_heard() {
+async fn restarts_do_not_grow_the_messages_and_no_member_calls_itself() {
     let net = Net::default();
-    let members = cluster(&net, 2).await;
-    let mut thief = config(3, 1, vec![address(1), address(2)]);
-    thief.keys = ClusterKey::derive("test", "not the secret of the cluster", Purpose::Gossip)
-        .unwrap()
-        .into();
-    let mut neighbour = config(4, 1, vec![address(1), address(2)]);
-    neighbour.cluster = "next door".to_owned(); // under the same key
-    let outsiders = [start(thief, net.plug(3)).await, start(neighbour, net.plug(4)).await];
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    for outsider in &outsiders {
-        assert_eq!(outsider.view().members().len(), 1);
+    let mut members = cluster(&net, 3).await;
+    let mean_bytes = async || {
+        net.take_sent();
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        let (messages, bytes) = net.take_sent();
+        bytes / messages
+    };
+    let at_first = mean_bytes().await;
+    for generation in 2..=100 {
+        members.remove(&3);
+        members.insert(3, start(config(3, generation, seeds(1..=3)), net.plug(3)).await);
+        let bytes = mean_bytes().await;
+        assert!(bytes <= 3 * at_first, "{bytes} bytes in generation {generation}, from {at_first}");
+        assert!(members.values().all(|member| ids(&member.view()) == [1, 2, 3]));
     }
-    let unsealed: u64 = members.values().map(|member| member.gossip_counts().unsealed).sum();
-    assert!(unsealed > 50, "{unsealed}");
-    assert!(members.values().all(|member| ids(&member.view()) == [1, 2]));
+    assert!(net.take_links().iter().all(|(from, to)| from != to));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_was_cut_off_returns_within_a_second_whether_forgotten_or_not() {
+    let net = Net::default();
+    let members = cluster(&net, 3).await;
+    for seconds in [2, 7, 11, 40] {
+        net.silence(3);
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        assert_eq!(ids(&members[&1].view()), [1, 2]);
+        net.reconnect(3);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert!(members.values().all(|member| ids(&member.view()) == [1, 2, 3]), "{seconds} s");
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_member_that_is_no_seed_any_more_is_not_called_for_ever() {
+    let net = Net::default();
+    let mut members = cluster(&net, 2).await;
+    members.remove(&2);
+    members[&1].set_seeds([address(1)].into());
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    net.take_sent();
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert_eq!(net.take_sent(), (0, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -283,7 +309,6 @@ async fn a_configuration_that_contradicts_itself_does_not_start() {
     let mut wrong = config(4, 1, seeds(1..=3));
     wrong.me.weight = 1_000;
     let clock = RuntimeClock::start();
-    let rng = ChaCha20Rng::seed_from_u64(1);
-    let error = Membership::start(wrong, Net::default().plug(4), clock, rng).await.unwrap_err();
+    let error = Membership::start(wrong, Net::default().plug(4), clock).await.unwrap_err();
     assert_eq!(error.to_string(), "weight must be at most 16");
 }

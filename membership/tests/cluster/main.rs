@@ -1,8 +1,7 @@
-//! Tests of whole members that gossip: in virtual time over a simulated network, and over UDP on
-//! loopback.
+//! Tests of whole members that gossip over a simulated network.
 #![expect(clippy::unwrap_used, reason = "a test may panic")]
 
 mod life;
 mod net;
 mod noise;
-mod udp;
+mod pause;

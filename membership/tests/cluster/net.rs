@@ -1,27 +1,22 @@
 //! A simulated network in memory, and the members on it.
 
-use membership::{
-    BoxFuture, ClusterKey, Config, Datagrams, Member, Membership, Purpose, SplitTable, View,
-};
+use membership::{Config, Member, Membership, SplitTable, Transport, View};
 use parking_lot::Mutex;
 use proto::units::Clock;
 use proto::{MonoMs, NodeId, WallMs};
-use rand::SeedableRng;
-use rand::rngs::ChaCha20Rng;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::sync::{Mutex as AsyncMutex, mpsc};
+use tokio::sync::mpsc;
 
-/// A gossip round of five members is 60 datagrams, so a thousand never wait at once.
+/// A gossip round of five members is 60 messages, so a thousand never wait at once.
 const QUEUE_MAX: usize = 1_000;
-pub(crate) const SECRET: &str = "a secret of sixteen bytes or more";
 
 type Inbox = mpsc::Sender<(SocketAddr, Vec<u8>)>;
 
-/// Delivers datagrams at once and in order, except from and to silenced members.
+/// Delivers messages at once and in order, except from and to silenced members.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Net(Arc<Mutex<Wires>>);
 
@@ -29,8 +24,10 @@ pub(crate) struct Net(Arc<Mutex<Wires>>);
 struct Wires {
     inboxes: BTreeMap<SocketAddr, Inbox>,
     silenced: BTreeSet<SocketAddr>,
-    /// The datagrams that were sent so far, and their bytes.
+    /// The messages that were sent so far, and their bytes.
     sent: (usize, usize),
+    /// The senders and receivers of these messages.
+    links: BTreeSet<(SocketAddr, SocketAddr)>,
 }
 
 impl Net {
@@ -44,13 +41,18 @@ impl Net {
         self.0.lock().silenced.remove(&address(id));
     }
 
-    /// Returns the number of datagrams that were sent since the last call, and their bytes.
+    /// Returns the number of messages that were sent since the last call, and their bytes.
     pub(crate) fn take_sent(&self) -> (usize, usize) {
         std::mem::take(&mut self.0.lock().sent)
     }
 
-    pub(crate) fn throw(&self, from: SocketAddr, to: u64, datagram: &[u8]) {
-        self.deliver(from, address(to), datagram);
+    /// Returns who has sent to whom since the last call.
+    pub(crate) fn take_links(&self) -> BTreeSet<(SocketAddr, SocketAddr)> {
+        std::mem::take(&mut self.0.lock().links)
+    }
+
+    pub(crate) fn throw(&self, from: SocketAddr, to: u64, message: &[u8]) {
+        self.deliver(from, address(to), message);
     }
 
     pub(crate) fn plug(&self, id: u64) -> Plug {
@@ -58,17 +60,18 @@ impl Net {
         let mut wires = self.0.lock();
         wires.inboxes.insert(address(id), inbox);
         wires.silenced.remove(&address(id));
-        Plug { net: self.clone(), at: address(id), waiting: AsyncMutex::new(waiting) }
+        Plug { net: self.clone(), at: address(id), waiting, last_sender: None }
     }
 
-    fn deliver(&self, from: SocketAddr, to: SocketAddr, datagram: &[u8]) {
+    fn deliver(&self, from: SocketAddr, to: SocketAddr, message: &[u8]) {
         let mut wires = self.0.lock();
-        wires.sent = (wires.sent.0 + 1, wires.sent.1 + datagram.len());
+        wires.links.insert((from, to));
+        wires.sent = (wires.sent.0 + 1, wires.sent.1 + message.len());
         if wires.silenced.contains(&from) || wires.silenced.contains(&to) {
             return;
         }
         if let Some(inbox) = wires.inboxes.get(&to) {
-            let _lost = inbox.try_send((from, datagram.to_vec()));
+            let _lost = inbox.try_send((from, message.to_vec()));
         }
     }
 }
@@ -77,30 +80,23 @@ impl Net {
 pub(crate) struct Plug {
     net: Net,
     at: SocketAddr,
-    waiting: AsyncMutex<mpsc::Receiver<(SocketAddr, Vec<u8>)>>,
+    waiting: mpsc::Receiver<(SocketAddr, Vec<u8>)>,
+    last_sender: Option<SocketAddr>,
 }
 
-impl Datagrams for Plug {
-    fn send_to<'a>(&'a self, datagram: &'a [u8], to: SocketAddr) -> BoxFuture<'a, io::Result<()>> {
-        Box::pin(async move {
-            self.net.deliver(self.at, to, datagram);
-            Ok(())
-        })
+impl Transport for Plug {
+    fn send(&mut self, to: SocketAddr, message: Vec<u8>) {
+        self.net.deliver(self.at, to, &message);
     }
 
-    fn recv_from<'a>(
-        &'a self,
-        buffer: &'a mut [u8],
-    ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
-        Box::pin(async move {
-            match self.waiting.lock().await.recv().await {
-                Some((from, datagram)) => {
-                    buffer[..datagram.len()].copy_from_slice(&datagram);
-                    Ok((datagram.len(), from))
-                }
-                None => std::future::pending().await, // replaced by a later plug
-            }
-        })
+    fn reply(&mut self, message: Vec<u8>) {
+        self.send(self.last_sender.unwrap(), message);
+    }
+
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
+        let (from, message) = ready!(self.waiting.poll_recv(cx)).unzip();
+        self.last_sender = from;
+        Poll::Ready(message)
     }
 }
 
@@ -136,17 +132,14 @@ pub(crate) fn seeds(ids: std::ops::RangeInclusive<u64>) -> Vec<SocketAddr> {
 pub(crate) fn config(id: u64, generation: u64, seeds: Vec<SocketAddr>) -> Config {
     Config {
         cluster: "test".to_owned(),
-        keys: ClusterKey::derive("test", SECRET, Purpose::Gossip).unwrap().into(),
         me: Member { generation, ..Member::at(NodeId(id), address(id)) },
         seeds,
         splits: SplitTable::default(),
-        kept_in: None,
     }
 }
 
-pub(crate) async fn start(config: Config, datagrams: impl Datagrams) -> Membership {
-    let rng = ChaCha20Rng::seed_from_u64(config.me.id.0 << 32 | config.me.generation);
-    Membership::start(config, datagrams, RuntimeClock::start(), rng).await.unwrap()
+pub(crate) async fn start(config: Config, plug: Plug) -> Membership {
+    Membership::start(config, plug, RuntimeClock::start()).await.unwrap()
 }
 
 /// Starts members 1 to `size`, and waits until each sees all others.
@@ -167,7 +160,7 @@ pub(crate) async fn until(member: &Membership, wanted: impl Fn(&View) -> bool) -
     let timeout = Duration::from_secs(30);
     match tokio::time::timeout(timeout, views.wait_for(|view| wanted(view))).await {
         Ok(view) => Arc::clone(&view.unwrap()),
-        Err(_) => panic!("view not as expected: {:?} {:?}", member.view(), member.gossip_counts()),
+        Err(_) => panic!("view not as expected: {:?}", member.view()),
     }
 }
 

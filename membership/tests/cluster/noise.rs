@@ -1,13 +1,10 @@
-//! No datagram makes a member panic, or changes its view without a valid message.
+//! No invalid message makes a member panic, or changes its view.
 
-use crate::net::{Net, address, cluster, config, ids, seeds, until};
-use membership::seal::Seal;
+use crate::net::{Net, address, cluster, ids, until};
 use proptest::prelude::*;
-use rand::SeedableRng;
-use rand::rngs::ChaCha20Rng;
 use std::time::Duration;
 
-/// Datagrams from outside, and from a peer with the key but another build.
+/// Messages from a peer with the key but another build.
 fn noise() -> impl Strategy<Value = Vec<Vec<u8>>> {
     let any_bytes = proptest::collection::vec(any::<u8>(), 0..300);
     // chitchat's magic number and version, then a kind of message, then random bytes.
@@ -24,7 +21,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn noise_sealed_or_not_neither_stops_nor_misleads_a_member(noise in noise()) {
+    fn noise_neither_stops_nor_misleads_a_member(noise in noise()) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -33,15 +30,10 @@ proptest! {
         runtime.block_on(async {
             let net = Net::default();
             let members = cluster(&net, 2).await;
-            let seal = Seal::with_keys("test", config(1, 1, seeds(1..=2)).keys);
-            let mut rng = ChaCha20Rng::seed_from_u64(7);
             for bytes in &noise {
                 net.throw(address(50), 1, bytes);
-                net.throw(address(50), 1, &seal.seal(&mut rng, bytes));
             }
             tokio::time::sleep(Duration::from_secs(2)).await;
-            let counts = members[&1].gossip_counts();
-            assert!(counts.unsealed >= noise.len() as u64, "{counts:?}");
             assert_eq!(ids(&members[&1].view()), [1, 2]);
             members[&2].stop().await;
             until(&members[&1], |view| ids(view) == [1]).await;

@@ -132,7 +132,7 @@ export function open({ main, signal, query }) {
  */
 export function attention({ warnings: list, partitions }) {
     const without = partitions.filter(({ leader }) => !leader).length;
-    if (!without || list.some(({ kind }) => kind === 'NO_LEADER')) return list;
+    if (!without || list.some(({ kind }) => kind === 'NO_LEADER' || kind === 'CUT_OFF')) return list;
     const which = without === 1 ? '1 partition has' : `${number(without)} partitions have`;
     const text = `${which} no leader. Some requests wait until other nodes take over, usually for a second.`;
     return [...list, { kind: 'TAKEOVER', text }];

@@ -46,6 +46,11 @@ impl Facts {
         if self.ledger.has_resigned() {
             return Err("is stopping".to_owned());
         }
+        let view = self.membership.view();
+        if view.broken_links().is_degraded(view.me()) {
+            let lost = warnings::node_list(view.broken_links().of(view.me()));
+            return Err(format!("is degraded: its links to {lost} are down or too slow"));
+        }
         // Dead members may be listed for a while. But if a quorum has just confirmed this node as
         // its leader, the node is on the majority side of a network partition.
         if !self.leads() {
@@ -56,13 +61,7 @@ impl Facts {
         if let behind @ 1.. = self.ledger.catching_up() {
             return Err(format!("is catching up with {behind} partitions"));
         }
-        if let Some(ahead_ms) = self.ledger.clock_error_ms() {
-            return Err(wrong_clock(ahead_ms));
-        }
-        match self.router.is_reached() {
-            true => Ok(()),
-            false => Err("is unreachable for other nodes".to_owned()),
-        }
+        Ok(())
     }
 
     /// Returns `Ok` if this node serves clients, or else the reason. On the minority side of a
@@ -92,8 +91,8 @@ impl Facts {
         !self.ledger.leadership().borrow().is_empty()
     }
 
-    /// Checks that some replica of this node has a leader. Gossip has a port of its own, so it can
-    /// see all members while no connection to them works.
+    /// Checks that some replica of this node has a leader. Gossip can see all members over links
+    /// that are too slow for Raft, or that only one side can dial.
     fn hears_a_leader(&self) -> Result<(), String> {
         let replicas = self.ledger.progress();
         match replicas.iter().map(|replica| replica.unled_ms).min() {
@@ -115,11 +114,10 @@ impl Facts {
         if seen.len() >= expected {
             return Ok(());
         }
-        let missing: Vec<String> = missing.iter().map(NodeId::to_string).collect();
         let sees = format!(
             "sees {} of the {expected} members it must see, and misses {}",
             seen.len(),
-            missing.join(", ")
+            warnings::node_list(missing)
         );
         Err([vec![sees], self.discovery.problems()].concat().join("; "))
     }
@@ -211,13 +209,6 @@ fn is_nearly_full(free_bytes: u64, size_bytes: u64) -> bool {
     free_bytes < (size_bytes / 20).min(2 << 30)
 }
 
-/// Returns why a node with a wrong clock is not ready. `ahead_ms` is negative for a clock that is
-/// behind.
-fn wrong_clock(ahead_ms: i64) -> String {
-    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
-    format!("the clock is {side} the others by {} s", ahead_ms.unsigned_abs() / 1_000)
-}
-
 fn split_cells(view: &View, agreed: &Splits) -> Vec<SplitCell> {
     let why = |cell: CellIndex| {
         agreed.cells.iter().find(|split| split.cell == u64::from(cell) && split.limit > 0)
@@ -278,12 +269,6 @@ fn reaches(agreed: Level, needed: Level) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_node_says_on_which_side_its_clock_is_wrong() {
-        assert_eq!(wrong_clock(31_200), "the clock is ahead of the others by 31 s");
-        assert_eq!(wrong_clock(-3_600_000), "the clock is behind the others by 3600 s");
-    }
 
     #[test]
     fn a_new_feature_is_refused_for_a_retry_until_the_cluster_has_its_level() {

@@ -449,7 +449,7 @@ impl Verifier {
     /// Verifies a token with the known keys, and returns its holder.
     pub fn identify(&self, token: &str) -> Result<VerifiedToken, BadToken> {
         let held = self.held(token)?;
-        if held.until < self.clock.wall() {
+        if held.until < self.clock.trusted() {
             return Err(BadToken::Expired);
         }
         self.check_revoked(&held)?;
@@ -459,7 +459,7 @@ impl Verifier {
 
     /// Checks whether a verified token is still valid. Long connections call this every few seconds.
     pub(crate) fn check_again(&self, token: &VerifiedToken) -> Result<(), BadToken> {
-        if token.until < self.clock.wall() {
+        if token.until < self.clock.trusted() {
             return Err(BadToken::Expired);
         }
         if !self.has(token.key) {
@@ -482,16 +482,18 @@ impl Verifier {
             self.check_revoked(&held).ok()?;
             0
         };
-        (self.clock.wall() <= until.plus_ms(grace_ms)).then_some((identity, scope))
+        (self.clock.trusted() <= until.plus_ms(grace_ms)).then_some((identity, scope))
     }
 
     /// Returns the holder of a token, whenever it expires.
     fn held(&self, token: &str) -> Result<VerifiedToken, BadToken> {
-        let now = self.clock.wall();
         let known = self.verified.lock().get(token).cloned();
         if let Some(known) = known {
             return Ok(known);
         }
+        // While the time is in doubt, the issuer may have either of the two.
+        let now =
+            self.clock.doubt().map_or_else(|| self.clock.wall(), |it| it.trusted.max(it.machine));
         // The lock is held until the result is cached, so that no key is removed in between.
         let keys = self.keys.read();
         let verified = self.verify(&keys, token, now)?;

@@ -106,7 +106,7 @@ impl Verifier {
     pub(super) fn check_revoked(&self, token: &VerifiedToken) -> Result<(), BadToken> {
         let entry = self.revoked.get().and_then(|all| all.load().0.get(&*token.holder).copied());
         match entry {
-            Some((before, until)) if token.since < before && self.clock.wall() < until => {
+            Some((before, until)) if token.since < before && self.clock.trusted() < until => {
                 Err(BadToken::Revoked)
             }
             Some(_) | None => Ok(()),

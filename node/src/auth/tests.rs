@@ -254,3 +254,17 @@ fn a_token_that_is_good_for_too_long_is_refused() {
     assert_eq!(hours(Role::Gateway, 720), Ok(Identity::Gateway));
     assert_eq!(hours(Role::Gateway, 721), Err(BadToken::Long(720)));
 }
+
+#[test]
+fn while_the_time_is_in_doubt_tokens_of_both_times_are_valid() {
+    let Bench { directory, clock, .. } = bench();
+    let sources = KeySources { file: Some(directory.path().join("keys.json")), url: None };
+    let stored_s = NOW_S - 7 * 24 * 3_600;
+    let clock = Arc::new(ledger::replicated::AgreedClock::new(clock));
+    clock.agreement().unwrap().resume(Some(WallMs(stored_s * 1_000)));
+    let verifier = Verifier::open(&sources, &TokenRules::own("city", 24), "city", clock).unwrap();
+    for (exp, is_valid) in [(NOW_S + 600, true), (stored_s + 600, true), (stored_s - 600, false)] {
+        let token = token(Some("new"), NEW, &Claims { exp, ..claims(Role::Operator, None) });
+        assert_eq!(verifier.identify(&token).is_ok(), is_valid, "{exp}");
+    }
+}

@@ -63,7 +63,8 @@ pub(super) struct Flags {
     bootstrap_wait_ms: u64,
 
     /// Shortest time without a leader after which a replica starts an election, in milliseconds, from
-    /// 300 to 1500. Raise it on all nodes if slow machines cause needless elections. Replacing a dead
+    /// 300 to 1500. Raft's other time limits follow from it: a round trip between nodes may take 60 % of it.
+    /// Raise it on all nodes if slow links or machines cause needless elections or degraded nodes. Replacing a dead
     /// leader then takes longer in proportion.
     #[arg(long, env = "HANSOM_ELECTION_TIMEOUT_MS", default_value_t = Timers::default().election_ms.0, value_name = "MS", value_parser = clap::value_parser!(u64).range(300..=1_500))]
     election_timeout_ms: u64,
@@ -173,7 +174,7 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_EDGE", value_name = "ADDR")]
     edge: Option<SocketAddr>,
 
-    /// Address to listen on for other nodes: TCP for calls, UDP on the same port for gossip. With a
+    /// Address to listen on for other nodes. With a
     /// host name other than localhost, the node listens on 0.0.0.0 and advertises the name
     /// [default: 127.0.0.1:7101; with seeds on other machines, 0.0.0.0 and the port of the first seed]
     #[arg(long, env = "HANSOM_PEER", value_name = "HOST:PORT")]
@@ -205,10 +206,10 @@ pub(super) struct Flags {
     #[arg(long, env = "HANSOM_TENANTS")]
     tenants: bool,
 
-    /// Number of members that hold the positions in each cell, including its owner. With 2, another
-    /// member serves a search if the owner is slow. Positions are kept in memory only, whatever
-    /// the number. Equal on all nodes.
-    #[arg(long, env = "HANSOM_CELL_REPLICAS", default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
+    /// Number of members that hold the positions in each cell, including its owner. With 2, searches
+    /// find all cars while one member is slow or has just died. 1 saves CPU and memory. Positions are
+    /// kept in memory only, whatever the number. Equal on all nodes.
+    #[arg(long, env = "HANSOM_CELL_REPLICAS", default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3))]
     cell_replicas: u8,
 
     /// Time after which an unreachable node is replaced by another, if there is one, in

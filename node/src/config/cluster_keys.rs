@@ -18,7 +18,6 @@ pub struct ClusterKeys {
     cluster: String,
     /// For the handshake of connections between nodes.
     pub hello: KeyRing,
-    pub gossip: KeyRing,
     /// For the quotes that clients hold.
     pub quote: KeyRing,
 }
@@ -35,7 +34,6 @@ impl ClusterKeys {
             file: None,
             cluster: cluster.to_owned(),
             hello: derive(Purpose::Hello)?,
-            gossip: derive(Purpose::Gossip)?,
             quote: derive(Purpose::Quote)?,
         })
     }
@@ -65,7 +63,6 @@ impl ClusterKeys {
         Ok(move || {
             if let Some(new) = new {
                 self.hello.replace_by(&new.hello);
-                self.gossip.replace_by(&new.gossip);
                 self.quote.replace_by(&new.quote);
             }
         })

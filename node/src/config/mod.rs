@@ -76,7 +76,7 @@ pub struct Config {
     pub metrics: Option<SocketAddr>,
     /// The address of the listener for edge gateways; `None` if there is none.
     pub edge: Option<SocketAddr>,
-    /// The address of the listener for peers, TCP and UDP.
+    /// The address of the listener for peers.
     pub peer: SocketAddr,
     /// The address under which peers reach this node. `None` if it is `peer`, or, if that is
     /// unspecified, the address from which this machine reaches the seeds.

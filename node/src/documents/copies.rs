@@ -28,7 +28,7 @@ pub(crate) struct Stamp {
 
 impl Stamp {
     fn of(document: &Document) -> Self {
-        Self { at: document.at, body: frozen_hash(&document.body) }
+        Self { at: document.stamp, body: frozen_hash(&document.body) }
     }
 }
 
@@ -92,7 +92,7 @@ impl Documents {
             return Ok(());
         }
         let parse = |body: &[u8]| serde_json::from_slice::<Value>(body).map_err(bad);
-        let Document { at, by, why, mut body, .. } = theirs;
+        let Document { at, stamp, by, why, mut body, .. } = theirs;
         if let Some(ours) = ours.as_ref().filter(|_| name == revoked::NAME) {
             let union = revoked::union(parse(&ours.body)?, parse(&body)?, now).map_err(bad)?;
             if union == parse(&ours.body)? {
@@ -103,6 +103,6 @@ impl Documents {
         let version = Some(ours.map_or(0, |ours| ours.version));
         let checked = self.checked(name, Edit { version, by, why, body: parse(&body)? })?;
         // The bytes stay as they came, so that both regions have the same stamp.
-        self.store(NewDocument { body, at: Some(at), ..checked }).await.map(drop)
+        self.store(NewDocument { body, at: Some((at, stamp)), ..checked }).await.map(drop)
     }
 }

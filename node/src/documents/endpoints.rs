@@ -35,7 +35,7 @@ pub struct DocumentView {
 
 impl DocumentView {
     fn of(name: &str, document: Document) -> Self {
-        let Document { version, at, by, why, body } = document;
+        let Document { version, at, by, why, body, .. } = document;
         // Each body was JSON when it was stored.
         let body = serde_json::from_slice(&body).unwrap_or_default();
         let set_at_ms = (version > 0).then_some(at.0);
@@ -73,7 +73,7 @@ pub struct DocumentEntry {
 
 impl From<(String, Document)> for DocumentEntry {
     fn from((name, document): (String, Document)) -> Self {
-        let Document { version, at, by, why, body } = document;
+        let Document { version, at, by, why, body, .. } = document;
         // Only switches have a body that is true or false.
         let off = serde_json::from_slice(&body).ok();
         Self { name, version, set_at_ms: at.0, by, why, off }

@@ -230,7 +230,9 @@ impl Source<'_> {
         let made = alike().find(|made| made.at == self.at);
         // If a phone has brought back the trip, the step is older than its event.
         let earlier = || alike().rfind(|it| it.at < self.at);
-        let made = made.or_else(earlier).ok_or(BadEvent::Incomplete)?;
+        // If a clock was corrected during the trip, its steps have moved in either direction.
+        let made =
+            made.or_else(earlier).or_else(|| alike().next_back()).ok_or(BadEvent::Incomplete)?;
         let stepped = api::TripStepped {
             trip_id: trip.id,
             offer_id: trip.offer,

@@ -114,5 +114,5 @@ async fn revoke(
     let until = now.plus_ms(verifier.longest_ms(who));
     let new = Revoked::one(revoked::holder(who, scope, subject), now, until);
     app.tenant_limits.admit_document(call.scope())?;
-    app.documents.revoke(new, call.author(), call.scope(), now).await
+    app.documents.revoke(new, call.author(), call.scope(), app.clock.trusted()).await
 }

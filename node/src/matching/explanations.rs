@@ -60,7 +60,7 @@ impl ExplanationStore {
     fn write(&self) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         if !waiting.is_empty()
-            && let Err(error) = self.kept.put(&waiting, self.clock.wall().0)
+            && let Err(error) = self.kept.put(&waiting, self.clock.trusted().0)
         {
             tracing::warn!(count = waiting.len(), %error, "cannot store explanations");
         }
@@ -96,7 +96,7 @@ impl Explanations for ExplanationStore {
         Box::pin(async move {
             self.write();
             let prefix = booking.to_raw().to_be_bytes();
-            let told = self.kept.with_prefix(&prefix, self.clock.wall().0);
+            let told = self.kept.with_prefix(&prefix, self.clock.trusted().0);
             let told = told.unwrap_or_else(|error| {
                 tracing::warn!(%booking, %error, "cannot read the explanations");
                 Vec::new()

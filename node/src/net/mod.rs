@@ -6,7 +6,7 @@ pub mod tls;
 
 use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
-use membership::{Address, Datagrams};
+use membership::Address;
 use std::any::Any;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
@@ -17,14 +17,12 @@ use tokio::net::{TcpSocket, TcpStream};
 /// are delayed by seconds. Linux lowers it to `net.core.somaxconn`, 4,096 by default.
 const BACKLOG: u32 = 4_096;
 
-/// Opens streams, listeners and datagram sockets.
+/// Opens streams and listeners.
 pub trait Net: Send + Sync + fmt::Debug + 'static {
     /// Opens a stream to an address.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>>;
     /// Listens on an address. Port 0 selects any free port.
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>>;
-    /// Binds an address for datagrams.
-    fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>>;
     /// Looks a host name up. The operating system may cache the result; this node never does.
     fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async move {
@@ -46,7 +44,7 @@ pub trait Listener: Send + 'static {
     fn local_addr(&self) -> io::Result<SocketAddr>;
 }
 
-/// TCP and UDP of the operating system, without Nagle's delay.
+/// TCP of the operating system, without Nagle's delay.
 #[derive(Debug, Clone, Copy)]
 pub struct Tcp;
 
@@ -63,14 +61,12 @@ impl Net for Tcp {
             let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
             // A restarted node can bind its old port at once.
             socket.set_reuseaddr(true)?;
+            // Accepted sockets inherit this. Without it, the connections of a peer that has lost power
+            // would count against the limit for ever.
+            socket.set_keepalive(true)?;
             socket.bind(at)?;
             Ok(Box::new(socket.listen(BACKLOG)?) as Box<dyn Listener>)
         })
-    }
-    fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        Box::pin(
-            async move { Ok(Box::new(membership::Udp::bind(at).await?) as Box<dyn Datagrams>) },
-        )
     }
 }
 
@@ -93,7 +89,7 @@ pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
     Ok(socket.local_addr()?.ip())
 }
 
-/// TCP and UDP from a fixed address of this host. So peers see a node's connections come from its
+/// TCP from a fixed address of this host. So peers see a node's connections come from its
 /// known address, even if the host has several.
 #[derive(Debug, Clone, Copy)]
 pub struct TcpFrom(pub SocketAddr);
@@ -116,24 +112,6 @@ impl Net for TcpFrom {
     }
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Tcp.bind(at)
-    }
-    fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        Tcp.datagrams(at)
-    }
-}
-
-/// Datagrams of any type.
-pub(crate) struct AnyDatagrams(pub(crate) Box<dyn Datagrams>);
-
-impl Datagrams for AnyDatagrams {
-    fn send_to<'a>(&'a self, datagram: &'a [u8], to: SocketAddr) -> BoxFuture<'a, io::Result<()>> {
-        self.0.send_to(datagram, to)
-    }
-    fn recv_from<'a>(
-        &'a self,
-        buffer: &'a mut [u8],
-    ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
-        self.0.recv_from(buffer)
     }
 }
 

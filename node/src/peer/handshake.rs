@@ -64,6 +64,8 @@ pub enum Priority {
     Urgent,
     /// Those of the emergency service, which no pace delays either.
     Emergency,
+    /// The thread for consensus. The connection carries gossip instead of calls.
+    Gossip,
 }
 
 /// Why a peer was refused.
@@ -92,7 +94,7 @@ enum Message {
 #[derive(Debug, thiserror::Error)]
 pub enum HelloError {
     /// The stream broke, or a message was not valid.
-    #[error("handshake broken: {0}")]
+    #[error("handshake failed: {0}")]
     Io(#[from] io::Error),
     /// This node refused the peer.
     #[error("peer refused, reason {0:?}")]
@@ -102,13 +104,20 @@ pub enum HelloError {
     WereTurnedAway(HandshakeRefusal),
 }
 
+impl From<tokio::time::error::Elapsed> for HelloError {
+    fn from(elapsed: tokio::time::error::Elapsed) -> Self {
+        Self::Io(elapsed.into())
+    }
+}
+
 impl From<snow::Error> for HelloError {
     fn from(error: snow::Error) -> Self {
         Self::Io(io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
     }
 }
 
-/// Performs the handshake as the dialler, with the node `expected`.
+/// Performs the handshake as the dialler, with the node `expected`. [`NodeId::NONE`] accepts any
+/// node of the cluster.
 pub async fn dial<S>(
     stream: &mut S,
     me: &Identity,
@@ -126,8 +135,8 @@ where
     send(stream, &Message::Hello(hello, first)).await?;
     let second = expect_noise(stream).await?;
     let node = buffered(|to| noise.read_message(&second, to));
-    if node.map_err(|_| HelloError::TurnedAway(HandshakeRefusal::Key))? != codec::encode(&expected)
-    {
+    let node = node.map_err(|_| HelloError::TurnedAway(HandshakeRefusal::Key))?;
+    if expected != NodeId::NONE && node != codec::encode(&expected) {
         return Err(HelloError::TurnedAway(HandshakeRefusal::Node));
     }
     let mut noise = noise.into_transport_mode()?;
@@ -436,7 +445,8 @@ pub(super) mod tests {
         let messages =
             vec![Message::Hello(hello, vec![7]), Message::Noise(vec![7]), Message::Refused(Key)];
         check("node/handshake.hex", each_variant(messages));
-        let priorities = vec![Priority::Normal, Priority::Urgent, Priority::Emergency];
+        let priorities =
+            vec![Priority::Normal, Priority::Urgent, Priority::Emergency, Priority::Gossip];
         check("node/priority.hex", each_variant(priorities));
         let refusals = vec![Cluster, Version, Key, Node, Starting];
         check("node/handshake_refusal.hex", each_variant(refusals));

@@ -12,7 +12,8 @@
 //! * Authentication of peers, with the Noise protocol: [`handshake`].
 //! * State changes that a caller's disconnect can't interrupt: [`crate::router`] spawns them.
 //!
-//! A node without an id cannot call. It finds its cluster by [`probe`]s on the same port.
+//! A node without an id cannot call. It finds its cluster by [`probe`]s on the same port. Gossip
+//! also has connections to that port, without tarpc (`gossip`).
 //!
 //! After the handshake everything is encrypted ([`encryption`]), so the network between nodes need
 //! not be private.
@@ -25,7 +26,9 @@ pub(super) mod calls;
 pub mod codec;
 pub mod discovery;
 pub mod encryption;
+pub(crate) mod gossip;
 pub mod handshake;
+pub(crate) mod health;
 pub mod pool;
 pub mod probe;
 pub mod replicas;

@@ -21,7 +21,7 @@ use proto::envelope::{Envelope, Reply, Subject, decode_response};
 use proto::rpc::Rpc;
 use proto::units::Clock;
 use proto::{NodeId, codec};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -134,13 +134,6 @@ impl Pool {
     pub fn counts(&self) -> (usize, usize) {
         let links = self.links.lock();
         (links.values().filter(|link| link.is_up()).count(), links.len())
-    }
-
-    /// Returns the number of peers with a connected link.
-    pub fn peers_connected(&self) -> usize {
-        let links = self.links.lock();
-        let up = links.iter().filter(|(_, link)| link.is_up()).map(|(address, _)| address.node);
-        up.collect::<BTreeSet<NodeId>>().len()
     }
 
     fn link(self: &Arc<Self>, address: Address) -> Arc<Link> {

@@ -3,7 +3,7 @@
 
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
-use super::{codec, handshake};
+use super::{codec, gossip, handshake};
 use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
 use crate::net::{self, Listener};
 use crate::peer::calls::Peer;
@@ -25,9 +25,9 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
-/// The most connections of peers. Each peer dials one per lane, four at most. So this is enough for
-/// 64 peers, for connections that are being replaced, and for peers that fail the handshake.
-const CONNECTIONS_MAX: usize = 320;
+/// The most connections of peers. Each peer dials one per lane and one for gossip, five at most. So
+/// this is enough for 64 peers, and for connections that are being replaced.
+const CONNECTIONS_MAX: usize = 400;
 /// The most requests in progress on one connection. A peer has at most [`IN_FLIGHT_MAX`]
 /// outstanding calls, and may have given up on as many. Further requests are refused. Each
 /// connection has its own limit, so a peer's calls do not delay its ledger's frames or the calls of
@@ -48,10 +48,12 @@ pub trait Serve: Send + Sync + 'static {
     fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply>;
 }
 
-/// What the port for peers serves: probes from the start, and calls once the node is a member.
+/// What the port for peers serves: probes from the start, and calls and gossip once the node is a
+/// member.
 pub struct Services {
     probes: Option<Arc<dyn ServeProbes>>,
     calls: OnceLock<(Arc<Identity>, Arc<dyn Serve>)>,
+    gossip: OnceLock<gossip::Inbox>,
     /// The threads for connections of normal priority. Urgent ones stay with the listener.
     work: Handle,
     /// The threads of the emergency service.
@@ -61,7 +63,13 @@ pub struct Services {
 impl Services {
     /// Serves only probes, until [`Self::attach`] is called.
     pub fn of_probes(probes: Arc<dyn ServeProbes>, work: Handle, emergencies: Handle) -> Arc<Self> {
-        Arc::new(Self { probes: Some(probes), calls: OnceLock::new(), work, emergencies })
+        Arc::new(Self {
+            probes: Some(probes),
+            calls: OnceLock::new(),
+            gossip: OnceLock::new(),
+            work,
+            emergencies,
+        })
     }
 
     /// Serves only calls, for tests and benchmarks.
@@ -69,6 +77,7 @@ impl Services {
         Arc::new(Self {
             probes: None,
             calls: OnceLock::from((me, serve)),
+            gossip: OnceLock::new(),
             work: Handle::current(),
             emergencies: Handle::current(),
         })
@@ -77,6 +86,11 @@ impl Services {
     /// Begins to serve calls as the member `me`.
     pub fn attach(&self, me: Arc<Identity>, serve: Arc<dyn Serve>) {
         let _attached_before = self.calls.set((me, serve));
+    }
+
+    /// Delivers the gossip of other members, once calls are served.
+    pub(crate) fn attach_gossip(&self, inbox: gossip::Inbox) {
+        let _attached_before = self.gossip.set(inbox);
     }
 
     fn identity_for(&self, dialler: NodeId) -> Option<&Identity> {
@@ -104,13 +118,15 @@ impl Services {
         let handler = Handler(Arc::clone(serve));
         let threads = match priority {
             Priority::Normal => self.work.clone(),
-            Priority::Urgent => Handle::current(),
+            Priority::Urgent | Priority::Gossip => Handle::current(),
             Priority::Emergency => self.emergencies.clone(),
         };
+        let inbox = self.gossip.get().filter(|_| priority == Priority::Gossip).cloned();
         let conversation = async move {
-            match net::adopt(stream) {
-                Ok(stream) => converse(encrypted(stream), from, handler).await,
-                Err(error) => tracing::warn!(%from, %error, "cannot serve a peer connection"),
+            match (net::adopt(stream), inbox) {
+                (Ok(stream), Some(inbox)) => inbox.serve(encrypted(stream), from).await,
+                (Ok(stream), None) => converse(encrypted(stream), from, handler).await,
+                (Err(error), _) => tracing::warn!(%from, %error, "cannot serve a peer connection"),
             }
         };
         let mut ends_with_listener = JoinSet::new();

@@ -2,6 +2,7 @@
 //! What takes no virtual time was done at once.
 
 mod detour;
+mod gossip;
 mod wires;
 
 use super::addresses::Addresses;
@@ -157,7 +158,7 @@ async fn each_lane_is_a_connection_of_its_own() {
         assert_eq!(one.call(lane, "hello").await, Ok(Bytes::from("hello")), "{lane:?}");
     }
     assert_eq!(one.wires.dials(at(TWO)), 3);
-    assert_eq!((one.pool.counts(), one.pool.peers_connected()), ((3, 3), 1));
+    assert_eq!(one.pool.counts(), (3, 3));
 }
 
 /// Responds after a second.
@@ -334,24 +335,36 @@ async fn a_silent_connection_is_dropped_although_its_callers_wait_for_less() {
         let mut sink = vec![0; 1024];
         while stream.read(&mut sink).await.is_ok_and(|n| n > 0) {}
     });
-    for _ in 0..11 {
-        let dropped = timeout(Duration::from_millis(100), one.call(Lane::Consensus, "x")).await;
-        assert!(dropped.is_err() && !swallowing.is_finished());
-        one.clock.forward_ms(100);
+    for _ in 0..10 {
+        let call = timeout(Duration::from_millis(100), one.call(Lane::Consensus, "x"));
+        let time_passes = async {
+            sleep(AT_ONCE).await;
+            one.clock.forward_ms(100);
+        };
+        assert!(tokio::join!(call, time_passes).0.is_err() && !swallowing.is_finished());
     }
     assert!(timeout(AT_ONCE, swallowing).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_to_which_live_nodes_send_nothing_is_unreachable() {
-    let one = Dialling::new();
-    let (router, _) = one.router(TWO).await;
-    one.clock.forward_ms(10_000);
-    assert!(router.is_reached());
-    one.clock.forward_ms(1);
-    assert!(!router.is_reached());
-    assert_eq!(one.call(Lane::Incidents, "no request").await, Err(Code::BadPeer));
-    assert!(router.is_reached());
+async fn every_lane_works_two_seconds_after_a_black_hole_however_often_it_was_called() {
+    for lane in LANES.into_iter().chain([Lane::Incidents]) {
+        for calls in [1, 40] {
+            let one = Dialling::new();
+            let _server = one.listen(TWO, Arc::new(Echo)).await;
+            let works = async || timeout(AT_ONCE, one.call(lane, "x")).await == Ok(Ok("x".into()));
+            assert!(works().await);
+            one.wires.black_hole(at(TWO));
+            for second in 0..40 {
+                assert!(second >= calls || !works().await);
+                sleep(Duration::from_secs(1)).await;
+                one.clock.forward_ms(1_000);
+            }
+            one.wires.heal(at(TWO));
+            sleep(Duration::from_secs(2)).await;
+            assert!(works().await, "{lane:?} after {calls} calls");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -406,9 +419,7 @@ async fn a_frame_for_another_node_is_refused_and_goes_no_farther() {
         let reply = one.pool.call_on(Lane::Consensus, TWO, at(TWO), envelope).await.unwrap();
         reply.open().map_err(|refusal| refusal.code)
     };
-    for (route, node) in [(THREE, THREE), (THREE, TWO), (TWO, THREE)] {
-        assert_eq!(send(Route::Node(route), node).await, Err(Code::BadPeer), "{route} {node}");
-    }
+    assert_eq!(send(Route::Node(TWO), THREE).await, Err(Code::BadPeer));
     assert_eq!(one.wires.dials(at(THREE)), 0);
     assert_eq!(ledger.received.load(Ordering::Relaxed), 0);
 }

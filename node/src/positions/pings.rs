@@ -1,18 +1,21 @@
-//! Sends positions to the owners of their cells.
+//! Sends positions to all replicas of their cells.
 //!
-//! Positions in this node's own cells are applied at once, by the task that received them. The
+//! Positions in this node's cells are applied at once, by the task that received them. The
 //! others wait in one queue per peer (`outbox`), which keeps the newest one of each driver and
 //! sends them in batches. Nothing is sent twice: the next ping replaces a lost one. Clients that
 //! send many pings are slowed down, because they wait for the results.
+//!
+//! A client waits for the owner, so that a booking finds the car where it was acknowledged. Copies on
+//! other nodes get the ping with the next batch. If the owner is slow or fails, a copy's result counts.
 
 mod outbox;
 
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
-use actors::runtime::{PingsByCell, Runtime};
+use actors::runtime::{CellPings, PingsByCell, Runtime};
 use ledger::TaskMonitor;
 use membership::Membership;
-use outbox::{Awaited, Outbox};
+use outbox::{Awaited, Outbox, Role};
 use parking_lot::Mutex;
 use proto::NodeId;
 pub use proto::record::positions::cell::PingFate;
@@ -21,15 +24,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
-/// How long to wait for the response of an owner. After that, the pings are outdated.
-const WITHIN: Duration = Duration::from_millis(1_500);
+/// How long to wait for an owner before the result of a copy is enough. A search gives up on an owner
+/// after the same time.
+const OWNER_TIMEOUT: Duration = Duration::from_millis(200);
+/// How much longer to wait for any replica. After that, the pings are outdated.
+const REPLICA_TIMEOUT: Duration = Duration::from_millis(1_300);
+/// Interval between checks for results meanwhile.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Receives positions from all sources.
 pub struct Ingest {
     me: NodeId,
     router: Arc<NodeRouter>,
-    membership: Membership,
     runtime: Arc<OnceLock<Runtime>>,
     metrics: Arc<Metrics>,
     monitor: TaskMonitor,
@@ -48,14 +56,14 @@ impl Ingest {
     /// Creates the intake. Until `runtime` is set, pings for this node's own cells are refused.
     pub fn new(
         router: Arc<NodeRouter>,
-        membership: Membership,
+        membership: &Membership,
         runtime: Arc<OnceLock<Runtime>>,
         metrics: Arc<Metrics>,
         monitor: TaskMonitor,
     ) -> Arc<Self> {
         let me = membership.view().me();
         let outboxes = Mutex::default();
-        Arc::new(Self { me, router, membership, runtime, metrics, monitor, outboxes })
+        Arc::new(Self { me, router, runtime, metrics, monitor, outboxes })
     }
 
     /// Returns a lane for a client that sends many pings.
@@ -63,7 +71,7 @@ impl Ingest {
         Lane { ingest: Arc::clone(self), groups: PingsByCell::default(), fates: Vec::new() }
     }
 
-    /// Applies a batch at the owners of its cells, and returns the sums of the results.
+    /// Applies a batch at the replicas of its cells, and returns the sums of the results.
     pub async fn apply(self: &Arc<Self>, pings: &[Ping]) -> PingCounts {
         self.lane().apply(pings).await.iter().copied().collect()
     }
@@ -71,13 +79,34 @@ impl Ingest {
     /// Accepts a ping whose sender does not wait for the result.
     pub fn take(&self, ping: Ping) {
         let Some(runtime) = self.runtime.get() else { return self.metrics.ping("refused", 1) };
-        let view = self.membership.view();
-        let ring_key = runtime.ring_key(&view, ping.point);
-        match view.cell_owner(ring_key) {
-            Some(owner) if owner != self.me => self.outbox(owner).add(ping),
-            Some(_) | None => {
-                self.metrics.count_pings([runtime.ping(ring_key, &ping)].into_iter().collect());
-            }
+        let mut group = CellPings::of_one(runtime, &ping);
+        for (node, role) in self.peers(&group) {
+            self.outbox(node).add(&[ping], group.items(), role, None);
+        }
+        self.apply_here(runtime, &mut group, &[ping], &mut [PingFate::Refused]);
+    }
+
+    /// Returns the replicas of a cell on other nodes.
+    fn peers(&self, group: &CellPings) -> impl Iterator<Item = (NodeId, Role)> {
+        let roles = [Role::Owner].into_iter().chain(std::iter::repeat(Role::Copy));
+        group.replicas().iter().copied().zip(roles).filter(|(node, _)| *node != self.me)
+    }
+
+    /// Applies the pings of a cell if this node is a replica. Otherwise they are `Lost` so far.
+    fn apply_here(
+        &self,
+        runtime: &Runtime,
+        group: &mut CellPings,
+        pings: &[Ping],
+        fates: &mut [PingFate],
+    ) {
+        if !group.replicas().contains(&self.me) {
+            return group.items().iter().for_each(|item| fates[*item as usize] = PingFate::Lost);
+        }
+        group.apply(runtime, pings, fates);
+        if group.replicas().first() == Some(&self.me) {
+            let fates = group.items().iter().map(|item| fates[*item as usize]);
+            self.metrics.count_pings(fates.collect());
         }
     }
 
@@ -103,38 +132,68 @@ pub struct Lane {
 
 impl Lane {
     /// Applies a batch. Returns the result of each ping, in order, as soon as searches can find it.
-    /// If an owner does not respond within a second and a half, its pings are lost.
+    /// A ping is lost if no replica responds within a second and a half.
     pub async fn apply(&mut self, pings: &[Ping]) -> &[PingFate] {
         let Self { ingest, groups, fates } = self;
         fates.clear();
         fates.resize(pings.len(), PingFate::Refused);
         let Some(runtime) = ingest.runtime.get() else { return fates };
         groups.sort(runtime, pings);
-        let mut forwarded: Option<Arc<Awaited>> = None;
+        let mut forwarded: Option<[Arc<Awaited>; 2]> = None;
         for group in groups.touched() {
-            match group.owner() {
-                Some(owner) if owner != ingest.me => {
-                    let awaited = forwarded.get_or_insert_with(|| Awaited::new(pings.len()));
-                    ingest.outbox(owner).add_all(pings, group.items(), awaited);
-                }
-                Some(_) | None => {
-                    group.apply(runtime, pings, fates);
-                    let fates = group.items().iter().map(|item| fates[*item as usize]);
-                    ingest.metrics.count_pings(fates.collect());
-                }
+            let is_here = group.replicas().contains(&ingest.me);
+            for (node, role) in ingest.peers(group) {
+                let awaited = (role == Role::Owner || !is_here).then(|| {
+                    let [owners, copies] =
+                        forwarded.get_or_insert_with(|| [pings.len(); 2].map(Awaited::new));
+                    if role == Role::Owner { &*owners } else { &*copies }
+                });
+                ingest.outbox(node).add(pings, group.items(), role, awaited);
             }
+            ingest.apply_here(runtime, group, pings, fates);
         }
-        if let Some(awaited) = forwarded {
-            // After the timeout, pings without a response have the result `Lost`.
-            let _ = tokio::time::timeout(WITHIN, awaited.settled()).await;
-            for group in groups.touched() {
-                if group.owner().is_some_and(|owner| owner != ingest.me) {
-                    for item in group.items() {
-                        fates[*item as usize] = awaited.fate(*item);
-                    }
-                }
-            }
+        if let Some([owners, copies]) = forwarded {
+            let _slow = timeout(OWNER_TIMEOUT, owners.settled()).await;
+            let _lost = timeout(REPLICA_TIMEOUT, collect(&owners, &copies, fates)).await;
         }
         fates
+    }
+}
+
+/// Adds the results of other nodes to `fates`, until each ping has one or no more can come. The
+/// best result counts: a ping is stale for a replica that has just got it in a hand-over.
+async fn collect(owners: &Awaited, copies: &Awaited, fates: &mut [PingFate]) {
+    loop {
+        let is_final = owners.is_settled() && copies.is_settled();
+        for (item, fate) in (0..).zip(&mut *fates) {
+            for other in [owners.fate(item), copies.fate(item)] {
+                *fate = std::cmp::min_by_key(*fate, other, |fate| *fate as u8);
+            }
+        }
+        if is_final || !fates.contains(&PingFate::Lost) {
+            return;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt;
+    use proto::{DriverId, Point, WallMs};
+
+    #[tokio::test]
+    async fn a_silent_owner_is_awaited_only_for_a_ping_that_no_copy_has() {
+        let (driver, point) = (DriverId::from_raw(1), Point::from_e7(1, 1).unwrap());
+        let ping =
+            Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(1) };
+        let [owners, copies] = [1; 2].map(Awaited::new);
+        Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], Role::Owner, Some(&owners));
+        for (fate, is_done) in [(PingFate::Applied, true), (PingFate::Lost, false)] {
+            let mut fates = [fate];
+            assert_eq!(collect(&owners, &copies, &mut fates).now_or_never().is_some(), is_done);
+            assert_eq!(fates, [fate]);
+        }
     }
 }

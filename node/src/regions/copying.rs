@@ -1,14 +1,12 @@
 //! Keeps other regions up to date. The leader of each partition sends its change feed, and the leader of
 //! group 0 fetches newer documents. No request of a client waits for any of it.
 //!
-//! A feed has each person once, at the time of their last change. So a region that is down costs neither
+//! A feed has each person once, at the position of their last change. So a region that is down costs neither
 //! memory nor disk, and a new one gets all people by reading the feed from its beginning.
 
 use super::RegionService;
 use super::neighbours::NoResponse;
-use super::sealed::{
-    AHEAD_MAX_MS, Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson,
-};
+use super::sealed::{Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson};
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use actors::machine::{Machine, system};
 use actors::people::erasure::TOMBSTONE_MS;
@@ -21,9 +19,9 @@ use proto::codec::{self, CodecError};
 use proto::record::Key;
 use proto::record::command::Command;
 use proto::record::logins::Person;
-use proto::record::regions::{CopyCursor, CopyCursors, PersonCopy};
+use proto::record::regions::{CopyCursor, CopyCursors, PersonCopy, Stamps};
 use proto::slot::frozen_hash;
-use proto::{GroupId, RegionId, WallMs};
+use proto::{GroupId, MonoMs, RegionId, WallMs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,8 +57,6 @@ enum Behind {
          people back; bootstrap the one again that was away"
     )]
     ApartTooLong,
-    #[error("its document {0} is from the future; check the clocks")]
-    Ahead(String),
     #[error("its document {0} is refused here: {1}")]
     Document(String, Refusal),
     #[error("{0}")]
@@ -76,17 +72,18 @@ enum Behind {
 struct Progress {
     cursor: CopyCursor,
     stored: CopyCursor,
+    stored_at: Option<MonoMs>,
     /// The position of the daily resend in the feed.
-    resent: WallMs,
+    resent: u64,
     /// How long the oldest change has waited that the region lacks.
     lag_ms: u64,
 }
 
 /// Returns the people of a feed after a position, with their own positions.
-fn changes(live: &LiveRecords, after: WallMs) -> impl Iterator<Item = (WallMs, Person)> {
-    live.starting_at(Key::of_changes_from(after.plus_ms(1))).map_while(|(key, _)| {
-        let Ok(Key::Change(at, person)) = Key::from_bytes(key) else { return None };
-        Some((at, person))
+fn changes(live: &LiveRecords, after: u64) -> impl Iterator<Item = (u64, Person)> {
+    live.starting_at(Key::of_changes_from(after.saturating_add(1))).map_while(|(key, _)| {
+        let Ok(Key::Change(position, person)) = Key::from_bytes(key) else { return None };
+        Some((position, person))
     })
 }
 
@@ -100,7 +97,7 @@ fn cursor_for(
     match known.cluster == cluster {
         true if now.since(known.all_at) > TOMBSTONE_MS => Err(Behind::ApartTooLong),
         true if known.filter == filter => Ok(known),
-        true | false => Ok(CopyCursor { cluster, filter, position: WallMs(0), all_at: now }),
+        true | false => Ok(CopyCursor { cluster, filter, position: 0, all_at: now }),
     }
 }
 
@@ -180,13 +177,8 @@ impl RegionService {
         let known = documents.stamps().map_err(Behind::Own)?;
         let mut result = Ok(());
         for (name, document) in self.exchange(from, Copies::Documents(known)).await?.documents {
-            let now = self.clock.wall();
-            result = result.and(if document.at.since(now) > AHEAD_MAX_MS {
-                Err(Behind::Ahead(name))
-            } else {
-                let taken = documents.take_copy(&name, document, now).await;
-                taken.map_err(|refusal| Behind::Document(name, refusal))
-            });
+            let taken = documents.take_copy(&name, document, self.clock.trusted()).await;
+            result = result.and(taken.map_err(|refusal| Behind::Document(name, refusal)));
         }
         result
     }
@@ -235,14 +227,18 @@ impl RegionService {
         let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
         let oldest = match sent {
             Err(Behind::ApartTooLong) => Some(cursor.all_at),
-            Ok(()) | Err(_) => changes(&live, cursor.position).next().map(|(at, _)| at),
+            Ok(()) | Err(_) => changes(&live, cursor.position).next().and_then(|(_, person)| {
+                let stamps = live.get(&Key::Stamps(person).to_bytes())?;
+                Some(codec::decode::<Stamps>(stamps).ok()?.changed_at)
+            }),
         };
         progress.lag_ms = oldest.map_or(0, |at| now.since(at));
-        let is_due = cursor.all_at != stored.all_at || now.since(stored.position) > STORE_AFTER_MS;
+        let is_due = cursor.all_at != stored.all_at
+            || progress.stored_at.is_none_or(|at| self.clock.mono().since(at) > STORE_AFTER_MS);
         if cursor != stored && is_due {
             let command = system(Command::SetCopyCursor { slot, region: to, cursor });
             self.ledger.propose(group, command).await?;
-            progress.stored = cursor;
+            (progress.stored, progress.stored_at) = (cursor, Some(self.clock.mono()));
         }
         sent
     }
@@ -263,10 +259,10 @@ impl RegionService {
             let Some(position) = sent else { break };
             progress.cursor.position = position;
         }
-        if now.since(progress.cursor.all_at) > RESEND_EVERY_MS {
+        if now.0.abs_diff(progress.cursor.all_at.0) > RESEND_EVERY_MS {
             match self.send_page(to, cluster, live, progress.resent).await? {
                 Some(position) => progress.resent = position,
-                None => (progress.resent, progress.cursor.all_at) = (WallMs(0), now),
+                None => (progress.resent, progress.cursor.all_at) = (0, now),
             }
         }
         Ok(())
@@ -278,15 +274,15 @@ impl RegionService {
         to: RegionId,
         cluster: u64,
         live: &LiveRecords,
-        after: WallMs,
-    ) -> Result<Option<WallMs>, Behind> {
+        after: u64,
+    ) -> Result<Option<u64>, Behind> {
         let (mut people, mut bytes, mut last) = (Vec::new(), 0, None);
-        for (at, person) in changes(live, after).take(PEOPLE_MAX) {
+        for (position, person) in changes(live, after).take(PEOPLE_MAX) {
             let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
             let sent = copy.and_then(|copy| self.as_sent(copy, to));
             bytes += codec::encode(&sent).len();
             people.extend(sent);
-            last = Some(at);
+            last = Some(position);
             if bytes >= REQUEST_BYTES {
                 break;
             }
@@ -335,10 +331,10 @@ mod tests {
 
     #[test]
     fn another_cluster_or_filter_gets_all_people_unless_erasures_were_forgotten_meanwhile() {
-        let known = CopyCursor { cluster: 1, filter: 1, position: WallMs(9), all_at: WallMs(5) };
+        let known = CopyCursor { cluster: 1, filter: 1, position: 9, all_at: WallMs(5) };
         let position = |cluster, filter, after_ms| {
             let cursor = cursor_for(known, cluster, filter, known.all_at.plus_ms(after_ms));
-            cursor.ok().map(|cursor| cursor.position.0)
+            cursor.ok().map(|cursor| cursor.position)
         };
         assert_eq!(position(1, 1, TOMBSTONE_MS), Some(9));
         assert_eq!([position(2, 1, 0), position(1, 2, 0)], [Some(0); 2]);

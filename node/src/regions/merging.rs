@@ -1,13 +1,9 @@
 //! Responds to the copying of another region: merges its people, and gives it documents.
 
 use super::RegionService;
-use super::sealed::{
-    AHEAD_MAX_MS, Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson,
-};
+use super::sealed::{Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson};
 use crate::telemetry::metrics::regions::COPIES_PATH;
-use actors::regions;
 use futures_util::future::join_all;
-use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::Person;
@@ -16,14 +12,6 @@ use proto::rpc::Submit;
 
 fn bad(what: &str) -> Refusal {
     Refusal::new(Code::BadRequest, format!("body: {what}"))
-}
-
-/// Refuses a copy from a clock that is far ahead. It would win over what staff do until then elsewhere.
-fn check_times(copy: &PersonCopy, now: WallMs) -> Result<(), Refusal> {
-    match regions::latest(copy).since(now) > AHEAD_MAX_MS {
-        true => Err(bad("has a change that is over ten minutes ahead; check the clocks")),
-        false => Ok(()),
-    }
 }
 
 impl RegionService {
@@ -58,11 +46,9 @@ impl RegionService {
     }
 
     async fn merge_all(&self, people: Vec<SentPerson>) -> Result<(), Refusal> {
-        let now = self.clock.wall();
         if people.len() > PEOPLE_MAX {
             return Err(bad("has too many people"));
         }
-        people.iter().try_for_each(|sent| check_times(&sent.copy, now))?;
         if people.iter().any(|sent| sent.tenant != self.tenant_of(sent.copy.person)) {
             return Err(bad("has a person whose tenant has another number here, or none yet"));
         }
@@ -83,24 +69,5 @@ impl RegionService {
         let Person::Party(party) = person else { return None };
         let tenants = self.store.documents().current().tenants();
         tenants.name(tenants.scope_of(party.slot())).map(str::to_owned)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::record::people::party::Tombstone;
-    use proto::record::regions::Part;
-
-    #[test]
-    fn a_change_or_an_erasure_may_be_ten_minutes_ahead() {
-        let (person, at) = (Person::staff("kim"), WallMs(AHEAD_MAX_MS + 1));
-        let blank = PersonCopy { person, home: None, erasure: None, parts: Vec::new() };
-        let changed = PersonCopy { parts: vec![(at, Part::Ban(None))], ..blank };
-        let erasure = Some(Tombstone { erased_at: at, banned_until: None });
-        for copy in [changed, PersonCopy { erasure, ..blank }] {
-            assert_eq!(check_times(&copy, WallMs(0)).unwrap_err().code, Code::BadRequest);
-            assert!(check_times(&copy, WallMs(1)).is_ok());
-        }
     }
 }

@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 
 /// How old a request may be, in milliseconds. The clocks of two regions can differ.
 const REQUEST_OLD_MS: u64 = 10 * 60 * 1_000;
-/// How far the time of a change may be ahead of the clock that receives it, in milliseconds.
-pub(super) const AHEAD_MAX_MS: u64 = REQUEST_OLD_MS;
 /// The most people in a request.
 pub(super) const PEOPLE_MAX: usize = 128;
 
@@ -236,7 +234,8 @@ mod tests {
         let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });
         check("node/copies_request.hex", each_variant(copies).into_iter().map(request).collect());
         let (by, why, body) = ("ann".into(), "rain".into(), b"{}".into());
-        let documents = vec![("policy".into(), Document { version: 4, at, by, why, body })];
+        let documents =
+            vec![("policy".into(), Document { version: 4, at, stamp: at, by, why, body })];
         check_one("node/copies_response.hex", CopiesResponse { number, cluster: 77, documents });
     }
 }

@@ -2,9 +2,9 @@
 //! one. Then a request between the two goes through that node, as its second and last hop.
 
 use super::NodeRouter;
-use proto::NodeId;
 use proto::code::{Code, Refusal};
-use proto::envelope::{Envelope, HOPS_MAX, Reply, Route};
+use proto::envelope::{Envelope, HOPS_MAX, Reply};
+use proto::{MonoMs, NodeId};
 use std::net::SocketAddr;
 
 /// The most members that are tried for a detour. Peers consider a dead owner alive for another
@@ -12,39 +12,48 @@ use std::net::SocketAddr;
 const DETOURS_MAX: usize = 3;
 
 impl NodeRouter {
-    /// Calls the owner: directly, or through another member if no connection to the owner can be
-    /// established. The request may be sent twice, but takes effect once, as with every RETRY.
+    /// Calls the owner: directly, or through another member if the link fails its health checks or has no
+    /// connection. The request may be sent twice, but takes effect once, as with every RETRY.
     pub(super) async fn call(
         &self,
         to: NodeId,
         at: SocketAddr,
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
-        let began = self.clock.mono();
-        let straight = self.pool.call(to, at, envelope.clone()).await;
-        let relayed = envelope.hops < HOPS_MAX && !matches!(envelope.route, Route::Node(_));
-        if straight.is_ok() || !relayed || !self.pool.is_down(to, at) {
-            return straight;
+        let deadline = self.clock.mono().plus_ms(envelope.deadline_ms.into());
+        let is_broken = self.membership.view().broken_links().contains(self.me, to);
+        if is_broken && let Some(reply) = self.detour(to, &envelope, deadline).await {
+            return Ok(reply);
         }
+        let deadline_ms = self.remaining_ms(deadline);
+        let direct = self.pool.call(to, at, Envelope { deadline_ms, ..envelope.clone() }).await;
+        if direct.is_ok() || is_broken || !self.pool.is_down(to, at) {
+            return direct;
+        }
+        self.detour(to, &envelope, deadline).await.map_or(direct, Ok)
+    }
+
+    /// Returns the reply through the first member that reaches the owner.
+    async fn detour(&self, to: NodeId, envelope: &Envelope, deadline: MonoMs) -> Option<Reply> {
         let view = self.membership.view();
-        let others = view.members().iter().filter(|member| ![self.me, to].contains(&member.id));
-        let open = others.filter(|member| !self.pool.is_down(member.id, member.peer));
-        for member in open.take(DETOURS_MAX) {
-            let spent = u32::try_from(self.clock.mono().since(began)).unwrap_or(u32::MAX);
-            let deadline_ms = envelope.deadline_ms.saturating_sub(spent);
-            if deadline_ms == 0 {
+        let relays = view.members().iter().filter(|member| {
+            let reaches = |end| member.id != end && !view.broken_links().contains(member.id, end);
+            reaches(self.me) && reaches(to) && !self.pool.is_down(member.id, member.peer)
+        });
+        for relay in relays.take(DETOURS_MAX) {
+            let deadline_ms = self.remaining_ms(deadline);
+            if deadline_ms == 0 || envelope.hops >= HOPS_MAX {
                 break;
             }
             let around = Envelope { deadline_ms, ..envelope.clone() };
-            match self.pool.call(member.id, member.peer, around).await {
-                Ok(reply) if !is_unreachable(&reply, to) => {
-                    self.metrics.detours.inc();
-                    return Ok(reply);
-                }
-                Ok(_) | Err(_) => {}
+            if let Ok(reply) = self.pool.call(relay.id, relay.peer, around).await
+                && !is_unreachable(&reply, to)
+            {
+                self.metrics.detours.inc();
+                return Some(reply);
             }
         }
-        straight
+        None
     }
 }
 

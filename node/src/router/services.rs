@@ -11,7 +11,9 @@ use proto::NodeId;
 use proto::Point;
 use proto::code::Refusal;
 use proto::record::rides::booking::Need;
-use proto::rpc::{ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, SosRequest};
+use proto::rpc::{
+    ActorRequest, EventRequest, LedgerRequest, RegionRequest, Request, Rpc, SosRequest,
+};
 
 /// A part of the node that serves the requests `R`. A returned future may be dropped at any await,
 /// when the caller has disconnected. Work that must not be interrupted continues without it.
@@ -96,6 +98,7 @@ impl Services {
     ) -> Result<Vec<u8>, Refusal> {
         match request {
             Request::Ledger(LedgerRequest::Consensus(frame)) => self.ledger.take(frame).await,
+            Request::Ledger(LedgerRequest::HealthCheck(check)) => check.responder().encode(Ok(())),
             Request::Actors(request) => self.actors.get()?.serve(request, context).await,
             Request::Sos(request) => self.sos.get()?.serve(request, context).await,
             Request::Events(request) => self.events.get()?.serve(request, context).await,

@@ -33,7 +33,7 @@ pub(crate) async fn run(sos: Weak<Sos>) {
 impl Sos {
     /// Returns true if an incident was closed so long ago that nobody sees it any more.
     pub(crate) fn has_left(&self, incident: &Incident) -> bool {
-        retention::has_left(incident, self.clock.wall(), self.settings.load().keep_ms)
+        retention::has_left(incident, self.clock.trusted(), self.settings.load().keep_ms)
     }
 
     /// Updates the metrics of what is stored. `directory` has the incidents.

@@ -2,14 +2,14 @@
 //! provides its own.
 
 use super::StartError;
-use crate::clock::SystemClock;
+use crate::clock::MachineClock;
 use crate::net::{Net, Tcp};
 use crate::random::SeededRandom;
 use crate::startup::threads::PriorityThreads;
 use actors::payments::provider::Provider;
 use connectors::events::Target;
 use connectors::notifications::Channel;
-use ledger::replicated::Retention;
+use ledger::replicated::{AgreedClock, Retention};
 use ledger::{MemoryStore, Pace, TaskMonitor};
 use proto::units::Clock;
 use std::sync::Arc;
@@ -17,10 +17,11 @@ use std::time::Duration;
 
 /// The environment of a node.
 pub struct NodeDeps {
-    /// Streams and datagrams.
+    /// Streams and listeners.
     pub net: Arc<dyn Net>,
+    /// An [`AgreedClock`], unless a test wants the node to believe every jump.
     pub clock: Arc<dyn Clock>,
-    /// Randomness, including the nonces of handshakes and gossip. The operating system seeds it,
+    /// Randomness, including the ephemeral keys of handshakes. The operating system seeds it,
     /// except in a simulation.
     pub rng: Arc<SeededRandom>,
     /// Where durable state is stored.
@@ -60,27 +61,23 @@ pub enum Storage {
 }
 
 impl NodeDeps {
-    /// Returns the environment of a real process. Call it in the runtime of the node, where its
-    /// clock follows the machine's.
+    /// Returns the environment of a real process.
     pub fn real() -> Result<Self, StartError> {
         Self::paced(Pace::default())
     }
 
     /// Does the same for a runtime that follows a pace. The ledger will set it.
     pub(super) fn paced(pace: Pace) -> Result<Self, StartError> {
-        let clock = SystemClock::new();
-        let monitor = TaskMonitor::default();
-        tokio::spawn(monitor.must_run("clock", clock.clone().follow_machine()));
         Ok(Self {
             net: Arc::new(Tcp),
-            clock: Arc::new(clock),
+            clock: Arc::new(AgreedClock::new(Arc::new(MachineClock::default()))),
             rng: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?),
             storage: Storage::Directory,
             threads: PriorityThreads::own(pace).map_err(StartError::PriorityThreads)?,
             provider: None,
             channel: None,
             sinks: Vec::new(),
-            monitor,
+            monitor: TaskMonitor::default(),
         })
     }
 }

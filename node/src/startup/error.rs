@@ -92,7 +92,7 @@ pub enum StartError {
     Bind {
         /// The address.
         at: SocketAddr,
-        /// The users of the port: `peers`, `gossip`, `clients`, `emergencies`, `edge
+        /// The users of the port: `peers`, `clients`, `emergencies`, `edge
         /// gateways` or `metrics`.
         whom: &'static str,
         /// The error of the operating system.

@@ -5,10 +5,12 @@
 use super::StartError;
 use super::threads::PriorityThreads;
 use crate::config::Config;
-use crate::net::{AnyDatagrams, Net};
+use crate::net::Net;
 use crate::peer::addresses::Addresses;
 use crate::peer::discovery::{Contacts, Discovery};
+use crate::peer::gossip::GossipTransport;
 use crate::peer::handshake::Identity;
+use crate::peer::health::HealthChecker;
 use crate::peer::pool::Pool;
 use crate::peer::probe::ServeProbes;
 use crate::peer::replicas::LedgerPeers;
@@ -19,13 +21,14 @@ use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{Stores, ThisStart, open_ledger};
 use crate::telemetry::metrics::Metrics;
+use actors::seeded_bugs::SeededBug;
 use ledger::replicated::{LastAddresses, Origin, last_addresses};
 use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
 use proto::NodeId;
 use proto::machine::Level;
 use proto::units::Clock;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -105,9 +108,6 @@ async fn join_here(
     let (origin, last) = read_origin(&config, stores.log(), start.disk).await?;
     let peers = bind(&*net, config.peer, "peers").await?;
     let bound = address(&*peers, config.peer);
-    let datagrams = net.datagrams(bound).await;
-    let datagrams =
-        datagrams.map_err(|source| StartError::Bind { at: bound, whom: "gossip", source })?;
     let stored = origin.member.clone().map(|(_, member)| member);
     discovery.listen_as(origin);
     let services = Services::of_probes(
@@ -146,21 +146,18 @@ async fn join_here(
         weight: 0, // until the actors have started
         version: env!("CARGO_PKG_VERSION").to_owned(),
         split_version: config.splits.version(),
+        unreachable: BTreeSet::new(),
     };
     let cluster = config.name_among_members(member.cluster_id);
-    let gossip = membership::Config {
-        cluster: cluster.clone(),
-        keys: config.keys.gossip.clone(),
-        me,
-        seeds,
-        splits: config.splits.clone(),
-        kept_in: matches!(stores, Stores::Disk { .. }).then(|| config.data_dir.clone()),
-    };
-    let membership =
-        Membership::start(gossip, AnyDatagrams(datagrams), Arc::clone(&clock), rng.fork()).await?;
-
+    let gossip =
+        membership::Config { cluster: cluster.clone(), me, seeds, splits: config.splits.clone() };
     let identity =
         Arc::new(Identity { cluster, node: member.node, keys: config.keys.hello.clone() });
+    let (transport, inbox) =
+        GossipTransport::new(Arc::clone(&net), Arc::clone(&identity), Arc::clone(&rng));
+    services.attach_gossip(inbox);
+    let membership = Membership::start(gossip, transport, Arc::clone(&clock)).await?;
+
     let pool = {
         let _entered = work.enter();
         Pool::new(net, Arc::clone(&identity), Arc::clone(&rng), Arc::clone(&clock))
@@ -196,5 +193,11 @@ async fn join_here(
     discovery.attach_ledger(ledger.clone());
     let following = contacts.follow_addresses(ledger.clone(), bound, last);
     tasks.spawn(monitor.must_run("lookups of names", following));
+    if !config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
+        let (membership, pool, ledger) = (membership.clone(), Arc::clone(&pool), ledger.clone());
+        let timeout_ms = config.timers.response_timeout_ms();
+        let checker = HealthChecker { membership, pool, ledger, timeout_ms };
+        tasks.spawn(monitor.must_run("health checks", checker.run()));
+    }
     Ok(Joined { peer: bound, membership, pool, router, ledger, tasks })
 }

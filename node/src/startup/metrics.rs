@@ -3,10 +3,9 @@
 use crate::auth::Verifier;
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
-use crate::telemetry::metrics::{FateLabels, KindLabels, Metrics, gauge};
+use crate::telemetry::metrics::{KindLabels, Metrics, gauge};
 use actors::runtime::Gauges;
 use ledger::{Ledger, Replicated};
-use membership::GossipCounts;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,14 +16,14 @@ pub(super) fn refresh(frame: &NodeParts) {
     let dropped = frame.sockets.dropped();
     metrics.explanations_dropped.inner().store(frame.explanations.dropped(), Ordering::Relaxed);
     metrics.pushes_dropped.inner().store(dropped, Ordering::Relaxed);
-    metrics.peers_connected.set(gauge(frame.pool.peers_connected()));
     let view = frame.membership.view();
+    let broken_links = view.broken_links().of(view.me()).count();
+    metrics.peers_connected.set(gauge(view.members().len().saturating_sub(1 + broken_links)));
     metrics.members_live.set(gauge(view.members().len()));
     metrics.foreign_nodes.set(gauge(frame.discovery.foreign().len()));
     metrics.split_cells.set(gauge(view.splits().len()));
     metrics.ready.set(i64::from(frame.facts().ready().is_ok()));
     metrics.provider_breaker.set(i64::from(frame.providers.is_stopped()));
-    gossip(metrics, frame.membership.gossip_counts());
     if let Some(runtime) = frame.runtime.get() {
         metrics.set_counters(runtime.counters());
         actors(metrics, runtime.gauges());
@@ -68,6 +67,7 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     metrics.ledger_reads.inner().store(counts.reads, Ordering::Relaxed);
     metrics.partitions_led.set(gauge(ledger.leadership().borrow().len()));
     metrics.events_held_bytes.set(gauge(ledger.wanted_bytes()));
+    metrics.time_in_doubt.set(ledger.is_time_in_doubt().into());
     let ahead_ms = ledger.clock_ahead_ms();
     let offset_s = Duration::from_millis(ahead_ms.unsigned_abs()).as_secs_f64();
     metrics.clock_offset_seconds.set(if ahead_ms < 0 { -offset_s } else { offset_s });
@@ -81,32 +81,6 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     }
     for gap_ms in ledger.take_takeover_gaps() {
         metrics.takeover_seconds.observe(Duration::from_millis(gap_ms).as_secs_f64());
-    }
-}
-
-fn gossip(metrics: &Metrics, counts: GossipCounts) {
-    let GossipCounts {
-        sent,
-        send_failed,
-        oversized,
-        received,
-        unsealed,
-        garbled,
-        late,
-        receive_failed,
-    } = counts;
-    for (fate, count) in [
-        ("sent", sent),
-        ("send_failed", send_failed),
-        ("oversized", oversized),
-        ("received", received),
-        ("unsealed", unsealed),
-        ("garbled", garbled),
-        ("late", late),
-        ("receive_failed", receive_failed),
-    ] {
-        let counter = metrics.gossip_datagrams.get_or_create(&FateLabels { fate });
-        counter.inner().store(count, Ordering::Relaxed);
     }
 }
 

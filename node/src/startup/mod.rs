@@ -56,7 +56,7 @@ const EMERGENCIES_WITHIN: Duration = Duration::from_secs(2);
 /// How long a stop waits until other nodes lead the partitions of this one.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
 
-/// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 320 connections of
+/// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 400 connections of
 /// peers, and the stores.
 const OTHER_FILES: u64 = 6_000;
 

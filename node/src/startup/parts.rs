@@ -27,6 +27,7 @@ use crate::telemetry::stages::DispatchStages;
 use crate::telemetry::traces::Traces;
 use actors::payments::provider::Provider;
 use actors::runtime::{Runtime, RuntimeDeps};
+use actors::seeded_bugs::SeededBug;
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
 use ledger::{Partitions, Replicated, StorageKeys, TaskMonitor};
@@ -126,7 +127,11 @@ impl NodeParts {
             rng: Arc::clone(&self.rng) as Arc<dyn actors::runtime::deps::RandomSource>,
             policy: Arc::clone(&self.documents.current().policy),
             off: Arc::clone(&self.documents.current().off),
-            cell_replicas: usize::from(self.config.cell_replicas),
+            cell_replicas: match self.config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
+                true => 1,
+                false => usize::from(self.config.cell_replicas),
+            },
+            round_trip_max_ms: self.config.timers.response_timeout_ms(),
             control_runtime: self.threads.handle(),
             pace: self.threads.pace.clone(),
             monitor: self.monitor.clone(),

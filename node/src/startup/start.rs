@@ -404,7 +404,7 @@ impl NodeParts {
     ) {
         let pings = Ingest::new(
             Arc::clone(&self.router),
-            self.membership.clone(),
+            &self.membership,
             Arc::clone(&self.runtime),
             Arc::clone(&self.metrics),
             self.monitor.clone(),

@@ -90,11 +90,10 @@ pub struct FrameLabels {
     pub outcome: &'static str,
 }
 
-/// The label of the result of a ping or a datagram.
+/// The label of the result of a ping.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct FateLabels {
-    /// For a ping: `applied`, `stale` or `refused` by the owner, or `lost` with a failed request.
-    /// For a datagram of gossip, see `GossipCounts`.
+    /// `applied`, `stale` or `refused` by the owner, or `lost` with a failed request.
     pub fate: &'static str,
 }
 
@@ -204,8 +203,6 @@ pub struct Metrics {
     pub pushes_dropped: Counter,
     /// Notifications to riders and drivers.
     pub notifications: Family<NotificationLabels, Counter>,
-    /// Gossip datagrams by result.
-    pub gossip_datagrams: Family<FateLabels, Counter>,
     /// Writes to the write-ahead log, and its syncs.
     pub journal_writes: Counter,
     /// See `journal_writes`.
@@ -234,6 +231,8 @@ pub struct Metrics {
     pub ready: Gauge,
     /// How far the wall clock is ahead of the other nodes, in seconds; negative if it is behind.
     pub clock_offset_seconds: Gauge<f64, AtomicU64>,
+    /// 1 while the time is in doubt.
+    pub time_in_doubt: Gauge,
     /// Drivers in the queues of queue zones that this node leads.
     pub queued_drivers: Gauge,
     /// How long ready work waits on this node.
@@ -353,7 +352,6 @@ impl Default for Metrics {
             explanations_dropped: new(r, "stories_dropped", "Explanations dropped by a full queue"),
             pushes_dropped: new(r, "pushes_dropped", "Pushes without socket or room"),
             notifications: new(r, "notices", "Notifications to riders and drivers"),
-            gossip_datagrams: new(r, "gossip_datagrams", "Gossip datagrams by result"),
             journal_writes: new(r, "journal_writes", "Appends and votes made durable"),
             journal_syncs: new(r, "journal_syncs", "Syncs of the write-ahead log"),
             ledger_commands: new(r, "ledger_commands", "Commands committed by partitions led here"),
@@ -373,7 +371,11 @@ impl Default for Metrics {
             ),
             sockets: new(r, "sockets_open", "Open WebSockets"),
             streams: new(r, "streams_open", "Open streams by kind of client"),
-            peers_connected: new(r, "peers_connected", "Peers with a connection"),
+            peers_connected: new(
+                r,
+                "peers_connected",
+                "Live peers whose link passes its health checks",
+            ),
             members_live: new(r, "members_live", "Live members"),
             foreign_nodes: new(
                 r,
@@ -390,6 +392,7 @@ impl Default for Metrics {
                 "ready_bool",
                 "1 if new clients should use this node, as /readyz reports",
             ),
+            time_in_doubt: new(r, "time_in_doubt_bool", "1 while the time is in doubt"),
             clock_offset_seconds: new(
                 r,
                 "clock_offset_seconds",

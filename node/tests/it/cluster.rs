@@ -199,7 +199,7 @@ async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
     let flipped = send(Envelope { crc32c: 1, ..envelope(payload.clone(), 0) }).await;
     assert_eq!(refused(flipped), (owner, Code::BadPeer, None));
     let nobody = Envelope { route: Route::Node(NodeId(7)), ..envelope(payload.clone(), 0) };
-    assert_eq!(refused(send(nobody).await), (to, Code::BadPeer, None), "never relayed");
+    assert_eq!(refused(send(nobody).await), (to, Code::Retry, Some(NodeId(7))));
     assert!(send(envelope(payload, 0)).await.open().is_ok());
     stop_all(nodes).await;
 }

@@ -125,7 +125,7 @@ fn what_is_printed_loads_from_anywhere_with_the_same_meaning() {
     let first = from_file(folder.path(), text, flags).unwrap();
     let printed = first.to_string();
     assert!(
-        !printed.contains("s3cret") && printed.contains("\n# cell_replicas = 1\n"),
+        !printed.contains("s3cret") && printed.contains("\n# cell_replicas = 2\n"),
         "{printed}"
     );
     let second = from_file(tempfile::tempdir().unwrap().path(), &printed, "").unwrap();

@@ -9,6 +9,7 @@ mod bad_input;
 mod browsers;
 mod cheats;
 mod cities;
+mod clocks;
 mod cluster;
 mod config;
 mod console;

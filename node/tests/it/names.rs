@@ -3,7 +3,7 @@
 use crate::support::{Disks, SLOW_ELECTIONS, TestNode, config, environment};
 use connectors::stream::BoxStream;
 use futures_util::future::{BoxFuture, join_all};
-use membership::{Address, Datagrams};
+use membership::Address;
 use node::NodeDeps;
 use node::net::{Listener, Net, Tcp};
 use parking_lot::Mutex;
@@ -48,9 +48,6 @@ impl Net for NameServer {
     }
     fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
         Tcp.bind(at)
-    }
-    fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        Tcp.datagrams(at)
     }
     fn resolve<'a>(&'a self, address: &'a Address) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         let found = match address {

@@ -173,7 +173,7 @@ impl Solo {
     async fn pass(&self, ms: u64) {
         for _ in 0..ms / self.sweep_ms {
             self.clock.1.fetch_add(self.sweep_ms, Ordering::Relaxed);
-            while self.ledger.applied_until(GROUP).unwrap() < self.clock.wall() {
+            while self.ledger.applied_until(GROUP).unwrap().1 < self.clock.wall() {
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
         }

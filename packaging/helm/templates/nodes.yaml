@@ -45,7 +45,6 @@ spec:
             - { name: http, containerPort: 8001 }
             - { name: sos, containerPort: 9001 }
             - { name: peer, containerPort: 7101 }
-            - { name: gossip, containerPort: 7101, protocol: UDP }
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 2

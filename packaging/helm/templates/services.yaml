@@ -40,4 +40,3 @@ spec:
   selector: {{- include "hansom.nodes" . | nindent 4 }}
   ports:
     - { name: peer, port: 7101 }
-    - { name: gossip, port: 7101, protocol: UDP }

@@ -39,7 +39,7 @@
 //! REFUSED with the number of the frame. After REFUSED, the connection continues, and nothing of
 //! that frame was executed.
 //!
-//! PINGED arrives when the pings are in the index. A search that begins then finds these drivers,
+//! PINGED arrives when the pings are in the index. A later search at that node finds these drivers,
 //! if the node has their availability. Drivers who are new to the node are found a moment later,
 //! after their partition has sent their availability.
 //!

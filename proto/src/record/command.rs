@@ -35,7 +35,6 @@ use crate::code::Code;
 use crate::ids::{BookingId, DriverId, OfferId, PaymentId, RegionId, RiderId, TripId, ZoneId};
 use crate::record::people::vehicle::Vehicle;
 use crate::slot::Slot;
-use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// A command and the client's idempotency key, as proposed to the ledger.
@@ -46,8 +45,8 @@ pub struct Proposal {
     pub idempotency: Option<Idempotency>,
     pub command: Command,
     /// The proposer has searched the archive for the key: it has no response that was stored up to
-    /// this time of the partition. `None` if there is no key.
-    pub searched_until: Option<WallMs>,
+    /// this position of the log. `None` if there is no key.
+    pub searched_until: Option<u64>,
     /// A new random secret, if the command [may add a person](Command::may_add_person). It becomes
     /// theirs unless they have one.
     pub secret: Option<Secret>,

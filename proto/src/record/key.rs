@@ -12,7 +12,8 @@ use bytes::Buf;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The key of a stored entity.
+/// The key of a stored entity. After a wrong clock a time can occur twice, so keys of money that are read by
+/// date end with the position of their log entry.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Key {
     Rider(RiderId),
@@ -45,7 +46,7 @@ pub enum Key {
     /// The cursors of a partition's sinks, under the first slot of the partition.
     Cursors(Slot),
     /// An adjustment of a driver's balance, by its time. Sorts oldest first.
-    Adjustment(DriverId, WallMs),
+    Adjustment(DriverId, WallMs, u64),
     /// A booking for later, and when the leader must attend to it. It appears only among the open work,
     /// and has no value.
     Due(WallMs, BookingId),
@@ -56,15 +57,15 @@ pub enum Key {
     /// The devices and the invitation of a person.
     Logins(Person),
     /// A row of the daybook, by the time at which it was written. Sorts oldest first.
-    Daybook(WallMs, BookingId),
+    Daybook(WallMs, BookingId, u64),
     /// A line of the statement of a rider's wallet, by its time. Sorts oldest first.
-    WalletEntry(RiderId, WallMs),
+    WalletEntry(RiderId, WallMs, u64),
     /// The learned travel times of a city.
     TravelTimes(TravelTimesId),
     /// When each part of a person was changed, for other regions.
     Stamps(Person),
     /// A person's place in the change feed of their partition. Sorts oldest first. Its value is empty.
-    Change(WallMs, Person),
+    Change(u64, Person),
     /// The copy of a person from another region, which waits for the end of their ride.
     Waiting(Person),
     /// How far other regions have the people of a partition, under its first slot.
@@ -77,12 +78,12 @@ impl Key {
         match self {
             Self::Rider(id) => id.slot(),
             Self::Driver(id) => id.slot(),
-            Self::Booking(id) | Self::Due(_, id) | Self::Daybook(_, id) => id.slot(),
+            Self::Booking(id) | Self::Due(_, id) | Self::Daybook(_, id, _) => id.slot(),
             Self::Trip(id) => id.slot(),
             Self::RiderResponse(id, _) => id.slot(),
             Self::DriverResponse(id, _) => id.slot(),
-            Self::RiderBooking(id, _) | Self::WalletEntry(id, _) => id.slot(),
-            Self::DriverTrip(id, ..) | Self::Adjustment(id, _) => id.slot(),
+            Self::RiderBooking(id, _) | Self::WalletEntry(id, ..) => id.slot(),
+            Self::DriverTrip(id, ..) | Self::Adjustment(id, ..) => id.slot(),
             Self::OldRiderResponse(id, _) => id.slot(),
             Self::OldDriverResponse(id, _) => id.slot(),
             Self::TripTrail(id, _) => id.slot(),
@@ -148,15 +149,20 @@ impl Key {
                 (DRIVER_CONTACTS, id.to_raw().to_be_bytes().into())
             }
             Self::Cursors(slot) => (17, slot.0.to_be_bytes().into()),
-            Self::Adjustment(id, at) => (ADJUSTMENT, pair(id.to_raw(), at.0)),
-            Self::WalletEntry(id, at) => (WALLET_ENTRY, pair(id.to_raw(), at.0)),
+            Self::Adjustment(id, at, position) => {
+                (ADJUSTMENT, counted(pair(id.to_raw(), at.0), position))
+            }
+            Self::WalletEntry(id, at, position) => {
+                (WALLET_ENTRY, counted(pair(id.to_raw(), at.0), position))
+            }
             Self::Due(at, id) => (DUE, timed(at, id)),
-            Self::Daybook(at, id) => (DAYBOOK, timed(at, id)),
+            Self::Daybook(at, id, position) => (DAYBOOK, counted(timed(at, id), position)),
             Self::Stamps(person) => (STAMPS, Self::of_person(person).to_bytes()),
             Self::Waiting(person) => (WAITING, Self::of_person(person).to_bytes()),
-            Self::Change(at, person) => {
-                (CHANGE, [at.0.to_be_bytes().into(), Self::of_person(person).to_bytes()].concat())
-            }
+            Self::Change(position, person) => (
+                CHANGE,
+                [position.to_be_bytes().into(), Self::of_person(person).to_bytes()].concat(),
+            ),
             Self::CopyCursors(slot) => (COPY_CURSORS, slot.0.to_be_bytes().into()),
             Self::Secret(party) => (SECRET, party_bytes(party)),
             Self::Tombstone(party) => (TOMBSTONE, party_bytes(party)),
@@ -202,13 +208,19 @@ impl Key {
             17 => Self::Cursors(Slot(short(id)?)),
             RIDER_CONTACTS => Self::Contacts(Party::Rider(RiderId::from_raw(narrow(id)?))),
             DRIVER_CONTACTS => Self::Contacts(Party::Driver(DriverId::from_raw(narrow(id)?))),
-            ADJUSTMENT => Self::Adjustment(DriverId::from_raw(narrow(id)?), WallMs(narrow(id)?)),
-            WALLET_ENTRY => Self::WalletEntry(RiderId::from_raw(narrow(id)?), WallMs(narrow(id)?)),
-            DAYBOOK => Self::Daybook(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
+            ADJUSTMENT => {
+                Self::Adjustment(DriverId::from_raw(narrow(id)?), WallMs(narrow(id)?), narrow(id)?)
+            }
+            WALLET_ENTRY => {
+                Self::WalletEntry(RiderId::from_raw(narrow(id)?), WallMs(narrow(id)?), narrow(id)?)
+            }
+            DAYBOOK => {
+                Self::Daybook(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?), narrow(id)?)
+            }
             DUE => Self::Due(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
             STAMPS => Self::Stamps(person(id)?),
             WAITING => Self::Waiting(person(id)?),
-            CHANGE => Self::Change(WallMs(narrow(id)?), person(id)?),
+            CHANGE => Self::Change(narrow(id)?, person(id)?),
             COPY_CURSORS => Self::CopyCursors(Slot(short(id)?)),
             SECRET => Self::Secret(party(id)?),
             TOMBSTONE => Self::Tombstone(party(id)?),
@@ -246,9 +258,9 @@ impl Key {
     pub fn of_city(city: CityId) -> Vec<u8> {
         [&[SURGE], &city.0.to_be_bytes()[..]].concat()
     }
-    /// Returns a key before those of all changes at this time and later.
-    pub fn of_changes_from(at: WallMs) -> Vec<u8> {
-        [&[CHANGE], &at.0.to_be_bytes()[..]].concat()
+    /// Returns a key before those of all changes at this position and later.
+    pub fn of_changes_from(position: u64) -> Vec<u8> {
+        [&[CHANGE], &position.to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all copies that wait.
     pub fn of_waiting() -> Vec<u8> {
@@ -317,6 +329,11 @@ fn timed(at: WallMs, id: BookingId) -> Vec<u8> {
     [&at.0.to_be_bytes()[..], &id.to_raw().to_be_bytes()].concat()
 }
 
+fn counted(mut id: Vec<u8>, position: u64) -> Vec<u8> {
+    id.extend(position.to_be_bytes());
+    id
+}
+
 fn short(id: &mut &[u8]) -> Option<u16> {
     id.try_get_u16().ok()
 }
@@ -353,15 +370,15 @@ impl fmt::Debug for Key {
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Stamps(person) => write!(f, "{person}/stamps"),
             Self::Waiting(person) => write!(f, "{person}/waiting"),
-            Self::Change(at, person) => write!(f, "change.{}/{person}", at.0),
+            Self::Change(position, person) => write!(f, "change.{position}/{person}"),
             Self::CopyCursors(slot) => write!(f, "copy-cursors.{}", slot.0),
             Self::Secret(party) => write!(f, "{party}/secret"),
             Self::Logins(person) => write!(f, "{person}/logins"),
             Self::Tombstone(party) => write!(f, "{party}/tombstone"),
             Self::Cursors(slot) => write!(f, "cursors.{}", slot.0),
-            Self::Adjustment(id, at) => write!(f, "{id}/adjustment.{}", at.0),
-            Self::WalletEntry(id, at) => write!(f, "{id}/wallet.{}", at.0),
-            Self::Daybook(at, id) => write!(f, "daybook.{}/{id}", at.0),
+            Self::Adjustment(id, at, position) => write!(f, "{id}/adjustment.{}.{position}", at.0),
+            Self::WalletEntry(id, at, position) => write!(f, "{id}/wallet.{}.{position}", at.0),
+            Self::Daybook(at, id, position) => write!(f, "daybook.{}/{id}.{position}", at.0),
         }
     }
 }
@@ -396,16 +413,16 @@ mod tests {
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
                 Key::Stamps(Person::Party(Party::Rider(RiderId::from_raw(small)))),
                 Key::Waiting(Person::Party(Party::Driver(DriverId::from_raw(small)))),
-                Key::Change(WallMs(key), Person::Staff(small)),
+                Key::Change(key, Person::Staff(small)),
                 Key::CopyCursors(Slot(7)),
                 Key::Cursors(Slot(7)),
                 Key::Logins(Person::Party(Party::Rider(RiderId::from_raw(small)))),
                 Key::Logins(Person::Staff(small)),
                 Key::Secret(Party::Rider(RiderId::from_raw(small))),
                 Key::Tombstone(Party::Driver(DriverId::from_raw(small))),
-                Key::Adjustment(DriverId::from_raw(small), WallMs(key)),
-                Key::WalletEntry(RiderId::from_raw(small), WallMs(key)),
-                Key::Daybook(WallMs(key), BookingId::from_raw(wide)),
+                Key::Adjustment(DriverId::from_raw(small), WallMs(key), small),
+                Key::WalletEntry(RiderId::from_raw(small), WallMs(key), small),
+                Key::Daybook(WallMs(key), BookingId::from_raw(wide), small),
             ] {
                 prop_assert_eq!(Key::from_bytes(&key.to_bytes()), Ok(key));
             }

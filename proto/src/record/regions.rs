@@ -57,9 +57,10 @@ pub struct PersonCopy {
 /// What a partition stores beside the records of a person, so that it can make their [`PersonCopy`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamps {
-    /// When the copy last changed in this partition. No other person of the partition has the same
-    /// time, so it is their position in the change feed.
+    /// When the copy last changed in this partition.
     pub changed_at: WallMs,
+    /// Their position in the change feed. It grows with the log, and no other person has the same.
+    pub position: u64,
     /// The stamps of the parts, in their order.
     pub parts: Vec<WallMs>,
     pub home: Option<RegionId>,
@@ -75,7 +76,7 @@ pub struct CopyCursor {
     /// A hash of the settings that decide which people it gets.
     pub filter: u64,
     /// It has all changes up to this position of the feed.
-    pub position: WallMs,
+    pub position: u64,
     /// When it last got all people.
     pub all_at: WallMs,
 }

@@ -70,6 +70,10 @@ Ledger(LedgerRequest) {
         /// The frame, which only ledgers can read.
         frame: Bytes,
     } -> Bytes, |request| Route::Node(request.node);
+    /// Does nothing. The time until the response shows whether a connection works.
+    HealthCheck {
+        node: NodeId,
+    } -> (), |request| Route::Node(request.node);
 }
 
 /// Requests to the actors.
@@ -346,9 +350,9 @@ Actors(ActorRequest) {
     } -> Vec<Option<Followed>>, |request| Route::Node(request.node);
 
     // Positions.
-    /// Sends positions to the node that owns their cells.
+    /// Sends positions to a replica of their cells.
     Pings {
-        /// The node that owns the cells, according to the sender's hash ring.
+        /// The owner or a node with copies, according to the sender's hash ring.
         node: NodeId,
         /// The positions, at most a few thousand.
         pings: PingBatch,
@@ -382,12 +386,13 @@ Actors(ActorRequest) {
         /// Whose drivers to search. Those of others are not even named as left out.
         scope: Scope,
     } -> Found, |request| Route::Node(request.node);
-    /// Searches the cells that the node owns for cars with room. Returns the best 16.
-        SearchSharing {
-            node: NodeId,
-            query: SharingQuery,
-        } -> Vec<Sharing>, |request| Route::Node(request.node);
-        /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
+    /// Searches some of the node's cells for cars with room. Returns the best 16.
+    SearchSharing {
+        node: NodeId,
+        query: SharingQuery,
+        ring_keys: Vec<u64>,
+    } -> Vec<Sharing>, |request| Route::Node(request.node);
+    /// Requests whose responses nobody waits for, in one message. The node serves them in their order.
     OneWay {
         node: NodeId,
         /// Each is an encoded [`Request`].
@@ -427,19 +432,17 @@ Actors(ActorRequest) {
     } -> (), |request| Route::Cell(request.ring_key);
     /// Removes drivers from cells after they were seen in cells of other ring keys.
     Moved {
-        /// The node that owns the former cells.
+        /// A replica of the former cells.
         node: NodeId,
         /// The former ring key, the driver, and the phone time of the ping elsewhere. A newer
         /// position in the cell is kept.
         moved: Vec<(u64, DriverId, WallMs)>,
     } -> (), |request| Route::Node(request.node);
-    /// Sends changes of another node's cells to a node that keeps copies of them.
-    ReplicateCells {
+    /// Does what [`UpdateAvailability`] does, at a node with a copy of the cell.
+    UpdateCopy {
         node: NodeId,
-        /// The pings that were applied.
-        pings: PingBatch,
-        /// Changed availability of drivers, with the ring keys of their cells.
-        availabilities: Vec<(u64, DriverAvailability)>,
+        ring_key: u64,
+        availability: DriverAvailability,
     } -> (), |request| Route::Node(request.node);
     /// Returns the cells in which drivers were last seen, as ring keys, in the order of the
     /// question.
@@ -451,7 +454,7 @@ Actors(ActorRequest) {
     /// Returns the last known positions of drivers. Drivers who are not in the given cell are
     /// missing in the response.
     GetPositions {
-        /// The node that owns the cells.
+        /// A replica of the cells.
         node: NodeId,
         /// Drivers, and the ring keys of the cells in which they were seen.
         sought: Vec<(DriverId, u64)>,

@@ -4,6 +4,7 @@ use clap::Parser;
 use sim_cluster::plan::fault::Kind;
 use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, usual};
 use sim_cluster::plan::seeded_bugs::{ALL, SeededBug};
+use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, run};
 use sim_cluster::search::report::Figures;
 use sim_cluster::search::results_file::ResultsFile;
@@ -32,6 +33,9 @@ Examples:
 
   A long search that can be interrupted, and continued with the same command:
     cargo sim --seeds 1..2000 --keep /tmp/outcomes
+
+  One gray fault of 40 s in each run, such as a node that is 240 ms away:
+    cargo sim --variant gray --seeds 1..200
 
   Rush hours: riders arrive at a constant rate, and each request costs a node time:
     cargo sim --rush --seeds 1..200
@@ -116,6 +120,10 @@ struct Args {
     /// bring its trips to the second one.
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities"])]
     regions: u16,
+
+    /// Give every run this variant. Otherwise four of eleven seeds above 40 have one.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["rush", "paid", "emergencies", "map", "cities", "regions", "only", "bootstrap", "adversaries"])]
+    variant: Option<Variant>,
 
     /// Append each outcome to this file, and skip seeds whose outcome is in it. The table covers
     /// all seeds of --seeds.
@@ -217,10 +225,18 @@ impl Args {
             [(self.bootstrap, Scenario::Bootstrap), (self.adversaries, Scenario::Adversaries)];
         let requested = requested.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
         let scenario = requested.or(seeded.map(|it| it.scenario)).unwrap_or(Scenario::City);
+        let is_ordinary =
+            !(paid || calls || map || regions || self.cities) && self.diet() == usual();
+        let variant = self
+            .variant
+            .or(seeded.and_then(|it| it.variant))
+            .or(Variant::of(seed).filter(|_| is_ordinary));
         let job = if scenario != Scenario::City {
             Job::of(scenario, seed, detail)
         } else if rush {
             Job::rush(seed, Schedule::rush(seed, &self.diet()), detail)
+        } else if let Some(variant) = variant {
+            Job::random(seed, variant.apply(seed, Schedule::random(seed, &usual())), detail)
         } else {
             let random = Schedule::random(seed, &self.diet());
             let random = if paid { random.paid() } else { random };
@@ -251,6 +267,7 @@ impl Args {
         workload
             .chain(bootstrap)
             .chain(adversaries)
+            .chain(self.variant.map(|it| vec![it.flag().to_owned()]))
             .chain(only)
             .chain(seeded_bug)
             .flatten()

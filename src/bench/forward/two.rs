@@ -200,7 +200,7 @@ impl Ledger for Leaders {
     fn newest(&self, _: GroupId) -> Result<Cursor, Refused> {
         Err(Refused::NotLeader { hint: None })
     }
-    fn applied_until(&self, _: GroupId) -> Result<WallMs, Refused> {
+    fn applied_until(&self, _: GroupId) -> Result<(u64, WallMs), Refused> {
         Err(Refused::NotLeader { hint: None })
     }
     fn applied(&self) -> watch::Receiver<()> {

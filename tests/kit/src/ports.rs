@@ -5,7 +5,7 @@
 //! port of the block until it exits.
 
 use parking_lot::Mutex;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 
 /// Below the ports of the nodes that `hansom demo` and `hansom bench` start, and below the
@@ -16,10 +16,10 @@ const BLOCK: u16 = 200;
 /// The blocks of this process, each with the ports that it has not given out.
 static BLOCKS: Mutex<Vec<(TcpListener, Range<u16>)>> = Mutex::new(Vec::new());
 
-/// Returns a loopback address that is free for TCP and UDP, and that no other test gets.
+/// Returns a loopback address that is free, and that no other test gets.
 pub fn free_address() -> SocketAddr {
     let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let is_free = |at: &SocketAddr| TcpListener::bind(at).is_ok() && UdpSocket::bind(at).is_ok();
+    let is_free = |at: &SocketAddr| TcpListener::bind(at).is_ok();
     let reserve = |first| Some((TcpListener::bind(address(first)).ok()?, first + 1..first + BLOCK));
     let mut blocks = BLOCKS.lock();
     loop {

@@ -100,23 +100,6 @@ pub fn offers<'a>(
     })
 }
 
-/// Returns the age of a booking in milliseconds, for a node that takes it over.
-///
-/// After a leader's clock was ahead, the partition's time stays ahead, and so is `opened_at`. The
-/// age then counts from the earliest time that a node's own clock gave: in the booking's id, an
-/// attempt or an offer. Otherwise the booking would count as new under each leader, and live its
-/// whole time again.
-pub fn age_ms(booking: &Booking, now: WallMs) -> u64 {
-    if booking.opened_at <= now {
-        return now.since(booking.opened_at);
-    }
-    let rows = booking.attempts.iter().map(|row| row.started_at);
-    let offers = booking.offers.iter().map(|(offer, _)| offer.created_at);
-    // A booking for later gets its id long before its search begins.
-    let created = booking.schedule.is_none().then(|| booking.id.created_at());
-    rows.chain(offers).chain(created).filter(|at| *at <= now).min().map_or(0, |at| now.since(at))
-}
-
 const fn is_open(row: &Attempt) -> bool {
     matches!(row.status, AttemptStatus::Searching | AttemptStatus::OffersSent)
 }

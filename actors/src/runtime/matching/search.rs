@@ -1,5 +1,5 @@
 //! Searches over several owners: one message to each, in parallel. Only responses within the
-//! deadline count.
+//! deadline count. The copies of cells stand in for an owner that is slow, has failed or is new.
 
 pub(crate) mod ending_rides;
 mod sharing;
@@ -9,9 +9,11 @@ use crate::matching::dispatch::Prospect;
 use crate::matching::hedge::Hedge;
 use crate::policy::Policy;
 use crate::positions::index::{ENDING_MAX, Query};
+use crate::runtime::positions::replicas::ReadPreference;
 use crate::runtime::stages::{Part, outcome};
 use crate::runtime::{Runtime, RuntimeDeps};
-use futures_util::future::join_all;
+use futures_util::FutureExt;
+use futures_util::future::{self, FusedFuture, join_all};
 use membership::KeyNear;
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -25,10 +27,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Timeout for the response of an owner, in milliseconds. A healthy one responds in under one. An
-/// overloaded one may wait a tenth of a second for a core, and a lost response means a worse match
-/// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
-const SEARCH_MS: u32 = 200;
+/// The time that an owner gets for a search, besides the round trip, in milliseconds.
+const SEARCH_WORK_MS: u32 = 20;
+/// How long a booking's search waits for the owner before a backup request, in microseconds. Only the
+/// owner knows the competing bookings, so the time covers a round of a busy node on each side.
+const BOOKING_BACKUP_DELAY_US: u64 = 50_000;
 
 /// What searches over several owners share.
 #[derive(Default)]
@@ -79,26 +82,56 @@ pub struct NearbyResult {
     pub crowd: Crowd,
 }
 
+impl From<NearbyResult> for Found {
+    fn from(result: NearbyResult) -> Self {
+        let NearbyResult { candidates, ending, waiting, dropped, crowd, .. } = result;
+        Self { candidates, ending, waiting, dropped, crowd }
+    }
+}
+
 /// An owner, the ring keys that it was queried for, and its response if it came in time.
 pub(crate) type OwnerResponse = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
 
 impl Runtime {
-    /// Returns the nearest drivers, over all owners of the cells within the circle. This node's own
-    /// cells come first, nearest first, and only as many as can improve the result. Then the other
-    /// owners that still can are queried, all in parallel.
+    /// Returns the timeout for the response of an owner: 200 ms by default. A healthy one responds in under one. An
+    /// overloaded one may wait a tenth of a second for a core, and a lost response means a worse match
+    /// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
+    fn search_timeout_ms(&self) -> u32 {
+        self.deps().round_trip_max_ms + SEARCH_WORK_MS
+    }
+
+    /// Returns the nearest drivers for a client. It reads this node's copies in place of their owners.
     pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
+        self.nearest(wanted, ReadPreference::Local).await
+    }
+
+    /// Returns the nearest drivers for a decision.
+    pub(crate) async fn nearby_at_owners(&self, wanted: NearbyQuery) -> NearbyResult {
+        self.nearest(wanted, ReadPreference::Owner).await
+    }
+
+    /// Searches the cells within a circle. Those on this node come first, nearest first, and only
+    /// as many as can improve the result. Then the other owners that still can are queried, all in
+    /// parallel.
+    async fn nearest(&self, wanted: NearbyQuery, prefer: ReadPreference) -> NearbyResult {
         let deps = self.deps();
         let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope } = wanted;
         let fresh_ms = fresh_ms.unwrap_or(deps.policy.load().fresh_ms);
         let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0, scope };
-        let near = deps.membership.view().keys_within(center, radius_m);
-        let (mine, others): (Vec<KeyNear>, _) =
-            near.into_iter().partition(|key| key.owner == deps.node);
+        let placement = self.placement();
+        let mut others: Vec<KeyNear> = Vec::new();
         let now = deps.clock.mono();
         let mut found: Vec<Candidate> = Vec::new();
-        for KeyNear { ring_key, nearest_m, .. } in mine {
+        for key in placement.view.keys_within(center, radius_m) {
+            let KeyNear { ring_key, nearest_m, owner, .. } = key;
             if nearest_m > query.radius_m {
                 break;
+            }
+            let needs_backup = placement.is_cold(deps.node, ring_key)
+                && placement.backups(deps.node, &[ring_key]).is_some();
+            if needs_backup || placement.source(owner, ring_key, prefer) != deps.node {
+                others.push(key);
+                continue;
             }
             let Some(cell) = self.0.cells.find(ring_key) else { continue };
             let more = cell.search(&query, None, now).candidates;
@@ -134,7 +167,7 @@ impl Runtime {
         }
         let (expected, missed) = match within_ms {
             0 => (Vec::new(), false),
-            _ => self.expected(wanted, within_ms).await,
+            _ => self.expected(wanted, within_ms, prefer).await,
         };
         let ending = Vec::new();
         let dropped = Vec::new();
@@ -143,7 +176,7 @@ impl Runtime {
         NearbyResult { candidates: found, ending, expected, waiting: 0, partial, dropped, crowd }
     }
 
-    /// Returns the nearest drivers in the cells that this node owns, apart from those `searched` already. It visits
+    /// Returns the nearest drivers in this node's cells and warm copies, apart from those `searched` already. It visits
     /// only cells that exist, so empty land costs nothing.
     pub(crate) fn search_far(
         &self,
@@ -151,15 +184,18 @@ impl Runtime {
         searched: &BTreeSet<u64>,
         now: MonoMs,
     ) -> Vec<Candidate> {
-        let view = self.deps().membership.view();
-        let is_left = |key| !searched.contains(&key) && view.cell_owner(key) == Some(view.me());
+        let placement = self.placement();
+        let is_owned = |key| placement.view.cell_owner(key) == Some(self.deps().node);
+        let is_left = |key| !searched.contains(&key);
         let mut query = Query { ending_m: 0, ..query };
         let mut found = Vec::new();
         for (nearest_m, cell) in self.0.cells.by_distance(query.center, is_left) {
             if nearest_m > query.radius_m {
                 break;
             }
-            join(&mut found, cell.search(&query, None, now).candidates, &mut query);
+            if is_owned(cell.ring_key) || placement.is_warm_here(cell.ring_key) {
+                join(&mut found, cell.search(&query, None, now).candidates, &mut query);
+            }
         }
         found
     }
@@ -206,20 +242,38 @@ impl Runtime {
         join_all(requests).await
     }
 
-    /// Returns one owner's response, if it comes in time. If the cells have copies and the owner is
-    /// slower than nearly all are, the nodes with copies are queried too. The first response
-    /// counts, and the other request is cancelled.
+    /// Returns one owner's response, if it comes in time. An owner that has just got some of its
+    /// cells may lack their cars, so those of the copies are added.
     async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
-        let deps = self.deps();
-        // A far search does not name its cells, so their copies cannot stand in.
+        // A far search goes to all nodes, and each of them includes its copies.
         let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
-        if deps.cell_replicas <= 1 || is_far || request.node == deps.node {
+        if self.deps().cell_replicas <= 1 || is_far {
             return self.query_one(request).await;
         }
+        let placement = self.placement();
+        let is_cold = |key: &u64| placement.is_cold(request.node, *key);
+        let cold: Vec<u64> = request.ring_keys.iter().copied().filter(is_cold).collect();
+        let backups = placement.backups(request.node, &cold).unwrap_or_default();
+        let (owner, copies) =
+            future::join(self.query_hedged(&request), self.query_backups(&request, backups)).await;
+        if copies.is_empty() || !matches!(owner, Some(Ok(_))) {
+            return owner;
+        }
+        Some(Ok(merge(copies.into_iter().chain([owner]), request.max).into()))
+    }
+
+    /// Queries an owner. If it is slower than nearly all are, the nodes with copies are queried too.
+    /// The first response counts. The other request is cancelled, unless it posts a demand.
+    async fn query_hedged(&self, request: &Search) -> Option<Result<Found, Refusal>> {
+        let deps = self.deps();
+        if request.node == deps.node {
+            return self.query_one(request.clone()).await;
+        }
         let begun_us = deps.clock.precise_us();
-        let wait_us = self.0.searches.hedge.lock().requested();
-        let owner = self.query_one(request.clone());
-        tokio::pin!(owner);
+        let p95_us = self.0.searches.hedge.lock().requested();
+        let wait_us = if request.post.is_some() { BOOKING_BACKUP_DELAY_US } else { p95_us };
+        let (runtime, to_owner) = (self.clone(), request.clone());
+        let mut owner = Box::pin(async move { runtime.query_one(to_owner).await }.fuse());
         let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
         let alone = match first {
             Ok(response) => Some(response),
@@ -231,17 +285,21 @@ impl Runtime {
             // The nodes with copies replace an owner that failed, as long as most of them respond.
             // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
             Some(refused) if !self.0.searches.hedge.lock().replace_owner() => refused,
-            Some(refused) => self.query_copies(&request).await.map(Ok).or(refused),
+            Some(refused) => self.query_copies(request).await.map(Ok).or(refused),
             None => {
-                let copies = self.query_copies(&request);
+                let copies = self.query_copies(request);
                 tokio::pin!(copies);
                 tokio::select! {
+                    biased;
                     Some(Ok(found)) = &mut owner => Some(Ok(found)),
                     Some(found) = &mut copies => Some(Ok(found)),
                     else => None,
                 }
             }
         };
+        if request.post.is_some() && !owner.is_terminated() {
+            tokio::spawn(owner);
+        }
         self.0.searches.hedge.lock().responded(deps.clock.precise_us().saturating_sub(begun_us));
         response
     }
@@ -249,34 +307,32 @@ impl Runtime {
     /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
     /// not respond.
     async fn query_copies(&self, request: &Search) -> Option<Found> {
+        let backups = self.placement().backups(request.node, &request.ring_keys)?;
         self.0.counters.searches_hedged.add(1);
-        let deps = self.deps();
-        let view = deps.membership.view();
-        let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
-        for ring_key in &request.ring_keys {
-            let owners = view.cell_owners(*ring_key, deps.cell_replicas);
-            by_node
-                .entry(owners.into_iter().find(|node| *node != request.node)?)
-                .or_default()
-                .push(*ring_key);
-        }
-        // The demand is not posted, because the board of a copy wakes no booking.
-        let requests = by_node.into_iter().map(|(node, ring_keys)| {
-            self.query_one(Search { node, post: None, ring_keys, copies: true, ..request.clone() })
-        });
-        let responses = join_all(requests).await;
-        let NearbyResult { candidates, ending, waiting, partial, dropped, crowd, .. } =
-            merge(responses, request.max);
-        self.0.searches.hedge.lock().replicas_responded(!partial);
-        (!partial).then(|| {
+        let found = merge(self.query_backups(request, backups).await, request.max);
+        self.0.searches.hedge.lock().replicas_responded(!found.partial);
+        (!found.partial).then(|| {
             self.0.counters.hedges_won.add(1);
-            Found { candidates, ending, waiting, dropped, crowd }
+            found.into()
         })
     }
 
+    /// Repeats a search at nodes with copies. It posts no demand, which only owners count.
+    async fn query_backups(
+        &self,
+        request: &Search,
+        backups: BTreeMap<NodeId, Vec<u64>>,
+    ) -> Vec<Option<Result<Found, Refusal>>> {
+        let requests = backups.into_iter().map(|(node, ring_keys)| {
+            self.query_one(Search { node, post: None, ring_keys, copies: true, ..request.clone() })
+        });
+        join_all(requests).await
+    }
+
     async fn query_one(&self, request: Search) -> Option<Result<Found, Refusal>> {
-        let response = self.deps().router.request(request, self.background().within_ms(SEARCH_MS));
-        timeout(Duration::from_millis(SEARCH_MS.into()), response).await.ok()
+        let timeout_ms = self.search_timeout_ms();
+        let response = self.deps().router.request(request, self.background().within_ms(timeout_ms));
+        timeout(Duration::from_millis(timeout_ms.into()), response).await.ok()
     }
 
     pub(crate) fn merged(
@@ -360,6 +416,7 @@ pub(crate) fn merge(
     candidates.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
     candidates.truncate(max.into());
     dropped.sort_by_key(|dropped: &Dropped| (dropped.distance_m, dropped.driver));
+    dropped.dedup_by_key(|dropped| dropped.driver);
     dropped.truncate(DROPPED_MAX);
     NearbyResult { candidates, ending, expected: Vec::new(), waiting, partial, dropped, crowd }
 }

@@ -336,13 +336,12 @@ impl PaymentActor {
         if payment.payer != rider {
             return Err(Code::Unauthorized.into());
         }
-        if let Some(requested) = idempotency {
-            let now = self.runtime.deps().clock.wall();
-            if let Some(first) = self.runtime.responded_before(rider, requested, now).await? {
-                // The request has begun its attempt before, so it begins no other.
-                first?;
-                return self.look_up(state).await;
-            }
+        if let Some(requested) = idempotency
+            && let Some(first) = self.runtime.responded_before(rider, requested).await?
+        {
+            // The request has begun its attempt before, so it begins no other.
+            first?;
+            return self.look_up(state).await;
         }
         if payment.state.is_settled() {
             return Err(Code::PaymentSettled.into());

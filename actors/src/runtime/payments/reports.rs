@@ -26,12 +26,12 @@ impl Runtime {
         // No cursor has the id of another tenant's booking. After one, the page ends with its millisecond.
         while read < usize::from(READ_MAX) || !filter.scope.owns(before.booking.slot()) {
             let count = read.clamp(FIRST_READ, READ_AT_ONCE);
-            let end = Some(Key::Daybook(before.at, before.booking).to_bytes());
+            let end = Some(Key::Daybook(before.at, before.booking, 0).to_bytes());
             let rows =
                 partitions.ledger().page(partitions.group(slot), Key::of_daybook(), end, count);
             let rows = rows.await.map_err(refusal)?;
             for (key, value) in &rows {
-                let Ok(Key::Daybook(at, booking)) = Key::from_bytes(key) else {
+                let Ok(Key::Daybook(at, booking, _)) = Key::from_bytes(key) else {
                     return Err(malformed("not a row of the daybook"));
                 };
                 if at < filter.since {
@@ -84,11 +84,10 @@ impl Runtime {
     pub(crate) async fn statement(&self, request: GetStatement) -> Result<Statement, Refusal> {
         let GetStatement { driver: id, before, max } = request;
         let driver = Box::new(self.driver(id).await?);
-        // Both lists end at the same log entry, whatever is written between the two reads.
         let partitions = &self.deps().partitions;
-        let until =
-            partitions.ledger().applied_until(partitions.group(id.slot())).map_err(refusal)?;
-        let before = before.min(until.plus_ms(1));
+        let applied =
+            || partitions.ledger().applied_until(partitions.group(id.slot())).map_err(refusal);
+        let (_, began_at) = applied()?;
         let trips = DriverTrips { driver: id, before: Some((before, TripId::from_raw(0))), max };
         let mut trips = self.trips_of(trips).await?;
         let adjustments = DriverAdjustments { driver: id, before: Some(before), max };
@@ -98,8 +97,11 @@ impl Runtime {
         times.sort_unstable();
         let next =
             times.len().checked_sub(max.into()).and_then(|oldest| times.get(oldest)).copied();
-        trips.retain(|past| Some(past.at) >= next);
-        adjustments.retain(|past| Some(past.at) >= next);
+        // Both lists end at the same log entry, whatever is written between the two reads.
+        let meanwhile = began_at.plus_ms(1)..=applied()?.1;
+        let is_shown = |at| Some(at) >= next && !meanwhile.contains(&at);
+        trips.retain(|past| is_shown(past.at));
+        adjustments.retain(|past| is_shown(past.at));
         Ok(Statement { driver, trips, adjustments, next })
     }
 }

@@ -27,7 +27,7 @@ impl Runtime {
         let command = Command::MergePerson { copy };
         let is_registered = ours.is_some_and(|ours| !ours.parts.is_empty());
         let (Person::Party(Party::Driver(id)), true) = (person, is_registered) else {
-            return Ok(self.commit(None, command).await?.0);
+            return self.commit(None, command).await;
         };
         let merged = self.change_driver(id, None, command).await;
         if read(&Key::Driver(id).to_bytes()).is_none() {

@@ -1,11 +1,10 @@
 //! Hands a cell over when the ring or the split table assigns its key to another node. The drivers'
-//! last positions go to the new owners as pings, so that searches find them before their next ping.
+//! last positions go to the new replicas as pings, so that searches find them before their next ping.
 
 use super::{Cell, CellActor, Message};
 use crate::pricing::surge::COUNTED_MS;
 use crate::runtime::Runtime;
-use h3o::{CellIndex, Resolution};
-use membership::View;
+use futures_util::future::join_all;
 use proto::record::positions::cell::Ping;
 use proto::record::positions::pings::PingBatch;
 use proto::rpc::Pings;
@@ -24,8 +23,10 @@ const KEPT_MS: u64 = 2_000;
 /// Whether this node owns or keeps a cell, as of its last check.
 #[derive(Default)]
 pub(super) struct Whose {
-    /// True if this node was the owner at the last check, or has received pings as the owner since.
-    owned: bool,
+    /// True if this node was a replica at the last check, or has received pings since.
+    was_replica: bool,
+    /// When the ring of the last check came into force, and whether that was [`KEPT_MS`] ago.
+    ring: Option<(MonoMs, bool)>,
     /// Since when this node has owned the cell. `None` if another node owns it.
     owner_since: Option<MonoMs>,
     /// When this node stopped keeping the cell, also as a copy.
@@ -50,9 +51,16 @@ impl Whose {
         self.owner_since.is_none_or(|since| now.since(since) < COUNTED_MS)
     }
 
-    /// Notes that a sender has treated this node as the owner.
-    pub(super) const fn taken_for_owner(&mut self) {
-        self.owned = true;
+    /// Notes that a sender has treated this node as a replica.
+    pub(super) const fn taken_for_replica(&mut self) {
+        self.was_replica = true;
+    }
+
+    /// Returns true twice for each ring: at once, and when all nodes must have it. Until then, some
+    /// send their updates only to the former replicas.
+    fn is_repair_due(&mut self, ring_since: MonoMs, now: MonoMs) -> bool {
+        let ring = (ring_since, now.since(ring_since) >= KEPT_MS);
+        self.ring.replace(ring) != Some(ring)
     }
 
     /// Returns true if this node kept the cell, or a copy of it, at the last check.
@@ -63,7 +71,7 @@ impl Whose {
     /// Stores whether this node now owns the cell, and whether it keeps the cell or a copy. Returns
     /// what the actor must do.
     fn look(&mut self, owns: bool, keeps: bool, now: MonoMs) -> AfterCheck {
-        let ceased = std::mem::replace(&mut self.owned, owns) && !owns;
+        let ceased = std::mem::replace(&mut self.was_replica, keeps) && !keeps;
         let owner_since = self.owner_since.unwrap_or(now);
         self.owner_since = owns.then_some(owner_since);
         self.foreign_since = (!keeps).then(|| self.foreign_since.unwrap_or(now));
@@ -73,21 +81,32 @@ impl Whose {
 }
 
 impl CellActor {
-    /// Hands the positions over if this node no longer owns the cell, or if a sender with an older
-    /// ring treated it as the owner. Removes the cell some time after this node stopped keeping it.
+    /// Sends the positions to the cell's new replicas. If this node is none, sends them to all
+    /// replicas, and removes the cell after some time.
     pub(super) fn look_at_ring(&self, myself: &ActorRef<Message>) {
-        let deps = self.runtime.deps();
-        let view = deps.membership.view();
-        let now = deps.clock.mono();
-        let owners = view.cell_owners(self.cell.ring_key, deps.cell_replicas);
-        let valid = is_key(&view, self.cell.ring_key);
-        let owns = valid && owners.first() == Some(&deps.node);
-        let keeps = valid && owners.contains(&deps.node);
-        let AfterCheck { hands_on, leaves } = self.cell.state.lock().whose.look(owns, keeps, now);
-        if hands_on {
+        let (me, ring_key) = (self.runtime.deps().node, self.cell.ring_key);
+        let placement = self.runtime.placement();
+        let now = self.runtime.deps().clock.mono();
+        let replicas = placement.replicas(ring_key);
+        let (owns, keeps) = (replicas.first() == Some(&me), replicas.contains(&me));
+        let mut state = self.cell.state.lock();
+        let AfterCheck { hands_on, leaves } = state.whose.look(owns, keeps, now);
+        let mut cold = Vec::new();
+        if keeps && state.whose.is_repair_due(placement.since, now) {
+            cold.extend(
+                replicas.iter().filter(|it| **it != me && placement.is_cold(**it, ring_key)),
+            );
+            if !owns && placement.is_cold(me, ring_key) {
+                // A former owner forwards availabilities to the new one, but nobody does to a copy.
+                state.supply.query_about(now, |_| true);
+            }
+        }
+        drop(state);
+        if hands_on || !cold.is_empty() {
             let runtime = self.runtime.clone();
             let cell = Arc::clone(&self.cell);
-            tokio::spawn(async move { hand_on(&runtime, &cell).await });
+            let is_receiver = move |node: &NodeId| hands_on || cold.contains(node);
+            tokio::spawn(async move { hand_on(&runtime, &cell, is_receiver).await });
         }
         if leaves {
             self.runtime.0.cells.registry.retire_if(&self.cell, myself, |_| true);
@@ -95,33 +114,27 @@ impl CellActor {
     }
 }
 
-/// Returns true if the split table has this ring key.
-fn is_key(view: &View, ring_key: u64) -> bool {
-    CellIndex::try_from(ring_key)
-        .ok()
-        .and_then(|key| key.center_child(Resolution::Eight))
-        .is_some_and(|child| view.ring_key(child) == ring_key)
-}
-
-/// Sends the fresh positions of a cell to their current owners. The drivers' next pings replace
-/// what is lost.
-async fn hand_on(runtime: &Runtime, cell: &Cell) {
+/// Sends the fresh positions of a cell to some of their current replicas. The drivers' next pings
+/// replace what is lost.
+async fn hand_on(runtime: &Runtime, cell: &Cell, is_receiver: impl Fn(&NodeId) -> bool) {
     let deps = runtime.deps();
     let fresh =
         cell.state.lock().supply.positions(deps.clock.mono(), deps.policy.load().fresh_ms.into());
-    let mut by_owner: BTreeMap<NodeId, Vec<Ping>> = BTreeMap::new();
+    let mut by_node: BTreeMap<NodeId, Vec<Ping>> = BTreeMap::new();
     let view = deps.membership.view();
     for ping in fresh {
-        if let Some(owner) = view.cell_owner(runtime.ring_key(&view, ping.point)) {
-            by_owner.entry(owner).or_default().push(ping);
+        let replicas = view.cell_owners(runtime.ring_key(&view, ping.point), deps.cell_replicas);
+        for node in replicas.into_iter().filter(&is_receiver) {
+            by_node.entry(node).or_default().push(ping);
         }
     }
-    for (node, pings) in by_owner {
+    let sends = by_node.into_iter().map(|(node, pings)| async move {
         for batch in pings.chunks(BATCH_MAX) {
             let request = Pings { node, pings: PingBatch::from_pings(batch) };
             let _lost = deps.router.request(request, runtime.background()).await;
         }
-    }
+    });
+    join_all(sends).await;
 }
 
 #[cfg(test)]
@@ -154,17 +167,26 @@ mod tests {
         assert!(whose.is_new(MonoMs(1_199_999)) && !whose.is_new(MonoMs(1_200_000)));
     }
 
-    /// A node with an older ring sent a driver's only position to a node with a copy. No search
-    /// found that driver.
+    /// A node with an older ring may send a driver's only position to a former replica.
     #[test]
-    fn what_was_told_to_who_is_not_the_owner_is_handed_on_at_the_next_look() {
-        for keeps in [false, true] {
+    fn a_ping_is_handed_on_only_by_a_node_that_is_no_replica() {
+        for (keeps, expected) in [(false, HANDS_ON), (true, STAYS)] {
             let mut whose = Whose::default();
-            for second in 0..2 {
-                assert_eq!(whose.look(false, keeps, MonoMs(second)), STAYS, "a copy stays");
-                whose.taken_for_owner();
-                assert_eq!(whose.look(false, keeps, MonoMs(second)), HANDS_ON);
+            for ms in 0..2 {
+                assert_eq!(whose.look(false, keeps, MonoMs(ms)), STAYS);
+                whose.taken_for_replica();
+                assert_eq!(whose.look(false, keeps, MonoMs(ms)), expected);
             }
+        }
+    }
+
+    #[test]
+    fn new_replicas_are_filled_at_once_and_again_when_all_nodes_have_the_ring() {
+        let mut whose = Whose::default();
+        for since in [MonoMs(0), MonoMs(60_000)] {
+            let due =
+                [0, 500, KEPT_MS, 9_000].map(|ms| whose.is_repair_due(since, since.plus_ms(ms)));
+            assert_eq!(due, [true, false, true, false]);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Finds where drivers were last seen. A driver's partition stores the cell, and the cell's owner
-//! stores the position.
+//! Finds where drivers were last seen. A driver's partition stores the cell, and the cell's replicas
+//! store the position.
 
 use crate::runtime::BATCH_MAX;
 use crate::runtime::deps::{Context, Router};
@@ -18,7 +18,7 @@ pub struct Directory<'a> {
     pub membership: &'a Membership,
     /// Sends the requests to both.
     pub router: &'a dyn Router,
-    /// The context of the requests. Each of the two may take as long as its deadline.
+    /// The context of the requests. Each step may take as long as its deadline.
     pub context: Context,
 }
 
@@ -44,16 +44,27 @@ impl Directory<'_> {
         let seen: Vec<Vec<(DriverId, u64)>> = join_all(requests).await;
 
         let view = self.membership.view();
-        let mut by_owner: BTreeMap<NodeId, Vec<(DriverId, u64)>> = BTreeMap::new();
-        for (driver, ring_key) in seen.into_iter().flatten() {
-            if let Some(owner) = view.cell_owner(ring_key) {
-                by_owner.entry(owner).or_default().push((driver, ring_key));
+        let mut sought: Vec<(DriverId, u64)> = seen.into_iter().flatten().collect();
+        let mut positions = BTreeMap::new();
+        // The owners first, and then the next nodes of the ring for those that did not respond.
+        for rank in 0..2 {
+            let mut by_node: BTreeMap<NodeId, Vec<(DriverId, u64)>> = BTreeMap::new();
+            for (driver, ring_key) in sought.drain(..) {
+                if let Some(node) = view.cell_owners(ring_key, rank + 1).get(rank) {
+                    by_node.entry(*node).or_default().push((driver, ring_key));
+                }
+            }
+            let requests = batches(by_node).map(|(node, sought)| async move {
+                self.request(GetPositions { node, sought: sought.clone() }).await.ok_or(sought)
+            });
+            for response in join_all(requests).await {
+                match response {
+                    Ok(found) => positions.extend(found.into_iter().map(|fix| (fix.driver, fix))),
+                    Err(unanswered) => sought.extend(unanswered),
+                }
             }
         }
-        let requests =
-            batches(by_owner).map(|(node, sought)| self.request(GetPositions { node, sought }));
-        let positions = join_all(requests).await.into_iter().flatten().flatten();
-        positions.map(|fix| (fix.driver, fix)).collect()
+        positions
     }
 
     async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {

@@ -28,9 +28,7 @@ pub struct PingsByCell {
 /// The pings of one ring key.
 pub struct CellPings {
     ring_key: u64,
-    owner: Option<NodeId>,
-    /// The nodes with copies, if this node is the owner.
-    mirrors: Vec<NodeId>,
+    replicas: Vec<NodeId>,
     /// The cell, once it was needed.
     cell: Option<Arc<Cell>>,
     items: Vec<u32>,
@@ -72,28 +70,21 @@ impl PingsByCell {
     }
 }
 
-impl Runtime {
-    /// Applies one ping to this node's cell of a ring key.
-    pub fn ping(&self, ring_key: u64, ping: &Ping) -> PingFate {
-        let mut fates = [PingFate::Refused];
-        let items = vec![0];
-        let mirrors = self.mirrors_of(ring_key);
-        let mut group = CellPings { ring_key, owner: None, mirrors, cell: None, items };
-        group.apply(self, std::slice::from_ref(ping), &mut fates);
-        fates[0]
-    }
-}
-
 impl CellPings {
     fn new(runtime: &Runtime, view: &View, ring_key: u64) -> Self {
-        let owner = view.cell_owner(ring_key);
-        let mirrors = runtime.mirrors_of(ring_key);
-        Self { ring_key, owner, mirrors, cell: None, items: Vec::new() }
+        let replicas = runtime.replicas_of(view, ring_key);
+        Self { ring_key, replicas, cell: None, items: Vec::new() }
     }
 
-    /// Returns the owner of the key in this node's ring.
-    pub const fn owner(&self) -> Option<NodeId> {
-        self.owner
+    /// Returns the group of a batch that has only this ping.
+    pub fn of_one(runtime: &Runtime, ping: &Ping) -> Self {
+        let view = runtime.deps().membership.view();
+        Self { items: vec![0], ..Self::new(runtime, &view, runtime.ring_key(&view, ping.point)) }
+    }
+
+    /// Returns the replicas of the key in this node's ring, the owner first. There is at least one.
+    pub fn replicas(&self) -> &[NodeId] {
+        &self.replicas
     }
 
     /// Returns the indices of these pings in the batch.
@@ -101,23 +92,9 @@ impl CellPings {
         &self.items
     }
 
-    /// Applies the pings to this node's cell, even if another node owns it: the sender's ring may
+    /// Applies the pings to this node's cell, even if it is no replica: the sender's ring may
     /// be newer. If it is older, the cell hands the pings over at its next check of the ring.
     pub fn apply(&mut self, runtime: &Runtime, pings: &[Ping], fates: &mut [PingFate]) {
-        self.tell(runtime, pings, fates, true);
-    }
-
-    /// Applies pings that the cell's owner has applied.
-    pub(super) fn apply_copies(
-        &mut self,
-        runtime: &Runtime,
-        pings: &[Ping],
-        fates: &mut [PingFate],
-    ) {
-        self.tell(runtime, pings, fates, false);
-    }
-
-    fn tell(&mut self, runtime: &Runtime, pings: &[Ping], fates: &mut [PingFate], as_owner: bool) {
         // The cell may be removed between the lookup and the lock. The second round creates a new
         // one.
         for _ in 0..2 {
@@ -125,16 +102,12 @@ impl CellPings {
                 self.cell = runtime.cell(self.ring_key);
             }
             let Some(cell) = &self.cell else { return };
-            match cell.apply(runtime, pings, &self.items, fates, as_owner) {
-                Ok((PingCounts { applied, stale, .. }, signs)) => {
-                    let counters = &runtime.0.counters;
-                    counters.pings_applied.add(applied.into());
-                    counters.pings_stale.add(stale.into());
-                    if !self.mirrors.is_empty() {
-                        let applied = |item: &&u32| fates[**item as usize] == PingFate::Applied;
-                        let copied = self.items.iter().filter(applied).chain(&signs);
-                        let copied = copied.map(|item| pings[*item as usize]);
-                        runtime.0.cells.replicas.add(&self.mirrors, copied);
+            match cell.apply(runtime, pings, &self.items, fates) {
+                Ok(PingCounts { applied, stale, .. }) => {
+                    // Only the owner counts a ping, so that the sum over all nodes has it once.
+                    if self.replicas.first() == Some(&runtime.deps().node) {
+                        runtime.0.counters.pings_applied.add(applied.into());
+                        runtime.0.counters.pings_stale.add(stale.into());
                     }
                     return;
                 }

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tracing::error;
 
-/// Maximum number of cells on one node, enough for a country. Invented places can't create more.
+/// Maximum number of cells on one node, times `cell_replicas`: enough for a country.
+/// Invented places can't create more.
 const CELLS_MAX: usize = 8_192;
 
 /// The cells by ring key, each with its actor.
@@ -123,7 +124,7 @@ impl CellRegistry {
 
 impl Runtime {
     /// Returns the cell of a ring key, and creates it if there is none. Returns `None` if the node
-    /// already has [`CELLS_MAX`] cells.
+    /// has no room ([`CELLS_MAX`]).
     pub(crate) fn cell(&self, ring_key: u64) -> Option<Arc<Cell>> {
         if let Some(cell) = self.0.cells.registry.find(ring_key) {
             return Some(cell);
@@ -132,13 +133,11 @@ impl Runtime {
         if let Some(Living { cell, .. }) = living.get(&ring_key) {
             return Some(Arc::clone(cell));
         }
-        if living.len() >= CELLS_MAX {
+        if living.len() >= CELLS_MAX * self.deps().cell_replicas {
             return None;
         }
-        let now = self.deps().clock.mono();
-        let owner_since = self.0.cells.ring_since(&self.deps().membership.view(), now);
         let tenancy = self.deps().policy.load().cities().tenancy();
-        let cell = Cell::new(ring_key, tenancy, now, owner_since);
+        let cell = Cell::new(ring_key, tenancy, self.placement().since);
         let actor = CellActor { runtime: self.clone(), cell: Arc::clone(&cell) };
         match ActorRuntime::spawn_instant(None, actor, ()) {
             Ok((actor, _join)) => {
@@ -162,9 +161,15 @@ impl Runtime {
         let passed_ms = last.map_or(0, |last| now.since(last));
         let view = self.deps().membership.view();
         let owned = |key| view.cell_owner(key) == Some(self.deps().node);
-        let cells = self.0.cells.registry.those(owned);
-        let loads = cells.iter().flat_map(|cell| cell.state.lock().supply.take_load());
+        let mut loads = Vec::new();
+        for cell in self.0.cells.registry.those(|_| true) {
+            // A copy is reset too. Otherwise it would report the load of hours when it becomes the owner.
+            let load = cell.state.lock().supply.take_load();
+            if owned(cell.ring_key) {
+                loads.extend(load);
+            }
+        }
         let rate = |load: u64| load.saturating_mul(1_000).checked_div(passed_ms);
-        loads.filter_map(|(cell, load)| Some((u64::from(cell), rate(load)?))).collect()
+        loads.into_iter().filter_map(|(cell, load)| Some((u64::from(cell), rate(load)?))).collect()
     }
 }

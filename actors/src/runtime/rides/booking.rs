@@ -16,7 +16,8 @@ use crate::matching::advice::CallLimiter;
 use crate::matching::dispatch::{
     AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, Ranked, Start,
 };
-use crate::rides::booking::{self, attempts, schedule};
+use crate::rides::booking::{self, schedule};
+use crate::runtime::positions::replicas::ReadPreference;
 use crate::runtime::registry::Registry;
 use crate::runtime::stages::Part;
 use crate::runtime::{REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
@@ -250,7 +251,10 @@ impl BookingActor {
     async fn begin(&self, myself: &ActorRef<Message>, state: &mut State, booking: Booking) {
         let deps = self.runtime.deps();
         let now = deps.clock.mono();
-        let age_ms = attempts::age_ms(&booking, deps.clock.wall());
+        // A ride for later does not expire by a time that is in doubt. Any other rider may have left long ago.
+        let wall =
+            if booking.schedule.is_some() { deps.clock.trusted() } else { deps.clock.wall() };
+        let age_ms = wall.since(booking.opened_at);
         let usual = deps.policy.load().of(&booking);
         let start = Start {
             age_ms,
@@ -395,7 +399,13 @@ impl BookingActor {
         let policy = runtime.deps().policy.load().of(&running.booking);
         tokio::spawn(async move {
             let alone = runtime.candidates(&policy, search);
-            let sharing = runtime.cars_to_share(&policy, need, (pickup, dropoff), wait_max_ms);
+            let sharing = runtime.cars_to_share(
+                &policy,
+                need,
+                (pickup, dropoff),
+                wait_max_ms,
+                ReadPreference::Owner,
+            );
             let (mut found, shared) = join(alone, sharing).await;
             // A car with other jobs cannot wait for the time of a pickup, and has no place in a queue.
             let may_join = |car: &Prospect| car.eta_ms >= early_ms && !found.queued;

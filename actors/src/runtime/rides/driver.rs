@@ -25,9 +25,7 @@ use proto::record::command::{Command, Idempotency};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::trip::Ended;
 use proto::record::{Driver, Duty, Job, JobState, Offer, Trip};
-use proto::rpc::{
-    ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking, UpdateAvailability,
-};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking};
 use proto::{BookingId, DriverId, MonoMs, OfferId, TripId, WallMs};
 use push_queue::PushQueue;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
@@ -453,7 +451,7 @@ impl DriverActor {
         if newer && let Some(ring_key) = self.runtime.0.drivers.presence.ring_key(self.id) {
             let availability = self.runtime.stands(&driver);
             // If the update is lost, the cell requests the availability again.
-            self.runtime.send_once(UpdateAvailability { ring_key, availability });
+            self.runtime.publish_availability(ring_key, availability);
         }
         if driver.duty == Duty::Online {
             let now = self.runtime.deps().clock.mono();

@@ -144,7 +144,7 @@ impl Actor for TripActor {
         match message {
             Message::Step { mut command, idempotency, reply } => {
                 if let Command::StepTrip { car, .. } = &mut *command {
-                    car.away_at = state.watch.unseen_at(self.runtime.deps().clock.wall());
+                    car.away_at = state.watch.unseen_at(&*self.runtime.deps().clock);
                 }
                 state.stepped_since_idle = true;
                 let stepped = self.runtime.propose::<Trip>(idempotency, *command).await;

@@ -4,7 +4,6 @@
 use super::names::{self, booking, driver, offer, offer_id, rider, shorten, trip};
 use super::stored::Stored;
 use actors::machine::Machine;
-use actors::rides::booking::attempts::age_ms;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
     CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, RiderChanges, TripStep,
@@ -68,13 +67,10 @@ pub(super) fn apply(
     if words[0] == "conduct" {
         return Err(vec![conduct(machine, words[1])]);
     }
-    if let "attempts" | "age" = words[0] {
+    if words[0] == "attempts" {
         let bytes = machine.read(&Key::Booking(booking(words[1])).to_bytes()).unwrap();
         let booking: Booking = codec::decode(&bytes).unwrap();
-        return Err(match words[0] {
-            "age" => vec![format!("{}ms old", age_ms(&booking, at))],
-            _ => booking.attempts.iter().map(brief_attempt).collect(),
-        });
+        return Err(booking.attempts.iter().map(brief_attempt).collect());
     }
     if words[0] == "open-work" {
         let keys = machine.open_work();

@@ -157,8 +157,13 @@ impl<S: Store> Restore<S> {
             self.put(key, value)?;
         }
         let first = recovery_entry(group, &Change::Recover(node, self.disk, self.recovery), at);
-        let stamped =
-            |command: Vec<u8>| Stamped { at, level, command: command.into(), upkeep: None };
+        let stamped = |command: Vec<u8>| Stamped {
+            at,
+            is_in_doubt: false,
+            level,
+            command: command.into(),
+            upkeep: None,
+        };
         let entries = std::iter::once(first).chain(commands.into_iter().map(stamped));
         self.log.append(log.take_alone(group, node, entries.collect()));
         self.lacking_groups.remove(&group);

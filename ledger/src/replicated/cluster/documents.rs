@@ -26,8 +26,10 @@ pub type DocumentVersions = BTreeMap<String, u64>;
 pub struct Document {
     /// Counts the changes of this document, from 1.
     pub version: u64,
-    /// When it was set. A version that was set in this cluster is later than the one before it.
+    /// When it was set.
     pub at: WallMs,
+    /// A hybrid clock that orders the versions of all regions: `at`, but above the stamp of the version before.
+    pub stamp: WallMs,
     /// Who set it.
     pub by: String,
     /// Why they set it. May be empty.
@@ -51,8 +53,8 @@ pub struct NewDocument {
     pub why: String,
     /// The content.
     pub body: Vec<u8>,
-    /// When it was set, if that was in another cluster. `None` for now.
-    pub at: Option<WallMs>,
+    /// Its time and its stamp, if it was set in another cluster.
+    pub at: Option<(WallMs, WallMs)>,
 }
 
 /// A version that is stored.
@@ -62,6 +64,8 @@ pub struct StoredVersion {
     pub version: u64,
     /// When it was set.
     pub at: WallMs,
+    /// See [`Document::stamp`].
+    pub stamp: WallMs,
 }
 
 impl Document {
@@ -130,27 +134,27 @@ impl Documents {
             && (&old.by, &old.why, &old.body) == (&new.by, &new.why, &new.body)
             && new.expected.is_none_or(|expected| expected == version - 1)
         {
-            return Ok(StoredVersion { version, at: old.at });
+            return Ok(StoredVersion { version, at: old.at, stamp: old.stamp });
         }
         if new.expected.is_some_and(|expected| expected != version) {
             return Err(ChangeRejected::Stale { version });
         }
         new.check_size()?;
-        let earliest = self.0.get(&new.name).map_or(at, |old| old.at.plus_ms(1));
-        let at = new.at.unwrap_or(at.max(earliest));
+        let earliest = self.0.get(&new.name).map_or(at, |old| old.stamp.plus_ms(1));
+        let (at, stamp) = new.at.unwrap_or((at, at.max(earliest)));
         let NewDocument { name, most, by, why, body, .. } = new;
         let of_kind = || self.0.keys().filter(|known| kind(known) == kind(&name)).count();
         if version == 0 && of_kind() >= usize::from(most) {
             return Err(ChangeRejected::TooManyDocuments { most });
         }
-        let document = Document { version: version + 1, at, by, why, body };
+        let document = Document { version: version + 1, at, stamp, by, why, body };
         let others = self.0.iter().filter(|(known, _)| **known != name);
         let bytes: usize = others.map(|(name, document)| name.len() + document.bytes()).sum();
         if bytes + name.len() + document.bytes() > ALL_BYTES_MAX {
             return Err(ChangeRejected::DocumentsTooLarge);
         }
         self.0.insert(name, document);
-        Ok(StoredVersion { version: version + 1, at })
+        Ok(StoredVersion { version: version + 1, at, stamp })
     }
 
     /// Returns the keys of all values, in order.

@@ -176,9 +176,9 @@ impl StoredLog {
         self.commands().map(|stamped| stamped.level).max()
     }
 
-    /// Returns the latest time stamped into an entry.
+    /// Returns the time of the last entry that was not in doubt.
     pub(crate) fn time(&self) -> Option<WallMs> {
-        self.commands().map(|stamped| stamped.at).max()
+        self.commands().filter(|stamped| !stamped.is_in_doubt).last().map(|stamped| stamped.at)
     }
 
     /// Applies all entries after a snapshot to its state. A stopped node cannot tell which of them

@@ -260,9 +260,12 @@ pub(in crate::replicated::raft) fn config(group: GroupId, timers: Timers) -> Con
         enable_elect: false,
         // Starts nothing here. The library uses it as the time limit of an append or a heartbeat,
         // and waits for three quarters of it. On a slow link a reply may take longer than the time
-        // between two heartbeats. The value must stay below the shortest election timeout by a good
-        // fifth.
-        heartbeat_interval: timers.election_ms.0 * 4 / 5,
+        // between two heartbeats.
+        heartbeat_interval: u64::from(timers.response_timeout_ms()) * 4 / 3,
+        // A leader without a quorum may still reach its followers, and each of its messages keeps them from electing
+        // another. So it is silent for this time, then tries for as long, and so on. It must not give up: if its log
+        // is the longest, no other replica can lead.
+        quorum_loss_probe_interval: Some(timers.quorum_timeout_ms()),
         election_timeout_min: timers.election_ms.0,
         election_timeout_max: timers.election_ms.1,
         max_payload_entries: APPEND_ENTRIES,

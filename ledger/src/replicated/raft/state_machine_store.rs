@@ -222,7 +222,7 @@ impl StateMachineStore {
     pub(crate) fn snapshot_age_ms(&self) -> u64 {
         let held = self.held();
         let now = held.state.lazy().progress;
-        now.at.since(held.snapshot.as_ref().map_or(now.swept.born, |(_, it)| it.progress.at))
+        now.at.0.abs_diff(held.snapshot.as_ref().map_or(now.swept.born, |(_, it)| it.progress.at).0)
     }
 
     /// Returns the number of segments in the archive.

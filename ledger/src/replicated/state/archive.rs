@@ -100,7 +100,8 @@ impl Archive {
     /// Seals the records of a class, if one of them has waited since `since` or longer. Only segments
     /// expire, and a quiet group would never fill one.
     pub(crate) fn seal_if_old(&mut self, class: Class, since: WallMs, upto: Place, at: WallMs) {
-        if self.recent.get(&class).is_some_and(|recent| recent.since <= since) {
+        if self.recent.get(&class).is_some_and(|recent| recent.since <= since || recent.since > at)
+        {
             self.seal_records(class, upto, at);
         }
     }
@@ -140,15 +141,20 @@ impl Archive {
 
     /// Deletes the oldest segment of a track as long as `is_over` returns true for it and for the
     /// bytes of the track. Returns the position at which the last deleted one ends, if any.
+    ///
+    /// A clock that was ahead leaves segments with a date after `now`. They are at least as old as the next
+    /// segment without such a date, so they get its date.
     pub(crate) fn expire(
         &mut self,
         track: Track,
+        now: WallMs,
         is_over: impl Fn(&Segment, u64) -> bool,
     ) -> Option<Place> {
         let mut lost = None;
         while let Some((id, segment)) = self.oldest(track)
+            && let Some(at) = self.first_date_until(track, now)
             && let Some(bytes) = self.bytes.get_mut(&track)
-            && is_over(&segment, *bytes)
+            && is_over(&Segment { at, ..segment }, *bytes)
         {
             self.segments.remove_mut(&id);
             self.unsaved.remove_mut(&id);
@@ -156,6 +162,10 @@ impl Archive {
             lost = Some(segment.upto);
         }
         lost
+    }
+
+    fn first_date_until(&self, track: Track, now: WallMs) -> Option<WallMs> {
+        self.track(track).map(|(_, segment)| segment.at).find(|at| *at <= now)
     }
 
     /// Returns true if a segment with this id has been sealed, whether or not it has expired since.
@@ -327,14 +337,16 @@ mod tests {
             found.map(|(id, segment)| (id.number, segment.upto.0))
         };
         for deleted in [0, 7, 49] {
-            archive.expire(Track::Events, |segment, _| segment.at <= WallMs(deleted));
+            archive.expire(Track::Events, WallMs(u64::MAX), |segment, _| {
+                segment.at <= WallMs(deleted)
+            });
             for index in 0..50_u64 {
                 let number = index.max(deleted) + 1;
                 assert_eq!(next(&archive, index), Some((number, number)));
             }
             assert_eq!(next(&archive, 50), None);
         }
-        archive.expire(Track::Events, |_, _| true);
+        archive.expire(Track::Events, WallMs(u64::MAX), |_, _| true);
         assert_eq!(next(&archive, 0), None);
     }
 }

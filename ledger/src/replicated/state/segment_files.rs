@@ -478,7 +478,9 @@ pub(crate) mod tests {
         let (segments, mut archive) = filled().await;
         let all = archive.segments().clone();
         for (before, left, found) in [(3, 1, [Some(3), None]), (4, 0, [None, None])] {
-            archive.expire(Track::Records(Class::Day), |segment, _| segment.at < WallMs(before));
+            archive.expire(Track::Records(Class::Day), WallMs(u64::MAX), |segment, _| {
+                segment.at < WallMs(before)
+            });
             segments.drop_expired(GROUP, &archive, &[archive.segments().clone()]).await.unwrap();
             let get = |key: &[u8; 1]| {
                 segments.files.get(GROUP, Class::Day, key).unwrap().map(|id| id.number)

@@ -3,6 +3,7 @@
 
 use crate::replicated::state::archive::{Archive, Manifest};
 use crate::replicated::state::sweep::Swept;
+use crate::replicated::state::timeline::Timeline;
 use crate::replicated::state::values::{Events, Piece, Place, Position, Values, digest};
 use proto::WallMs;
 use proto::codec::CodecError;
@@ -32,6 +33,7 @@ pub(crate) struct Progress {
     /// it, because lost commands may have used the log indexes that follow.
     pub(crate) offset: u64,
     pub(crate) swept: Swept,
+    pub(crate) timeline: Timeline,
 }
 
 /// A snapshot of a replica's state.

@@ -27,7 +27,7 @@ pub(crate) struct Swept {
     pub(crate) born: WallMs,
     /// The leader's clock at the last sweep, or at the first command.
     pub(crate) at: WallMs,
-    /// The time by which the state machine last removed what is old. It follows the clock slowly.
+    /// The time by which the state machine last removed what is old. It follows the clock slowly, and never back.
     pub(crate) trusted: WallMs,
     /// Trails and rides from before these times are deleted.
     pub(crate) limits: [WallMs; 2],
@@ -52,12 +52,12 @@ impl Swept {
 
     /// Advances the time for the sweep of the state machine, and returns it. `now` is the leader's clock.
     pub(super) fn trust(&mut self, now: WallMs, keep: Keep, retention: Retention) -> WallMs {
-        self.trusted = self.step(self.trusted, keep, retention).min(now);
-        self.trusted
+        self.trusted = self.step(self.trusted, keep, retention).min(now).max(self.trusted);
+        self.trusted.min(now)
     }
 
     /// Seals the records that have waited for long, and deletes the segments that are too old. `now` is
-    /// the leader's clock. `at`, the time of the group, may be later, if a clock was wrong once.
+    /// the leader's clock. `at` is the date of new segments, which is later if that clock is behind.
     pub(super) fn sweep(
         &mut self,
         archive: &mut Archive,
@@ -72,7 +72,7 @@ impl Swept {
             archive.seal_if_old(class, WallMs(at.0.saturating_sub(retention.ms)), upto, at);
             let limit = self.step(self.limits[n], keep, retention);
             self.limits[n] = limit.min(WallMs(now.0.saturating_sub(ms)));
-            archive.expire(Track::Records(class), |segment, _| segment.at < self.limits[n]);
+            archive.expire(Track::Records(class), at, |segment, _| segment.at < self.limits[n]);
         }
     }
 }

@@ -1,92 +1,97 @@
-//! Polls the other members for their time, and compares this node's clock with it.
+//! Polls the other members for their time, and gives it to this node's agreed clock.
 
 use crate::peers::Lane;
 use crate::replicated::Replicated;
-use crate::replicated::clocks::{WRONG_MS, offset};
 use crate::replicated::cluster::NodeStatus;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::settings::RETRY_AFTER;
-use proto::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use proto::time::TOLERANCE_MS;
+use proto::units::{Agreement, Reading};
+use proto::{MonoMs, NodeId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Pause between two comparisons, once a majority has agreed.
-const COMPARE_EVERY: Duration = Duration::from_secs(2);
-/// Time limit of a reply. A later one says little about the moment at which it was sent.
-const REPLY_WITHIN: Duration = Duration::from_millis(500);
+/// Pause between two comparisons, once this node has agreed on a time.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// A later reply says little about the moment at which it was sent.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a node that has just started waits for a comparison before it leads: a few rounds.
-const FIRST_WITHIN: Duration = Duration::from_secs(1);
+const FIRST_COMPARISON_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replicated {
     /// Compares the clocks until the ledger stops.
     pub(in crate::replicated) async fn compare_clocks(self) {
-        let mut differed = false;
+        let Some(clock) = self.0.clock.agreement() else {
+            self.0.has_compared.send_replace(true);
+            return std::future::pending().await;
+        };
+        let mut logged = (false, false);
         loop {
-            self.compare_once().await;
-            let ahead_ms = self.clock_ahead_ms();
-            let differs = ahead_ms.unsigned_abs() > WRONG_MS;
-            if differs && !differed {
-                let ahead_s = ahead_ms / 1_000;
-                tracing::warn!(ahead_s, "the clocks of this node and the others differ, check NTP");
+            self.compare_once(clock).await;
+            let (ahead_ms, is_in_doubt) = (self.clock_ahead_ms(), self.is_time_in_doubt());
+            let state = (is_in_doubt, ahead_ms.unsigned_abs() > TOLERANCE_MS);
+            let ahead_s = ahead_ms / 1_000;
+            match state {
+                _ if state == logged => {}
+                (true, _) => tracing::warn!(ahead_s, "the time is in doubt, check NTP"),
+                (false, true) => tracing::warn!(ahead_s, "the machine's clock differs, check NTP"),
+                (false, false) => tracing::info!("the machine's clock is trusted"),
             }
-            differed = differs;
-            let has_compared = *self.0.has_compared.borrow();
-            sleep(if has_compared { COMPARE_EVERY } else { RETRY_AFTER }).await;
+            logged = state;
+            sleep(if clock.reading().agreed.is_some() { POLL_INTERVAL } else { RETRY_AFTER }).await;
         }
     }
 
-    async fn compare_once(&self) {
+    async fn compare_once(&self, clock: &dyn Agreement) {
         let me = self.0.me();
         let known = self.0.known();
         let nodes = known.cluster.nodes.iter();
         let counts = nodes.filter(|(_, node)| node.status != NodeStatus::Dead);
-        let members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
+        let mut members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
         let living = (self.0.living)();
+        if !known.agreed {
+            // The list is from the time when this node joined, and lacks those that came later.
+            members.extend(&living);
+        }
         let others = members.intersection(&living).copied().filter(|node| *node != me);
-        let requested: Vec<_> = others.map(|node| self.offset_of(node)).collect();
+        let requested: Vec<_> = others.map(|node| self.reading_of(node)).collect();
         let replies = futures_util::future::join_all(requested).await;
-        let replies: BTreeMap<NodeId, i64> = replies.into_iter().flatten().collect();
-        let own = offset(self.0.clock.wall(), self.0.clock.mono());
-        let is_agreed = self.0.clocks().compare(own, replies, &members);
-        if is_agreed {
+        clock.compare(&replies.into_iter().flatten().collect::<Vec<_>>(), members.len());
+        if members.len() == 1 || clock.reading().agreed.is_some() {
             self.0.has_compared.send_replace(true);
         }
     }
 
     /// Requests a member's time. Assumes that it replied in the middle of the round trip.
-    async fn offset_of(&self, node: NodeId) -> Option<(NodeId, i64)> {
+    async fn reading_of(&self, node: NodeId) -> Option<(MonoMs, Reading)> {
         let sent_at = self.0.clock.mono();
-        let reply = self.0.sender.call(node, Lane::Consensus, REPLY_WITHIN, Body::GetTime).await;
-        let Ok(Reply::Time(wall)) = reply else { return None };
+        let reply = self.0.sender.call(node, Lane::Consensus, REPLY_TIMEOUT, Body::GetTime).await;
+        let Ok(Reply::Time(reading)) = reply else { return None };
         let took_ms = self.0.clock.mono().since(sent_at);
         // A process that was paused reads replies that are too late.
-        let is_late = Duration::from_millis(took_ms) > REPLY_WITHIN;
-        (!is_late).then(|| (node, offset(wall, sent_at.plus_ms(took_ms / 2))))
+        let is_late = Duration::from_millis(took_ms) > REPLY_TIMEOUT;
+        (!is_late).then_some((sent_at.plus_ms(took_ms / 2), reading?))
     }
 
     /// Waits for the first comparison after the start, because the clock may be years ahead. Gives
-    /// up after [`FIRST_WITHIN`], once: without a majority of the members, a group may still have
-    /// one of its voters.
+    /// up after [`FIRST_COMPARISON_TIMEOUT`], once. Commands then have a time that may be in doubt.
     pub(in crate::replicated) async fn first_comparison(&self) {
         let mut has_compared = self.0.has_compared.subscribe();
         let first = has_compared.wait_for(|has_compared| *has_compared);
-        let is_late = timeout(FIRST_WITHIN, first).await.is_err();
+        let is_late = timeout(FIRST_COMPARISON_TIMEOUT, first).await.is_err();
         if is_late {
             self.0.has_compared.send_replace(true);
         }
     }
 
-    /// Returns how far this node's clock is ahead of what a majority of the nodes last agreed on,
-    /// in milliseconds. `None` if it is right, or if no majority has agreed since the start.
-    pub fn clock_error_ms(&self) -> Option<i64> {
-        let own = offset(self.0.clock.wall(), self.0.clock.mono());
-        self.0.clocks().error_ms(own)
+    /// Returns true if an operator should know that the time is in doubt. Before the first comparison that is normal.
+    pub fn is_time_in_doubt(&self) -> bool {
+        *self.0.has_compared.borrow() && self.0.clock.doubt().is_some()
     }
 
-    /// Returns how far this node's clock was ahead of the others when it last polled them, in
-    /// milliseconds. Of two nodes that differ, both see a difference.
+    /// Returns [`Agreement::machine_ahead_ms`].
     pub fn clock_ahead_ms(&self) -> i64 {
-        self.0.clocks().ahead_ms()
+        self.0.clock.agreement().map_or(0, Agreement::machine_ahead_ms)
     }
 }

@@ -31,9 +31,10 @@ const VALUES_PER_ENTRY: u64 = 4;
 /// A replica that lacks more entries than this can neither become a voter nor be handed the
 /// leadership.
 const LAG_MAX: u64 = 128;
-/// A preferred leader must be fit for this many passes before it gets its group back. They take
-/// longer than the time from one comparison of clocks to the next.
+/// A preferred leader must be fit for this many passes before it gets its group back: 3 s.
 const STABLE_LOOKS: u32 = 10;
+/// A better connected voter gets a group after this many passes. By then all nodes have reported the fault.
+const BROKEN_LINK_LOOKS: u32 = 4;
 /// Leadership does not move for balance when a lost node is to be replaced within this time.
 const REPLACED_SOON_MS: u64 = 30_000;
 /// How long a new leader of group 0 waits before it marks nodes as dead. It may have been cut off
@@ -99,11 +100,7 @@ impl Replicated {
                     without_quorum.insert(here.replica.group);
                 }
                 here.leads_at(self.0.clock.mono(), has_lost_quorum);
-                let is_due = match has_lost_quorum {
-                    true => beat % self.0.settings.timers.doubtful_beats() == 0,
-                    false => self.needs_heartbeat(here, beat, &mut memory),
-                };
-                if is_due {
+                if self.needs_heartbeat(here, beat, &mut memory) {
                     here.replica.heartbeat().await;
                 }
             }
@@ -144,7 +141,7 @@ impl Replicated {
         }
     }
 
-    /// Returns true if a group with a quorum sends a heartbeat now. Heartbeats are much of the work of
+    /// Returns true if a group sends a heartbeat now. Heartbeats are much of the work of
     /// an idle node, so every second one is sent only for a reason: a member has not acknowledged the
     /// last one, or there is a commit to announce. On a busy node, the next append announces it.
     fn needs_heartbeat(&self, here: &LocalReplica, beat: u64, memory: &mut Memory) -> bool {
@@ -185,6 +182,19 @@ impl Replicated {
                 leader.is_none_or(|it| it == self.0.me()) && 2 * others.count() > voters.len()
             });
         }
+    }
+
+    /// Sets how many broken links each live node has. A group is led by one of its voters with the fewest. For
+    /// example, while the link between two of three nodes is cut, the third leads, so that all replicas stay current.
+    pub fn set_broken_links(&self, counts: BTreeMap<NodeId, usize>) {
+        *self.0.broken_links.lock() = counts;
+    }
+
+    /// Returns true if no live voter has fewer broken links than `node`.
+    fn is_best_connected(&self, node: NodeId, voters: &BTreeSet<NodeId>) -> bool {
+        let counts = self.0.broken_links.lock();
+        let own = counts.get(&node).unwrap_or(&0);
+        voters.iter().filter_map(|voter| counts.get(voter)).all(|other| own <= other)
     }
 
     /// Returns true once [`Self::resign`] has been called.
@@ -311,8 +321,8 @@ impl Replicated {
 
     /// Hands at most one group over to its preferred leader, if that node has been fit for a while.
     /// Groups in which this node has no vote are all handed over at once, because they accept no
-    /// writes until then. All groups are handed over if this node is about to stop, or if its clock
-    /// has been wrong for a while. The others wait while the plan is about to change, because the
+    /// writes until then. All groups are handed over if this node is about to stop, or if another
+    /// voter is better connected. The others wait while the plan is about to change, because the
     /// next plan may prefer other leaders. Groups without quorum are left out: a leader that hands
     /// over sends no heartbeats, so it would not notice that it was replaced.
     async fn give_back(
@@ -327,7 +337,6 @@ impl Replicated {
         let dead_soon = |since: &MonoMs| now.since(*since) + REPLACED_SOON_MS >= grace_ms;
         let waits = memory.silent.values().any(dead_soon)
             && known.as_ref().is_some_and(|known| changes_soon(&known.cluster, living));
-        let has_wrong_clock = self.clock_error_ms().is_some();
         let has_resigned = self.has_resigned();
         let mut handed = false;
         for here in leading {
@@ -335,9 +344,13 @@ impl Replicated {
             let looks = memory.fit.entry(group).or_default();
             let members = here.replica.members();
             let voted_out = !members.voters.contains(&self.0.me());
-            let must_go = voted_out || (has_wrong_clock || has_resigned) && !members.joint;
-            // If all clocks were set at once, the next comparison shows that none is wrong.
-            let enough = if voted_out || has_resigned { 1 } else { STABLE_LOOKS };
+            let is_worse = !self.is_best_connected(self.0.me(), &members.voters);
+            let must_go = voted_out || (is_worse || has_resigned) && !members.joint;
+            let enough = match (voted_out || has_resigned, is_worse) {
+                (true, _) => 1,
+                (false, true) => BROKEN_LINK_LOOKS,
+                (false, false) => STABLE_LOOKS,
+            };
             match self.successor(known.as_deref(), here, living, must_go) {
                 None => *looks = 0,
                 Some(node) => {
@@ -355,7 +368,8 @@ impl Replicated {
 
     /// Returns the node that should lead a group instead of this one: the planned leader, once it
     /// is fit. If this node must go, any fit voter will do. The plan cannot decide then, because
-    /// group 0, which stores it, may be the group that waits. A wrong clock is better than no vote.
+    /// group 0, which stores it, may be the group that waits. A node that loses its vote or stops
+    /// accepts a successor that is worse connected than itself.
     fn successor(
         &self,
         known: Option<&ClusterInfo>,
@@ -364,13 +378,15 @@ impl Replicated {
         must_go: bool,
     ) -> Option<NodeId> {
         let members = here.replica.members();
-        let voted_out = !members.voters.contains(&self.0.me());
+        let is_leaving = !members.voters.contains(&self.0.me()) || self.has_resigned();
+        let mut rivals = members.voters.clone();
+        rivals.retain(|voter| !is_leaving || *voter != self.0.me());
         let lags = here.replica.lags();
         let fit = |node: &NodeId| {
             *node != self.0.me()
                 && members.voters.contains(node)
                 && living.contains(node)
-                && (voted_out || self.0.clocks().is_fit(*node))
+                && self.is_best_connected(*node, &rivals)
                 && matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_MAX)
         };
         let planned = known.and_then(|known| known.plan.get(&here.replica.group));

@@ -33,10 +33,10 @@ impl Replicated {
     }
 
     fn due_sweep(&self, group: GroupId) -> Option<Sweep> {
-        let keep = (*self.0.keep.lock()).filter(|_| self.clock_error_ms().is_none())?;
+        let keep = (*self.0.keep.lock()).filter(|_| self.0.clock.doubt().is_none())?;
         let swept = self.here(group)?.replica.store().held().state.lazy().progress.swept;
         // The last sweep is in the future if the clocks were wrong at that time.
-        let apart_ms = self.0.time().0.abs_diff(swept.at.0);
+        let apart_ms = self.0.clock.wall().0.abs_diff(swept.at.0);
         let is_due = swept.born > WallMs(0) && apart_ms >= self.0.settings.retention.sweep_ms;
         is_due.then_some(Sweep { keep, fingerprint: swept.fingerprint })
     }

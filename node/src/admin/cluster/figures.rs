@@ -35,6 +35,8 @@ pub(crate) fn figures(
     let is_damaged = damaged_segments > 0 || !differing.is_empty();
     NodeFigures {
         damage: is_damaged.then(|| Damage { segments: short(damaged_segments as u64), differing }),
+        clock_ahead_ms: ledger.clock_ahead_ms(),
+        is_time_in_doubt: ledger.is_time_in_doubt(),
         requests: metrics.requests.load(Ordering::Relaxed),
         disk_free_pct: disk_free_pct(&config.data_dir),
         lacks: config.lacks().map(str::to_owned).collect(),

@@ -2,6 +2,7 @@
 
 use super::Facts;
 use ledger::replicated::{NodeStatus, Plan};
+use membership::links::BrokenLinks;
 use proto::record::admin::map::NodeFigures;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,9 @@ pub struct ClusterState {
     pub lossy: u32,
     /// A partition with fewer voters is under-replicated.
     pub voters_expected: usize,
+    pub broken_links: BrokenLinks,
+    /// This node, if it reaches no majority. Then the rest of the state may be far from the truth.
+    pub cut_off: Option<NodeId>,
 }
 
 impl ClusterState {
@@ -71,7 +75,11 @@ impl Facts {
             };
             (id, state)
         };
+        let is_cut_off = view.broken_links().is_degraded(view.me())
+            || !self.leads() && self.sees_majority().is_err();
         ClusterState {
+            broken_links: view.broken_links().clone(),
+            cut_off: is_cut_off.then(|| view.me()),
             nodes: all.into_iter().map(&mut node).collect(),
             plan: known.plan.clone(),
             lossy: known.cluster.lossy,

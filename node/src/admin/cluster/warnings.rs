@@ -4,6 +4,7 @@ use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
 use proto::record::admin::map::{Damage, NodeFigures, ReplicaFigures};
+use proto::time::TOLERANCE_MS;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,13 +23,17 @@ const NAMED_MAX: usize = 8;
 /// Returns the warnings, the most urgent first.
 pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    warnings.extend(unled(state));
+    warnings.extend(cut_off(state).or_else(|| unled(state)));
     warnings.extend(under_replicated(state));
     for (node, it) in &state.nodes {
-        warnings.extend(missing(*node, it));
+        if state.cut_off.is_none() {
+            warnings.extend(missing(*node, it));
+            warnings.extend(broken_links(*node, state));
+        }
         if let Some(figures) = &it.figures {
             warnings.extend(foreign(*node, figures));
             warnings.extend(damage(*node, figures));
+            warnings.extend(clock(*node, figures));
             warnings.extend(disk(*node, figures));
             warnings.extend(late(*node, figures, state));
             warnings.extend(overloaded(*node, figures));
@@ -43,6 +48,45 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
 
 fn about(kind: WarningKind, node: NodeId, text: String) -> Warning {
     Warning { kind, node: Some(node), partition: None, text }
+}
+
+/// A node in a minority cannot know whether the others are down. So it must not advise to replace them.
+fn cut_off(state: &ClusterState) -> Option<Warning> {
+    let me = state.cut_off?;
+    let lost = state
+        .nodes
+        .iter()
+        .filter(|(id, node)| is_missing(node) || state.broken_links.contains(me, **id));
+    let text = format!(
+        "This node is cut off: {me} gets no timely response from {}, and so has no majority. Ask one of those nodes. \
+         If they run, check the network of {me}. If they are down, start them.",
+        node_list(lost.map(|(id, _)| *id))
+    );
+    Some(about(WarningKind::CutOff, me, text))
+}
+
+/// Names each broken link once: at its degraded end, or else at the end with the lower id.
+fn broken_links(id: NodeId, state: &ClusterState) -> Option<Warning> {
+    let links = &state.broken_links;
+    if links.is_degraded(id) {
+        let text = format!(
+            "{id} is degraded: its links to {} are down or too slow. The other nodes serve its cells and partitions, \
+             but may not survive another failure. Check the network and the machine of {id}.",
+            node_list(links.of(id))
+        );
+        return Some(about(WarningKind::NodeDegraded, id, text));
+    }
+    let others = node_list(links.of(id).filter(|other| *other > id && !links.is_degraded(*other)));
+    let text = format!(
+        "The link between {id} and {others} is down or too slow. Requests take a detour where there is one. Check the \
+         network between them. If it is always slow, raise --election-timeout-ms on all nodes."
+    );
+    (!others.is_empty()).then(|| about(WarningKind::LinkBroken, id, text))
+}
+
+/// Returns a text such as `n2, n3`.
+pub(super) fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
+    nodes.into_iter().map(|node| node.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 /// Returns the reports of the members about their replicas of a partition.
@@ -73,7 +117,7 @@ fn unled(state: &ClusterState) -> Option<Warning> {
     let names = names(&unled);
     let text = format!(
         "No node has led {names} for 2 s, and requests about their riders and drivers wait. Start \
-         the nodes that are down."
+         the nodes that are down, and repair broken links."
     );
     Some(Warning { kind: WarningKind::NoLeader, node: None, partition, text })
 }
@@ -122,12 +166,15 @@ fn not_configured(state: &ClusterState) -> impl Iterator<Item = Warning> {
     })
 }
 
+fn is_missing(node: &NodeState) -> bool {
+    node.status == Some(NodeStatus::Active) && !node.alive
+}
+
 fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
-    let missing = node.status == Some(NodeStatus::Active) && !node.alive;
-    missing.then(|| {
+    is_missing(node).then(|| {
         let text = format!(
-            "The other nodes do not see {id}. Start it. If its disk is lost, start it with an empty \
-             one, and it joins as a new node. If you have done that, wait until this warning ends, \
+            "The other nodes do not see {id}. If it runs, check its network; otherwise start it. If its disk is lost, \
+             start it with an empty one, and it joins as a new node. If you have done that, wait until this warning ends, \
              and run `hansom node remove {id}`."
         );
         about(WarningKind::NodeMissing, id, text)
@@ -157,6 +204,26 @@ fn damage(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
         ),
     };
     Some(about(WarningKind::Damage, id, text))
+}
+
+fn clock(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+    let off_ms = figures.clock_ahead_ms.unsigned_abs();
+    let side = if figures.clock_ahead_ms > 0 { "ahead of" } else { "behind" };
+    let text = if figures.is_time_in_doubt {
+        format!(
+            "The time of {id} is in doubt, after a jump of its clock or a long downtime. Rides go on, but \
+             it deletes nothing and opens no rides for later. Check NTP now, because a new time can be \
+             accepted after five minutes."
+        )
+    } else if off_ms > TOLERANCE_MS {
+        format!(
+            "The clock of {id} is {} s {side} the others. The node serves with the agreed time. Check NTP.",
+            off_ms / 1_000
+        )
+    } else {
+        return None;
+    };
+    Some(about(WarningKind::Clock, id, text))
 }
 
 fn disk(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
@@ -246,7 +313,12 @@ mod tests {
             (id, state)
         };
         let plan = BTreeMap::from([(GROUP, NODES.to_vec())]);
-        ClusterState { nodes: NODES.map(node).into(), plan, lossy: 0, voters_expected: 3 }
+        ClusterState {
+            nodes: NODES.map(node).into(),
+            plan,
+            voters_expected: 3,
+            ..ClusterState::default()
+        }
     }
 
     type Change = fn(&mut ClusterState);
@@ -300,6 +372,42 @@ mod tests {
             let found = warnings(&state);
             let kinds: Vec<WarningKind> = found.iter().map(|warning| warning.kind).collect();
             assert_eq!(kinds, expected, "{name}: {found:#?}");
+        }
+    }
+
+    #[test]
+    fn a_healthy_node_names_what_is_unusable_and_one_that_is_cut_off_blames_nobody_else() {
+        let first_sentences = |state: &ClusterState| -> Vec<String> {
+            warnings(state).iter().map(|it| it.text.split('.').next().unwrap().into()).collect()
+        };
+        let losing = |lost: &[NodeId]| {
+            let mut members =
+                NODES.map(|id| membership::Member::at(id, ([127, 0, 0, 1], 1).into()));
+            members[0].unreachable.extend(lost);
+            ClusterState {
+                broken_links: membership::links::BrokenLinks::among(&members),
+                ..healthy()
+            }
+        };
+        assert_eq!(
+            first_sentences(&losing(&NODES[2..])),
+            ["The link between n1 and n3 is down or too slow"]
+        );
+        let slow = losing(&NODES[1..]);
+        assert_eq!(
+            first_sentences(&slow),
+            ["n1 is degraded: its links to n2, n3 are down or too slow"]
+        );
+        let mut alone = healthy();
+        unled_for_long(&mut alone);
+        NODES[1..].iter().for_each(|id| leave(&mut alone, *id));
+        for state in [slow, alone] {
+            assert_eq!(
+                first_sentences(&ClusterState { cut_off: Some(NODES[0]), ..state }),
+                [
+                    "This node is cut off: n1 gets no timely response from n2, n3, and so has no majority"
+                ]
+            );
         }
     }
 

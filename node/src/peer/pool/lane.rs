@@ -62,8 +62,9 @@ impl Lane {
         }
     }
 
-    /// Returns how long one dial may take, including its handshake. A dial whose packets were lost
-    /// stays without effect even when the network recovers, so consensus gives up sooner.
+    /// Returns how long each round trip of a dial may take: connecting, and the handshake. A dial
+    /// whose packets were lost stays without effect even when the network recovers, so consensus
+    /// gives up sooner.
     pub(super) const fn dial_within(self) -> Duration {
         Duration::from_millis(match self {
             Self::Calls | Self::Snapshots | Self::Incidents => 1_000,

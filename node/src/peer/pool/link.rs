@@ -16,6 +16,7 @@ use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::envelope::{Envelope, PAYLOAD_MAX, Reply};
 use proto::units::{Clock, MonoMs};
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -23,10 +24,14 @@ use std::time::Duration;
 use tarpc::client::RpcError;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::timeout;
 
 /// How long a connection stays for its calls after a rotation of the cluster key. No call has a
 /// longer deadline.
 const RETIRE_WITHIN: Duration = Duration::from_secs(60);
+/// How long a peer may refuse connections before that is logged, in milliseconds. Each restart does
+/// so for a moment.
+const RESTART_GRACE_MS: u64 = 10_000;
 
 /// What a dial needs.
 #[derive(Debug)]
@@ -124,7 +129,14 @@ impl Link {
             let detail = format!("the payload has {bytes} bytes, the limit is {PAYLOAD_MAX}");
             return Err(Refusal::new(Code::TooLarge, detail));
         }
-        let connection = self.connection(to).await?;
+        let mut connection = self.connection(to, None).await?;
+        // The last call got no response, and none has followed. If the network has lost its bytes,
+        // this call would wait behind them for TCP's next retransmission, up to two minutes.
+        let is_idle = connection.permits.available_permits() == self.lane.in_flight_max();
+        if is_idle && connection.is_silent(dialler.clock.mono(), self.lane) {
+            connection.dead.notify_one();
+            connection = self.connection(to, Some(&connection)).await?;
+        }
         let Ok(_permit) = connection.permits.try_acquire() else {
             let most = self.lane.in_flight_max();
             let lane = self.lane.name();
@@ -132,20 +144,30 @@ impl Link {
             return Err(Refusal { owner: Some(to), ..Refusal::new(Code::Overloaded, detail) });
         };
         connection.sent(dialler.clock.mono());
-        let _doubt = Doubt { connection: &connection, clock: &*dialler.clock, lane: self.lane };
+        let doubt = Doubt { connection: &connection, clock: &*dialler.clock, lane: self.lane };
         match connection.client.call(call_context(), envelope).await {
             Ok(reply) => {
                 connection.heard();
+                std::mem::forget(doubt);
                 Ok(reply)
             }
             Err(error) => Err(unreachable(to, rpc_problem(&error))),
         }
     }
 
-    /// Returns the connection. Waits for the result of a running dial.
-    async fn connection(&self, to: NodeId) -> Result<Arc<Connection>, Refusal> {
+    /// Returns a connection other than `dead`. Waits for the result of a running dial.
+    async fn connection(
+        &self,
+        to: NodeId,
+        dead: Option<&Arc<Connection>>,
+    ) -> Result<Arc<Connection>, Refusal> {
         let mut states = self.state.clone();
-        let settled = states.wait_for(|state| !matches!(state, State::Dialling)).await;
+        let is_settled = |state: &State| match state {
+            State::Dialling => false,
+            State::Up(connection) => dead.is_none_or(|dead| !Arc::ptr_eq(dead, connection)),
+            State::Down => true,
+        };
+        let settled = states.wait_for(is_settled).await;
         let connection = match settled.as_deref() {
             Ok(State::Up(connection)) => Some(Arc::clone(connection)),
             Ok(State::Down | State::Dialling) | Err(_) => None,
@@ -166,13 +188,17 @@ impl Connection {
         let _ =
             self.unheard_since.compare_exchange(0, now.0 + 1, Ordering::Relaxed, Ordering::Relaxed);
     }
+    fn is_silent(&self, now: MonoMs, lane: Lane) -> bool {
+        let since = self.unheard_since.load(Ordering::Relaxed);
+        since != 0 && now.since(MonoMs(since - 1)) >= lane.silence_max_ms()
+    }
     fn heard(&self) {
         self.unheard_since.store(0, Ordering::Relaxed);
     }
 }
 
-/// Checks the connection when a call ends, also if its caller drops it before the deadline. Either
-/// this call was slow, or the connection is dead.
+/// Checks the connection when a call ends without a response, also if its caller drops it before
+/// the deadline. Either this call was slow, or the connection is dead.
 struct Doubt<'a> {
     connection: &'a Connection,
     clock: &'a dyn Clock,
@@ -181,11 +207,38 @@ struct Doubt<'a> {
 
 impl Drop for Doubt<'_> {
     fn drop(&mut self) {
-        let since = self.connection.unheard_since.load(Ordering::Relaxed);
-        let silent = |since| self.clock.mono().since(MonoMs(since)) >= self.lane.silence_max_ms();
-        if since != 0 && silent(since - 1) {
+        let now = self.clock.mono();
+        self.connection.sent(now); // the response to another call may have reset it
+        if self.connection.is_silent(now, self.lane) {
             self.connection.dead.notify_one();
         }
+    }
+}
+
+/// The failed dials of a link since its last connection.
+#[derive(Default)]
+struct Outage {
+    since: Option<MonoMs>,
+    logged_network: bool,
+    logged_refusal: bool,
+}
+
+impl Outage {
+    /// Records a failed dial. Returns true once for a failure of the network, and once for a refused
+    /// handshake.
+    fn should_warn(&mut self, error: &HelloError, now: MonoMs) -> bool {
+        let may_be_restart = now.since(*self.since.get_or_insert(now)) < RESTART_GRACE_MS;
+        let logged = match error {
+            HelloError::Io(error) if error.kind() == ErrorKind::TimedOut => {
+                &mut self.logged_network
+            }
+            HelloError::Io(_) | HelloError::WereTurnedAway(Starting) if may_be_restart => {
+                return false;
+            }
+            HelloError::Io(_) => &mut self.logged_network,
+            HelloError::TurnedAway(_) | HelloError::WereTurnedAway(_) => &mut self.logged_refusal,
+        };
+        !std::mem::replace(logged, true)
     }
 }
 
@@ -199,19 +252,20 @@ pub(super) async fn keep(
     let Address { node: member, at, lane } = address;
     let KeptEnd { state, woken } = end;
     let mut failures: u32 = 0;
+    let mut outage = Outage::default();
     let mut retiring = JoinSet::new();
     loop {
-        let dial = tokio::time::timeout(lane.dial_within(), dialler.dial(member, at, lane));
         let dialled = tokio::select! {
             biased;
-            dialled = dial => dialled,
+            dialled = dialler.dial(member, at, lane) => dialled,
             () = woken.notified() => {
                 state.send_replace(State::Dialling);
                 continue;
             }
         };
         match dialled {
-            Ok(Ok((connection, ended))) => {
+            Ok((connection, ended)) => {
+                outage = Outage::default();
                 failures = 0;
                 tracing::debug!(%member, %at, lane = lane.name(), "peer reached");
                 state.send_replace(State::Up(Arc::clone(&connection)));
@@ -226,22 +280,16 @@ pub(super) async fn keep(
                     // nothing breaks when the peer removes the old key.
                     () = dialler.me.keys.superseded(&connection.key) => {
                         while retiring.try_join_next().is_some() {}
-                        retiring.spawn(tokio::time::timeout(RETIRE_WITHIN, ended));
+                        retiring.spawn(timeout(RETIRE_WITHIN, ended));
                     }
                 }
                 state.send_replace(State::Dialling);
                 continue;
             }
-            // A peer that is not running refuses every dial. Another node at its address is worth
-            // one warning.
-            Ok(Err(error @ (HelloError::Io(_) | HelloError::WereTurnedAway(Starting)))) => {
-                tracing::debug!(%member, %at, %error, "cannot reach the peer");
+            Err(error) if outage.should_warn(&error, dialler.clock.mono()) => {
+                tracing::warn!(%member, %at, lane = lane.name(), %error, "cannot reach the peer");
             }
-            Ok(Err(error)) if failures == 0 => {
-                tracing::warn!(%member, %at, %error, "cannot reach the peer");
-            }
-            Ok(Err(error)) => tracing::debug!(%member, %at, %error, "cannot reach the peer"),
-            Err(_) => tracing::debug!(%member, %at, "cannot reach the peer in time"),
+            Err(error) => tracing::debug!(%member, %at, %error, "cannot reach the peer"),
         }
         state.send_replace(State::Down);
         let pause = lane.pause(failures, dialler.rng.random());
@@ -267,9 +315,9 @@ impl Connector {
         at: SocketAddr,
         lane: Lane,
     ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HelloError> {
-        let mut stream = self.net.connect(at).await?;
-        let session =
-            handshake::dial(&mut stream, &self.me, (member, lane.priority()), &self.rng).await?;
+        let mut stream = timeout(lane.dial_within(), self.net.connect(at)).await??;
+        let hello = handshake::dial(&mut stream, &self.me, (member, lane.priority()), &self.rng);
+        let session = timeout(lane.dial_within(), hello).await??;
         let key = session.key.clone();
         let mut config = tarpc::client::Config::default();
         config.max_in_flight_requests = lane.in_flight_max();
@@ -300,5 +348,23 @@ fn rpc_problem(error: &RpcError) -> &'static str {
         RpcError::Send(_) => "could not be written to",
         RpcError::DeadlineExceeded => "did not respond in time",
         RpcError::Server(_) => "gave up on the request",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::handshake::HandshakeRefusal::Key;
+
+    #[test]
+    fn an_outage_is_logged_once_and_a_restart_is_not() {
+        let warned_at_s = |outage: &mut Outage, error: HelloError| -> Vec<u64> {
+            (0..60).filter(|s| outage.should_warn(&error, MonoMs(s * 1_000))).collect()
+        };
+        for (kind, second) in [(ErrorKind::TimedOut, 0), (ErrorKind::ConnectionRefused, 10)] {
+            let mut outage = Outage::default();
+            assert_eq!(warned_at_s(&mut outage, HelloError::Io(kind.into())), [second]);
+            assert_eq!(warned_at_s(&mut outage, HelloError::WereTurnedAway(Key)), [0]);
+        }
     }
 }

@@ -38,7 +38,45 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
     assert_eq!(response.hops, 2);
     assert!(metrics.text().contains("hansom_detours_total 1"), "{}", metrics.text());
 
-    // A request for one specific node never takes a detour.
-    let alone = request(Route::Node(THREE)).await.result.unwrap_err();
-    assert_eq!(alone.code, Code::BadPeer);
+    let for_one_node = request(Route::Node(THREE)).await;
+    assert_eq!((for_one_node.result, for_one_node.hops), (Ok("x".into()), 2));
+}
+
+/// Returns the router of node 1, which has this view.
+fn router_with(one: &Dialling, view: View) -> Arc<NodeRouter> {
+    NodeRouter::new(Membership::fixed(view), one.pool.clone(), one.clock.clone(), Arc::default())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_link_that_fails_its_health_checks_is_not_tried_first() {
+    let one = Dialling::new();
+    let (_two, _) = one.router(TWO).await;
+    one.listen(THREE, Arc::new(Echo)).await;
+    let mut members = view(ONE, &[(TWO, 1), (THREE, 1)]).members().to_vec();
+    members[2].unreachable.insert(ONE);
+    let envelope = Envelope::seal(Route::Node(THREE), Subject::Anonymous, 1, 200, "x".into());
+    let reply = router_with(&one, View::of(ONE, members)).serve(envelope.unwrap()).await;
+    assert_eq!((reply.result, reply.hops), (Ok("x".into()), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_is_repeated_while_its_owner_starts_and_the_refusal_names_the_owner() {
+    let one = Dialling::new();
+    let (_two, at_two) = one.router(TWO).await;
+    let views = [view(ONE, &[(TWO, 1)]), view(TWO, &[(THREE, 1)])];
+    let ring_key =
+        (0..).find(|key| views.iter().all(|it| it.cell_owner(*key) == Some(TWO))).unwrap();
+    let router = router_with(&one, views[0].clone());
+    let request = proto::rpc::UpdateAvailability {
+        ring_key,
+        availability: samples::driver(proto::DriverId::from_raw(7), "Rui").availability(),
+    };
+    let deadline_passes = async {
+        sleep(Duration::from_millis(120)).await;
+        one.clock.forward_ms(1_000);
+    };
+    let (served, ()) =
+        tokio::join!(router.served(request, router.own_context(1_000)), deadline_passes);
+    assert_eq!(served.result.unwrap_err().detail, "the owner n2 is starting or stopping");
+    assert!(at_two.text().contains("outcome=\"NOT_READY\"} 4"), "{}", at_two.text());
 }

@@ -3,14 +3,14 @@
 use crate::net::{Listener, Net};
 use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
-use membership::Datagrams;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs, WallMs};
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 /// The capacity of a pipe, in bytes.
 const PIPE_BYTES: usize = 64 << 10;
@@ -24,6 +24,8 @@ struct Port {
     dials: usize,
     swallows: bool,
     panics: bool,
+    /// Stalls the open connections.
+    stall: Arc<Notify>,
     listener: Option<mpsc::Sender<BoxStream>>,
 }
 
@@ -40,6 +42,16 @@ impl Wires {
     /// Leaves dials to this address without a response until a listener is bound there.
     pub(super) fn swallow(&self, at: SocketAddr) {
         self.0.lock().entry(at).or_default().swallows = true;
+    }
+    /// Loses all packets to this address, until [`Self::heal`]. Open connections stay silent even
+    /// then, as if TCP's next retransmission never came.
+    pub(super) fn black_hole(&self, at: SocketAddr) {
+        self.swallow(at);
+        self.0.lock()[&at].stall.notify_waiters();
+    }
+    /// Lets new connections to this address work again.
+    pub(super) fn heal(&self, at: SocketAddr) {
+        self.0.lock().entry(at).or_default().swallows = false;
     }
     /// Lets the next dial to this address panic.
     pub(super) fn panic_once(&self, at: SocketAddr) {
@@ -61,8 +73,17 @@ impl Net for Wires {
                 std::future::pending::<()>().await;
             }
             let refused = || io::Error::from(ErrorKind::ConnectionRefused);
-            let (near, far) = tokio::io::duplex(PIPE_BYTES);
             let listener = listener.ok_or_else(refused)?;
+            let (near, mut left) = tokio::io::duplex(PIPE_BYTES);
+            let (mut right, far) = tokio::io::duplex(PIPE_BYTES);
+            let stall = Arc::clone(&self.0.lock()[&to].stall);
+            tokio::spawn(async move {
+                tokio::select! {
+                    biased;
+                    () = stall.notified() => std::future::pending().await,
+                    _ = tokio::io::copy_bidirectional(&mut left, &mut right) => {}
+                }
+            });
             listener.send(Box::new(far)).await.map_err(|_| refused())?;
             Ok(Box::new(near) as BoxStream)
         })
@@ -75,9 +96,6 @@ impl Net for Wires {
             (port.swallows, port.listener) = (false, Some(sender));
             Ok(Box::new(Plug { at, streams }) as Box<dyn Listener>)
         })
-    }
-    fn datagrams(&self, _: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        Box::pin(async { Err(ErrorKind::Unsupported.into()) })
     }
 }
 

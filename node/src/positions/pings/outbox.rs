@@ -33,6 +33,13 @@ const WAITING_MAX: usize = 65_536;
 /// How long a call may take, in milliseconds.
 const CALL_WITHIN_MS: u32 = 1_000;
 
+/// What the peer is for the cell of a ping.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    Owner,
+    Copy,
+}
+
 /// The queue to one peer.
 #[derive(Debug)]
 pub(crate) struct Outbox {
@@ -59,6 +66,7 @@ struct Waiting {
 #[derive(Debug)]
 struct Waiter {
     ping: Ping,
+    role: Role,
     ticket: Option<Ticket>,
 }
 
@@ -84,9 +92,14 @@ impl Awaited {
 
     /// Waits until every forwarded ping has a result. Must be called after all of them were added.
     pub(crate) async fn settled(&self) {
-        while self.left.load(Ordering::Acquire) > 0 {
+        while !self.is_settled() {
             self.settled.notified().await;
         }
+    }
+
+    /// Returns true if every forwarded ping has a result.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.left.load(Ordering::Acquire) == 0
     }
 
     /// Returns the result of a forwarded ping. It is `Lost` until it is known.
@@ -100,7 +113,8 @@ impl Awaited {
     }
 
     fn settle(&self, item: u32, fate: PingFate) {
-        self.fates[item as usize].store(fate as u8, Ordering::Relaxed);
+        // Of several copies, the best result counts.
+        self.fates[item as usize].fetch_min(fate as u8, Ordering::Relaxed);
         if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.settled.notify_one();
         }
@@ -115,49 +129,38 @@ impl Outbox {
         Arc::new(Self { node, waiting, some, now, failures: AtomicUsize::new(0), metrics })
     }
 
-    /// Adds a ping for which no client waits.
-    pub(crate) fn add(&self, ping: Ping) {
+    /// Adds the pings with the indexes in `items`, whose results go to `awaited`. They are sent at
+    /// once if a client waits for their owner.
+    ///
+    /// If the last calls to the peer had no response, the results are not awaited. Otherwise, the
+    /// waiting client would also delay its pings for other peers.
+    pub(crate) fn add(
+        &self,
+        pings: &[Ping],
+        items: &[u32],
+        role: Role,
+        awaited: Option<&Arc<Awaited>>,
+    ) {
+        let is_urgent = role == Role::Owner && awaited.is_some();
+        let awaited = awaited.filter(|_| self.failures.load(Ordering::Relaxed) < CALLS_MAX);
+        if let Some(awaited) = awaited {
+            awaited.left.fetch_add(items.len(), Ordering::AcqRel);
+        }
         let mut waiting = self.waiting.lock();
-        let lost = waiting.add(Waiter { ping, ticket: None });
-        let enough = waiting.queue.len() >= FLUSH_AT;
+        let mut dropped = Vec::new();
+        for item in items {
+            let ticket = awaited.map(|awaited| Ticket(Arc::clone(awaited), *item));
+            dropped.extend(waiting.add(Waiter { ping: pings[*item as usize], role, ticket }));
+        }
+        let is_long = waiting.queue.len() >= FLUSH_AT;
         drop(waiting);
-        if let Some((_, fate)) = lost {
-            self.count([fate]);
+        if !dropped.is_empty() {
+            self.settle(dropped);
         }
         self.some.notify_one();
-        if enough {
+        if is_urgent || is_long {
             self.now.notify_one();
         }
-    }
-
-    /// Adds the pings with the indexes in `items`, whose results go to `awaited`. If the last calls
-    /// to the peer had no response, all but one of the pings are lost at once. The remaining one
-    /// tests whether the peer is back. Otherwise, the waiting client would also delay its pings for
-    /// other peers.
-    pub(crate) fn add_all(&self, pings: &[Ping], items: &[u32], awaited: &Arc<Awaited>) {
-        if self.failures.load(Ordering::Relaxed) >= CALLS_MAX {
-            self.count(items.iter().map(|_| PingFate::Lost));
-            if let Some(first) = items.first().filter(|_| self.waiting.lock().queue.is_empty()) {
-                self.add(pings[*first as usize]);
-            }
-            return;
-        }
-        awaited.left.fetch_add(items.len(), Ordering::AcqRel);
-        let mut waiting = self.waiting.lock();
-        let mut lost = Vec::new();
-        for item in items {
-            let ticket = Some(Ticket(Arc::clone(awaited), *item));
-            lost.extend(waiting.add(Waiter { ping: pings[*item as usize], ticket }));
-        }
-        drop(waiting);
-        self.count(lost.iter().map(|(_, fate)| *fate));
-        for (ticket, fate) in lost {
-            if let Some(Ticket(awaited, item)) = ticket {
-                awaited.settle(item, fate);
-            }
-        }
-        self.some.notify_one();
-        self.now.notify_one();
     }
 
     /// Sends the queued pings, until dropped.
@@ -189,7 +192,7 @@ impl Outbox {
             Ok(fates) => PingFates::iter(&fates).collect(),
             Err(refusal) => {
                 let code = refusal.code;
-                tracing::debug!(owner = %self.node, %code, pings = pings.len(), "pings lost");
+                tracing::debug!(member = %self.node, %code, pings = pings.len(), "pings lost");
                 Vec::new()
             }
         };
@@ -198,33 +201,33 @@ impl Outbox {
             false => self.failures.swap(0, Ordering::Relaxed),
         };
         let fates = fates.into_iter().chain(std::iter::repeat(PingFate::Lost));
-        let fated: Vec<_> = batch.into_iter().zip(fates).collect();
-        self.count(fated.iter().map(|(_, fate)| *fate));
-        for (Waiter { ticket, .. }, fate) in fated {
+        self.settle(batch.into_iter().zip(fates).collect());
+    }
+
+    /// Passes results on to those who wait. Counts those of owners, so that each ping counts once.
+    /// That is done here, because the client may have disconnected.
+    fn settle(&self, results: Vec<(Waiter, PingFate)>) {
+        let of_owner = results.iter().filter(|(waiter, _)| waiter.role == Role::Owner);
+        self.metrics.count_pings(of_owner.map(|(_, fate)| *fate).collect());
+        for (Waiter { ticket, .. }, fate) in results {
             if let Some(Ticket(awaited, item)) = ticket {
                 awaited.settle(item, fate);
             }
         }
     }
-
-    /// Counts pings when their result is known, because the client may have disconnected.
-    fn count(&self, fates: impl IntoIterator<Item = PingFate>) {
-        self.metrics.count_pings(fates.into_iter().collect());
-    }
 }
 
 impl Waiting {
-    /// Adds a ping. If this one or an older one is dropped for it, returns that ping's result and
-    /// the batch that waits for it.
-    fn add(&mut self, new: Waiter) -> Option<(Option<Ticket>, PingFate)> {
+    /// Adds a ping. If this one or an older one is dropped for it, returns that ping and its result.
+    fn add(&mut self, new: Waiter) -> Option<(Waiter, PingFate)> {
         if let Some(place) = self.place_of.get(&new.ping.driver) {
             let known = &mut self.queue[*place - self.taken];
             let older =
                 if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
-            return Some((older.ticket, PingFate::Stale));
+            return Some((older, PingFate::Stale));
         }
         if self.queue.len() >= WAITING_MAX {
-            return Some((new.ticket, PingFate::Refused));
+            return Some((new, PingFate::Refused));
         }
         self.place_of.insert(new.ping.driver, self.taken + self.queue.len());
         self.queue.push_back(new);
@@ -263,7 +266,7 @@ mod tests {
     }
 
     fn add(waiting: &mut Waiting, ping: Ping) -> Option<PingFate> {
-        waiting.add(Waiter { ping, ticket: None }).map(|(_, fate)| fate)
+        waiting.add(Waiter { ping, role: Role::Owner, ticket: None }).map(|(_, fate)| fate)
     }
 
     fn taken(waiting: &mut Waiting) -> Vec<Ping> {
@@ -303,7 +306,7 @@ mod tests {
         let awaited = Awaited::new(3);
         let outbox = Outbox::new(NodeId(2), Arc::default());
         let pings = [ping(1, 1), ping(2, 1), ping(1, 2)];
-        outbox.add_all(&pings, &[0, 1, 2], &awaited);
+        outbox.add(&pings, &[0, 1, 2], Role::Owner, Some(&awaited));
         assert_eq!(awaited.fate(0), PingFate::Stale, "replaced by a newer ping of the same driver");
         let batch = outbox.waiting.lock().take().expect("two pings");
         assert_eq!(batch.len(), 2);

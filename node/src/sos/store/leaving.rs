@@ -14,8 +14,12 @@ use std::collections::BTreeMap;
 use tokio::sync::oneshot;
 
 impl IncidentStore {
-    /// Deletes all details of incidents that were closed `keep_ms` ago, and later the rest.
+    /// Deletes all details of incidents that were closed `keep_ms` ago, and later the rest. Deletes
+    /// nothing while the time is in doubt.
     pub(crate) async fn archive_expired(&self, keep_ms: u64) -> Result<(), Refusal> {
+        if self.clock.doubt().is_some() {
+            return Ok(());
+        }
         let now = self.clock.wall();
         let is_due = |incident: &Incident| {
             retention::has_left(incident, now, keep_ms) && !retention::is_outline(incident)

@@ -23,7 +23,6 @@ fn filled() -> Metrics {
     drop(metrics.hops.get_or_create(&HopsLabels { hops: 0 }));
     drop(metrics.forwards.get_or_create(&OutcomeLabels { outcome: "OK" }));
     drop(metrics.refusals.get_or_create(&OutcomeLabels { outcome: "RETRY" }));
-    drop(metrics.gossip_datagrams.get_or_create(&FateLabels { fate: "sent" }));
     let frame = FrameLabels { lane: "consensus", outcome: "OK" };
     drop(metrics.ledger_frames.get_or_create(&frame));
     metrics.ping("applied", 1);

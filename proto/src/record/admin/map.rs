@@ -283,6 +283,9 @@ pub struct NodeFigures {
     pub lacks: Vec<String>,
     /// `None` if the node knows of no damage.
     pub damage: Option<Damage>,
+    /// How far the machine's clock is ahead of the other machines or of the agreed time, in milliseconds.
+    pub clock_ahead_ms: i64,
+    pub is_time_in_doubt: bool,
 }
 
 /// What is wrong with the replicas of a node.

@@ -29,5 +29,7 @@ pub struct StoredResponse {
     pub body: u64,
     /// When the key got its first response.
     pub at: WallMs,
+    /// The position of that command in the log.
+    pub position: u64,
     pub outcome: Outcome,
 }

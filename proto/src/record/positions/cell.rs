@@ -29,13 +29,13 @@ pub struct Ping {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum PingFate {
-    /// The ping was applied. A search that begins now finds it.
+    /// The ping was applied. A search that begins now at the same node finds it.
     Applied = 0,
     /// The ping is older than the known position, or a repetition.
     Stale = 1,
     /// The ping was rejected: there is no room, or its values are invalid.
     Refused = 2,
-    /// The owner of the ping's cell did not respond. The ping may have been applied.
+    /// No replica of the ping's cell responded. The ping may have been applied.
     Lost = 3,
 }
 
@@ -68,7 +68,7 @@ pub struct PingCounts {
     pub stale: u32,
     /// Rejected pings: there is no room, or their values are invalid.
     pub refused: u32,
-    /// Pings whose cell owner did not respond.
+    /// Pings for which no replica of the cell responded.
     pub lost: u32,
 }
 

@@ -11,8 +11,13 @@ use proto::BookingId;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The days around [`libc_overrides::EPOCH`], with room for time zones and wrong clocks.
-const DAYS: &str = "from=2023-11-12&to=2023-11-17";
+/// The days around [`libc_overrides::EPOCH`], with room for time zones and wrong clocks. A node
+/// that starts with a wrong clock may also date rides a year earlier or later.
+const DAYS: [&str; 3] = [
+    "from=2023-11-12&to=2023-11-17",
+    "from=2022-11-12&to=2022-11-17",
+    "from=2024-11-11&to=2024-11-16",
+];
 /// The cities that a run can have.
 const CITIES: [u16; 2] = [1, 2];
 /// Rows in a page. It is small, so that a daybook has several.
@@ -43,10 +48,10 @@ pub async fn audit(city: &City) -> Vec<Violation> {
 /// Reads everything once, each page at some node. `None` if a part is missing.
 async fn compare(phone: &mut Phone, ended: &[BookingId]) -> Option<Vec<Violation>> {
     let mut rows = Vec::new();
-    for city in CITIES {
+    for (city, days) in CITIES.into_iter().flat_map(|city| DAYS.map(|days| (city, days))) {
         let mut cursor = Some(String::new());
         while let Some(after) = cursor {
-            let path = format!("/v1/daybook?city={city}&{DAYS}&limit={PAGE}{after}");
+            let path = format!("/v1/daybook?city={city}&{days}&limit={PAGE}{after}");
             let page = phone.try_once("GET", &path, None).await?;
             let page: DaybookPage = serde_json::from_value(page).expect("a page of the daybook");
             rows.extend(page.rows);

@@ -68,9 +68,10 @@ fn is_over(city: &City) -> bool {
 /// Keeps the map of one node open for a while, and checks each picture.
 async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io::Result<()> {
     let ends = libc_overrides::now() + phone.rng().ms(OPEN_MS);
-    let mut map = timeout(SILENT_MAX, open(node)).await.map_err(io::Error::other)??;
+    let mut map = timeout(SILENT_MAX, open(node, "cars")).await.map_err(io::Error::other)??;
     while libc_overrides::now() < ends && !is_over(city) {
-        let cars = timeout(SILENT_MAX, next_cars(&mut map)).await.map_err(io::Error::other)??;
+        let cars =
+            timeout(SILENT_MAX, next_event(&mut map, "cars")).await.map_err(io::Error::other)??;
         city.accuse(once(node, &cars));
         city.pictures.set(city.pictures.get() + 1);
         let pause = phone.rng().ms(PAUSE_MS);
@@ -85,23 +86,24 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
     Ok(())
 }
 
-async fn open(node: usize) -> io::Result<Lines<BufReader<TcpStream>>> {
+/// Opens one layer of a node's live stream.
+pub async fn open(node: usize, layer: &str) -> io::Result<Lines<BufReader<TcpStream>>> {
     let at = http(node);
-    let path = format!("/v1/live?box={BOX}&layers=cars");
+    let path = format!("/v1/live?box={BOX}&layers={layer}");
     let head = format!("GET {path} HTTP/1.1\r\nhost: {at}\r\nconnection: close\r\n\r\n");
     let mut stream = TcpStream::connect(at).await?;
     stream.write_all(head.as_bytes()).await?;
     Ok(BufReader::new(stream).lines())
 }
 
-/// Waits for the next event `cars`. The node sends each event as one chunk, so no line is divided.
-async fn next_cars(map: &mut Lines<BufReader<TcpStream>>) -> io::Result<Value> {
+/// Waits for the next event of a layer. The node sends each event as one chunk, so no line is divided.
+pub async fn next_event(map: &mut Lines<BufReader<TcpStream>>, layer: &str) -> io::Result<Value> {
     let mut is_next = false;
     while let Some(line) = map.next_line().await? {
         if let Some(data) = line.strip_prefix("data: ").filter(|_| is_next) {
             return serde_json::from_str(data).map_err(io::Error::other);
         }
-        is_next = line == "event: cars";
+        is_next = line.strip_prefix("event: ") == Some(layer);
     }
     Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the node closed the map"))
 }

@@ -37,6 +37,7 @@ use proto::DriverId;
 use proto::units::Clock;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use sim_harness::checker::bills;
 use sim_harness::checker::payments::check_payments;
 use sim_harness::clients::addresses::NodeAddresses;
 use sim_harness::clients::counters::ClientCounters;
@@ -251,7 +252,9 @@ impl City {
         let ride = if self.workload == Workload::Quiet { Duration::ZERO } else { converged::RIDE };
         while !riders.iter().all(JoinHandle::is_finished) {
             let has_moved = self.lines.traffic().have_moved;
-            let deadline = self.deadline() + converged::MISSED_RIDE * u32::from(has_moved);
+            let deadline = self.deadline()
+                + converged::MISSED_RIDE * u32::from(has_moved)
+                + converged::PATIENT * u32::from(self.plan.is_patient);
             let late = |more, riders: u64| libc_overrides::now() >= deadline + more && riders > 0;
             let (searching, riding) = (self.counters.searching.get(), self.counters.riding.get());
             if late(Duration::ZERO, searching) || late(ride, riding) {
@@ -370,6 +373,12 @@ impl City {
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
             self.accuse(accountant::audit(&self).await);
         }
+        // These riders are in no city of the office, and have no card.
+        if self.plan.sets_clocks() && !self.plan.office && !self.plan.pays {
+            let found =
+                bills::check(self.people.take_honest_rides((CORNER.0 - 1.0, CORNER.1)).await);
+            self.accuse(found.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
+        }
         Ok(())
     }
 
@@ -406,7 +415,8 @@ impl City {
             if unrest.is_none() {
                 return Some(libc_overrides::now().saturating_sub(self.plan.heal));
             }
-            if libc_overrides::now() >= until {
+            let only_views = Unrest { views: None, ..unrest.clone() }.is_none();
+            if libc_overrides::now() >= until + converged::RING * u32::from(only_views) {
                 self.violations.borrow_mut().extend(converged::check(&unrest));
                 return None;
             }

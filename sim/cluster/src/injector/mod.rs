@@ -15,6 +15,7 @@ use crate::world::hosts::{name, names};
 use crate::world::links::{self, LATENCY, Links};
 use crate::world::nodes::Cluster;
 use proto::GroupId;
+use sim_harness::checker::liveness::availability::FaultPeriod;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
@@ -54,6 +55,7 @@ pub struct FaultInjector {
     unchanged: Duration,
     healed: bool,
     equality: Equality,
+    periods: Vec<FaultPeriod>,
     restarts: usize,
     forgotten: usize,
 }
@@ -63,6 +65,8 @@ pub struct FaultInjector {
 pub struct Aftermath {
     /// The result of each fault.
     pub faults: Vec<Happened>,
+    /// When which nodes were unhealthy.
+    pub periods: Vec<FaultPeriod>,
     /// Replicas that differ.
     pub violations: Vec<Violation>,
     /// How often two replicas were compared.
@@ -96,6 +100,7 @@ impl FaultInjector {
             unchanged: Duration::ZERO,
             healed: false,
             equality: Equality::default(),
+            periods: Vec::new(),
             restarts: 0,
             forgotten: 0,
         }
@@ -200,8 +205,10 @@ impl FaultInjector {
                 self.links.cut(fault, links::pairs(shape, middle, &cluster.kept()));
             }
             Fault::SlowLink(_, ms) => self.latency(targets, victims[0], Some((ms, ms))),
-            Fault::LossyLink(_, percent, ms) => {
-                cluster.air.set(victims[0], percent);
+            Fault::JitteryLink(_, least, most) => {
+                self.latency(targets, victims[0], Some((least, most)))
+            }
+            Fault::LossyLink(_, ms) => {
                 self.latency(targets, victims[0], Some((1, ms.max(1))));
             }
             Fault::SlowDisk(_, ms) => {
@@ -209,6 +216,7 @@ impl FaultInjector {
             }
             Fault::FailingDisk(_) => cluster.with_disks(victims[0], |disk| disk.fail(true)),
             Fault::ClockJump(_, ms) => cluster.set_clock(victims[0], ms),
+            Fault::ClockAtStart(_, ms) => victims.extend(self.power_cycle(targets, victims[0], ms)),
             Fault::Join => victims = vec![Self::join(targets)],
             Fault::Drain(_) => {
                 let order = Order { fault, node: victims[0], drain: true };
@@ -252,6 +260,23 @@ impl FaultInjector {
         }
         self.changed(targets, fault);
         Ok(())
+    }
+
+    /// Restarts all machines but one, which it returns. `victim` starts with a wrong clock.
+    fn power_cycle(
+        &mut self,
+        targets: &mut Targets<'_, '_>,
+        victim: usize,
+        offset_ms: i64,
+    ) -> Option<usize> {
+        let mut machines = targets.cluster.on();
+        for index in &machines {
+            self.forgotten += targets.cluster.crash(targets.sim, *index, 0);
+        }
+        targets.cluster.set_clock(victim, offset_ms);
+        let off = machines.iter().rposition(|index| *index != victim).map(|at| machines.remove(at));
+        self.restart(targets, &machines);
+        off
     }
 
     fn join(targets: &mut Targets<'_, '_>) -> usize {
@@ -306,9 +331,8 @@ impl FaultInjector {
                 targets.city.lines.set_known(victims[0], true);
             }
             Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.stand_still(false)),
-            Fault::SlowLink(..) => self.latency(targets, victims[0], None),
+            Fault::SlowLink(..) | Fault::JitteryLink(..) => self.latency(targets, victims[0], None),
             Fault::LossyLink(..) => {
-                cluster.air.set(victims[0], 0);
                 self.latency(targets, victims[0], None);
             }
             Fault::SlowDisk(..) => {
@@ -326,6 +350,10 @@ impl FaultInjector {
                 self.remark(fault, if stopped { "it stopped itself" } else { "it did not stop" });
             }
             Fault::ClockJump(..) => cluster.set_clock(victims[0], 0),
+            Fault::ClockAtStart(..) => {
+                cluster.set_clock(victims[0], 0);
+                self.restart(targets, &victims);
+            }
             Fault::Drain(_) => {
                 let replicas = cluster.replicas();
                 let groups = (1..=PARTITIONS).map(GroupId);
@@ -414,6 +442,7 @@ impl FaultInjector {
             faults: self.happened.into_values().collect(),
             violations: self.equality.violations(),
             compared: self.equality.compared(),
+            periods: self.periods,
             restarts: self.restarts,
             forgotten: self.forgotten,
         }

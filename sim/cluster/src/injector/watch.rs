@@ -1,15 +1,16 @@
 //! Checks during a simulation run: whether replicas are equal, which partitions could serve, the
 //! sides of a network partition, and whether a node detects that its disk fails.
 
-use super::{Active, FaultInjector, Targets};
+use super::{Active, FaultInjector, LOOK_EVERY, Targets};
 use crate::clients::Split;
 use crate::invariants::{Violation, able};
 use crate::plan::fault::{Fault, Shape};
 use crate::plan::schedule::PARTITIONS;
-use crate::world::hosts::name;
+use crate::world::hosts::{http, name, names};
 use crate::world::links;
 use crate::world::replicas::Replicas;
 use proto::GroupId;
+use sim_harness::checker::liveness::availability::FaultPeriod;
 use std::time::Duration;
 
 /// A node must stop itself when its disk has failed for this long.
@@ -75,11 +76,14 @@ impl FaultInjector {
         if !targets.city.opened.get() || targets.city.is_closed() {
             return;
         }
+        self.record_period(targets, &replicas);
+        let running = targets.cluster.running();
         let quiet = self.active.iter().all(|active| {
             !matches!(
                 active.what,
                 Fault::Cut(Shape::Flap(_))
                     | Fault::SlowLink(..)
+                    | Fault::JitteryLink(..)
                     | Fault::LossyLink(..)
                     | Fault::SlowDisk(..)
                     | Fault::FailingDisk(_)
@@ -87,7 +91,7 @@ impl FaultInjector {
         });
         let mut service = targets.city.service.borrow_mut();
         for group in 1..=PARTITIONS {
-            let able = self.could_have_leader(targets, &replicas, GroupId(group));
+            let able = self.could_have_leader(&running, &replicas, GroupId(group));
             if !able {
                 targets.city.takeovers.borrow_mut().unable(group);
             }
@@ -101,15 +105,55 @@ impl FaultInjector {
         }
     }
 
-    /// Whether some running replica of a partition could be elected by the others that run and that
-    /// it can reach.
-    fn could_have_leader(
-        &self,
-        targets: &Targets<'_, '_>,
-        replicas: &Replicas,
-        group: GroupId,
-    ) -> bool {
-        let running = targets.cluster.running();
+    /// Returns the running nodes that no fault slows down or gives a wrong time, and that exchange
+    /// messages with a majority of such nodes.
+    fn healthy(&self, targets: &Targets<'_, '_>) -> Vec<usize> {
+        let impairs = |active: &&Active| {
+            matches!(active.what, Fault::Cut(Shape::Flap(_)))
+                || !matches!(active.what, Fault::Cut(_) | Fault::Drain(_) | Fault::ClockJump(..))
+        };
+        let mut sound = targets.cluster.running();
+        sound
+            .retain(|node| !self.active.iter().filter(impairs).any(|it| it.victims.contains(node)));
+        let members = targets.cluster.kept().len();
+        let reached = |a: usize| {
+            sound.iter().filter(|b| self.links.hears(a, **b) && self.links.hears(**b, a)).count()
+        };
+        sound.iter().copied().filter(|node| 2 * reached(*node) > members).collect()
+    }
+
+    /// Records the state until the next look, for the liveness invariant.
+    fn record_period(&mut self, targets: &Targets<'_, '_>, replicas: &Replicas) {
+        let healthy = self.healthy(targets);
+        let has_majority = (1..=PARTITIONS)
+            .all(|group| self.could_have_leader(&healthy, replicas, GroupId(group)));
+        if self.active.is_empty() && has_majority {
+            return;
+        }
+        let unhealthy =
+            (0..targets.cluster.size()).filter(|node| !healthy.contains(node)).map(http).collect();
+        let describe =
+            |it: &Active| format!("{} of {}", it.what.kind(), names(it.victims.iter().copied()));
+        let what = self.active.iter().map(describe).collect::<Vec<_>>().join(" + ");
+        let [start, end] = [targets.now, targets.now + LOOK_EVERY]
+            .map(|at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));
+        match self.periods.last_mut() {
+            Some(last)
+                if last.period.end >= start
+                    && (&last.what, &last.unhealthy, last.has_majority)
+                        == (&what, &unhealthy, has_majority) =>
+            {
+                last.period.end = end
+            }
+            Some(_) | None => {
+                self.periods.push(FaultPeriod { period: start..end, what, unhealthy, has_majority })
+            }
+        }
+    }
+
+    /// Whether a partition's replica on one of these nodes could be elected by those on the others
+    /// that it can reach.
+    fn could_have_leader(&self, running: &[usize], replicas: &Replicas, group: GroupId) -> bool {
         let mut electability = replicas.electability(group);
         electability.retain(|node, _| running.contains(node) && !self.links.stands_still(*node));
         let connected = |a, b| self.links.hears(a, b) && self.links.hears(b, a);

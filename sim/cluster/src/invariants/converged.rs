@@ -15,6 +15,11 @@ pub const RIDE: Duration = Duration::from_secs(3);
 /// Additional time after the loss of a region. A rider's app waits this long for a phone to bring their
 /// ride back, before it books again. It can begin to wait only when the next region responds.
 pub const MISSED_RIDE: Duration = Duration::from_secs(12);
+/// Additional time where a booking searches for 20 s instead of 5 s.
+pub const PATIENT: Duration = Duration::from_secs(15);
+/// Additional time for all nodes to see the same ring. A degraded node takes its cells back only
+/// about ten seconds after its fault.
+pub const RING: Duration = Duration::from_secs(5);
 /// Additional time to clear the state of a ride that ended this late.
 pub const CLEARED: Duration = Duration::from_secs(1);
 

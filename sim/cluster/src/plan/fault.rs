@@ -70,15 +70,19 @@ pub enum Fault {
     Cut(Shape),
     /// All messages of a node, in both directions, take this many milliseconds.
     SlowLink(Whom, u64),
-    /// This percentage of a node's datagrams is lost, and the same percentage arrives twice. TCP
-    /// turns loss into delay, here up to this many milliseconds.
-    LossyLink(Whom, u32, u64),
+    /// The same with a random delay between these two.
+    JitteryLink(Whom, u64, u64),
+    /// A node's links lose packets. TCP turns loss into delay, here up to this many milliseconds.
+    LossyLink(Whom, u64),
     /// A disk sync takes this many milliseconds.
     SlowDisk(Whom, u64),
     /// Disk syncs fail. The node must stop itself. It is restarted at the end, with a working disk.
     FailingDisk(Whom),
     /// A wall clock is wrong by this many milliseconds. Monotonic time stays right.
     ClockJump(Whom, i64),
+    /// All machines lose power. This one starts at once with such a clock, and so do the others with
+    /// right ones, but for one that stays off until the fault ends.
+    ClockAtStart(Whom, i64),
     /// A node joins.
     Join,
     /// An operator drains a node, and activates it again at the end.
@@ -116,6 +120,7 @@ pub enum Kind {
     SlowDisk,
     FailingDisk,
     ClockJump,
+    ClockAtStart,
     Join,
     Drain,
     Wipe,
@@ -171,6 +176,7 @@ impl Kind {
             Self::SlowDisk => "slow-disk",
             Self::FailingDisk => "failing-disk",
             Self::ClockJump => "clock-jump",
+            Self::ClockAtStart => "clock-at-start",
             Self::Join => "join",
             Self::Drain => "drain",
             Self::Wipe => "wipe",
@@ -208,11 +214,12 @@ impl Fault {
             Self::Cut(Shape::Bridge(_)) => Kind::Bridge,
             Self::Cut(Shape::Ring) => Kind::Ring,
             Self::Cut(Shape::Flap(_)) => Kind::Flap,
-            Self::SlowLink(..) => Kind::SlowLink,
+            Self::SlowLink(..) | Self::JitteryLink(..) => Kind::SlowLink,
             Self::LossyLink(..) => Kind::LossyLink,
             Self::SlowDisk(..) => Kind::SlowDisk,
             Self::FailingDisk(_) => Kind::FailingDisk,
             Self::ClockJump(..) => Kind::ClockJump,
+            Self::ClockAtStart(..) => Kind::ClockAtStart,
             Self::Join => Kind::Join,
             Self::Drain(_) => Kind::Drain,
             Self::Wipe(_) => Kind::Wipe,
@@ -238,7 +245,9 @@ impl Fault {
             | Self::LossyLink(whom, ..)
             | Self::SlowDisk(whom, _)
             | Self::FailingDisk(whom)
+            | Self::JitteryLink(whom, ..)
             | Self::ClockJump(whom, _)
+            | Self::ClockAtStart(whom, _)
             | Self::Drain(whom)
             | Self::Wipe(whom)
             | Self::Blank(whom) => Some(*whom),

@@ -3,3 +3,4 @@
 pub mod fault;
 pub mod schedule;
 pub mod seeded_bugs;
+pub mod variant;

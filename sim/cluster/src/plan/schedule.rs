@@ -115,6 +115,8 @@ pub struct Schedule {
     pub calls: bool,
     /// Whether an operator opens the live map now and then.
     pub map: bool,
+    /// Whether a booking searches for 20 s instead of 5 s.
+    pub is_patient: bool,
     /// All faults, in order of time.
     pub faults: Vec<Due>,
     /// When all faults end.
@@ -182,6 +184,7 @@ impl Schedule {
             office: false,
             calls: false,
             map: false,
+            is_patient: false,
             faults,
             heal,
             end,
@@ -190,6 +193,13 @@ impl Schedule {
         let random = if MAPS.contains(&(seed % 64)) { random.watched() } else { random };
         let random = if CALLS.contains(&(seed % 64)) { random.called() } else { random };
         if PAYS.contains(&(seed % 16)) { random.paid() } else { random }
+    }
+
+    /// Whether some fault sets a wall clock.
+    pub fn sets_clocks(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|due| matches!(due.fault, Fault::ClockJump(..) | Fault::ClockAtStart(..)))
     }
 
     /// The same plan with two cities and their operators. These replace the policy, so no rider
@@ -234,6 +244,7 @@ impl Schedule {
             office: false,
             calls: false,
             map: false,
+            is_patient: false,
             faults,
             end: Duration::from_millis(END_MS),
             ..self
@@ -260,6 +271,7 @@ impl Schedule {
             office: false,
             calls: false,
             map: false,
+            is_patient: false,
             faults,
             heal: Duration::from_millis(RUSH_HEAL_MS),
             end: Duration::from_millis(RUSH_END_MS),
@@ -288,6 +300,7 @@ impl Schedule {
             office: false,
             calls: false,
             map: false,
+            is_patient: false,
             faults,
             heal,
             end,
@@ -352,16 +365,14 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::Ring => (Fault::Cut(Shape::Ring), 500..7_000),
         Kind::Flap => (Fault::Cut(Shape::Flap(whom)), 1_000..5_000),
         Kind::SlowLink => (Fault::SlowLink(whom, number(20..300)), 1_000..6_000),
-        Kind::LossyLink => {
-            let percent = u32::try_from(number(2..40)).unwrap_or(2);
-            (Fault::LossyLink(whom, percent, number(20..400)), 1_000..6_000)
-        }
+        Kind::LossyLink => (Fault::LossyLink(whom, number(20..400)), 1_000..6_000),
         Kind::SlowDisk => (Fault::SlowDisk(whom, number(50..1_500)), 1_000..6_000),
         Kind::FailingDisk => (Fault::FailingDisk(whom), 1_000..6_000),
         Kind::ClockJump => {
             let ahead = number(0..2) == 0;
             (Fault::ClockJump(whom, if ahead { JUMP_MS } else { -JUMP_MS }), 1_000..20_000)
         }
+        Kind::ClockAtStart => (Fault::ClockAtStart(whom, JUMP_MS), 1_000..20_000),
         Kind::Join => (Fault::Join, 0..1),
         Kind::Drain => (Fault::Drain(whom), 4_000..10_000),
         Kind::Wipe => (Fault::Wipe(whom), 200..2_000),

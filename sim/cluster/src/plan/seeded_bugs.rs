@@ -4,6 +4,7 @@
 
 use crate::plan::fault::Kind;
 use crate::plan::schedule::{FaultWeights, Scenario, of_kinds, usual};
+use crate::plan::variant::Variant;
 
 /// The name of the bug that phones can make.
 pub const UNBOUNDED_RETRIES: &str = "retry-without-budget";
@@ -29,10 +30,12 @@ pub struct SeededBug {
     pub map: bool,
     /// The kind of run in which it shows.
     pub scenario: Scenario,
+    /// The variant that it needs.
+    pub variant: Option<Variant>,
 }
 
 /// All bugs.
-pub const ALL: [SeededBug; 35] = [
+pub const ALL: [SeededBug; 37] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -79,6 +82,18 @@ pub const ALL: [SeededBug; 35] = [
         scenario: Scenario::Bootstrap,
         ..bug("bootstrap-with-majority", "a majority of the seeds bootstraps a cluster", &[])
     },
+    SeededBug {
+        variant: Some(Variant::Gray),
+        ..bug("ring-trusts-gossip", "a node that gossips keeps its cells, however slow it is", &[])
+    },
+    SeededBug {
+        variant: Some(Variant::Clocks),
+        ..bug(
+            "time-never-returns",
+            "a partition's time stays ahead after a clock is corrected",
+            &[],
+        )
+    },
     exploited("no-top-speed", "a ride is billed whatever speed its distance needs"),
     exploited("earnings-not-held", "a driver's earnings can be paid out before the rider has paid"),
     exploited("sos-without-records", "an emergency has only what the phone sends"),
@@ -104,6 +119,7 @@ const fn bug(name: &'static str, what: &'static str, kinds: &'static [Kind]) -> 
         regions: false,
         map: false,
         scenario: Scenario::City,
+        variant: None,
     }
 }
 
@@ -138,7 +154,7 @@ impl SeededBug {
             (self.scenario == Scenario::Adversaries, "--adversaries"),
         ];
         let workload = workload.into_iter().filter(|(is, _)| *is).map(|(_, flag)| flag.into());
-        workload.chain(only).collect()
+        workload.chain(self.variant.map(|it| it.flag().into())).chain(only).collect()
     }
     /// The weights of faults for its search.
     pub fn diet(&self) -> FaultWeights {

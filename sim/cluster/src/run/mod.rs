@@ -24,6 +24,7 @@ use node::clock::SystemClock;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use serde::{Deserialize, Serialize};
+use sim_harness::checker::liveness::availability::{self, Availability};
 use sim_harness::checker::liveness::{self, Coverage, Limits};
 use sim_harness::checker::{self, check};
 use sim_harness::city::travel::Routes;
@@ -45,11 +46,13 @@ const SHORT_TIMEOUTS: &[&str] = &[
     "--set=policy.offers_per_minute_max=0",
     "--set=policy.offer_ttl_ms=2500",
     "--set=policy.offer_shown_ms=2000",
-    "--set=policy.booking_ttl_ms=5000",
     "--set=policy.attempt_ms=2000",
     "--replace-after-ms",
     "4000",
 ];
+
+/// How long a booking searches in such runs, unless [`Schedule::is_patient`] is set.
+const BOOKING_TTL_MS: u64 = 5_000;
 
 /// What the default policy with [`SHORT_TIMEOUTS`] promises a searching booking.
 fn limits() -> Limits {
@@ -187,6 +190,8 @@ pub struct Outcome {
     pub takeovers: Vec<Takeover>,
     /// What riders and drivers achieved.
     pub done: Done,
+    /// How many bookings got an offer in time.
+    pub availability: Availability,
     /// How often two replicas were compared.
     pub compared: u64,
     /// Number of machine restarts.
@@ -317,6 +322,9 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         Workload::Quiet => &[],
         Workload::Chaotic | Workload::Rush => SHORT_TIMEOUTS,
     };
+    let ttl_ms = if plan.is_patient { availability::BOOKING_TTL_MS } else { BOOKING_TTL_MS };
+    let ttl =
+        (job.workload != Workload::Quiet).then(|| format!("--set=policy.booking_ttl_ms={ttl_ms}"));
     let of_phones = job.seeded_bug.as_deref() == Some(UNBOUNDED_RETRIES);
     let seeded = job.seeded_bug.iter().filter(|_| !of_phones);
     let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
@@ -331,7 +339,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let centre = if plan.calls { CENTRE } else { &[] };
     let phones = if plan.regions > 1 { PHONES } else { &[] };
     let flags = flags.iter().chain(changing).chain(next).chain(share).chain(centre).chain(phones);
-    let flags = flags.map(|flag| (*flag).to_owned()).chain(seeded).collect();
+    let flags = flags.map(|flag| (*flag).to_owned()).chain(ttl).chain(seeded).collect();
     let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } = *plan;
     let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
     let centre = plan.calls.then(|| Arc::new(SimulatedCentre::new(job.seed)));
@@ -370,7 +378,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
 
 fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
     let Evidence { seen, at_end, mut violations, rested } = city.evidence();
-    let Aftermath { faults, violations: unequal, compared, restarts, forgotten } = random;
+    let Aftermath { faults, periods, violations: unequal, compared, restarts, forgotten } = random;
     let mut restored = 0;
     // In a rush hour, records are not read back.
     let mut checked = match job.workload {
@@ -402,7 +410,13 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
             liveness::check(&seen, &at_end, &limits(), faults.map(liveness::with_recovery))
         }
     };
-    checked.extend(not_offered);
+    let (availability, not_served) = match job.workload {
+        Workload::Chaotic if job.plan.regions == 1 => {
+            availability::check(&seen, &at_end, &limits(), &periods)
+        }
+        Workload::Quiet | Workload::Rush | Workload::Chaotic => Default::default(),
+    };
+    checked.extend(not_offered.into_iter().chain(not_served));
     violations.extend(checked.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
     violations.extend(unequal);
     violations.sort_unstable();
@@ -444,6 +458,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
         faults,
         takeovers: city.takeovers.borrow().done(),
         done,
+        availability,
         compared,
         restarts,
         forgotten,
@@ -471,7 +486,6 @@ fn network(seed: u64, longest: Duration) -> turmoil::Sim<'static> {
         .tick_duration(TICK)
         .min_message_latency(LATENCY.0)
         .max_message_latency(LATENCY.1)
-        .udp_capacity(1024)
         .tcp_capacity(1024)
         .enable_random_order()
         .build()
@@ -496,46 +510,74 @@ pub fn visit_with_crashes(
     off: fn(Duration) -> Option<usize>,
     visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
 ) -> Duration {
+    let mut crashed = None;
+    let step = move |sim: &mut turmoil::Sim<'_>, cluster: &Cluster| {
+        let wanted = off(sim.elapsed());
+        if wanted == crashed {
+            return;
+        }
+        if let Some(node) = std::mem::replace(&mut crashed, wanted) {
+            cluster.restart(sim, node);
+        }
+        if let Some(node) = wanted {
+            cluster.crash(sim, node, 0);
+        }
+    };
+    visit_with(seed, flags, longest, step, visitor)
+}
+
+/// Like [`visit`]. `step` runs after each step of the simulation, and may cause faults.
+pub fn visit_with(
+    seed: u64,
+    flags: &'static [&'static str],
+    longest: Duration,
+    step: impl FnMut(&mut turmoil::Sim<'_>, &Cluster) + Send + 'static,
+    visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
+) -> Duration {
+    visit_plan(quiet_plan(seed, flags), longest, step, visitor)
+}
+
+/// Returns the plan of a cluster without outside services.
+pub fn quiet_plan(seed: u64, flags: &[&str]) -> Plan {
+    let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } =
+        Schedule::quiet(seed, None);
+    let provider = None;
+    let centre = None;
+    let sink = None;
+    Plan {
+        seed,
+        initial_nodes,
+        regions,
+        seeds_wait: false,
+        sync_takes,
+        request_takes,
+        flags,
+        provider,
+        centre,
+        sink,
+    }
+}
+
+/// Like [`visit_with`], for any plan.
+pub fn visit_plan(
+    plan: Plan,
+    longest: Duration,
+    mut step: impl FnMut(&mut turmoil::Sim<'_>, &Cluster) + Send + 'static,
+    visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
+) -> Duration {
     let _turn = ONE_AT_A_TIME.lock();
     let thread = std::thread::spawn(move || {
-        begin(seed);
-        let mut sim = network(seed, longest);
-        let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
-        let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } =
-            Schedule::quiet(seed, None);
-        let provider = None;
-        let centre = None;
-        let sink = None;
-        let plan = Plan {
-            seed,
-            initial_nodes,
-            regions,
-            seeds_wait: false,
-            sync_takes,
-            request_takes,
-            flags,
-            provider,
-            centre,
-            sink,
-        };
+        begin(plan.seed);
+        let mut sim = network(plan.seed, longest);
         let cluster = Cluster::start(&mut sim, plan);
         sim.client("visitor", visitor());
         let over = |sim: &mut turmoil::Sim<'_>| {
             libc_overrides::set_now(sim.elapsed());
             sim.step().unwrap_or_else(|error| panic!("{error}"))
         };
-        let mut crashed = None;
         while !over(&mut sim) {
-            let wanted = off(sim.elapsed());
-            if wanted == crashed {
-                continue;
-            }
-            if let Some(node) = std::mem::replace(&mut crashed, wanted) {
-                cluster.restart(&mut sim, node);
-            }
-            if let Some(node) = wanted {
-                cluster.crash(&mut sim, node, 0);
-            }
+            step(&mut sim, &cluster);
         }
         sim.elapsed()
     });

@@ -6,6 +6,7 @@ use crate::run::{Outcome, replay};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use sim_harness::checker::liveness::Coverage;
+use sim_harness::checker::liveness::availability::Availability;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
@@ -98,6 +99,8 @@ pub struct Figures {
     pub carried: usize,
     /// Bookings that the liveness invariant covered.
     pub liveness: Coverage,
+    /// How many bookings got an offer in time.
+    pub availability: Availability,
     /// Trips that a better driver took over before the pickup.
     pub changed: usize,
     /// Trips that their drivers had accepted during another.
@@ -206,6 +209,7 @@ impl Figures {
         self.bookings += done.bookings;
         self.carried += done.carried;
         self.liveness += done.liveness;
+        self.availability += outcome.availability;
         self.changed += done.changed;
         self.nexts += done.nexts;
         self.joined += done.joined;
@@ -299,6 +303,11 @@ impl Figures {
                 self.bookings, self.carried, self.changed, self.nexts, self.joined
             ),
         );
+        if self.availability != Availability::default() {
+            for [name, value] in self.availability.rows() {
+                row(&name, value);
+            }
+        }
         if self.liveness != Coverage::default() {
             let [name, value] = self.liveness.row();
             row(&name, value);

@@ -1,53 +1,29 @@
-//! Implements the node's network with turmoil's sockets. turmoil delivers each datagram of a
-//! healthy link exactly once, so loss and duplication are added here.
+//! Implements the node's network with turmoil's sockets.
 
 use super::{hosts, libc_overrides};
-use crate::random::SeededRng;
 use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
-use membership::{Address, Datagrams};
+use membership::Address;
 use node::net::{Listener, Net};
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
-use turmoil::net::{TcpListener, TcpStream, UdpSocket};
+use turmoil::net::{TcpListener, TcpStream};
 
 /// Length of a busy node's request queue. Further connections are closed at once. In a rush hour
 /// the full queue is 1.6 s of work, while a phone waits 0.6 s for a response: with a full queue,
 /// all responses are too late.
 const WAITING_MAX: u32 = 16;
 
-/// For each machine, the percentage of datagrams that it loses when sending. The same percentage is
-/// sent twice. Machines without an entry lose none.
-#[derive(Debug, Clone, Default)]
-pub struct PacketLoss(Arc<Mutex<BTreeMap<usize, u32>>>);
-
-impl PacketLoss {
-    /// Sets the packet loss of a machine. 0 means none.
-    pub fn set(&self, machine: usize, percent: u32) {
-        self.0.lock().insert(machine, percent);
-    }
-    fn of(&self, machine: usize) -> u32 {
-        self.0.lock().get(&machine).copied().unwrap_or(0)
-    }
-}
-
 /// The simulated network of one host.
 #[derive(Debug)]
 pub struct Simulated {
     /// The index of the machine.
     pub machine: usize,
-    /// Packet loss of each machine.
-    pub air: PacketLoss,
-    /// Seed of this start of the machine.
-    pub chance: u64,
     /// How long a client request keeps the node busy. Zero means no time.
     pub request_takes: Duration,
 }
@@ -81,15 +57,6 @@ impl Net for Simulated {
                 Address::Ip(at) => *at,
                 Address::Name { host, port } => (turmoil::lookup(host.as_str()), *port).into(),
             }])
-        })
-    }
-    fn datagrams(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Datagrams>>> {
-        Box::pin(async move {
-            let socket = UdpSocket::bind(here(at)).await?;
-            let rng = Mutex::new(SeededRng::of(self.chance, "air"));
-            let machine = self.machine;
-            let air = self.air.clone();
-            Ok(Box::new(SimDatagrams { socket, machine, air, rng }) as Box<dyn Datagrams>)
         })
     }
 }
@@ -172,41 +139,5 @@ impl AsyncWrite for Waiting {
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
-
-struct SimDatagrams {
-    socket: UdpSocket,
-    machine: usize,
-    air: PacketLoss,
-    rng: Mutex<SeededRng>,
-}
-
-impl SimDatagrams {
-    /// How many times a datagram arrives.
-    fn copies(&self) -> usize {
-        let poor = self.air.of(self.machine);
-        if poor == 0 {
-            return 1;
-        }
-        let mut rng = self.rng.lock();
-        if rng.percent(poor) { 0 } else { 1 + usize::from(rng.percent(poor)) }
-    }
-}
-
-impl Datagrams for SimDatagrams {
-    fn send_to<'a>(&'a self, datagram: &'a [u8], to: SocketAddr) -> BoxFuture<'a, io::Result<()>> {
-        Box::pin(async move {
-            for _ in 0..self.copies() {
-                self.socket.send_to(datagram, to).await?;
-            }
-            Ok(())
-        })
-    }
-    fn recv_from<'a>(
-        &'a self,
-        buffer: &'a mut [u8],
-    ) -> BoxFuture<'a, io::Result<(usize, SocketAddr)>> {
-        Box::pin(self.socket.recv_from(buffer))
     }
 }

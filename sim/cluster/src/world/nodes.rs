@@ -9,13 +9,14 @@ use crate::world::clock::{Off, WrongClock};
 use crate::world::hosts::{MACHINES_MAX, ip};
 pub use crate::world::hosts::{http, name};
 use crate::world::libc_overrides::{self, EPOCH};
-use crate::world::net::{PacketLoss, Simulated};
+use crate::world::net::Simulated;
 use crate::world::provider::SimulatedProvider;
 use crate::world::replicas::{Machines, Replicas};
 use crate::world::sink::SimulatedSink;
 use actors::payments::provider::Provider;
 use clap::Parser;
 use connectors::notifications::Channel;
+use ledger::replicated::AgreedClock;
 use ledger::replicated::{Origin, Retention};
 use ledger::{MemoryDisk, Replicated, TaskMonitor};
 use node::random::SeededRandom;
@@ -118,7 +119,6 @@ pub struct Machine {
     index: usize,
     region: usize,
     plan: Rc<Plan>,
-    air: PacketLoss,
     /// The machines in its `--seeds`.
     seeds: Vec<usize>,
     disks: RefCell<Disks>,
@@ -154,13 +154,11 @@ impl Machine {
         };
         let retention = RETENTION;
         let environment = NodeDeps {
-            net: Arc::new(Simulated {
-                machine: self.index,
-                air: self.air.clone(),
-                chance,
-                request_takes,
-            }),
-            clock: Arc::new(WrongClock::starting_at(wall, Arc::clone(&self.off))),
+            net: Arc::new(Simulated { machine: self.index, request_takes }),
+            clock: Arc::new(AgreedClock::new(Arc::new(WrongClock::starting_at(
+                wall,
+                Arc::clone(&self.off),
+            )))),
             rng: Arc::new(SeededRandom::from_seed(chance)),
             storage: Storage::Memory {
                 log,
@@ -207,8 +205,6 @@ pub struct Cluster {
     machines: RefCell<Vec<Rc<Machine>>>,
     /// The region that clients use, from 0.
     region: Cell<usize>,
-    /// Packet loss of each machine.
-    pub air: PacketLoss,
 }
 
 impl Cluster {
@@ -218,12 +214,8 @@ impl Cluster {
         for index in 0..MACHINES_MAX {
             assert_eq!(sim.lookup(name(index)).to_string(), ip(index));
         }
-        let cluster = Self {
-            plan: Rc::new(plan),
-            machines: RefCell::default(),
-            region: Cell::default(),
-            air: PacketLoss::default(),
-        };
+        let cluster =
+            Self { plan: Rc::new(plan), machines: RefCell::default(), region: Cell::default() };
         for region in 0..cluster.plan.regions {
             for _ in 0..cluster.plan.initial_nodes {
                 cluster.add_to(region, cluster.first_of(region), sim);
@@ -254,7 +246,6 @@ impl Cluster {
             index,
             region,
             plan: Rc::clone(&self.plan),
-            air: self.air.clone(),
             seeds,
             disks: RefCell::default(),
             off: Off::default(),

@@ -62,6 +62,11 @@ impl SimulatedSink {
         check_events(&self.0.lock().received, at_end)
     }
 
+    /// Returns the events that the consumer has taken.
+    pub fn events(&self) -> Vec<Event> {
+        self.0.lock().received.taken.iter().map(|it| it.event.clone()).collect()
+    }
+
     /// Stores some messages. Returns the response, and how long it takes.
     fn store(&self, messages: &[Event]) -> (Duration, Result<(), SinkError>) {
         let mut state = self.0.lock();

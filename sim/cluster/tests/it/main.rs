@@ -9,8 +9,11 @@
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
 mod budget;
+mod cell_replicas;
+mod clocks;
 mod defaults;
 mod expiry;
+mod gray;
 mod live_map;
 mod outside;
 mod races;
@@ -25,6 +28,7 @@ use sim_cluster::clients::Workload;
 use sim_cluster::clients::people::RIDES;
 use sim_cluster::plan::fault::{Fault, Loss, Moment, Whom};
 use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
+use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
 use sim_cluster::world::trace::{Detail, Trace};
 use std::path::Path;
@@ -208,8 +212,29 @@ fn runs_that_found_something_find_it_no_more() {
     }
 }
 
+#[test]
+fn no_seed_that_found_something_has_a_variant() {
+    assert!(FOUND.iter().all(|(seed, _)| Variant::of(*seed).is_none()));
+}
+
+#[test]
+fn riders_are_served_during_a_gray_fault_and_billed_right_after_wrong_clocks() {
+    for (seed, variant) in [(44, Variant::Gray), (48, Variant::Clocks)] {
+        assert_eq!(Variant::of(seed), Some(variant));
+        let run = random(seed, Detail::Excerpt);
+        check(seed, &run, Workload::Chaotic);
+        let counts = run.outcome.availability;
+        assert!(counts.during_faults > 0 && counts.late == 0, "seed {seed}: {counts:?}");
+    }
+}
+
 fn random(seed: u64, detail: Detail) -> Run {
-    run(&Job::random(seed, Schedule::random(seed, &usual()), detail))
+    let plan = Schedule::random(seed, &usual());
+    let plan = match Variant::of(seed) {
+        Some(variant) => variant.apply(seed, plan),
+        None => plan,
+    };
+    run(&Job::random(seed, plan, detail))
 }
 
 fn parting(a: &Trace, b: &Trace) -> Option<String> {

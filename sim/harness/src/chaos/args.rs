@@ -12,12 +12,14 @@ use std::time::Duration;
 /// Run simulated clients against real nodes while machines and links fail, then check the result
 /// and write a report.
 ///
-/// Nodes are killed, paused, cut off, slowed down, wiped, joined and drained, and a disk is filled.
+/// Nodes are killed, paused, cut off, slowed down, wiped, joined and drained. A disk is filled, and
+/// clocks jump.
 /// Meanwhile, operators change prices and offer bookings to drivers, and each second a rider
 /// presses the emergency button.
-/// Faults come from the seed, one about every six seconds. Each kind occurs once before any is
+/// Faults come from the seed, one about every ten seconds. Each kind occurs once before any is
 /// repeated. A fault that takes nodes away waits until the cluster has recovered from the last one.
-/// So all kinds but kill-majority and kill-all leave every partition a majority. Slow links and
+/// So all kinds but kill-majority, kill-all and clock-at-start leave
+/// every partition a majority. Slow links and
 /// starved nodes overlap with other faults.
 ///
 /// The exit status is 0 only if the run is GREEN: no invariant was violated, every partition
@@ -75,7 +77,7 @@ pub struct Args {
     pub cars: u16,
 
     /// City seconds in a wall second. Also shortens policy durations (offers, bookings, the riders'
-    /// maximum wait), but no protocol timer.
+    /// maximum wait), but no protocol timer. Riders wait for at least 20 wall seconds.
     #[arg(long, default_value_t = 40.0, value_name = "X")]
     pub speed: f64,
 
@@ -223,6 +225,11 @@ impl Args {
 }
 
 impl Settings {
+    /// Whether some fault of the run sets a wall clock.
+    pub(super) fn sets_clocks(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.needs() == Needs::FakeTime)
+    }
+
     /// Removes the kinds that are not possible here, and returns them.
     pub(super) fn leave_out(&mut self, can: impl Fn(Needs) -> bool) -> Vec<Kind> {
         let out: Vec<Kind> = self.kinds.iter().copied().filter(|kind| !can(kind.needs())).collect();

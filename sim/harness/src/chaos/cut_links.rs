@@ -54,8 +54,13 @@ pub(super) fn shape(
             }
             CutLinks { links, what: list(&circle), met: circle }
         }
-        Kind::OneWay => {
-            let (links, what): (Vec<Link>, String) = match rng.below(3) {
+        Kind::GrayLink => {
+            let met = vec![victim, others[0]];
+            CutLinks { links: between(&met[..1], &met[1..]), what: list(&met), met }
+        }
+        Kind::OneWay | Kind::GrayOneWay => {
+            let variant = if kind == Kind::OneWay { rng.below(3) } else { 1 + rng.below(2) };
+            let (links, what): (Vec<Link>, String) = match variant {
                 0 => (vec![(victim, others[0])], format!("to {}", list(&others[..1]))),
                 1 => (others.iter().map(|to| (victim, *to)).collect(), "to all".into()),
                 _from => (others.iter().map(|from| (*from, victim)).collect(), "from all".into()),
@@ -77,6 +82,9 @@ pub(super) fn shape(
         | Kind::Wipe
         | Kind::JoinDrain
         | Kind::FlipBit
+        | Kind::GrayDelay
+        | Kind::ClockJump
+        | Kind::ClockAtStart
         | Kind::SetBack => {
             let links = between(&[victim], &others);
             CutLinks { links, met: vec![victim], what: format!("{} alone", list(&[victim])) }

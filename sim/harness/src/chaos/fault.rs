@@ -44,6 +44,16 @@ pub enum Kind {
     FlipBit,
     /// Replaces a node's disk with an older copy; the node must notice it, and join as a new one
     SetBack,
+    /// Puts a node 240 ms away from the others for 40 s, with or without jitter
+    GrayDelay,
+    /// Loses all that a node sends, or all that it receives, for 40 s
+    GrayOneWay,
+    /// Cuts the link between two nodes for 40 s
+    GrayLink,
+    /// Sets a node's clock ahead or back by a day or a year; needs libfaketime
+    ClockJump,
+    /// Kills all nodes, and starts a bare majority of which one has such a clock; needs libfaketime
+    ClockAtStart,
 }
 
 /// What a kind of fault needs from the system.
@@ -59,11 +69,13 @@ pub(super) enum Needs {
     SmallDisk,
     /// Processes that can be bound to a core.
     CpuLimit,
+    /// Wall clocks that can be set.
+    FakeTime,
 }
 
 impl Kind {
     /// All kinds, in the order of lists.
-    pub(super) const ALL: [Self; 17] = [
+    pub(super) const ALL: [Self; 22] = [
         Self::Kill,
         Self::Pause,
         Self::Isolate,
@@ -81,6 +93,11 @@ impl Kind {
         Self::JoinDrain,
         Self::FlipBit,
         Self::SetBack,
+        Self::GrayDelay,
+        Self::GrayOneWay,
+        Self::GrayLink,
+        Self::ClockJump,
+        Self::ClockAtStart,
     ];
 
     /// The name in flags and reports.
@@ -103,6 +120,11 @@ impl Kind {
             Self::JoinDrain => "join-drain",
             Self::FlipBit => "flip-bit",
             Self::SetBack => "set-back",
+            Self::GrayDelay => "gray-delay",
+            Self::GrayOneWay => "gray-one-way",
+            Self::GrayLink => "gray-link",
+            Self::ClockJump => "clock-jump",
+            Self::ClockAtStart => "clock-at-start",
         }
     }
 
@@ -128,6 +150,11 @@ impl Kind {
                 "killed, and a bit flipped in one of its stores; it repairs that itself"
             }
             Self::SetBack => "its disk replaced with an older copy; it joins as a new node",
+            Self::GrayDelay => "240 ms for a round trip to any other node, for 40 s",
+            Self::GrayOneWay => "one direction of all links of a node is lost for 40 s",
+            Self::GrayLink => "one link is cut for 40 s",
+            Self::ClockJump => "a clock is wrong by a day or a year",
+            Self::ClockAtStart => "all killed; a bare majority starts, one with a wrong clock",
         }
     }
 
@@ -145,7 +172,12 @@ impl Kind {
             | Self::KillAll
             | Self::Wipe
             | Self::JoinDrain
-            | Self::SetBack => 1,
+            | Self::SetBack
+            | Self::GrayDelay
+            | Self::GrayOneWay
+            | Self::GrayLink
+            | Self::ClockJump
+            | Self::ClockAtStart => 1,
         }
     }
 
@@ -161,16 +193,22 @@ impl Kind {
 
     /// Whether it leaves some partition without a majority, so that no node can serve it.
     pub(super) const fn is_grave(self) -> bool {
-        matches!(self, Self::KillMajority | Self::KillAll)
+        matches!(self, Self::KillMajority | Self::KillAll | Self::ClockAtStart)
     }
 
     /// What it needs from the system.
     pub(super) const fn needs(self) -> Needs {
         match self {
-            Self::Isolate | Self::Split | Self::OneWay | Self::Bridge | Self::Ring | Self::Flap => {
-                Needs::Links
-            }
-            Self::Slow => Needs::SlowLinks,
+            Self::Isolate
+            | Self::Split
+            | Self::OneWay
+            | Self::Bridge
+            | Self::Ring
+            | Self::Flap
+            | Self::GrayOneWay
+            | Self::GrayLink => Needs::Links,
+            Self::Slow | Self::GrayDelay => Needs::SlowLinks,
+            Self::ClockJump | Self::ClockAtStart => Needs::FakeTime,
             Self::FullDisk => Needs::SmallDisk,
             Self::Starve => Needs::CpuLimit,
             Self::Kill
@@ -202,6 +240,8 @@ impl Kind {
             Self::KillMajority => (0.0, 5.0),
             Self::KillAll => (0.0, 3.0),
             Self::SetBack => (1.0, 5.0),
+            Self::GrayDelay | Self::GrayOneWay | Self::GrayLink => (40.0, 41.0),
+            Self::ClockJump | Self::ClockAtStart => (10.0, 14.0),
             Self::Wipe | Self::JoinDrain | Self::FlipBit => (0.0, 0.0),
         }
     }

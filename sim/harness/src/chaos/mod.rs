@@ -11,7 +11,7 @@
 //! * `args`; [`fault`]: the kinds of faults, and their random order. `stage`: executes them.
 //!   [`fault_record`]: the result of each. `cut_links`: which links a network partition cuts.
 //! * `network`: links that can be cut and slowed down. `cpu_limit`: cores and disks that can be
-//!   filled.
+//!   filled. `fake_time`: clocks that can be set.
 //! * [`operators`]: changes of prices, offers and ratings, and the checks of these.
 //! * `backups`: takes them during the run, and restores the last one.
 //! * [`notifications`]: the services for push and SMS.
@@ -20,10 +20,8 @@
 //!   `view`: the progress bar. `run`: one complete run.
 //!
 //! # Not done
-//! * **Wall clocks are not changed**, because all processes share one. The deterministic simulation
-//!   changes them.
 //! * **Power is not cut**: what a killed process has written stays in the page cache. The
-//!   deterministic simulation also covers this.
+//!   deterministic simulation covers this.
 //! * With `--net proxies`, a lost packet of a stream only arrives late, and no disk can be full.
 
 mod args;
@@ -31,6 +29,7 @@ mod backups;
 pub mod counter_series;
 mod cpu_limit;
 mod cut_links;
+mod fake_time;
 pub mod fault;
 pub mod fault_record;
 pub mod invariants;
@@ -57,6 +56,7 @@ use crate::random::SeededRng;
 use crate::report::progress::say;
 use args::{INSIDE, Settings};
 use cpu_limit::{CpuLimit, SmallDisk};
+use fake_time::FakeTime;
 use fault::{Kind, Needs};
 use futures_util::future::LocalBoxFuture;
 use network::Network;
@@ -113,7 +113,11 @@ impl Settings {
             Needs::Links | Needs::SlowLinks => net != Net::Direct,
             Needs::SmallDisk => disk.is_some(),
             Needs::CpuLimit => CpuLimit::is_possible(),
+            Needs::FakeTime => fake_time::library().is_some(),
         });
+        if left_out.iter().any(|kind| kind.needs() == Needs::FakeTime) {
+            say("libfaketime is not installed (Debian: faketime), so no clock can be set");
+        }
         if let Some(kind) = left_out.first().filter(|_| self.named) {
             return Err(DemoError::Usage(format!("{kind} is not permitted here; see --help")));
         }
@@ -220,7 +224,11 @@ impl Settings {
                 None
             }
         };
-        let cluster = Cluster::start_on(plan, network.sandbox());
+        let mut sandbox = network.sandbox();
+        if let Some(library) = fake_time::library().filter(|_| self.sets_clocks()) {
+            sandbox = Box::new(FakeTime { inner: sandbox, library, directory: home.path.clone() });
+        }
+        let cluster = Cluster::start_on(plan, sandbox);
         let cluster = cluster.map_err(|error| {
             home.keep();
             Failure::from(error).with_logs(&home.path, String::new())

@@ -74,15 +74,20 @@ struct State {
 
 /// The states of all links. Two faults may affect the same link, and each can be undone separately.
 #[derive(Debug, Default)]
-pub(super) struct States(Mutex<BTreeMap<Link, State>>);
+pub(super) struct States {
+    links: Mutex<BTreeMap<Link, State>>,
+    /// Delays that outlast the faults which slow the same links down meanwhile.
+    delays: Mutex<BTreeMap<Link, Option<Slowness>>>,
+}
 
 impl States {
     fn of(&self, link: Link) -> State {
-        self.0.lock().get(&link).copied().unwrap_or_default()
+        let state = self.links.lock().get(&link).copied().unwrap_or_default();
+        State { slow: self.delays.lock().get(&link).copied().flatten().or(state.slow), ..state }
     }
 
     fn change(&self, links: &[Link], change: impl Fn(&mut State)) {
-        let mut states = self.0.lock();
+        let mut states = self.links.lock();
         for link in links {
             change(states.entry(*link).or_default());
         }
@@ -159,6 +164,12 @@ impl Network {
     /// Slows links down. `None` restores their speed.
     pub(super) async fn slow(&self, links: &[Link], how: Option<Slowness>) {
         self.states().change(links, |state| state.slow = how);
+        self.apply(links).await;
+    }
+
+    /// Like [`Self::slow`], and takes precedence over it.
+    pub(super) async fn delay(&self, links: &[Link], how: Option<Slowness>) {
+        self.states().delays.lock().extend(links.iter().map(|link| (*link, how)));
         self.apply(links).await;
     }
 

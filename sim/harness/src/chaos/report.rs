@@ -14,6 +14,7 @@ use super::operators::Done;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::Second;
 use crate::chaos::invariants;
+use crate::checker::liveness::availability::Availability;
 use crate::clients::counters::ClientCounters;
 use crate::report::Report;
 use crate::stats::Spread;
@@ -78,6 +79,8 @@ pub struct Figures {
     pub wall_s: f64,
     /// Number of faults.
     pub faults: usize,
+    /// How many bookings got an offer in time.
+    pub availability: Availability,
     /// Requests begun.
     pub requested: u64,
     /// Requests that got a final response.
@@ -165,6 +168,7 @@ pub(super) struct Sources<'a> {
     pub(super) fallen: Vec<String>,
     pub(super) panics: Vec<String>,
     pub(super) hopeless: bool,
+    pub(super) availability: Availability,
     /// What operators did, and the violations that they found.
     pub(super) operated: Done,
     pub(super) found: Vec<Violation>,
@@ -222,6 +226,7 @@ impl ChaosReport {
         let figures = Figures {
             wall_s,
             faults,
+            availability: sources.availability,
             requested: requested.0,
             settled: requested.1,
             settled_per_s: requested.1 as f64 / wall_s.max(1.0),

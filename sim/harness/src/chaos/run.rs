@@ -16,6 +16,7 @@ use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
 use crate::chaos::invariants;
 use crate::checker::incidents::check_incidents;
+use crate::checker::liveness::availability;
 use crate::checker::payments::check_payments;
 use crate::checker::{self, liveness};
 use crate::city::pace::CityMs;
@@ -24,7 +25,8 @@ use crate::clients::client::Client;
 use crate::clients::constant_load::ConstantLoad;
 use crate::clients::context::{Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
-use crate::clients::payments::read_payments;
+use crate::clients::honest_rides;
+use crate::clients::payments::{CASH, read_payments};
 use crate::clients::readback::read_back;
 use crate::clients::register::use_wallet;
 use crate::clients::stall_probe;
@@ -64,10 +66,14 @@ const REQUESTS: usize = 20_000;
 const WALLET_ONE_IN: usize = 8;
 /// How long the load continues after the last fault.
 const COOL_DOWN: Duration = Duration::from_secs(3);
+/// How far north of the first town's middle the honest rides are, in degrees: just inside its border.
+const HONEST_RIDES_NORTH: f64 = 0.047;
 
 impl Settings {
     fn habits(&self) -> Habits {
-        Habits { sharing: 0.3, ..Habits::usual(self.speed) }
+        let usual = Habits::usual(self.speed);
+        let least_ms = saturating_round(availability::BOOKING_TTL_MS as f64 * self.speed);
+        Habits { sharing: 0.3, patience_ms: usual.patience_ms.max(least_ms), ..usual }
     }
 
     fn city(&self) -> City {
@@ -279,6 +285,9 @@ impl Settings {
         let excluded = of_faults.map(liveness::with_recovery).chain(liveness::overloads(&seen));
         let (coverage, not_offered) = liveness::check(&seen, &at_end, &limits, excluded);
         violations.extend(not_offered);
+        let (availability, not_served) =
+            availability::check(&seen, &at_end, &limits, &board.periods(began_ms));
+        violations.extend(not_served);
         let mut sent = None;
         let mut event_times = BTreeMap::new();
         if let Some((server, bus)) = &mut events {
@@ -313,6 +322,13 @@ impl Settings {
             called = Some(IncidentFigures::of(&seen, &read.alarms, disturbed));
         }
         let (operated, mut found) = Box::pin(operators.audit()).await;
+        // The checks above know nothing of these rides, so they come last.
+        if self.sets_clocks() {
+            let (lat, lng) = synthetic::middles()[0];
+            let place = (lat + HONEST_RIDES_NORTH, lng);
+            let rides = honest_rides::take(&client, &**clock, place, Some(CASH), seed).await;
+            violations.extend(checker::bills::check(rides));
+        }
         let node_counters = nemesis.counters(&client, self.nodes).await;
         violations.extend(Box::pin(backups.restore_and_check(&client, &seen, seed)).await?);
         let run = Run { requests: usize::try_from(ended.rides).unwrap_or(usize::MAX), ..run };
@@ -351,6 +367,7 @@ impl Settings {
             fallen: board.fallen(),
             panics,
             hopeless: board.is_hopeless(),
+            availability,
             operated,
             found,
             notification_after_ms: journal.delays(&event_times),

@@ -3,6 +3,7 @@
 //! Faults that only slow nodes down overlap with them. So a partition only lacks a majority if that
 //! is the purpose of the fault.
 
+mod clocks;
 mod disks;
 mod links;
 mod nodes;
@@ -12,6 +13,7 @@ use super::fault_record::FaultRecord;
 use super::locate::Locator;
 use super::network::Network;
 use crate::chaos::cpu_limit::SmallDisk;
+use crate::checker::liveness::availability::FaultPeriod;
 use crate::clients::client::Client;
 use crate::clients::counters::ClientCounters;
 use crate::demo::Failure;
@@ -23,6 +25,7 @@ use crate::random::SeededRng;
 use crate::report::progress::Voice;
 use parking_lot::Mutex;
 use std::convert::Infallible;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -64,6 +67,7 @@ pub(super) struct Board {
     began: proto::units::MonoMs,
     ends_ms: u64,
     records: Mutex<Vec<FaultRecord>>,
+    periods: Mutex<Vec<FaultPeriod>>,
     /// The kinds of the active faults.
     now: Mutex<Vec<Kind>>,
     /// Nodes that ended by themselves.
@@ -84,6 +88,7 @@ impl Board {
             began,
             ends_ms: crate::demo::millis(lasts),
             records: Mutex::default(),
+            periods: Mutex::default(),
             now: Mutex::default(),
             fallen: Mutex::default(),
             may_end: AtomicUsize::new(NONE),
@@ -132,6 +137,16 @@ impl Board {
             .collect()
     }
 
+    /// Returns the faults for the liveness invariant. `began_ms` is the history's time at which the
+    /// run began.
+    pub(super) fn periods(&self, began_ms: u64) -> Vec<FaultPeriod> {
+        let shift = |it: &FaultPeriod| FaultPeriod {
+            period: began_ms + it.period.start..began_ms + it.period.end,
+            ..it.clone()
+        };
+        self.periods.lock().iter().map(shift).collect()
+    }
+
     /// Returns the nodes that ended by themselves.
     pub(super) fn fallen(&self) -> Vec<String> {
         self.fallen.lock().clone()
@@ -161,10 +176,16 @@ impl Stage<'_> {
             tokio::try_join!(
                 self.work(schedule(false, "chaos")),
                 self.work(schedule(true, "chaos beside"))
-            )
+            )?;
+            // A degraded node returns some seconds after its fault.
+            let wrong = self.all_ready().await;
+            if let Some(last) = self.board.records.lock().last_mut() {
+                last.wrong.extend(wrong);
+            }
+            Ok(())
         };
         tokio::select! {
-            done = both => done.map(|_| ()),
+            done = both => done,
             failed = self.mourn() => failed.map(|never| match never {}),
         }
     }
@@ -195,6 +216,10 @@ impl Stage<'_> {
     async fn inflict(&self, fault: Fault) -> Result<FaultRecord, Failure> {
         let kind = fault.kind;
         let beside = fault.beside;
+        if let Some(disk) = self.disk.filter(|_| kind == Kind::FullDisk && fault.at_leader) {
+            self.wait_until_leads(disk.node_index).await;
+        }
+        let addresses = self.nemesis.addresses().all();
         let partitions = self.nemesis.partitions(self.client).await;
         let [requested, repeated, late] = self.sums(kind.is_grave());
         let mut record = FaultRecord {
@@ -232,6 +257,9 @@ impl Stage<'_> {
         record.requested = requested_now - requested;
         record.repeated = repeated_now - repeated;
         record.late = late_now - late;
+        if record.skipped.is_none() {
+            self.board.periods.lock().push(fault_period(&record, &partitions, &addresses));
+        }
         Ok(record)
     }
 
@@ -260,7 +288,21 @@ impl Stage<'_> {
                 self.slow(fault, partitions, record).await;
                 Ok(())
             }
-            Kind::Isolate | Kind::Split | Kind::OneWay | Kind::Bridge | Kind::Ring | Kind::Flap => {
+            Kind::ClockJump | Kind::ClockAtStart => {
+                self.wrong_clock(fault, partitions, record).await
+            }
+            Kind::GrayDelay => {
+                self.delay(fault, partitions, record).await;
+                Ok(())
+            }
+            Kind::Isolate
+            | Kind::Split
+            | Kind::OneWay
+            | Kind::Bridge
+            | Kind::Ring
+            | Kind::Flap
+            | Kind::GrayOneWay
+            | Kind::GrayLink => {
                 self.cut(fault, partitions, record).await;
                 Ok(())
             }
@@ -384,5 +426,31 @@ impl Stage<'_> {
                 spawned?;
             }
         }
+    }
+}
+
+/// Describes a fault for the liveness invariant. Partitions and addresses are those from before it.
+fn fault_period(
+    record: &FaultRecord,
+    partitions: &Partitions,
+    addresses: &[SocketAddr],
+) -> FaultPeriod {
+    let FaultRecord { kind, nodes, node_indexes, what, .. } = record;
+    let is_majority = |reached: usize| 2 * reached > addresses.len();
+    let stay_healthy = record.beside
+        || matches!(kind, Kind::GrayLink | Kind::JoinDrain | Kind::ClockJump)
+        || *kind == Kind::Bridge && is_majority(nodes.len() + 1)
+        || *kind == Kind::Ring && is_majority(3);
+    // Restarted nodes are no majority until they have opened their stores.
+    let starting_ms = record.whole_after_ms.filter(|_| kind.is_grave()).unwrap_or(0);
+    FaultPeriod {
+        period: record.at_ms..record.healed_ms + starting_ms,
+        what: format!("{kind} {} {what}", nodes.join(" ")),
+        unhealthy: node_indexes
+            .iter()
+            .filter(|_| !stay_healthy)
+            .map(|index| addresses[*index])
+            .collect(),
+        has_majority: stay_healthy || !kind.is_grave() && partitions.have_majority_without(nodes),
     }
 }

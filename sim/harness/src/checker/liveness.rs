@@ -10,13 +10,15 @@
 //! * Its driver does not rest after too many offers.
 //! * No ride is about to end nearer to the pickup. The booking may wait for that car.
 //!
-//! The caller names the periods in which the invariant need not hold: its faults ([`with_recovery`]),
+//! The caller names the periods in which this limit need not hold: its faults ([`with_recovery`]),
 //! and on real machines their [`overloads`]. [`Coverage`] says how many bookings were left to check.
+//! In those periods, [`availability`] checks a longer limit.
 //!
 //! # Not done
 //! * Bookings of the desk and for later, queue zones and vehicle classes: no simulated rider uses them.
 //! * An offer counts even if it never reaches a phone.
 
+pub mod availability;
 mod periods;
 #[cfg(test)]
 mod tests;
@@ -25,11 +27,13 @@ use super::Violation;
 use crate::city::travel::Routes;
 use crate::history::dispatch::{DispatchObservation, SLOW_MS, STALL_MS, Searching};
 use crate::history::{AtEnd, Observation, Operation};
+use availability::FaultPeriod;
 use periods::Periods;
 use proto::units::Point;
 use proto::{BookingId, DriverId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::ops::{AddAssign, Range};
 
 /// The time limit outside of faults. A waiting booking searches every 2 s, so it has two chances.
@@ -93,7 +97,8 @@ impl Coverage {
     pub fn row(&self) -> [String; 2] {
         let Self { checked, excluded, late } = self;
         let value = format!(
-            "{checked} checked, {excluded} excluded by faults or overload; {late} of all had no offer in time"
+            "{checked} checked, {excluded} excluded by faults or overload; {late} of all had no offer within {} s",
+            OFFER_WITHIN_MS / 1_000
         );
         ["bookings with a free car in reach".to_owned(), value]
     }
@@ -140,17 +145,13 @@ pub fn check(
     limits: &Limits,
     excluded: impl IntoIterator<Item = Range<u64>>,
 ) -> (Coverage, Vec<Violation>) {
-    let Evidence { waits, cars, drop_offs } = Evidence::of(observations);
-    let car = |(driver, log): (&DriverId, &CarLog)| {
-        let city = at_end.drivers.get(driver)?.is()?.city;
-        Some(Car { driver: *driver, city, free: log.free(limits) })
-    };
-    let fleet = Fleet { limits, cars: cars.iter().filter_map(car).collect(), drop_offs };
+    let evidence = Evidence::of(observations);
+    let fleet = Fleet::of(&evidence, at_end, limits, &[]);
     let excluded = Periods::of(excluded);
     let is_long = |period: &Range<u64>| period.end - period.start >= limits.within_ms;
     let mut coverage = Coverage::default();
     let mut found = Vec::new();
-    for (booking, waits) in waits {
+    for (&booking, waits) in &evidence.waits {
         let too_long = waits
             .iter()
             .flat_map(|wait| fleet.available(wait, wait.period.clone(), limits.within_ms));
@@ -207,19 +208,24 @@ impl Wait<'_> {
 #[derive(Debug, Default)]
 struct CarLog {
     parked: Vec<(Range<u64>, Point)>,
-    reporting: Vec<Range<u64>>,
+    reporting: Vec<(Range<u64>, Option<SocketAddr>)>,
     /// When each offer arrived.
     offers: Vec<u64>,
 }
 
 impl CarLog {
-    /// Returns when and where the car was idle and reporting, in order of time.
-    fn free(&self, limits: &Limits) -> Vec<(Range<u64>, Point)> {
+    /// Returns when and where the car was idle and reporting to a healthy node, in order of time.
+    fn free(&self, limits: &Limits, faults: &[FaultPeriod]) -> Vec<(Range<u64>, Point)> {
         let Limits { idle_ms, offer_ttl_ms, offers_per_minute_max: max, .. } = *limits;
         let offered = self.offers.iter().map(|at_ms| *at_ms..at_ms + offer_ttl_ms + idle_ms);
         let resting = self.offers.windows(max.max(1)).filter(|_| max > 0);
         let resting = resting.map(|times| times[max - 1]..times[0] + offer_ttl_ms + MINUTE_MS);
-        let silent = Periods::of(self.reporting.iter().cloned()).gaps(0..u64::MAX);
+        let reporting = self.reporting.iter().flat_map(|(period, node)| {
+            let of_node =
+                faults.iter().filter(|it| node.is_some_and(|node| it.unhealthy.contains(&node)));
+            Periods::of(of_node.map(|it| it.period.clone())).gaps(period.clone())
+        });
+        let silent = Periods::of(reporting).gaps(0..u64::MAX);
         let unavailable = Periods::of(offered.chain(resting).chain(silent));
         let free = self.parked.iter().flat_map(|(period, at)| {
             unavailable.gaps(period.start + idle_ms..period.end).into_iter().map(|gap| (gap, *at))
@@ -271,16 +277,16 @@ impl<'a> Evidence<'a> {
                     period.end = period.end.min(at_ms);
                 }
             }
-            DispatchObservation::Reporting { driver, is_on: true } => {
-                self.car(driver).reporting.push(at_ms..u64::MAX);
+            DispatchObservation::Reporting { driver, is_on: true, node } => {
+                self.car(driver).reporting.push((at_ms..u64::MAX, node));
             }
-            DispatchObservation::Reporting { driver, is_on: false } => {
-                if let Some(period) = self.car(driver).reporting.last_mut() {
+            DispatchObservation::Reporting { driver, is_on: false, .. } => {
+                if let Some((period, _)) = self.car(driver).reporting.last_mut() {
                     period.end = at_ms + RECONNECT_MS;
                 }
             }
             DispatchObservation::DroppedOff { at } => self.drop_offs.push((at_ms, at)),
-            DispatchObservation::Stalled { .. } => {}
+            DispatchObservation::Stalled { .. } | DispatchObservation::WaitEnded { .. } => {}
         }
     }
 }
@@ -296,10 +302,27 @@ struct Car {
 struct Fleet<'a> {
     limits: &'a Limits,
     cars: Vec<Car>,
-    drop_offs: Vec<(u64, Point)>,
+    drop_offs: &'a [(u64, Point)],
 }
 
-impl Fleet<'_> {
+impl<'a> Fleet<'a> {
+    fn of(
+        evidence: &'a Evidence<'_>,
+        at_end: &AtEnd,
+        limits: &'a Limits,
+        faults: &[FaultPeriod],
+    ) -> Self {
+        let car = |(driver, log): (&DriverId, &CarLog)| {
+            let city = at_end.drivers.get(driver)?.is()?.city;
+            Some(Car { driver: *driver, city, free: log.free(limits, faults) })
+        };
+        Self {
+            limits,
+            cars: evidence.cars.iter().filter_map(car).collect(),
+            drop_offs: &evidence.drop_offs,
+        }
+    }
+
     /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or more.
     fn available(
         &self,

@@ -18,8 +18,10 @@
 //!    booking is over.
 //! 7. **No booking has a higher surge** than its rider was shown.
 //! 8. **No trip is behind the copy** on its driver's phone ([`phones`]).
-//! 9. **A booking gets an offer in time** if a free car is in reach, outside of faults. This needs
-//!    the policy and the faults of the run, so [`liveness::check`] is a call of its own.
+//! 9. **A booking gets an offer in time** if a free car is in reach. This needs the policy and the
+//!    faults of the run, so [`liveness::check`] and [`liveness::availability::check`] are calls of
+//!    their own.
+//! 10. **An honest ride is billed right** after a wrong clock was corrected ([`bills`]).
 //!
 //! [`cities`] and [`documents`] check what operators configure, for runs in which they do.
 //! [`lists`] checks the lists that they read, [`cars`] the map of riders, and [`surge`] quotes.
@@ -31,6 +33,7 @@
 //! correct cluster never counts as a violation. A real overlap lasts as long as a ride, and is
 //! still found.
 
+pub mod bills;
 pub mod cars;
 pub mod cities;
 pub mod documents;
@@ -207,6 +210,10 @@ pub enum Violation {
         from_ms: u64,
         to_ms: u64,
     },
+    /// Invariant 9, with the limit that also holds during faults.
+    NotServed { what: String },
+    /// Invariant 10.
+    WrongBill { what: String },
     /// An invariant of emergencies.
     Incident { rule: IncidentInvariant, what: String },
     /// An invariant of the copies on drivers' phones.
@@ -232,6 +239,8 @@ impl Violation {
             Self::Event { .. } => "events",
             Self::Dearer { .. } => "dearer than shown",
             Self::NotOffered { .. } => "no offer in time",
+            Self::NotServed { .. } => "no offer despite a majority",
+            Self::WrongBill { .. } => "wrong bill",
             Self::Incident { rule, .. } => rule.as_str(),
             Self::Phone { rule, .. } => rule.as_str(),
         }
@@ -279,6 +288,8 @@ impl fmt::Display for Violation {
             Self::Payment { what, .. }
             | Self::Incident { what, .. }
             | Self::Phone { what, .. }
+            | Self::NotServed { what }
+            | Self::WrongBill { what }
             | Self::Event { what } => f.write_str(what),
             Self::NotOffered { booking, driver, from_ms, to_ms } => write!(
                 f,
@@ -296,6 +307,10 @@ impl fmt::Display for Violation {
 /// records when many commands arrive in one millisecond. A double assignment lasts for a ride,
 /// which is hundreds of milliseconds even in the fastest city.
 const STAMP_SLACK_MS: u64 = 100;
+
+/// A time that is this far from the median of a run comes from a clock that was wrong by a day or
+/// more. No run is longer.
+const WRONG_CLOCK_MS: u64 = 12 * 60 * 60 * 1_000;
 
 /// Checks a run. Returns the violations sorted, without duplicates.
 pub fn check(observations: &[Observation], at_end: &AtEnd) -> Vec<Violation> {
@@ -433,6 +448,10 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
     }
     overlaps(by_acks, at_end, 0, Evidence::Acks, found);
     let mut by_records: BTreeMap<DriverId, Vec<Span>> = BTreeMap::new();
+    let steps = at_end.trips.values().filter_map(Read::is).flat_map(|trip| &trip.path);
+    let mut times: Vec<u64> = steps.map(|(_, at_ms)| *at_ms).collect();
+    times.sort_unstable();
+    let is_wrong = |at_ms: u64| at_ms.abs_diff(times[times.len() / 2]) > WRONG_CLOCK_MS;
     for (trip, read) in &at_end.trips {
         let Some(TripAtEnd { driver, status, path, is_next, .. }) = read.is() else { continue };
         let has_begun = |(to, _): &&(TripStatus, u64)| {
@@ -441,6 +460,9 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
         let (Some(first), Some(last)) = (path.iter().find(has_begun), path.last()) else {
             continue;
         };
+        if is_wrong(first.1) || is_wrong(last.1) {
+            continue;
+        }
         let to_ms = if status.is_over() { last.1 } else { u64::MAX };
         let span = Span { from_ms: first.1, to_ms, trip: *trip };
         by_records.entry(*driver).or_default().push(span);

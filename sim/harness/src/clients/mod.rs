@@ -7,6 +7,7 @@ pub mod constant_load;
 pub mod context;
 pub mod counters;
 pub(super) mod driver;
+pub(super) mod honest_rides;
 pub mod network;
 pub(super) mod past_trips;
 pub mod payments;

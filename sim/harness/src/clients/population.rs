@@ -10,10 +10,11 @@ use super::driver::{self, Me};
 use super::network::Network;
 use super::payments::{PaymentProvider, Payments, read_payments};
 use super::region::RegionInUse;
-use super::{readback, register, rider};
+use super::{honest_rides, readback, register, rider};
 use crate::city::Request;
 use crate::city::pace::Pace;
 use crate::city::travel::Routes;
+use crate::history::honest_ride::HonestRide;
 use crate::history::{AtEnd, History};
 use crate::payments::records::PaymentsAtEnd;
 use crate::random::SeededRng;
@@ -120,6 +121,12 @@ impl Population {
     /// Lets a rider book, follow the booking until it has ended, and pay.
     pub async fn ride(&self, rider: RiderId, request: Request, rng: SeededRng) {
         rider::ride(Arc::clone(&self.context), rider, request, rng).await;
+    }
+
+    /// Lets new riders and drivers take honest rides, east of a latitude and longitude where no
+    /// other car is.
+    pub async fn take_honest_rides(&self, place: (f64, f64)) -> Vec<Result<HonestRide, String>> {
+        honest_rides::take(&self.context.client, &*self.clock, place, None, self.seed).await
     }
 
     /// Lets all clients use the nodes of the next region from now on.

@@ -97,6 +97,7 @@ async fn ride_once(
     let mut pause = looks.next(None, pace, rng);
     let mut assigned = false;
     let mut replaced = Vec::new();
+    let mut wait_ended = None;
     loop {
         let left_ms = gives_up_ms.saturating_sub(client.mono().since(began));
         let left = Duration::from_millis(left_ms).max(Duration::from_millis(10));
@@ -122,6 +123,11 @@ async fn ride_once(
             Polled::Gone => return Ride::Ended,
         };
         note_search(context, &now, &replaced, sent_ms);
+        let is_offered = !now.offers.is_empty();
+        if (is_offered || now.status.is_terminal()) && wait_ended.replace(booking) != Some(booking)
+        {
+            history.note_dispatch(DispatchObservation::WaitEnded { booking, is_offered });
+        }
         if let Some(next) = now.replaced_by {
             // The driver cancelled, and the cluster searches again for this rider.
             booking = next;

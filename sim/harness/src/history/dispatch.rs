@@ -5,6 +5,7 @@ use api::{Booking, BookingStatus, OfferStatus};
 use proto::units::Point;
 use proto::{BookingId, DriverId, OfferId};
 use serde::Serialize;
+use std::net::SocketAddr;
 
 /// A node that needs this long for a read may also miss the timeout of a search.
 pub(crate) const SLOW_MS: u64 = 150;
@@ -16,6 +17,12 @@ pub(crate) const STALL_MS: u64 = 500;
 #[serde(rename_all = "snake_case")]
 pub enum DispatchObservation {
     Searching(Searching),
+    /// A rider saw for the first time that their booking has had an offer, or has ended without one.
+    WaitEnded {
+        #[serde(serialize_with = "as_text")]
+        booking: BookingId,
+        is_offered: bool,
+    },
     /// A car on duty has no trip from now on.
     Parked {
         #[serde(serialize_with = "as_text")]
@@ -36,6 +43,8 @@ pub enum DispatchObservation {
         #[serde(serialize_with = "as_text")]
         driver: DriverId,
         is_on: bool,
+        /// The other end of its WebSocket. `None` if each position goes to any node.
+        node: Option<SocketAddr>,
     },
     /// Until now, a node or the process of the clients was slow or down.
     Stalled {

@@ -4,6 +4,7 @@
 
 pub mod dispatch;
 pub mod events;
+pub mod honest_ride;
 
 use crate::money::Money;
 use crate::rounding::saturating_u32;

@@ -139,6 +139,13 @@ impl Partitions {
         groups.filter(|g| self.leader(*g).is_some_and(|(name, _)| name == node)).collect()
     }
 
+    /// Whether each partition with a leader keeps a majority of its voters without these nodes.
+    pub(crate) fn have_majority_without(&self, nodes: &[String]) -> bool {
+        let groups = self.groups().into_iter().filter(|group| *group != 0);
+        let mut voters = groups.filter_map(|group| self.leader(group)?.1.voters.as_ref());
+        voters.all(|all| 2 * all.iter().filter(|voter| !nodes.contains(voter)).count() > all.len())
+    }
+
     /// Whether a node votes in any partition, or should, by the reports of the leaders.
     pub(crate) fn holds(&self, node: &str) -> bool {
         let is_it = |other: &String| other == node;

@@ -5,7 +5,7 @@
 
 use rand::TryRng;
 use rand::rngs::SysRng;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 /// Below the range of outgoing connections on Linux (from 32768), and above the ports of process
 /// tests.
@@ -14,7 +14,7 @@ const COUNT: u32 = 10_000;
 /// The most ports that are tried. With half of the range taken, all tries fail once in 10^30 cases.
 const TRIES_MAX: usize = 100;
 
-/// Returns a loopback address that was free for TCP and UDP a moment ago, and is not among `taken`.
+/// Returns a loopback address that was free a moment ago, and is not among `taken`.
 pub(crate) fn free(taken: &[SocketAddr]) -> std::io::Result<SocketAddr> {
     let mut last = std::io::Error::from(std::io::ErrorKind::AddrInUse);
     for _ in 0..TRIES_MAX {
@@ -25,9 +25,9 @@ pub(crate) fn free(taken: &[SocketAddr]) -> std::io::Result<SocketAddr> {
         if taken.contains(&address) {
             continue;
         }
-        match (TcpListener::bind(address), UdpSocket::bind(address)) {
-            (Ok(_), Ok(_)) => return Ok(address),
-            (Err(error), _) | (_, Err(error)) => last = error,
+        match TcpListener::bind(address) {
+            Ok(_) => return Ok(address),
+            Err(error) => last = error,
         }
     }
     Err(last)

@@ -41,7 +41,7 @@ impl Runtime {
             within_ms: 0,
             scope,
         };
-        let nearby = self.nearby(wanted).await;
+        let nearby = self.nearby_at_owners(wanted).await;
         let seen = |Candidate { driver, point, at, status, version, .. }| {
             let inside = zones.at(scope, point).is_some_and(|around| around.id() == zone);
             SeenDriver { driver, point, at, inside, status, version }

@@ -5,6 +5,7 @@ use super::NearbyQuery;
 use crate::geo::SEARCH_RADIUS_MAX_M;
 use crate::matching::dispatch::{Prospect, cost};
 use crate::runtime::Runtime;
+use crate::runtime::positions::replicas::ReadPreference;
 use proto::record::positions::cell::Seek;
 use proto::rpc::Search;
 
@@ -21,6 +22,7 @@ impl Runtime {
         &self,
         wanted: NearbyQuery,
         within_ms: u32,
+        prefer: ReadPreference,
     ) -> (Vec<Prospect>, bool) {
         let deps = self.deps();
         let policy = deps.policy.load_full();
@@ -42,7 +44,7 @@ impl Runtime {
             copies: false,
             scope,
         };
-        let owners = deps.membership.view().owners_within(center, widened_m);
+        let owners = self.placement().sources_within(center, widened_m, prefer);
         let responses = self.query_owners(request, owners).await;
         let found = self.merged(responses.into_iter().map(|(.., response)| response), FREE_MAX);
         let mut soon = self.riding(&policy, need.map(|need| need.city), found.ending, center);

@@ -38,7 +38,7 @@ impl Runtime {
         tokio::spawn(async move {
             // Tokio runs the newest task first, but the booking's claim is more urgent.
             tokio::task::yield_now().await;
-            let cars = runtime.nearby(query).await.candidates;
+            let cars = runtime.nearby_at_owners(query).await.candidates;
             if cars.is_empty() {
                 return;
             }

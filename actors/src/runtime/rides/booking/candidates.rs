@@ -11,6 +11,7 @@ use crate::policy::Policy;
 use crate::runtime::Runtime;
 use crate::runtime::matching::queue;
 use crate::runtime::matching::search::NearbyResult;
+use crate::runtime::positions::replicas::ReadPreference;
 use crate::runtime::stages::Part;
 use futures_util::future::join;
 use proto::record::matching::explain::SearchedNode;
@@ -78,7 +79,9 @@ impl Runtime {
     ) -> Option<u32> {
         let scope = self.deps().policy.load().cities().scope(need.city);
         let wait_max_ms = cost::within_ms(policy, 0).min(policy.pickup_cap_ms.into());
-        let mut shared = self.cars_to_share(policy, need, (pickup, dropoff), wait_max_ms).await;
+        let mut shared = self
+            .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, ReadPreference::Local)
+            .await;
         for car in &mut shared {
             car.eta_ms = car.eta_ms.next_multiple_of(60_000).min(wait_max_ms);
         }
@@ -119,7 +122,7 @@ impl Runtime {
         post: Option<Demand>,
     ) -> (NearbyResult, Vec<SearchedNode>) {
         let Wanted { scope, need, pickup, radius_m, max } = wanted;
-        let (me, view) = (self.deps().node, self.deps().membership.view());
+        let (me, placement) = (self.deps().node, self.placement());
         // The drivers who wait in a queue nearby are removed from the result.
         let max = queue::more_than_wait(policy, scope, (pickup, radius_m), max);
         let request = Search {
@@ -136,9 +139,11 @@ impl Runtime {
             copies: false,
             scope,
         };
-        let mut owners = view.owners_within(pickup, radius_m.min(WIDEST_M));
+        // Only an owner can take a demand.
+        let prefer = if post.is_some() { ReadPreference::Owner } else { ReadPreference::Local };
+        let mut owners = placement.sources_within(pickup, radius_m.min(WIDEST_M), prefer);
         if radius_m > WIDEST_M {
-            for member in view.members().iter().filter(|member| member.weight > 0) {
+            for member in placement.view.members().iter().filter(|member| member.weight > 0) {
                 owners.entry(member.id).or_default();
             }
         }

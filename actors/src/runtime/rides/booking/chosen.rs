@@ -41,7 +41,7 @@ impl Runtime {
         let booking = self.booking(id).await?;
         let now = self.deps().clock.wall();
         if let Some(requested) = idempotency
-            && let Some(first) = self.responded_before(booking.rider, requested, now).await?
+            && let Some(first) = self.responded_before(booking.rider, requested).await?
         {
             first.map_err(for_staff)?;
             let booking = self.booking(id).await?;

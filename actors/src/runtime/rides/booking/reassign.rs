@@ -14,7 +14,7 @@ use crate::geo::distance_m;
 use crate::matching::dispatch::{CANDIDATES_MAX, Prospect, Ranked, WIDEST_M, cost};
 use crate::matching::reassign::{CheckResult, Effect, Event, ReassignSearch, Start, is_protected};
 use crate::policy::Policy;
-use crate::rides::booking::{accepted, attempts, pending, reassign};
+use crate::rides::booking::{accepted, pending, reassign};
 use crate::runtime::matching::search::NearbyQuery;
 use crate::runtime::positions::locate::Directory;
 use crate::runtime::rides::trip;
@@ -367,7 +367,7 @@ impl Runtime {
             within_ms: 0,
             scope,
         };
-        let mut near = self.nearby(wanted).await.candidates;
+        let mut near = self.nearby_at_owners(wanted).await.candidates;
         // Drivers in a queue zone are offered in queue order.
         near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
         let places: Vec<Point> = near.iter().map(|car| car.point).collect();
@@ -375,7 +375,7 @@ impl Runtime {
         let now = clock.wall();
         let near = near.into_iter().zip(etas_ms);
         let near = near.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
-        let age_ms = u32::try_from(attempts::age_ms(booking, now)).unwrap_or(u32::MAX);
+        let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
         Some(CheckResult { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
     }
 

@@ -108,7 +108,7 @@ impl Runtime {
             within_ms: 0,
             scope,
         };
-        let mut near = self.nearby(wanted).await.candidates;
+        let mut near = self.nearby_at_owners(wanted).await.candidates;
         // Drivers in a queue zone are offered in queue order.
         near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
         near

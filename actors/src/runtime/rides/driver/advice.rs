@@ -4,7 +4,7 @@
 use crate::runtime::Runtime;
 use proto::code::Refusal;
 use proto::record::{Driver, DriverStatus, Key};
-use proto::rpc::{AdviseDriver, Push, PushDown, UpdateAvailability};
+use proto::rpc::{AdviseDriver, Push, PushDown};
 
 impl Runtime {
     /// Pushes advice to a driver who is still free and rested. Returns true if their socket has it.
@@ -21,7 +21,7 @@ impl Runtime {
         }
         if let Some(ring_key) = presence.ring_key(id) {
             // If the update is lost, the cell requests the availability again.
-            self.send_once(UpdateAvailability { ring_key, availability: self.stands(&driver) });
+            self.publish_availability(ring_key, self.stands(&driver));
         }
         let Some(session) = presence.session(id) else { return Ok(false) };
         let request = PushDown { session, push: Push::Advice(advice) };

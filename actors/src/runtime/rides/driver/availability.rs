@@ -20,7 +20,7 @@ use proto::code::Refusal;
 use proto::record::rides::driver::DriverAvailability;
 use proto::record::rides::itinerary::{Company, Stage};
 use proto::record::{Driver, Key, Trip};
-use proto::rpc::{GetTrip, SetProgress, UpdateAvailability};
+use proto::rpc::{GetTrip, SetProgress};
 use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
@@ -85,7 +85,7 @@ impl Runtime {
             && let Some(ring_key) = presence.ring_key(driver.id)
         {
             // If the update is lost, the cell requests the availability again.
-            self.send_once(UpdateAvailability { ring_key, availability: self.stands(&driver) });
+            self.publish_availability(ring_key, self.stands(&driver));
         }
     }
 

@@ -2,7 +2,7 @@
 //!
 //! * A next ride whose driver is still on the earlier trip long after the planned pickup is replaced.
 //! * The car of a driver who [waits](crate::rides::trip::waiting) is looked up twice a minute. This is soft
-//!   state: with a new leader, the wait begins again.
+//!   state: with a new leader, or after a step of the clock, the wait begins again.
 
 use super::{Message, TripActor};
 use crate::pricing::fare;
@@ -10,6 +10,7 @@ use crate::rides::trip::{Mover, waiting};
 use proto::WallMs;
 use proto::record::command::{TripStep, Whereabouts};
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::units::{Agreement, Clock};
 use ractor::ActorRef;
 use std::time::Duration;
 use tracing::debug;
@@ -37,8 +38,10 @@ impl Watch {
     }
 
     /// Returns the last time at which the waiting car is not known to have been at its place.
-    pub(super) const fn unseen_at(&self, now: WallMs) -> Option<WallMs> {
-        if self.is_needed { self.away_at } else { Some(now) }
+    pub(super) fn unseen_at(&self, clock: &dyn Clock) -> Option<WallMs> {
+        let (now, stepped_at) = (clock.wall(), clock.agreement().and_then(Agreement::stepped_at));
+        let away_at = self.away_at.filter(|at| *at <= now || stepped_at.is_none());
+        if self.is_needed { away_at.max(stepped_at) } else { Some(now) }
     }
 }
 
@@ -96,5 +99,26 @@ impl TripActor {
                 }
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::replicated::AgreedClock;
+    use proto::units::{Reading, Trust};
+    use samples::ManualClock;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_wait_begins_again_after_a_step_of_the_clock() {
+        let clock = AgreedClock::new(Arc::new(ManualClock(900_000.into())));
+        let watch = Watch { away_at: Some(WallMs(800_000)), is_needed: true, has_timer: true };
+        assert_eq!(watch.unseen_at(&clock), watch.away_at);
+        for machine in [WallMs(5_000_000), WallMs(1_000)] {
+            let other = Reading { machine, trust: Trust::Confirmed, agreed: Some(machine) };
+            clock.compare(&[(clock.mono(), other); 2], 3);
+            assert_eq!(watch.unseen_at(&clock), Some(machine));
+        }
     }
 }

@@ -29,7 +29,13 @@ fn joint() -> Membership {
 
 fn command() -> Entry {
     let command = b"command"[..].into();
-    let stamped = Stamped { at: WallMs(1_700_000_000_000), level: Level(1), command, upkeep: None };
+    let stamped = Stamped {
+        at: WallMs(1_700_000_000_000),
+        is_in_doubt: false,
+        level: Level(1),
+        command,
+        upkeep: None,
+    };
     Entry::new_normal(id(300), stamped)
 }
 

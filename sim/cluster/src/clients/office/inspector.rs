@@ -131,7 +131,11 @@ impl Observed {
             phone.try_once("POST", &format!("/v1/drivers/{driver}/location"), Some(&ping)).await;
         }
         let node = phone.node();
-        let minute = || city.cluster.wall_ms(node) / 60_000;
+        // A node that has started with a wrong clock may not have the agreed time yet.
+        if city.cluster.wall_ms(node) / 60_000 != now_ms() / 60_000 {
+            return;
+        }
+        let minute = || now_ms() / 60_000;
         let requested_in = minute();
         let path = format!("/v1/cars?lat={}&lng={}", PLACES[0].0, PLACES[0].1);
         let response = phone.try_at(node, TRY_WITHIN, ("GET", &path, "", None)).await;

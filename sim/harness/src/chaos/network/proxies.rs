@@ -1,6 +1,6 @@
 //! Each node has its own loopback address, with a proxy in front that the other nodes connect to. A
-//! node sends from its own address, so the proxy can tell which link is used. It forwards bytes and
-//! datagrams at once, late, or not at all. No privileges are needed.
+//! node sends from its own address, so the proxy can tell which link is used. It forwards bytes
+//! at once, late, or not at all. No privileges are needed.
 //!
 //! Limits: TCP between a node and a proxy loses nothing. So a cut stalls the bytes of a connection,
 //! and a lost packet of a slow link only arrives later.
@@ -20,8 +20,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// The second byte of the addresses of nodes, and of their proxies.
@@ -36,12 +36,9 @@ const PIECES_MAX: usize = 64;
 const STALL_LOOK: Duration = Duration::from_millis(20);
 /// Delay of a stream for each lost packet, as TCP sends it again after this time.
 const SENT_AGAIN_MS: u64 = 200;
-const DATAGRAM_MAX: usize = 65_535;
 /// How many ports are tried. Each must be free at the addresses of all first nodes.
 const PORT_TRIES: usize = 20;
 const FIRST_NODES: usize = 7;
-/// The most datagrams that wait at one proxy.
-const WAITING_MAX: usize = 4_096;
 
 /// The nodes' proxies. Clones are cheap.
 #[derive(Debug, Clone)]
@@ -57,14 +54,8 @@ struct Inner {
     edge: u16,
     sos: u16,
     rng: Mutex<SeededRng>,
-    running: Mutex<BTreeMap<usize, Proxy>>,
-}
-
-/// The proxy of one node.
-#[derive(Debug)]
-struct Proxy {
-    datagrams: Arc<UdpSocket>,
-    _tasks: JoinSet<()>,
+    /// The task of each node's proxy.
+    running: Mutex<BTreeMap<usize, JoinSet<()>>>,
 }
 
 impl Proxies {
@@ -113,15 +104,11 @@ impl Proxies {
     fn stand(&self, id: usize) -> io::Result<()> {
         let at = SocketAddr::from((address(PROXIES, id), self.0.peer));
         let listener = std::net::TcpListener::bind(at)?;
-        let datagrams = std::net::UdpSocket::bind(at)?;
         listener.set_nonblocking(true)?;
-        datagrams.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
-        let datagrams = Arc::new(UdpSocket::from_std(datagrams)?);
         let mut tasks = JoinSet::new();
         tasks.spawn(self.clone().streams(id, listener, self.rng()));
-        tasks.spawn(self.clone().datagrams(id, Arc::clone(&datagrams), self.rng()));
-        self.0.running.lock().insert(id, Proxy { datagrams, _tasks: tasks });
+        self.0.running.lock().insert(id, tasks);
         Ok(())
     }
 
@@ -206,30 +193,6 @@ impl Proxies {
             () = write => {}
         }
     }
-
-    async fn datagrams(self, id: usize, socket: Arc<UdpSocket>, mut rng: SeededRng) {
-        let mut buffer = vec![0; DATAGRAM_MAX];
-        let room = Arc::new(Semaphore::new(WAITING_MAX));
-        loop {
-            // An error belongs to an earlier datagram, whose receiver is gone.
-            let Ok((length, from)) = socket.recv_from(&mut buffer).await else { continue };
-            let Some(sender) = node_at(from.ip()) else { continue };
-            // Sent from the sender's own proxy, so that the response goes through it.
-            let by = self.0.running.lock().get(&sender).map(|proxy| Arc::clone(&proxy.datagrams));
-            let Some(by) = by else { continue };
-            for wait in fate(self.0.states.of((sender, id)), &mut rng) {
-                let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
-                let by = Arc::clone(&by);
-                let datagram = buffer[..length].to_vec();
-                let to = self.real(id);
-                tokio::spawn(async move {
-                    tokio::time::sleep(wait).await;
-                    let _lost = by.send_to(&datagram, to).await;
-                    drop(place);
-                });
-            }
-        }
-    }
 }
 
 impl Sandbox for Proxies {
@@ -262,7 +225,7 @@ fn address(sort: u8, id: usize) -> Ipv4Addr {
 }
 
 fn is_free(at: (Ipv4Addr, u16)) -> bool {
-    std::net::TcpListener::bind(at).is_ok() && std::net::UdpSocket::bind(at).is_ok()
+    std::net::TcpListener::bind(at).is_ok()
 }
 
 /// The node that sends from an address.
@@ -336,24 +299,5 @@ mod tests {
         network.slow(&[(1, 2)], Some(slow)).await;
         assert!(!echoed(&mut stream).await, "within 300 ms");
         network.slow(&[(1, 2)], None).await;
-    }
-
-    #[tokio::test]
-    #[cfg_attr(not(target_os = "linux"), ignore = "needs all of 127.0.0.0/8")]
-    async fn datagrams_arrive_from_the_senders_proxy() {
-        let clock = Arc::new(SystemClock::new());
-        let proxies = Proxies::new(clock, SeededRng::of(1, "proxies")).unwrap();
-        let mut sandbox = proxies.clone();
-        let one = sandbox.settle(1, 0).unwrap();
-        let two = sandbox.settle(2, 1).unwrap();
-        let first = UdpSocket::bind(one.peer).await.unwrap();
-        let second = UdpSocket::bind(two.peer).await.unwrap();
-        first.send_to(b"hello", two.reached()).await.unwrap();
-        let mut buffer = [0; 16];
-        let (length, from) = second.recv_from(&mut buffer).await.unwrap();
-        assert_eq!((&buffer[..length], from), (&b"hello"[..], one.reached()));
-        second.send_to(b"response", from).await.unwrap();
-        let (length, from) = first.recv_from(&mut buffer).await.unwrap();
-        assert_eq!((&buffer[..length], from), (&b"response"[..], two.reached()));
     }
 }

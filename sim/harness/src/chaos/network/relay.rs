@@ -1,6 +1,6 @@
 //! Forwards the packets of slow links. The nodes' tunnels end here. Each packet from one node to
 //! another arrives inside a datagram. It waits, and is then forwarded once, twice or not at all.
-//! TCP and gossip run inside the tunnel, and so over a bad network.
+//! TCP runs inside the tunnel, and so over a bad network.
 
 use super::{Link, State, States};
 use crate::chaos::network::addresses::{TUNNEL_PORT, node_at};

@@ -29,13 +29,26 @@ const BOUND_MS: f64 = 2_500.0;
 /// blindness.
 const FAMILIES: [(&str, &str, &[Kind]); 5] = [
     ("killed", "#d55e00", &[Kind::Kill, Kind::KillMajority, Kind::KillAll]),
-    ("paused, starved", "#e69f00", &[Kind::Pause, Kind::Starve]),
+    (
+        "pause, CPU, clock",
+        "#e69f00",
+        &[Kind::Pause, Kind::Starve, Kind::ClockJump, Kind::ClockAtStart],
+    ),
     (
         "links cut",
         "#0072b2",
-        &[Kind::Isolate, Kind::Split, Kind::OneWay, Kind::Bridge, Kind::Ring, Kind::Flap],
+        &[
+            Kind::Isolate,
+            Kind::Split,
+            Kind::OneWay,
+            Kind::Bridge,
+            Kind::Ring,
+            Kind::Flap,
+            Kind::GrayOneWay,
+            Kind::GrayLink,
+        ],
     ),
-    ("links slow", "#56b4e9", &[Kind::Slow]),
+    ("links slow", "#56b4e9", &[Kind::Slow, Kind::GrayDelay]),
     (
         "disk, membership",
         "#cc79a7",

@@ -16,6 +16,9 @@ const FLAP: Duration = Duration::from_millis(200);
 /// slow in both directions.
 const ALL_SLOW: f64 = 0.3;
 const BOTH_WAYS: f64 = 0.5;
+/// The delay of [`Kind::GrayDelay`] in each direction, and the jitters that it may have.
+const GRAY_DELAY_MS: f64 = 120.0;
+const GRAY_JITTERS_MS: [f64; 2] = [0.0, 20.0];
 
 impl Stage<'_> {
     /// Cuts links, and repairs them at the end.
@@ -104,6 +107,26 @@ impl Stage<'_> {
         self.network.slow(&links, Some(slow)).await;
         tokio::time::sleep(fault.lasts).await;
         self.network.slow(&links, None).await;
+        record.healed_ms = self.board.ms();
+    }
+
+    /// Delays all packets between a node and the others, and ends that at the end.
+    pub(super) async fn delay(
+        &self,
+        mut fault: Fault,
+        partitions: &Partitions,
+        record: &mut FaultRecord,
+    ) {
+        let victim = self.victim(partitions, &mut fault);
+        let shape = shape(fault.kind, self.nemesis.node_count(), victim, &mut fault.rng);
+        let _led = self.met(&shape.met, partitions, record);
+        let jitter_ms = GRAY_JITTERS_MS[fault.rng.below(GRAY_JITTERS_MS.len())];
+        record.what = format!("({jitter_ms} ms of jitter)");
+        let links = self.by_number(&shape.links);
+        let slow = Slowness { delay_ms: GRAY_DELAY_MS, jitter_ms, loss: 0.0, repeat: 0.0 };
+        self.network.delay(&links, Some(slow)).await;
+        tokio::time::sleep(fault.lasts).await;
+        self.network.delay(&links, None).await;
         record.healed_ms = self.board.ms();
     }
 

@@ -30,6 +30,26 @@ impl Stage<'_> {
         Some(format!("{node} was not ready within {} s: {says}", READY_WITHIN_MS / 1000))
     }
 
+    /// Waits until all nodes are ready. Returns the problems of those that are not.
+    pub(super) async fn all_ready(&self) -> Vec<String> {
+        let mut wrong = Vec::new();
+        for node_index in self.others(&[]) {
+            wrong.extend(self.ready(node_index).await);
+        }
+        wrong
+    }
+
+    /// Waits a while for a node to lead. After a fault of its links, it leads nothing for some seconds.
+    pub(super) async fn wait_until_leads(&self, node_index: usize) {
+        let node = self.nemesis.cluster().name(node_index);
+        let until_ms = self.board.ms() + READY_WITHIN_MS;
+        while self.board.ms() < until_ms
+            && self.nemesis.partitions(self.client).await.led_by(&node).is_empty()
+        {
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
     /// Kills a node and restarts it.
     pub(super) async fn kill(
         &self,

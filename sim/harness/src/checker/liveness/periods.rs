@@ -20,6 +20,10 @@ impl Periods {
         Self(periods)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = Range<u64>> {
+        self.0.iter().cloned()
+    }
+
     /// Returns the parts of an interval that are not in this set.
     pub(super) fn gaps(&self, Range { mut start, end }: Range<u64>) -> Vec<Range<u64>> {
         let first = self.0.partition_point(|period| period.end <= start);

@@ -1,11 +1,16 @@
+use super::availability::Availability;
 use super::*;
 use crate::history::dispatch::EndedOffer;
 use crate::history::{DriverAtEnd, Read};
-use DispatchObservation::{DroppedOff, Parked, Reporting, Stalled, Unavailable};
+use DispatchObservation::{DroppedOff, Parked, Reporting, Stalled, Unavailable, WaitEnded};
 use proto::{OfferId, Slot, WallMs};
 
 fn driver() -> DriverId {
     DriverId::from_raw(1)
+}
+
+fn node(number: u16) -> SocketAddr {
+    ([127, 0, 0, 1], number).into()
 }
 
 fn booking(number: u64) -> BookingId {
@@ -31,7 +36,7 @@ impl Town {
     fn with_car(minutes: f64) -> Self {
         Self { seen: Vec::new(), car_city: 1 }
             .at(0, Parked { driver: driver(), at: minutes_away(minutes) })
-            .at(0, Reporting { driver: driver(), is_on: true })
+            .at(0, Reporting { driver: driver(), is_on: true, node: Some(node(1)) })
     }
 
     /// A town whose booking has no offer for six seconds, with a car ten minutes away.
@@ -67,7 +72,7 @@ impl Town {
         self
     }
 
-    fn check(mut self, fault: Option<Range<u64>>) -> (Coverage, Vec<Violation>) {
+    fn finish(&mut self) -> (AtEnd, Limits) {
         self.seen.sort_by_key(|one| one.at_ms);
         let record = DriverAtEnd { city: self.car_city, trip: None, booking: None, next: None };
         let at_end = AtEnd { drivers: [(driver(), Read::Is(record))].into(), ..AtEnd::default() };
@@ -81,6 +86,25 @@ impl Town {
             backoff_ms: 10_000,
             offers_per_minute_max: 2,
         };
+        (at_end, limits)
+    }
+
+    /// Checks a booking from second 100 on, whose rider gets no further response until `end_ms`.
+    fn during(
+        self,
+        fault: FaultPeriod,
+        end_ms: u64,
+        is_offered: bool,
+    ) -> (Availability, Vec<Violation>) {
+        let mut town = self
+            .polls(1, 100_000..102_000, &[])
+            .at(end_ms, WaitEnded { booking: booking(1), is_offered });
+        let (at_end, limits) = town.finish();
+        availability::check(&town.seen, &at_end, &limits, &[fault])
+    }
+
+    fn check(mut self, fault: Option<Range<u64>>) -> (Coverage, Vec<Violation>) {
+        let (at_end, limits) = self.finish();
         let excluded = overloads(&self.seen).into_iter().chain(fault.map(with_recovery));
         check(&self.seen, &at_end, &limits, excluded)
     }
@@ -141,7 +165,7 @@ fn a_car_must_be_idle_all_the_time() {
 #[test]
 fn a_phone_must_report_but_may_reconnect() {
     let back_at = |at_ms| {
-        let reporting = |is_on| Reporting { driver: driver(), is_on };
+        let reporting = |is_on| Reporting { driver: driver(), is_on, node: None };
         Town::unserved().at(102_000, reporting(false)).at(at_ms, reporting(true))
     };
     assert!(back_at(102_300).breaks_invariant());
@@ -191,4 +215,46 @@ fn a_slow_machine_violates_nothing() {
     };
     assert!(waiting(100).breaks_invariant());
     assert!(!waiting(101).breaks_invariant(), "load shedding may defer searches");
+}
+
+/// A fault of one node that begins just after the booking.
+fn fault_of(number: u16) -> FaultPeriod {
+    let what = format!("slow n{number}");
+    FaultPeriod {
+        period: 100_100..140_000,
+        what,
+        unhealthy: vec![node(number)],
+        has_majority: true,
+    }
+}
+
+#[test]
+fn during_a_fault_of_a_minority_an_offer_is_due_15_s_after_the_request() {
+    let counted = Availability { during_faults: 1, ..Availability::default() };
+    let offered_at = |at_ms| Town::with_car(1.0).during(fault_of(2), at_ms, true);
+    assert_eq!(offered_at(114_999), (Availability { in_time: 1, ..counted }, vec![]));
+    let (counts, found) = offered_at(115_000);
+    assert_eq!(counts, Availability { late: 1, ..counted });
+    for part in [&booking(1).to_string(), &driver().to_string(), "127.0.0.1:1", "slow n2"] {
+        assert!(found[0].to_string().contains(part), "{found:?}");
+    }
+}
+
+#[test]
+fn each_excluded_booking_is_counted_with_its_reason() {
+    let none = Availability::default();
+    let outage = || FaultPeriod { has_majority: false, ..fault_of(2) };
+    for (minutes, fault, end_ms, counts) in [
+        (1.0, outage(), 150_000, Availability { no_majority: 1, ..none }),
+        (21.0, fault_of(2), 120_000, Availability { no_car: 1, ..none }),
+        (1.0, fault_of(1), 120_000, Availability { car_left: 1, ..none }),
+        (1.0, fault_of(2), 105_000, Availability { ended_early: 1, ..none }),
+    ] {
+        assert_eq!(Town::with_car(minutes).during(fault, end_ms, false), (counts, vec![]));
+    }
+    assert_eq!(
+        Town::with_car(1.0).during(outage(), 155_000, false).1.len(),
+        1,
+        "the majority is back"
+    );
 }

@@ -15,6 +15,7 @@ use futures_util::{FutureExt, SinkExt, StreamExt};
 use proto::TripId;
 use proto::units::Point;
 use std::fmt::Write;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -65,12 +66,13 @@ pub(in crate::clients::driver) async fn carry(
         let node = rng.other_than(context.addresses.node_count(), last);
         last = Some(node);
         refused += 1;
+        let address = Some(context.addresses.at(node));
         if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
             refused = 0;
             context.counters.sockets.up();
-            note_reporting(&context, &me, true);
+            note_reporting(&context, &me, address, true);
             run_socket(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
-            note_reporting(&context, &me, false);
+            note_reporting(&context, &me, address, false);
             context.counters.sockets.down();
             context.counters.sockets_lost.up();
         }
@@ -83,8 +85,8 @@ pub(in crate::clients::driver) async fn carry(
     }
 }
 
-fn note_reporting(context: &ClientContext, me: &Me, is_on: bool) {
-    context.history.note_dispatch(DispatchObservation::Reporting { driver: me.id, is_on });
+fn note_reporting(context: &ClientContext, me: &Me, node: Option<SocketAddr>, is_on: bool) {
+    context.history.note_dispatch(DispatchObservation::Reporting { driver: me.id, is_on, node });
 }
 
 async fn dial(
@@ -242,7 +244,7 @@ pub(super) async fn poll(
         );
         if applied.is_ok() != is_reporting {
             is_reporting = applied.is_ok();
-            note_reporting(&context, &me, is_reporting);
+            note_reporting(&context, &me, None, is_reporting);
         }
         if let Some(trip) = driver.ok().and_then(|driver| driver.current_trip_id) {
             on_trip(&context, &me, trip, &mut rng, &jobs);

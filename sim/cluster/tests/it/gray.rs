@@ -1,0 +1,145 @@
+//! With default settings, two healthy nodes serve all towns while the third is half broken, and
+//! their warnings say what is wrong. Each town has one car, and a ring key of its own.
+
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::{live_map, now_ms, open, settled, text};
+use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
+use sim_cluster::random::SeededRng;
+use sim_cluster::run::visit_with;
+use sim_cluster::world::libc_overrides::now;
+use std::rc::Rc;
+use std::time::Duration;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+
+const LONGEST: Duration = Duration::from_secs(90);
+const TOWNS: u8 = 8;
+const FAULT_AT: Duration = Duration::from_secs(8);
+/// Each town books as the fault begins, and then this many times more until it has lasted 40 s.
+const LATER_RIDES: u32 = 3;
+/// From the booking to the end of its ride.
+const RIDE_TIMEOUT: Duration = Duration::from_secs(15);
+const PING_INTERVAL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Clients use the `healthy` nodes. In the end, one warning of `n3` must contain all of `named`.
+fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&turmoil::Sim<'_>)) {
+    let mut fault = Some(fault);
+    visit_with(
+        1,
+        &[],
+        LONGEST,
+        move |sim, _| {
+            if let Some(fault) = fault.take_if(|_| sim.elapsed() >= FAULT_AT) {
+                fault(sim);
+            }
+        },
+        move || {
+            Box::pin(async move {
+                open(&[0, 1, 2]).await;
+                let lines = Lines::to(healthy.to_vec(), LONGEST, Rules::ToTheEnd);
+                join_all((0..TOWNS).map(|town| serve(town, &lines))).await;
+                let mut stream = live_map::open(2, "nodes").await?;
+                let mut warnings = Value::Null;
+                // The first event may come before the other nodes have reported.
+                for _ in 0..3 {
+                    warnings = live_map::next_event(&mut stream, "nodes").await?["warnings"].take();
+                }
+                let mut texts =
+                    warnings.as_array().into_iter().flatten().map(|it| text(it, "text"));
+                assert!(
+                    texts.any(|text| named.iter().all(|node| text.contains(node))),
+                    "{warnings}"
+                );
+                Ok(())
+            })
+        },
+    );
+}
+
+async fn serve(town: u8, lines: &Rc<Lines>) {
+    let phone = |party, name| Phone::new(party, SeededRng::of(town.into(), name), Rc::clone(lines));
+    let place = move |lat: f64| json!({ "lat": lat, "lng": f64::from(town) });
+    let mut office = phone(Party::Nobody, "office");
+    let new = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
+    let id = text(&settled("registering", office.post("/v1/drivers", new).await), "driver_id");
+    let path = |last: &str| format!("/v1/drivers/{id}/{last}");
+    let mut driver = phone(Party::Driver(id.clone()), "driver");
+    settled("going online", driver.post(&path("online"), json!({})).await);
+    let (mut tracker, location) = (phone(Party::Driver(id.clone()), "tracker"), path("location"));
+    spawn_local(async move {
+        loop {
+            let mut position = place(10.0);
+            position["ts"] = now_ms().into();
+            tracker.try_once("POST", &location, Some(&position)).await;
+            sleep(PING_INTERVAL).await;
+        }
+    });
+    let rider = settled("registering", office.post("/v1/riders", json!({ "name": "ada" })).await);
+    let mut rider = phone(Party::Rider(text(&rider, "rider_id")), "rider");
+    for number in 0..=LATER_RIDES {
+        sleep((FAULT_AT + GRAY_DURATION * number / LATER_RIDES).saturating_sub(now())).await;
+        let ride = async {
+            let route = json!({ "pickup": place(10.0), "destination": place(10.003) });
+            settled("booking", rider.post("/v1/bookings", route).await);
+            let trip = loop {
+                sleep(POLL_INTERVAL).await;
+                let offers = settled("reading offers", driver.get(&path("offers")).await);
+                let Some(offer) = offers["offers"].get(0) else { continue };
+                let accept = json!({ "offer_id": offer["offer_id"] });
+                if let Ok(trip) = driver.post("/v1/trips/accept", accept).await {
+                    break text(&trip, "trip_id");
+                }
+            };
+            for step in ["start", "end"] {
+                settled(step, driver.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await);
+            }
+        };
+        let ridden = timeout(RIDE_TIMEOUT, Box::pin(ride)).await;
+        assert!(ridden.is_ok(), "town {town} did not get ride {number} by {:?}", now());
+    }
+}
+
+fn delay(sim: &turmoil::Sim<'_>, jitter_ms: u64) {
+    for other in ["n2", "n3"] {
+        sim.set_link_latency("n1", other, Duration::from_millis(GRAY_DELAY_MS - jitter_ms));
+        sim.set_link_max_message_latency(
+            "n1",
+            other,
+            Duration::from_millis(GRAY_DELAY_MS + jitter_ms),
+        );
+    }
+}
+
+#[test]
+fn all_towns_ride_while_a_node_has_no_peer_connections() {
+    all_towns_ride(&[1, 2], &["n1"], |sim| {
+        sim.partition("n1", "n2");
+        sim.partition("n1", "n3");
+    });
+}
+
+#[test]
+fn all_towns_ride_while_a_node_receives_nothing() {
+    all_towns_ride(&[1, 2], &["n1"], |sim| {
+        sim.partition_oneway("n2", "n1");
+        sim.partition_oneway("n3", "n1");
+    });
+}
+
+#[test]
+fn all_towns_ride_while_a_node_is_240_ms_away() {
+    all_towns_ride(&[1, 2], &["n1"], |sim| delay(sim, 0));
+}
+
+#[test]
+fn all_towns_ride_while_a_node_is_240_ms_away_with_jitter() {
+    all_towns_ride(&[1, 2], &["n1"], |sim| delay(sim, 10));
+}
+
+#[test]
+fn all_towns_ride_at_all_nodes_while_one_link_is_cut() {
+    all_towns_ride(&[0, 1, 2], &["n1", "n2"], |sim| sim.partition("n1", "n2"));
+}

@@ -1,0 +1,129 @@
+//! Rides at a real car's speed, for [`crate::checker::bills`]. The other simulated cars are too fast
+//! for their bills to mean anything.
+
+use super::client::Client;
+use super::register::{must, sedan};
+use crate::history::honest_ride::HonestRide;
+use crate::random::SeededRng;
+use crate::rounding::saturating_u32;
+use api::{Fix, NewBooking, NewQuote};
+use futures_util::future::join_all;
+use proto::record::VehicleType;
+use proto::units::{Clock, Point};
+use proto::{DriverId, TripId};
+use serde_json::json;
+use std::error::Error;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// The number of rides. Each has a new rider, so together they reach most partitions.
+const RIDES: u32 = 12;
+/// The distance between two pickups, in degrees of longitude.
+const APART_DEGREES: f64 = 0.003;
+/// A car drives north in this many steps, at 108 km/h.
+const STEPS: u32 = 4;
+const STEP_M: u32 = 30;
+const STEP_INTERVAL: Duration = Duration::from_secs(1);
+const METRES_PER_DEGREE: f64 = 111_195.0;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A driver waits 20 s for the offer.
+const POLLS_MAX: u32 = 40;
+
+type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
+
+/// Takes all rides at once, east of a latitude and longitude where no other car is.
+pub(crate) async fn take(
+    client: &Client,
+    clock: &dyn Clock,
+    (lat, lng): (f64, f64),
+    payment_method: Option<&str>,
+    seed: u64,
+) -> Vec<Result<HonestRide, String>> {
+    let rides = (0..RIDES).map(async |number| {
+        let name = format!("honest {number}");
+        let pickup = (lat, lng + APART_DEGREES * f64::from(number));
+        let mut ride = Ride { client, clock, pickup, rng: SeededRng::of(seed, &name) };
+        let ridden = async {
+            let (driver, trip) = ride.book(&name, payment_method).await?;
+            ride.drive(driver, trip).await
+        };
+        Box::pin(ridden).await.map_err(|error| format!("honest ride {number} failed: {error}"))
+    });
+    join_all(rides).await
+}
+
+struct Ride<'a> {
+    client: &'a Client,
+    clock: &'a dyn Clock,
+    pickup: (f64, f64),
+    rng: SeededRng,
+}
+
+impl Ride<'_> {
+    fn place(&self, step: u32) -> Result<Point> {
+        let (lat, lng) = self.pickup;
+        Ok(Point::from_degrees(lat + f64::from(step * STEP_M) / METRES_PER_DEGREE, lng)?)
+    }
+
+    /// Registers a driver and a rider, books, and accepts the offer.
+    async fn book(
+        &mut self,
+        name: &str,
+        payment_method: Option<&str>,
+    ) -> Result<(DriverId, TripId)> {
+        let (pickup, destination) = (self.place(0)?, self.place(STEPS)?);
+        let (client, api, rng) = (self.client, &self.client.api, &mut self.rng);
+        let driver = must(client, api.register_driver(&sedan(name)), rng).await?.driver_id;
+        let ping = || api.ping(driver, Fix::at(pickup, self.clock.wall()));
+        must(client, api.go_online(driver), rng).await?;
+        must(client, ping(), rng).await?;
+        let rider = must(client, api.register_rider(name), rng).await?.rider_id;
+        sleep(POLL_INTERVAL).await;
+        let mut new = NewBooking::sedan(pickup, destination);
+        let route = NewQuote::direct(new.pickup.clone(), new.destination.clone());
+        let mut quotes = must(client, api.quote(rider, &route), rng).await?.rides.into_iter();
+        new.quote = quotes.find(|it| it.vehicle_type == VehicleType::SEDAN).map(|it| it.quote);
+        new.payment_method = payment_method.map(Into::into);
+        let booking = must(client, api.book(rider, &new), rng).await?.booking_id;
+        for _ in 0..POLLS_MAX {
+            sleep(POLL_INTERVAL).await;
+            let offers = must(client, api.offers(driver), rng).await?.offers;
+            if let Some(offer) = offers.iter().find(|offer| offer.booking_id == booking)
+                && let Ok(trip) = client.send(api.accept(driver, offer.offer_id), rng).await
+            {
+                return Ok((driver, trip.trip_id));
+            }
+            must(client, ping(), rng).await?;
+        }
+        let now = must(client, api.booking(booking), rng).await?;
+        Err(format!("driver {driver} did not get the booking: {now:?}").into())
+    }
+
+    async fn drive(&mut self, driver: DriverId, trip: TripId) -> Result<HonestRide> {
+        let (client, api, clock) = (self.client, &self.client.api, self.clock);
+        let sent_ms = clock.wall().0;
+        must(client, api.start(driver, trip, None), &mut self.rng).await?;
+        let started = sent_ms..=clock.wall().0;
+        let mut trail = Vec::new();
+        for step in 0..=STEPS {
+            sleep(STEP_INTERVAL).await;
+            let (at, now) = (self.place(step)?, clock.wall());
+            let position = json!({ "lat": at.lat(), "lng": at.lng(), "recorded_at_ms": now.0 });
+            trail.push(serde_json::from_value(position)?);
+            must(client, api.ping(driver, Fix::at(at, now)), &mut self.rng).await?;
+        }
+        must(client, api.trail(driver, trip, trail), &mut self.rng).await?;
+        let sent_ms = clock.wall().0;
+        let bill = must(client, api.end(driver, trip, None), &mut self.rng).await?;
+        let summary = bill.trip_summary.ok_or("the ended trip has no summary")?;
+        Ok(HonestRide {
+            trip,
+            driven_m: STEPS * STEP_M,
+            started,
+            ended: sent_ms..=clock.wall().0,
+            billed_m: saturating_u32(summary.distance_km * 1_000.0),
+            billed_ms: summary.duration_sec * 1_000,
+            billed_at_ms: bill.transitions.last().map_or(0, |last| last.at_ms),
+        })
+    }
+}
