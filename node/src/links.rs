@@ -7,7 +7,7 @@
 use crate::backup::SealKeys;
 use crate::config::Config;
 use crate::random::SeededRandom;
-use actors::runtime::deps::Vault as _;
+use actors::deps::Vault as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::limiter::Limiter;

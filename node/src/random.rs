@@ -1,7 +1,7 @@
 //! Randomness: the generator behind every id. It is named by its algorithm, so that a seed gives
 //! the same numbers in later versions.
 
-use actors::runtime::deps::RandomSource;
+use actors::deps::RandomSource;
 use parking_lot::Mutex;
 use proto::cipher::Secret;
 use rand::rngs::{ChaCha8Rng, SysError, SysRng};

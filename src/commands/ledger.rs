@@ -1,8 +1,8 @@
 //! `hansom ledger`: reads or repairs the data directory of a node that is not running.
 
-use actors::machine::Machine;
-use actors::runtime::deps::RandomSource as _;
-use actors::seeded_bugs::SeededBugs;
+use actors::deps::RandomSource as _;
+use domain::machine::Machine;
+use domain::seeded_bugs::SeededBugs;
 use ledger::StorageKeys;
 use ledger::replicated::CLUSTER_GROUP;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};

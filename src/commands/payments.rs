@@ -2,12 +2,12 @@
 //! emulates such a service.
 
 use super::{NodeOption, QueryOptions, ToolError, address, finish, word};
-use actors::payments::payment::REFUNDABLE_MS;
-use actors::payments::provider::{
-    Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
-};
 use api::{Payment, PaymentStatus, Problem};
 use connectors::payments::{BadSettings, Providers};
+use domain::payments::payment::REFUNDABLE_MS;
+use domain::payments::provider::{
+    Provider as _, ProviderError, StatementKind, StatementLine, StatementPage, StatementQuery,
+};
 use futures_util::future::join_all;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;

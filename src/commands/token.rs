@@ -2,10 +2,10 @@
 //! issuer.
 
 use super::NodeOption;
-use actors::policy::tenants::PLATFORM;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use connectors::secret::Secret;
+use domain::policy::tenants::PLATFORM;
 use jsonwebtoken::jwk::{
     AlgorithmParameters, CommonParameters, Jwk, KeyAlgorithm, OctetKeyParameters, OctetKeyType,
 };

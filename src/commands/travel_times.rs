@@ -1,6 +1,6 @@
 //! Gives `hansom roads eval` the learner of the nodes, which the crate `roads` does not know.
 
-use actors::matching::travel_times::{area_of, corrected_ms, learn, sample};
+use domain::matching::travel_times::{area_of, corrected_ms, learn, sample};
 use proto::record::matching::travel_times::TravelTimes;
 use roads::cli::Drive;
 

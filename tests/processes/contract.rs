@@ -605,7 +605,7 @@ async fn every_row_of_the_table_of_endpoints_and_codes_is_reached() {
         .filter(|(_, code)| !payments::ELSEWHERE.contains(&&**code))
         // These clusters have no tokens. `node/tests/it/logins.rs` reaches it.
         .filter(|(_, code)| code != "TOO_MANY_REVOCATIONS")
-        // A share can be paid for three days. `actors/tests/wallets.rs` reaches the end of them.
+        // A share can be paid for three days. `domain/tests/wallets.rs` reaches the end of them.
         .filter(|(endpoint, code)| !(endpoint.ends_with("/split/pay") && code == "SPLIT_CLOSED"))
         // The tests of copies on phones reach theirs.
         .filter(|(endpoint, _)| !endpoint.ends_with("/backup"))

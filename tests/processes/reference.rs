@@ -3,8 +3,8 @@
 //! generated parts again.
 
 use crate::support::nodes::{Cluster, hansom};
-use actors::policy::Policy;
 use clap::{Arg, Args as _};
+use domain::policy::Policy;
 use proto::Code;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -245,8 +245,8 @@ const STRUCTS: [(&str, &str, &str, &[&str]); 14] = {
         (PAGE, "emergencies.centres", EMERGENCIES, &["CentreEntry"]),
         (PAGE, "emergencies.tiers", EMERGENCIES, &["PersonEntry"]),
         (PAGE, "map and geocoder", "node/src/config/map.rs", &["MapTable", "GeocoderTable"]),
-        ("city.md", "Fields", "actors/src/policy/city.rs", &["City", "Seller"]),
-        ("policy.md", "Rules", "actors/src/policy/rules.rs", &["Conditions"]),
+        ("city.md", "Fields", "domain/src/policy/city.rs", &["City", "Seller"]),
+        ("policy.md", "Rules", "domain/src/policy/rules.rs", &["Conditions"]),
     ]
 };
 

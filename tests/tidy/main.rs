@@ -20,29 +20,41 @@ const ARROWS: &[(&str, &[&str], &[&str])] = &[
     ("workspace-hack", &["proto"], &[]),
     ("testkit", &["proto"], &[]),
     ("api", &["proto"], &["api", "fuzz"]),
-    ("connectors", &["actors", "api", "proto"], &["fuzz", "samples"]),
+    ("connectors", &["api", "domain", "proto"], &["fuzz", "samples"]),
     ("membership", &["proto"], &["fuzz"]),
     ("ledger", &["membership", "proto"], &["fuzz", "samples"]),
-    ("actors", &["ledger", "membership", "proto"], &["samples"]),
+    ("domain", &["proto"], &["samples"]),
+    ("actors", &["domain", "ledger", "membership", "proto"], &["samples"]),
     (
         "node",
-        &["actors", "api", "connectors", "ledger", "membership", "proto", "roads"],
+        &["actors", "api", "connectors", "domain", "ledger", "membership", "proto", "roads"],
         &["fuzz", "samples", "testkit"],
     ),
     ("roads", &["proto"], &["fuzz"]),
     ("sim-harness", &["api", "proto", "roads"], &["connectors", "node"]),
     (
         "sim-cluster",
-        &["actors", "api", "connectors", "ledger", "membership", "node", "proto", "sim-harness"],
+        &[
+            "actors",
+            "api",
+            "connectors",
+            "domain",
+            "ledger",
+            "membership",
+            "node",
+            "proto",
+            "sim-harness",
+        ],
         &["actors", "samples"],
     ),
-    ("sim-matching", &["actors", "proto", "roads"], &[]),
+    ("sim-matching", &["domain", "proto", "roads"], &[]),
     (
         "hansom",
         &[
             "actors",
             "api",
             "connectors",
+            "domain",
             "ledger",
             "membership",
             "node",
@@ -78,6 +90,7 @@ const TOP: &[&str] = &[
     "connectors",
     "deny.toml",
     "docs",
+    "domain",
     "ledger",
     "membership",
     "node",
@@ -243,12 +256,6 @@ fn arrows_between_crates_point_inward() {
                 let tests = if dev { " in its tests" } else { "" };
                 wrong.push(format!("{name} must not depend on {on}{tests}"));
             }
-            if name == "actors" && on != "proto" && ours.contains(on) && !dev {
-                let optional = dependency["optional"].as_bool() == Some(true);
-                if !optional {
-                    wrong.push(format!("actors' {on} must be optional: the cores are pure"));
-                }
-            }
         }
     }
     fail_if_any(&wrong, "an arrow that the design does not have:");
@@ -256,12 +263,12 @@ fn arrows_between_crates_point_inward() {
 
 #[test]
 fn the_pure_cores_carry_nothing_impure() {
-    let arguments = "tree --locked -p actors --no-default-features -e normal --prefix none";
+    let arguments = "tree --locked -p domain -e normal --prefix none";
     let tree = cargo(&arguments.split(' ').collect::<Vec<_>>());
-    assert!(tree.starts_with("actors "), "{tree}");
+    assert!(tree.starts_with("domain "), "{tree}");
     let names = tree.lines().filter_map(|line| line.split(' ').next());
     let wrong: Vec<String> = names.filter(|n| IMPURE.contains(n)).map(str::to_owned).collect();
-    fail_if_any(&wrong, "`actors` without `runtime` must not depend on:");
+    fail_if_any(&wrong, "`domain` must not depend on:");
 }
 
 #[test]
@@ -270,8 +277,7 @@ fn the_pure_cores_name_nothing_impure() {
     let words: Vec<&str> = IMPURE.iter().copied().chain(outside).collect();
     let mut wrong = Vec::new();
     for (path, source) in files(&[".rs"]) {
-        let Some(inner) = path.strip_prefix("actors/src/") else { continue };
-        if inner.starts_with("runtime/") {
+        if !path.starts_with("domain/src/") {
             continue;
         }
         for (number, line) in shipped_code(&path, &source) {
@@ -280,10 +286,7 @@ fn the_pure_cores_name_nothing_impure() {
             }
         }
     }
-    fail_if_any(
-        &wrong,
-        "a core is a function of (state, now, event); move it to actors/src/runtime:",
-    );
+    fail_if_any(&wrong, "a core is a function of (state, now, event); move it to actors/src:");
 }
 
 #[test]

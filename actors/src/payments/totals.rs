@@ -1,122 +1,110 @@
-//! Sums of rides by day: what a rider paid, or a driver earned.
+//! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
+//! until it is past the first day.
 
-use jiff::civil::Date;
-use jiff::tz::TimeZone;
-use jiff::{Timestamp, ToSpan};
-use proto::WallMs;
+use crate::Runtime;
+use domain::payments::totals::{DAYS_MAX, Totals};
+use domain::rides::booking::schedule::AHEAD_MAX_MS;
+use proto::code::{Code, Refusal};
+use proto::record::Booking;
 use proto::record::payments::DayTotal;
-use proto::record::pricing::fare::Currency;
-use std::collections::BTreeMap;
+use proto::record::people::party::Party;
+use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
+use proto::{DriverId, RiderId, TripId, WallMs};
 
-/// Maximum number of days in one response.
-pub const DAYS_MAX: u16 = 31;
+/// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
+const PAGES_MAX: usize = 40;
+/// Entries in a page.
+const PAGE: u16 = 50;
+/// A booking from before the first day can end on that day, in milliseconds.
+const RIDE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Consecutive days, oldest first.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Days {
-    /// The dates, as in `2026-12-20`.
-    pub dates: Vec<String>,
-    /// When each day begins, and when the last one ends.
-    pub bounds: Vec<WallMs>,
-}
-
-impl Days {
-    /// Returns today and the days before it, `count` in all. `None` if there is no such time zone.
-    pub fn last(count: u16, time_zone: &str, now: WallMs) -> Option<Self> {
-        let zone = TimeZone::get(time_zone).ok()?;
-        let first = date_at(now, &zone)?.checked_sub((i64::from(count) - 1).days()).ok()?;
-        Self::starting(first, count, &zone)
-    }
-
-    /// Returns a day and those after it, `count` in all. `None` if one is before 1970 or after 9999.
-    pub fn starting(mut date: Date, count: u16, zone: &TimeZone) -> Option<Self> {
-        let mut days = Self { dates: Vec::new(), bounds: vec![midnight(date, zone)?] };
-        for _ in 0..count {
-            days.dates.push(date.to_string());
-            date = date.tomorrow().ok()?;
-            days.bounds.push(midnight(date, zone)?);
+impl Runtime {
+    /// Returns the totals of a rider or driver.
+    pub(crate) async fn totals(&self, request: GetTotals) -> Result<Vec<DayTotal>, Refusal> {
+        let GetTotals { party, days } = request;
+        let Some((first, end)) = days.first().copied().zip(days.last().copied()) else {
+            return Ok(Vec::new());
+        };
+        if days.len() > usize::from(DAYS_MAX) + 1 {
+            return Err(Code::TooLarge.into());
         }
-        Some(days)
-    }
-
-    /// Returns the date of a time. `None` if that is none of these days.
-    pub fn date(&self, at: WallMs) -> Option<&str> {
-        let begun = self.bounds.partition_point(|bound| *bound <= at);
-        self.dates.get(begun.checked_sub(1)?).map(String::as_str)
-    }
-}
-
-/// Returns the date of a time in a time zone. `None` after 9999.
-pub fn date_at(at: WallMs, zone: &TimeZone) -> Option<Date> {
-    let at = Timestamp::from_millisecond(i64::try_from(at.0).ok()?).ok()?;
-    Some(zone.to_datetime(at).date())
-}
-
-/// Returns when a day begins in a time zone. `None` before 1970.
-pub fn midnight(date: Date, zone: &TimeZone) -> Option<WallMs> {
-    let at = date.to_zoned(zone.clone()).ok()?.timestamp().as_millisecond();
-    u64::try_from(at).ok().map(WallMs)
-}
-
-/// The number and the sum of rides, by day and currency.
-#[derive(Debug, Default)]
-pub struct Totals(BTreeMap<(u16, Currency), DayTotal>);
-
-impl Totals {
-    /// Adds the amount and the refunds of a ride that ended at `at`, if that is one of the days.
-    /// `bounds` are as in [`Days`].
-    pub fn add(
-        &mut self,
-        bounds: &[WallMs],
-        at: WallMs,
-        currency: Currency,
-        (minor, refunded_minor): (u64, u64),
-    ) {
-        let begun = bounds.partition_point(|bound| *bound <= at);
-        if (1..bounds.len()).contains(&begun)
-            && let Ok(day) = u16::try_from(begun - 1)
-        {
-            let empty = DayTotal { day, currency, rides: 0, minor: 0, refunded_minor: 0 };
-            let total = self.0.entry((day, currency)).or_insert(empty);
-            total.rides += 1;
-            total.minor = total.minor.saturating_add(minor);
-            total.refunded_minor = total.refunded_minor.saturating_add(refunded_minor);
-        }
-    }
-
-    /// Returns a row for each day and currency with a ride, oldest first.
-    pub fn rows(self) -> Vec<DayTotal> {
-        self.0.into_values().collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// 2026-03-29T10:00Z, the day on which clocks in Berlin go forward.
-    const NOW: WallMs = WallMs(1_774_778_400_000);
-    const HOUR_MS: u64 = 3_600_000;
-
-    #[test]
-    fn a_day_begins_at_midnight_in_its_time_zone() {
-        let days = Days::last(2, "Europe/Berlin", NOW).unwrap();
-        assert_eq!(days.dates, ["2026-03-28", "2026-03-29"]);
-        let [first, second, end] = days.bounds[..] else { panic!("{days:?}") };
-        assert_eq!((second.since(first), end.since(second)), (24 * HOUR_MS, 23 * HOUR_MS));
-        assert_eq!(Days::last(2, "Europe/Nowhere", NOW), None);
-    }
-
-    #[test]
-    fn a_ride_belongs_to_the_day_on_which_it_ended() {
-        let bounds = [10, 20, 30].map(WallMs);
-        let euro: Currency = "EUR".parse().unwrap();
         let mut totals = Totals::default();
-        for at in [9, 10, 19, 20, 29, 30] {
-            totals.add(&bounds, WallMs(at), euro, (at, 0));
+        match party {
+            Party::Rider(rider) => self.add_bookings(rider, &days, first, &mut totals).await?,
+            Party::Driver(driver) => {
+                self.add_trips(driver, &days, (first, end), &mut totals).await?;
+            }
         }
-        let rows: Vec<_> =
-            totals.rows().iter().map(|row| (row.day, row.rides, row.minor)).collect();
-        assert_eq!(rows, [(0, 2, 29), (1, 2, 49)]);
+        Ok(totals.rows())
     }
+
+    async fn add_trips(
+        &self,
+        driver: DriverId,
+        days: &[WallMs],
+        (first, end): (WallMs, WallMs),
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = Some((end, TripId::from_raw(0)));
+        for _ in 0..PAGES_MAX {
+            let page = self.trips_of(DriverTrips { driver, before, max: PAGE }).await?;
+            for driven in &page {
+                if let Some(earned) = driven.earned {
+                    totals.add(days, driven.at, earned.currency, (earned.driver_minor, 0));
+                }
+            }
+            match page.last() {
+                Some(last) if page.len() == usize::from(PAGE) && last.at >= first => {
+                    before = Some((last.at, last.trip));
+                }
+                Some(_) | None => return Ok(()),
+            }
+        }
+        Err(too_many())
+    }
+
+    async fn add_bookings(
+        &self,
+        rider: RiderId,
+        days: &[WallMs],
+        first: WallMs,
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = None;
+        let mut is_complete = false;
+        for _ in 0..PAGES_MAX {
+            let page = self.bookings_of(RiderBookings { rider, before, max: PAGE }).await?;
+            // A ride may have been booked long before it began.
+            let may_count = |booking: &&Booking| booking.opened_at.plus_ms(RIDE_MAX_MS) >= first;
+            for trip in page.iter().filter(may_count).filter_map(|booking| booking.trip) {
+                let trip = self.trip(trip).await?;
+                let ended_at = trip.transitions.last().map(|last| last.at);
+                if let Some((earned, at)) = domain::rides::trip::earned(&trip).zip(ended_at) {
+                    let refunds = match domain::payments::payment::is_charged(&trip) {
+                        true => self.refunds(proto::PaymentId::of(trip.id)).await?,
+                        false => None,
+                    };
+                    let refunded_minor = refunds.map_or(0, |refunds| refunds.refunded_minor);
+                    totals.add(days, at, earned.currency, (earned.total_minor, refunded_minor));
+                }
+            }
+            match page.last() {
+                Some(last)
+                    if page.len() == usize::from(PAGE)
+                        && last.created_at.plus_ms(AHEAD_MAX_MS + RIDE_MAX_MS) >= first =>
+                {
+                    before = Some(last.id);
+                }
+                Some(_) | None => return Ok(()),
+            }
+            is_complete =
+                page.last().is_some_and(|last| last.created_at.plus_ms(RIDE_MAX_MS) < first);
+        }
+        // A rider with thousands of earlier bookings does not lose their totals for that.
+        if is_complete { Ok(()) } else { Err(too_many()) }
+    }
+}
+
+fn too_many() -> Refusal {
+    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; request fewer days")
 }

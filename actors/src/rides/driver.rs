@@ -1,422 +1,525 @@
-//! The state machine of a driver: the only lock in the system.
-//!
-//! A driver has up to four *jobs*. Each is an offer that they have to answer, or one that they have
-//! accepted. At most one job has no trip yet, and [`itinerary::are_compatible`] says which jobs may be
-//! together. A job leaves only after its trip has ended, so what holds for jobs holds for trips.
-//!
-//! A timer ends a job in the state *offered*. Only the booking's response or the trip's end ends one
-//! that is *accepted*. Every command names its offer. A command that arrives late, twice or out of
-//! order finds the offer in `outcomes` and changes nothing.
-//!
-//! ```text
-//!            Hold               Accept             Confirm
-//!   none ----------> offered -----------> accepted --------> accepted, with its trip
-//!     ^                 |                    |                   |
-//!     +-- ExpireHold ---+                    |                   |
-//!     +-- Decline ------+                    |                   |
-//!     +-- Release ------+------ Release -----+----- Release -----+
-//! ```
-//!
-//! If a phone brings back a trip after the loss of a region, [`readmit`] binds its driver at once.
+//! The driver actor: the only writer of a registered driver's record. It collects claims, runs the
+//! offer timer, and completes accepts. Once the record says *accepted*, it calls the booking until the
+//! booking gives a definite response, however long that takes.
 
-mod idle;
+mod accepts;
+mod advice;
+mod availability;
+mod claims;
+mod next;
+mod offers;
+mod penalty;
+mod presence;
+mod push_queue;
+mod readmit;
+mod silence;
 
-pub use idle::noting_idle;
+use crate::registry::{Registry, Reply, response_of};
+use crate::{REDRIVE_MAX_MS, Runtime};
+use domain::matching::claim::{Claim, Claims};
+use penalty::strikes;
+use presence::DriverPresence;
+use proto::code::{Code, Refusal};
+use proto::record::Key;
+use proto::record::command::{Command, Idempotency};
+use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::trip::Ended;
+use proto::record::{Driver, Duty, Job, JobState, Offer, Trip};
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews, Push, Session, TellBooking};
+use proto::{BookingId, DriverId, MonoMs, OfferId, TripId, WallMs};
+use push_queue::PushQueue;
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+use tracing::debug;
 
-use crate::rides::itinerary;
-use crate::seeded_bugs::{SeededBug, SeededBugs};
-use proto::record::events::event::EventKind;
-use proto::record::people::party::{Rating, is_banned};
-use proto::record::people::vehicle::Vehicle;
-use proto::record::rides::driver::{Driver, Duty, Job, JobState, Kyc, OUTCOMES_MAX, OfferEnd};
-use proto::record::rides::itinerary::{Action, Company, Insertion, Placement};
-use proto::record::{Ban, CityId, Offer, Profile, TripState};
-use proto::{Code, DriverId, OfferId, TripId, WallMs};
-use std::collections::{BTreeMap, VecDeque};
+/// An actor without work stops after this many milliseconds.
+const IDLE_MS: u64 = 30_000;
 
-/// The details that a driver registers with.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Newcomer {
-    /// The new id.
-    pub id: DriverId,
-    /// The operator's own key for this person.
-    pub external_id: Option<String>,
-    /// The name that riders see.
-    pub name: String,
-    pub city: CityId,
-    pub vehicle: Vehicle,
-    /// The verification, if there is one.
-    pub kyc: Option<Kyc>,
-    /// Phone number, code and language.
-    pub profile: Profile,
+/// The actors of the drivers whose partitions this node leads, and soft state about these drivers.
+pub(crate) struct Drivers {
+    actors: Registry<DriverId, Message>,
+    presence: DriverPresence,
+    /// Limits the queries to trips how far they have come.
+    progress_places: Arc<Semaphore>,
 }
 
-/// Returns a new driver, off duty.
-pub fn newcomer(details: Newcomer) -> Driver {
-    let Newcomer { id, external_id, name, city, vehicle, kyc, profile } = details;
-    Driver {
-        id,
-        external_id,
-        name,
-        city,
-        vehicle,
-        kyc,
-        duty: Duty::Offline,
-        jobs: Vec::new(),
-        order: Vec::new(),
-        outcomes: VecDeque::new(),
-        version: 1,
-        profile,
-        ban: None,
-        driven: (0, 0),
-        refused: 0,
-        idle_since: WallMs(0),
-        rating: Rating::default(),
-        rated: VecDeque::new(),
-        strikes: 0,
-        balances: BTreeMap::new(),
-        holds: Vec::new(),
-        adjustments: 0,
+impl Drivers {
+    pub(crate) fn new() -> Self {
+        let progress_places = Arc::new(Semaphore::new(availability::REQUESTED_MAX));
+        Self { actors: Registry::default(), presence: DriverPresence::default(), progress_places }
+    }
+
+    /// Returns the number of actors.
+    pub(crate) fn len(&self) -> u64 {
+        self.actors.len()
+    }
+
+    pub(crate) fn has_actor(&self, driver: DriverId) -> bool {
+        self.actors.has(driver)
+    }
+
+    /// Stores the socket of a driver, as its node reports it. The newest one counts.
+    pub(crate) fn set_session(&self, driver: DriverId, session: Session, now: MonoMs) {
+        self.presence.attach(driver, session, now);
+    }
+
+    /// Returns the last known socket of a driver.
+    pub(crate) fn session(&self, driver: DriverId) -> Option<Session> {
+        self.presence.session(driver)
+    }
+
+    /// Returns the ring key of the cell that last saw a driver.
+    pub(crate) fn ring_key(&self, driver: DriverId) -> Option<u64> {
+        self.presence.ring_key(driver)
+    }
+
+    /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
+    /// out of date, and when the driver was seen in the other.
+    pub(crate) fn seen(
+        &self,
+        driver: DriverId,
+        ring_key: u64,
+        at: WallMs,
+        now: MonoMs,
+    ) -> Option<(u64, WallMs)> {
+        self.presence.seen(driver, ring_key, at, now)
+    }
+
+    /// Stops the actors of some drivers, and removes the soft state about them.
+    pub(crate) fn stop_those(&self, which: impl Fn(&DriverId) -> bool) {
+        self.actors.stop_those(&which);
+        self.presence.forget_those(&which);
+    }
+
+    /// Stops all actors.
+    pub(crate) fn stop(&self) {
+        self.actors.stop();
     }
 }
 
-/// Registers a new driver, or returns the known one unchanged. Refused if the id belongs to another
-/// `external_id`.
-pub fn register(
-    known: Option<&Driver>,
-    newcomer: Driver,
-    events: &mut Vec<EventKind>,
-) -> Result<Driver, Code> {
-    match known {
-        Some(driver) if driver.external_id == newcomer.external_id => Ok(driver.clone()),
-        Some(_) => Err(Code::NameTaken),
-        None => {
-            events.push(EventKind::Registered);
-            Ok(newcomer)
-        }
+pub(crate) enum Message {
+    Claim {
+        booking: BookingId,
+        score_ms: i64,
+        contended: bool,
+        /// The booking only counts on the driver, and makes no offer.
+        soon: bool,
+        /// The version of the record whose itinerary the booking would join.
+        joins: Option<u64>,
+        reply: Reply<ClaimResponse>,
+    },
+    Hold {
+        offer: Box<Offer>,
+        reply: Reply<HoldResponse>,
+    },
+    Accept {
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Trip>,
+    },
+    Decline {
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Driver>,
+    },
+    Release {
+        offer: OfferId,
+        ended: Option<Ended>,
+        /// The driver has cancelled the trip.
+        with_strike: bool,
+        reply: Reply<()>,
+    },
+    /// See [`Runtime::change_driver`].
+    Change {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Driver>,
+    },
+    /// Bind the driver to a trip that their phone has brought back. The copy is used if this region
+    /// does not know the driver.
+    Readmit {
+        copy: Box<Driver>,
+        offer: Box<Offer>,
+        /// The trip, and the one that it follows.
+        trip: (TripId, Option<TripId>),
+        reply: Reply<Driver>,
+    },
+    /// That trip goes on.
+    Resumed(Box<Trip>),
+    /// Do the pending work in the driver's record. This node has just become the leader of the
+    /// partition, or the outcome of a command is unknown.
+    Recover,
+    /// The booking gave its definite response to an accepted offer.
+    Decided {
+        offer: OfferId,
+        decision: Box<Result<Trip, Refusal>>,
+    },
+    /// The time limit of an offer has passed.
+    OfferDue(OfferId),
+    /// A claim window may have ended.
+    ClaimsDue,
+    /// Stop if there is no work.
+    Idle,
+}
+
+struct DriverActor {
+    runtime: Runtime,
+    id: DriverId,
+}
+
+struct State {
+    /// The record as last committed. `None` until it was read, or if there is no record.
+    driver: Option<Driver>,
+    claims: Claims,
+    claimants: BTreeMap<u64, Reply<ClaimResponse>>,
+    next_ticket: u64,
+    /// The accept that the booking is being called about, and the callers that wait for it.
+    deciding: Option<(OfferId, Vec<Reply<Trip>>)>,
+    phone: PushQueue,
+    /// When an offer or a ride ended last, as far as this actor has seen it.
+    freed_at: WallMs,
+    /// The offer whose timer is running.
+    timed: Option<OfferId>,
+    busy_since_idle: bool,
+}
+
+fn reply<T>(to: Reply<T>, response: Result<T, Refusal>) {
+    let _caller_gone = to.send(response);
+}
+
+impl Actor for DriverActor {
+    type Msg = Message;
+    type State = State;
+    type Arguments = ();
+
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        (): (),
+    ) -> Result<State, ActorProcessingErr> {
+        myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        Ok(State {
+            driver: None,
+            claims: Claims::default(),
+            claimants: BTreeMap::new(),
+            next_ticket: 0,
+            deciding: None,
+            phone: PushQueue::default(),
+            freed_at: WallMs(0),
+            timed: None,
+            busy_since_idle: false,
+        })
     }
-}
 
-/// Returns true if the driver's verification is in force at `now`.
-pub fn is_verified(driver: &Driver, now: WallMs) -> bool {
-    driver.kyc.as_ref().is_some_and(|kyc| now < kyc.until)
-}
-
-/// Returns true if a driver may take no further ride, because they are banned or not verified.
-pub fn is_unfit(driver: &Driver, now: WallMs) -> bool {
-    is_banned(driver.ban.as_ref(), now) || !is_verified(driver, now)
-}
-
-/// Puts a driver on or off duty. Going off duty declines a held offer, and is refused while an
-/// accepted offer or a trip is open.
-pub fn set_duty(
-    driver: &mut Driver,
-    online: bool,
-    now: WallMs,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    let wanted = if online { Duty::Online } else { Duty::Offline };
-    if driver.duty == wanted {
-        return Ok(());
-    }
-    match wanted {
-        Duty::Online if is_banned(driver.ban.as_ref(), now) => return Err(Code::DriverBanned),
-        Duty::Online if !is_verified(driver, now) => return Err(Code::KycRequired),
-        Duty::Online => {}
-        Duty::Offline if driver.accepted().next().is_some() => return Err(Code::DriverBusy),
-        Duty::Offline => end_offered(driver, OfferEnd::Declined, events),
-    }
-    driver.duty = wanted;
-    stand(driver, events);
-    Ok(())
-}
-
-/// Bans a driver, or lifts the ban.
-///
-/// An open offer is declined. A driver without trips goes off duty at once, and another one when their
-/// trips have ended. The driver's actor has a next ride replaced.
-pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
-    driver.ban = ban;
-    leave_if_unfit(driver, now, events);
-}
-
-/// Verifies a driver, or ends the verification. A driver who is not verified goes off duty as if
-/// they were banned.
-pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut Vec<EventKind>) {
-    driver.kyc = kyc;
-    leave_if_unfit(driver, now, events);
-}
-
-/// Takes a driver off duty who is banned or not verified.
-fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
-    if is_unfit(driver, now) {
-        end_offered(driver, OfferEnd::Declined, events);
-        // This is refused during a trip. [`release`] calls it again when the trip ends.
-        let _on_a_trip = set_duty(driver, false, now, events);
-    }
-}
-
-/// Returns why a driver cannot get an offer now, if so.
-pub fn can_accept(driver: &Driver, now: WallMs) -> Result<(), Code> {
-    match driver.duty {
-        _ if is_banned(driver.ban.as_ref(), now) => Err(Code::DriverBanned),
-        _ if !is_verified(driver, now) => Err(Code::KycRequired),
-        _ if !driver.jobs.is_empty() => Err(Code::DriverBusy),
-        Duty::Offline => Err(Code::DriverOffline),
-        Duty::Online => Ok(()),
-    }
-}
-
-/// Returns the number of trips that the driver completed on the day of `now` (UTC).
-pub fn trips_today(driver: &Driver, now: WallMs) -> u32 {
-    let (day, trips) = driver.driven;
-    if day == day_of(now) { trips } else { 0 }
-}
-
-fn day_of(at: WallMs) -> u32 {
-    u32::try_from(at.0 / (24 * 60 * 60 * 1_000)).unwrap_or(u32::MAX)
-}
-
-/// Adds an offer to the jobs of a driver who is on duty, if it fits.
-///
-/// # Errors
-/// `DRIVER_BUSY` if another job has no trip yet, if the offer's placement was made for other jobs, or if
-/// the car has no room for it.
-pub fn hold(
-    driver: &mut Driver,
-    offer: &Offer,
-    now: WallMs,
-    seeded_bugs: SeededBugs,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    if driver.job(offer.id).is_some() {
-        return Ok(());
-    }
-    if outcome(driver, offer.id).is_some() {
-        return Err(Code::OfferExpired);
-    }
-    if driver.duty == Duty::Offline {
-        return Err(Code::DriverOffline);
-    }
-    let is_asked = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
-    let is_leaving = !driver.jobs.is_empty() && is_unfit(driver, now);
-    let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.company);
-    if driver.jobs.iter().any(is_asked) || is_leaving || is_too_large {
-        return Err(Code::DriverBusy);
-    }
-    let (after, insertion) = match (&driver.jobs[..], offer.placement) {
-        ([], _) => (None, Insertion::default()),
-        ([only], Placement::Next) => (only.trip(), Insertion::default()),
-        (_, Placement::Among { insertion, version }) if version == driver.version => {
-            (None, insertion)
-        }
-        _ => return Err(Code::DriverBusy),
-    };
-    driver.jobs.push(Job { offer: offer.clone(), after, state: JobState::Offered });
-    if !itinerary::are_compatible(&driver.vehicle, &driver.jobs)
-        && !seeded_bugs.has(SeededBug::HoldIgnoresRoom)
-    {
-        driver.jobs.pop();
-        return Err(Code::DriverBusy);
-    }
-    insertion.apply(&mut driver.order, (offer.id, Action::Pickup), (offer.id, Action::Dropoff));
-    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
-    stand(driver, events);
-    Ok(())
-}
-
-/// Ends an offer that the driver has not answered, because its time ran out.
-pub fn expire_hold(
-    driver: &mut Driver,
-    offer: OfferId,
-    seeded_bugs: SeededBugs,
-    events: &mut Vec<EventKind>,
-) {
-    if driver
-        .job(offer)
-        .is_some_and(|job| job.is_offered() || seeded_bugs.has(SeededBug::TtlFreesTaken))
-    {
-        end(driver, offer, OfferEnd::Expired, events);
-    }
-}
-
-/// Declines an offer. Declining it twice is no error.
-pub fn decline(
-    driver: &mut Driver,
-    offer: OfferId,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    match driver.job(offer).map(|job| job.state) {
-        Some(JobState::Offered) => {
-            end(driver, offer, OfferEnd::Declined, events);
+    async fn handle(
+        &self,
+        myself: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
+        if matches!(message, Message::Idle) {
+            self.leave_if_idle(&myself, state);
             return Ok(());
         }
-        Some(JobState::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
-        None => {}
-    }
-    match outcome(driver, offer) {
-        Some(OfferEnd::Declined) => Ok(()),
-        Some(OfferEnd::Expired) => Err(Code::OfferExpired),
-        Some(OfferEnd::Taken) => Err(Code::OfferTaken),
-        Some(OfferEnd::Done) => Err(Code::OfferAlreadyAccepted),
-        None => Err(Code::OfferNotFound),
-    }
-}
-
-/// Accepts an offer. Accepting it again with the same key is no error.
-pub fn accept(
-    driver: &mut Driver,
-    offer: OfferId,
-    key: Option<u64>,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer) else {
-        let is_taken = driver.accepted().any(|job| job.offer.spec.company == Company::Alone);
-        return Err(match outcome(driver, offer) {
-            _ if is_taken => Code::DriverBusy,
-            Some(OfferEnd::Expired | OfferEnd::Declined) => Code::OfferExpired,
-            Some(OfferEnd::Taken) => Code::OfferTaken,
-            Some(OfferEnd::Done) => Code::OfferAlreadyAccepted,
-            None => Code::OfferNotFound,
-        });
-    };
-    match job.state {
-        JobState::Offered => {
-            job.state = JobState::Accepted { key, trip: None };
-            events.push(EventKind::OfferAccepted { offer });
-            stand(driver, events);
-            Ok(())
+        state.busy_since_idle = true;
+        if state.driver.is_none() && matches!(message, Message::Claim { .. }) {
+            // A claim promises nothing, so it need not wait for a quorum. The hold is decided in `apply`.
+            state.driver = self.runtime.applied_as_leader(Key::Driver(self.id));
         }
-        JobState::Accepted { key: first, .. } if first == key => Ok(()),
-        JobState::Accepted { .. } => Err(Code::OfferAlreadyAccepted),
-    }
-}
-
-/// Stores the trip that the booking created for an accepted offer.
-pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
-    if let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer)
-        && let JobState::Accepted { trip: noted @ None, .. } = &mut job.state
-    {
-        *noted = Some(trip);
-        // Cells must learn that the car can take a further job.
-        driver.version += u64::from(itinerary::room_beside(driver).is_some());
-    }
-}
-
-/// Binds a driver to a trip that their phone has brought back. An offer that they only hold ends. The
-/// order of the stops was lost, so they are sorted by their deadlines.
-///
-/// Refused if the trip has ended for this driver, or if it does not fit what they have accepted.
-pub fn readmit(
-    driver: &mut Driver,
-    offer: &Offer,
-    (trip, after): (TripId, Option<TripId>),
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    if outcome(driver, offer.id) == Some(OfferEnd::Done) {
-        return Err(Code::TripAlreadyEnded);
-    }
-    if driver.job(offer.id).is_some_and(|job| !job.is_offered()) {
-        confirm(driver, offer.id, trip);
-        return Ok(());
-    }
-    let state = JobState::Accepted { key: None, trip: Some(trip) };
-    let mut jobs: Vec<Job> = driver.accepted().cloned().collect();
-    jobs.push(Job { offer: offer.clone(), after, state });
-    if !itinerary::are_compatible(&driver.vehicle, &jobs) {
-        return Err(Code::DriverBusy);
-    }
-    if driver.job(offer.id).is_none() {
-        end_offered(driver, OfferEnd::Taken, events);
-    }
-    driver.jobs = jobs;
-    driver.order = by_deadline(driver);
-    driver.duty = Duty::Online;
-    // A phone whose socket is open learns from the log which booking it has to follow.
-    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
-    events.push(EventKind::OfferAccepted { offer: offer.id });
-    stand(driver, events);
-    Ok(())
-}
-
-/// Returns the stops of all jobs, the most urgent first. Those of a next ride come last.
-fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
-    let mut stops = Vec::new();
-    for job in &driver.jobs {
-        let Offer { id, spec, .. } = job.offer;
-        stops.push(((driver.is_next(job), spec.pickup_by), (id, Action::Pickup)));
-        stops.push((
-            (driver.is_next(job), spec.dropoff_by.max(spec.pickup_by)),
-            (id, Action::Dropoff),
-        ));
-    }
-    stops.sort_by_key(|(urgency, _)| *urgency);
-    stops.into_iter().map(|(_, stop)| stop).collect()
-}
-
-/// Frees the driver of this offer, held or taken. Returns the offer, or `None` if the driver did
-/// not have it.
-///
-/// An offer without an outcome that the driver never had is marked as ended too, because it may
-/// still arrive.
-pub fn release(
-    driver: &mut Driver,
-    offer: OfferId,
-    ended: Option<TripState>,
-    now: WallMs,
-    events: &mut Vec<EventKind>,
-) -> Option<Offer> {
-    let Some(left) = driver.job(offer).map(|job| job.offer.clone()) else {
-        if ended.is_none() && outcome(driver, offer).is_none() {
-            remember(driver, offer, OfferEnd::Taken);
+        if state.driver.is_none() {
+            match self.runtime.driver(self.id).await {
+                Ok(driver) => state.driver = Some(driver),
+                Err(refusal)
+                    if refusal.code == Code::DriverNotFound
+                        && matches!(message, Message::Readmit { .. }) => {}
+                Err(refusal) => {
+                    if matches!(message, Message::Recover) && refusal.code.retryable() {
+                        recover_later(&myself);
+                    }
+                    refuse(message, refusal);
+                    return Ok(());
+                }
+            }
         }
-        return None;
-    };
-    let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
-    end(driver, offer, how, events);
-    if ended == Some(TripState::Completed) {
-        driver.driven = (day_of(now), trips_today(driver, now) + 1);
+        if let Message::Readmit { copy, offer, trip, reply: to } = message {
+            // The strikes of a driver who comes back are old.
+            let response = self.readmit(state, copy, offer, trip).await;
+            reply(to, response);
+            return Ok(());
+        }
+        let strikes_before = strikes(state);
+        match message {
+            Message::Claim { booking, score_ms, soon: true, reply, .. } => {
+                self.count_on(state, booking, score_ms, reply);
+            }
+            Message::Claim { booking, score_ms, contended, soon: false, joins, reply } => {
+                let claim = Claim { ticket: 0, booking, score_ms, contended };
+                self.claim(&myself, state, claim, joins, reply);
+            }
+            Message::ClaimsDue => self.close_claims(&myself, state),
+            Message::Hold { offer, reply: to } => {
+                state.claims.count_on_no_more(offer.booking);
+                let response = self.hold(&myself, state, *offer).await;
+                reply(to, response);
+            }
+            Message::OfferDue(offer) => self.offer_due(&myself, state, offer).await,
+            Message::Accept { offer, idempotency, reply } => {
+                self.accept(&myself, state, offer, idempotency, reply).await;
+            }
+            Message::Decided { offer, decision } => {
+                self.decided(&myself, state, offer, *decision).await;
+            }
+            Message::Decline { offer, idempotency, reply: to } => {
+                let response = self.decline(state, offer, idempotency).await;
+                reply(to, response);
+            }
+            Message::Release { offer, ended, with_strike, reply: to } => {
+                let nothing_came = ended.is_none();
+                let response = self.release(state, offer, ended, with_strike).await;
+                if nothing_came {
+                    // The caller needs to know that the phone gets no more pushes about this offer.
+                    let flushed = state.phone.flushed();
+                    tokio::spawn(async move {
+                        flushed.await;
+                        reply(to, response);
+                    });
+                } else {
+                    reply(to, response);
+                }
+            }
+            Message::Change { command, idempotency, reply: to } => {
+                let response = self.change(state, *command, idempotency).await;
+                reply(to, response);
+                self.leave_next_if_unfit(state);
+            }
+            Message::Resumed(trip) => self.resumed(state, &trip),
+            Message::Recover => {
+                self.refresh(state).await;
+                self.recover(&myself, state);
+            }
+            Message::Readmit { .. } | Message::Idle => {}
+        }
+        self.penalise(state, strikes_before).await;
+        Ok(())
     }
-    if ended.is_some() && idle::waits(driver) {
-        driver.idle_since = now;
-    }
-    leave_if_unfit(driver, now, events);
-    Some(left)
 }
 
-/// Returns how an offer ended for the driver. Only the last [`OUTCOMES_MAX`] outcomes are kept.
-pub fn outcome(driver: &Driver, offer: OfferId) -> Option<OfferEnd> {
-    driver.outcomes.iter().rev().find(|(id, _)| *id == offer).map(|(_, end)| *end)
-}
-
-/// Ends the offer that waits for the driver's answer, if there is one.
-fn end_offered(driver: &mut Driver, how: OfferEnd, events: &mut Vec<EventKind>) {
-    if let Some(offer) = driver.offered().map(|offer| offer.id) {
-        end(driver, offer, how, events);
+/// Refuses a message, because the driver's record could not be read.
+fn refuse(message: Message, refusal: Refusal) {
+    match message {
+        Message::Claim { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Hold { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Accept { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Decline { reply: to, .. }
+        | Message::Readmit { reply: to, .. }
+        | Message::Change { reply: to, .. } => {
+            reply(to, Err(refusal));
+        }
+        Message::Release { reply: to, .. } => reply(to, Err(refusal)),
+        Message::Recover
+        | Message::Resumed(_)
+        | Message::Decided { .. }
+        | Message::OfferDue(_)
+        | Message::ClaimsDue
+        | Message::Idle => debug!(%refusal, "dropped a message to a driver"),
     }
 }
 
-/// Removes a job and its stops.
-fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
-    driver.jobs.retain(|job| job.offer.id != offer);
-    driver.order.retain(|(of, _)| *of != offer);
-    if matches!(how, OfferEnd::Declined | OfferEnd::Expired) {
-        driver.refused = driver.refused.saturating_add(1);
+impl DriverActor {
+    fn leave_if_idle(&self, myself: &ActorRef<Message>, state: &mut State) {
+        let committed = state.driver.as_ref().is_some_and(|driver| !driver.jobs.is_empty());
+        let now = self.runtime.deps().clock.mono();
+        if state.busy_since_idle
+            || committed
+            || !state.claims.is_idle(now)
+            || state.deciding.is_some()
+        {
+            state.busy_since_idle = false;
+            myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        } else {
+            self.runtime.0.drivers.actors.retire(self.id, myself);
+        }
     }
-    remember(driver, offer, how);
-    events.push(EventKind::OfferEnded { offer, how });
-    stand(driver, events);
+
+    /// Changes the driver's record. An offer that ends because of it counts as declined.
+    async fn change(
+        &self,
+        state: &mut State,
+        command: Command,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Driver, Refusal> {
+        let had = state.driver.iter().flat_map(|driver| &driver.jobs);
+        let had: Vec<_> = had.map(|it| (it.offer.booking, it.offer.id)).collect();
+        self.propose(state, idempotency, command).await?;
+        let driver = state.driver.clone().ok_or(Code::DriverNotFound)?;
+        for (booking, offer) in had {
+            if driver.job(offer).is_none() {
+                self.tell_booking(booking, offer, OfferNews::Declined);
+            }
+        }
+        Ok(driver)
+    }
+
+    /// Starts the work that the driver's record requires and that is not in progress. This
+    /// continues where the last leader of the partition stopped, or after a command with an unknown
+    /// outcome.
+    fn recover(&self, myself: &ActorRef<Message>, state: &mut State) {
+        let Some(driver) = state.driver.clone() else { return };
+        for job in &driver.jobs {
+            match job.state {
+                JobState::Offered if state.timed != Some(job.offer.id) => {
+                    // The timer starts again, so a hold lasts at most its time limit once per leader.
+                    self.watch(myself, state, &job.offer);
+                    state.phone.push(&self.runtime, self.id, Push::Offer(job.offer.clone()));
+                }
+                JobState::Accepted { trip: None, .. } => {
+                    self.have_decided(myself, state, &driver, job)
+                }
+                JobState::Offered | JobState::Accepted { .. } => {}
+            }
+        }
+        self.leave_next_if_unfit(state);
+    }
+
+    /// Starts the timer of an offer.
+    fn watch(&self, myself: &ActorRef<Message>, state: &mut State, offer: &Offer) {
+        let id = offer.id;
+        let ttl_ms = u64::from(offer.ttl_ms);
+        // If the booking has sent the offer again, the first timer still ends it.
+        if state.timed.replace(id) != Some(id) {
+            let ends_at = self.runtime.deps().clock.mono().plus_ms(ttl_ms);
+            self.runtime.0.drivers.presence.set_timer(self.id, id, ends_at);
+        }
+        myself.send_after(Duration::from_millis(ttl_ms), move || Message::OfferDue(id));
+    }
+
+    /// Calls the booking of an accepted offer, unless that is in progress.
+    fn have_decided(
+        &self,
+        myself: &ActorRef<Message>,
+        state: &mut State,
+        driver: &Driver,
+        job: &Job,
+    ) {
+        if state.deciding.as_ref().is_some_and(|(deciding, _)| *deciding == job.offer.id) {
+            return;
+        }
+        self.decide(myself, driver, job);
+        // Callers that wait for the outcome of another offer must retry.
+        let waiters = state.deciding.replace((job.offer.id, Vec::new()));
+        for to in waiters.into_iter().flat_map(|(_, waiters)| waiters) {
+            reply(to, Err(Code::Retry.into()));
+        }
+    }
+
+    /// Proposes a command about this driver, and stores the record that results.
+    async fn propose(
+        &self,
+        state: &mut State,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<(), Refusal> {
+        let proposed = self.runtime.propose::<Driver>(idempotency, command).await;
+        match proposed {
+            Ok(driver) => {
+                self.note(state, driver);
+                Ok(())
+            }
+            Err(refusal) => {
+                if refusal.code.retryable() {
+                    self.refresh(state).await;
+                }
+                Err(refusal)
+            }
+        }
+    }
+
+    /// Reads the record again after a result that did not contain it.
+    async fn refresh(&self, state: &mut State) {
+        if let Ok(driver) = self.runtime.driver(self.id).await {
+            self.note(state, driver);
+        }
+    }
+
+    /// Stores the record. If it is newer, sends the driver's availability to the cell that last saw
+    /// them.
+    fn note(&self, state: &mut State, driver: Driver) {
+        let newer = state.driver.as_ref().is_none_or(|known| known.version < driver.version);
+        if newer && let Some(ring_key) = self.runtime.0.drivers.presence.ring_key(self.id) {
+            let availability = self.runtime.stands(&driver);
+            // If the update is lost, the cell requests the availability again.
+            self.runtime.publish_availability(ring_key, availability);
+        }
+        if driver.duty == Duty::Online {
+            let now = self.runtime.deps().clock.mono();
+            let before = state.driver.as_ref().map(|known| known.status());
+            self.runtime.0.drivers.presence.expect_position_after(before, self.id, now);
+        }
+        let not_older = state.driver.as_ref().is_none_or(|known| known.version <= driver.version);
+        if not_older {
+            if state.driver.as_ref().is_some_and(|known| known.jobs.len() > driver.jobs.len()) {
+                state.freed_at = self.runtime.deps().clock.wall();
+            }
+            if state.driver.as_ref().is_some_and(|known| known.refused < driver.refused) {
+                state.claims.count_unaccepted(self.runtime.deps().clock.mono());
+            }
+            state.driver = Some(driver);
+        }
+    }
+
+    fn tell_booking(&self, booking: BookingId, offer: OfferId, news: OfferNews) {
+        // If the message is lost, the booking's own timer ends the offer.
+        self.runtime.send_once(TellBooking { booking, offer, news });
+    }
 }
 
-fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
-    if driver.outcomes.len() == OUTCOMES_MAX {
-        driver.outcomes.pop_front();
-    }
-    driver.outcomes.push_back((offer, how));
+/// Checks the driver's record after a pause, because the outcome of a command is unknown.
+fn recover_later(myself: &ActorRef<Message>) {
+    myself.send_after(Duration::from_millis(REDRIVE_MAX_MS), || Message::Recover);
 }
 
-/// Reports the new availability as an event.
-pub(crate) fn stand(driver: &mut Driver, events: &mut Vec<EventKind>) {
-    driver.version += 1;
-    events.push(EventKind::Availability(driver.status()));
+/// Returns true if the driver has this offer or has accepted it.
+fn holds(state: &State, offer: OfferId) -> bool {
+    state.driver.as_ref().is_some_and(|driver| driver.job(offer).is_some())
+}
+
+/// Returns the booking of the driver's latest job.
+fn committed_to(state: &State) -> Option<BookingId> {
+    state.driver.as_ref()?.jobs.last().map(|job| job.offer.booking)
+}
+
+fn is_free(state: &State) -> bool {
+    state.driver.as_ref().is_some_and(|driver| driver.status() == DriverStatus::Free)
+}
+
+impl Runtime {
+    /// Sends a message to a driver's actor, and spawns the actor if needed.
+    pub(crate) fn tell_driver(&self, id: DriverId, message: Message) {
+        self.0.drivers.actors.tell(id, message, || (DriverActor { runtime: self.clone(), id }, ()));
+    }
+
+    /// Sends a message with a reply channel, and waits for the reply.
+    pub(crate) async fn call_driver<T>(
+        &self,
+        id: DriverId,
+        message: impl FnOnce(Reply<T>) -> Message,
+    ) -> Result<T, Refusal> {
+        let (reply, response) = oneshot::channel();
+        self.tell_driver(id, message(reply));
+        response_of("the driver's actor", response).await
+    }
+
+    /// Changes a driver's record, for example whether they are on duty, or banned.
+    pub(crate) async fn change_driver(
+        &self,
+        id: DriverId,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<Driver, Refusal> {
+        let command = Box::new(command);
+        self.call_driver(id, |reply| Message::Change { command, idempotency, reply }).await
+    }
 }

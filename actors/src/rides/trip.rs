@@ -1,469 +1,387 @@
-//! The state machine of a trip: a table of steps, and the parties that may take them.
-//!
-//! | from \ step | arrive | start | pause | resume | end | cancel |
-//! |---|---|---|---|---|---|---|
-//! | assigned | arrived | in progress | not started | not started | not started | cancelled |
-//! | arrived | same | in progress | not started | not started | not started | cancelled |
-//! | in progress | already started | already started | paused | not paused | completed | in progress |
-//! | paused | already started | already started | already paused | in progress | completed | in progress |
-//! | completed | already ended | already ended | already ended | already ended | already ended | already completed |
-//! | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled |
-//!
-//! The report about cash follows a completed trip, and changes only who collects the fare.
-//!
-//! The other steps are in the table as those that they resemble, and have further conditions:
-//!
-//! | step | like | condition |
-//! |---|---|---|
-//! | reach a stop | pause | the stop is ahead, and the car is there: [`route`] |
-//! | change the stops | none: the state stays | the ride is private: [`route`] |
-//! | no-show | cancel, after the arrival | the car has waited at the pickup: [`waiting`] |
-//! | undeliverable | resume | the car has waited at the destination: [`waiting`] |
-//! | hand over | end | the proof is right |
-//! | replace | cancel, before the arrival | the cluster takes it |
+//! The trip actor: applies a trip's steps in order, and releases the driver once the trip is over,
+//! with retries until that succeeds.
 
-pub mod route;
-pub mod waiting;
+mod live_positions;
+mod trail;
+mod watch;
 
-pub use crate::pricing::fare::{NO_SHOW, is_no_show};
+use crate::registry::{Registry, Reply, response_of};
+use crate::sos::Checks;
+use crate::{IN_FLIGHT_MAX, REDRIVE_FIRST_MS, REDRIVE_MAX_MS, Runtime, RuntimeDeps};
+use domain::payments::payment;
+use domain::people::strikes;
+use domain::policy::StartRule;
+use domain::rides::trip::{Mover, Stamp, is_no_show};
+use live_positions::Live;
+use proto::code::{Code, Refusal};
+use proto::record::command::{CodeRule, Command, Idempotency, TripRules, TripStep, Whereabouts};
+use proto::record::people::party::{PINS, Pin};
+use proto::record::rides::itinerary::Company;
+use proto::record::rides::trip::Ended;
+use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::rpc::{GetTrip, ReleaseDriver, Request, Rpc};
+use proto::{BookingId, GroupId, PaymentId, Point, TripId, WallMs};
+use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::time::Duration;
+use tokio::sync::{Semaphore, oneshot};
+use tracing::warn;
+use watch::Watch;
 
-use crate::payments::payment;
-use crate::pricing::fare::charges::{self, Limit};
-use crate::pricing::{fare, meter};
-use proto::record::Initiator;
-use proto::record::command::{CodeRule, TripRules, TripStep, Whereabouts};
-use proto::record::events::event::EventKind;
-use proto::record::payments::Method;
-use proto::record::people::party::Pin;
-use proto::record::rides::booking::{Booking, Offer, OfferState};
-use proto::record::rides::delivery::{Handover, Proof, ProofRule};
-use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
-use proto::record::rides::trip::{
-    DriverCard, Earned, Ending, RiderCard, Route, StartCode, StopState, TRIES_MAX, Transition,
-    Trip, TripState,
-};
-use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
+/// An actor without steps stops after this many milliseconds.
+const IDLE_MS: u64 = 10_000;
 
-/// Maximum number of transitions of a trip. It allows 100 pauses, more than a day of errands needs.
-/// Beyond it a pause is refused, so that the trip can still be ended.
-pub const TRANSITIONS_MAX: usize = 208;
-
-/// The cancel reason of a trip that ended because its booking changed to a better driver.
-pub const REASSIGNED: &str = "REASSIGNED";
-/// The cancel reason of what a rider had instead of a trip that a phone has brought back.
-pub const RESTORED: &str = "RESTORED";
-/// The cancel reason of a trip that a phone has brought back too late.
-pub const OUTDATED: &str = "OUTDATED";
-/// The cancel reason of a trip in which nothing has happened for a day.
-pub const ABANDONED: &str = "ABANDONED";
-/// The time without a transition after which a trip is abandoned, in milliseconds.
-const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The reason of the end of a trip that another region has ended before.
-pub const SETTLED: &str = "SETTLED";
-/// The cancel reason of a next ride whose driver's earlier trip takes too long, or who may not go on.
-pub const DRIVER_DELAYED: &str = "DRIVER_DELAYED";
-/// The reason of a transition that changes the stops or the destination.
-pub const STOPS_CHANGED: &str = "STOPS_CHANGED";
-/// The reason of the transition after which goods go back to their sender.
-pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
-/// The reason of the end of a delivery that staff have ended without its proof.
-pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
-/// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const OWN_REASONS: [&str; 8] = [
-    super::booking::desk::SEARCH_AGAIN,
-    ABANDONED,
-    REASSIGNED,
-    RESTORED,
-    OUTDATED,
-    SETTLED,
-    NO_SHOW,
-    DRIVER_DELAYED,
-];
-
-/// Returns true if nobody will end a trip any more: the phones are lost, or the trip ended after the backup
-/// from which it was restored. It is then cancelled without a charge, so that its rider and driver are free.
-pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
-    let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
-    !trip.state.is_over() && trip.transitions.last().is_some_and(is_old)
+/// The actors of the trips whose partitions this node leads, and the trips under way.
+pub(crate) struct Trips {
+    actors: Registry<TripId, Message>,
+    trails: Registry<GroupId, trail::Message>,
+    pub(crate) live: Live,
+    pub(crate) checks: Checks,
+    /// Limits the trail uploads in progress. Each waits up to a second for its batch, and must not
+    /// take the places of other requests.
+    trail_places: Semaphore,
 }
 
-/// The parties of a new trip.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Parties {
-    pub rider: RiderCard,
-    /// The rider's own start code.
-    pub pin: Option<Pin>,
-    pub driver: DriverCard,
-    /// The driver's trip that must end first.
-    pub after: Option<TripId>,
-    pub rules: TripRules,
+impl Trips {
+    pub(crate) fn new() -> Self {
+        Self {
+            actors: Registry::default(),
+            trails: Registry::default(),
+            live: Live::default(),
+            checks: Checks::default(),
+            trail_places: Semaphore::new(IN_FLIGHT_MAX / 4),
+        }
+    }
+
+    /// Returns the number of trip actors.
+    pub(crate) fn len(&self) -> u64 {
+        self.actors.len()
+    }
+
+    /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
+    pub(crate) fn oldest_ms(&self, now: WallMs) -> u64 {
+        self.live.under_way().keys().map(|trip| now.since(trip.created_at())).max().unwrap_or(0)
+    }
+
+    /// Returns true if the trip's actor is running.
+    pub(crate) fn has(&self, trip: TripId) -> bool {
+        self.actors.has(trip)
+    }
+
+    /// Returns true if this node records the way of a trip.
+    pub(crate) fn is_under_way(&self, trip: TripId) -> bool {
+        self.live.has(trip)
+    }
+
+    /// Stops the actors of some trips, and no longer records the ways of these trips.
+    pub(crate) fn stop_those(&self, which: impl Fn(&TripId) -> bool) {
+        self.actors.stop_those(&which);
+        self.live.forget_those(|trip| which(&trip));
+        self.checks.forget_those(which);
+    }
+
+    /// Stops the trail actors of some partitions.
+    pub(crate) fn stop_trails(&self, which: impl Fn(&GroupId) -> bool) {
+        self.trails.stop_those(which);
+    }
+
+    /// Stops all actors.
+    pub(crate) fn stop(&self) {
+        self.actors.stop();
+        self.trails.stop();
+    }
 }
 
-/// Creates the trip for the accepted offer of a booking. `None` if the booking has no accepted
-/// offer.
-pub fn create(
-    booking: &Booking,
+pub(crate) enum Message {
+    Step {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Trip>,
+    },
+    /// Read the record and do the pending work. This node has just become the leader of the
+    /// partition, or the outcome of a step is unknown.
+    Recover,
+    /// The driver has been released.
+    Released,
+    /// Check a trip that waits for its driver, or whose driver waits.
+    Look,
+    /// The waiting car was elsewhere at this time, or was not found.
+    Away(WallMs),
+    Idle,
+}
+
+struct TripActor {
+    runtime: Runtime,
     id: TripId,
-    parties: Parties,
-    at: WallMs,
-    events: &mut Vec<EventKind>,
-) -> Option<Trip> {
-    let pin = match parties.rules.code {
-        CodeRule::None => None,
-        CodeRule::Trip(digits) => Some(digits),
-        CodeRule::RiderOr(digits) => Some(parties.pin.unwrap_or(digits)),
-    };
-    let accepted = |(_, state): &&(Offer, OfferState)| *state == OfferState::Accepted;
-    let (offer, _) = booking.offers.iter().find(accepted)?;
-    let mut trip = Trip {
-        id,
-        booking: booking.id,
-        offer: offer.id,
-        rider: booking.rider,
-        driver: offer.driver,
-        pickup: booking.pickup.clone(),
-        destination: booking.destination.clone(),
-        state: TripState::Assigned,
-        transitions: Vec::new(),
-        release_due: false,
-        driver_card: parties.driver,
-        rider_card: parties.rider,
-        code: pin.map(|pin| StartCode { pin, wrong: 0 }),
-        quote: booking.quote,
-        meter: Meter::default(),
-        live: Meter::default(),
-        ending: None,
-        bill: None,
-        method: booking.method,
-        replaced_by: None,
-        top_speed_kmh: parties.rules.top_speed_kmh,
-        was_away: false,
-        spec: offer.spec,
-        after: parties.after,
-        route: Route {
-            stops: booking.stops.iter().map(|place| (place.clone(), StopState::Ahead)).collect(),
-            ..Route::default()
-        },
-        pickup_at: booking.pickup_at(),
-        no_show_ms: parties.rules.no_show_ms,
-        waited_ms: None,
-        handover: booking.delivery.clone().map(|delivery| {
-            Box::new(Handover {
-                delivery: *delivery,
-                wrong: 0,
-                reference: None,
-                is_returned: false,
-            })
-        }),
-    };
-    note(&mut trip, None, Initiator::Driver, "", Stamp { at, region: id.region() }, events);
-    Some(trip)
 }
 
-/// Returns the state after a step, or the error of the tables above.
-pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
-    use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
-    use TripStep::{
-        Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
-        Undeliverable,
-    };
-    match (from, step) {
-        (Completed, Cash { .. }) => Ok(Completed),
-        (_, Cash { .. }) => Err(Code::CashNotDue),
-        (Completed, Cancel { .. }) => Err(Code::TripAlreadyCompleted),
-        (Completed, _) => Err(Code::TripAlreadyEnded),
-        (Cancelled, _) => Err(Code::TripCancelled),
-        (_, Reroute(_)) => Ok(from),
-        (Assigned | Arrived, Arrive) => Ok(Arrived),
-        (Assigned | Arrived, Start { .. }) => Ok(InProgress),
-        (Assigned | Arrived, Cancel { .. }) | (Assigned, Replace) | (Arrived, NoShow) => {
-            Ok(Cancelled)
-        }
-        (Assigned, NoShow) => Err(Code::WaitLonger),
-        (
-            Assigned | Arrived,
-            Pause | Reach { .. } | Resume | Undeliverable | End(_) | HandOver(..),
-        ) => Err(Code::TripNotStarted),
-        (InProgress, Pause | Reach { .. }) => Ok(Paused),
-        (Paused, Resume | Undeliverable) => Ok(InProgress),
-        (InProgress | Paused, End(_) | HandOver(..)) => Ok(Completed),
-        (InProgress | Paused, Arrive | Start { .. } | NoShow | Replace) | (Arrived, Replace) => {
-            Err(Code::TripAlreadyStarted)
-        }
-        (InProgress | Paused, Cancel { .. }) => Err(Code::CannotCancelInProgress),
-        (InProgress, Resume | Undeliverable) => Err(Code::TripNotPaused),
-        (Paused, Pause | Reach { .. }) => Err(Code::TripAlreadyPaused),
-    }
+#[derive(Default)]
+struct State {
+    releasing: bool,
+    stepped_since_idle: bool,
+    watch: Watch,
 }
 
-/// The party that takes a step.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mover {
-    /// The role.
-    pub by: Initiator,
-    /// The driver's id, if a driver takes the step.
-    pub driver: Option<DriverId>,
-    /// The rider's id, if a rider takes the step.
-    pub rider: Option<RiderId>,
-    pub car: Whereabouts,
-}
+impl Actor for TripActor {
+    type Msg = Message;
+    type State = State;
+    type Arguments = ();
 
-/// When and where a trip moves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
-    /// The time of the command.
-    pub at: WallMs,
-    /// The region of this cluster.
-    pub region: RegionId,
-}
+    async fn pre_start(
+        &self,
+        myself: ActorRef<Message>,
+        (): (),
+    ) -> Result<State, ActorProcessingErr> {
+        myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+        Ok(State::default())
+    }
 
-/// Moves a trip. Only its own driver drives it, only its rider changes its way, and only these two
-/// cancel it. Staff may take each step.
-///
-/// A refused step changes nothing, except that a wrong code uses up one try.
-pub fn step(
-    trip: &mut Trip,
-    step: &TripStep,
-    mover: Mover,
-    stamp: Stamp,
-    events: &mut Vec<EventKind>,
-) -> Result<(), Code> {
-    authorize(trip, step, mover)?;
-    let from = trip.state;
-    let to = next(from, step)?;
-    if let TripStep::Cash { paid } = step {
-        return payment::report_cash(trip, *paid);
-    }
-    if to == from && *step == TripStep::Arrive {
-        return Ok(());
-    }
-    if from == TripState::Assigned
-        && to != from
-        && !to.is_over()
-        && trip.after.is_some()
-        && !mover.car.is_clear
-    {
-        return Err(Code::EarlierTripOpen);
-    }
-    if to == TripState::Paused && to != from && !has_room(trip) {
-        return Err(Code::TripAlreadyPaused);
-    }
-    let reason = take(trip, step, mover, stamp.at)?;
-    trip.state = to;
-    trip.release_due = to.is_over();
-    note(trip, Some(from), mover.by, reason, stamp, events);
-    if to.is_over() {
-        meter::finish(&mut trip.meter, trip.top_speed_kmh);
-        trip.bill = fare::bill(trip);
-    }
-    if to == TripState::Cancelled && trip.method == Method::Cash {
-        trip.method = Method::Card; // the driver does not meet the rider to collect a fee
-    }
-    Ok(())
-}
-
-fn authorize(trip: &Trip, step: &TripStep, mover: Mover) -> Result<(), Code> {
-    let is_riders = matches!(step, TripStep::Reroute(_));
-    match mover.by {
-        Initiator::System => Ok(()),
-        Initiator::Driver if mover.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
-        Initiator::Driver if is_riders || *step == TripStep::Replace => Err(Code::Unauthorized),
-        Initiator::Driver => Ok(()),
-        Initiator::Rider if mover.rider != Some(trip.rider) => Err(Code::Unauthorized),
-        Initiator::Rider if is_riders || matches!(step, TripStep::Cancel { .. }) => Ok(()),
-        Initiator::Rider => Err(Code::UnauthorizedDriver),
-    }
-}
-
-/// Returns true if a trip can make a transition that it does not need for its end.
-fn has_room(trip: &Trip) -> bool {
-    trip.transitions.len() + 4 <= TRANSITIONS_MAX
-}
-
-/// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
-/// of its transition.
-fn take<'a>(
-    trip: &mut Trip,
-    step: &'a TripStep,
-    mover: Mover,
-    at: WallMs,
-) -> Result<&'a str, Code> {
-    match step {
-        TripStep::Start { pin } => {
-            if mover.by == Initiator::Driver {
-                unlock(trip, *pin)?;
+    async fn handle(
+        &self,
+        myself: ActorRef<Message>,
+        message: Message,
+        state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
+        match message {
+            Message::Step { mut command, idempotency, reply } => {
+                if let Command::StepTrip { car, .. } = &mut *command {
+                    car.away_at = state.watch.unseen_at(&*self.runtime.deps().clock);
+                }
+                state.stepped_since_idle = true;
+                let stepped = self.runtime.propose::<Trip>(idempotency, *command).await;
+                match &stepped {
+                    Ok(trip) => self.follow_up(&myself, state, trip),
+                    // The step may have been committed all the same.
+                    Err(refusal) if refusal.code.retryable() => {
+                        let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                        myself.send_after(pause, || Message::Recover);
+                    }
+                    // A new leader begins to watch the car now.
+                    Err(refusal) if refusal.code == Code::WaitLonger && !state.watch.is_on() => {
+                        let _own_mailbox = myself.cast(Message::Recover);
+                    }
+                    Err(_) => {}
+                }
+                let _caller_gone = reply.send(stepped);
             }
-            trip.waited_ms = waiting::charged_ms(trip, mover, at);
-        }
-        TripStep::Cancel { reason } => {
-            let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
-            trip.was_away = trip.state == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
-            return Ok(reason);
-        }
-        TripStep::End(ending) => {
-            check_meter(trip, ending, mover.by)?;
-            let reason = hand_over(trip, None, mover.by)?;
-            trip.ending = Some(ending.clone());
-            return Ok(reason);
-        }
-        TripStep::HandOver(ending, proof) => {
-            hand_over(trip, Some(proof), mover.by)?;
-            trip.ending = Some(ending.clone());
-        }
-        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover)?,
-        TripStep::Reroute(new) => {
-            return route::change(trip, new, mover.by).map(|()| STOPS_CHANGED);
-        }
-        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| NO_SHOW),
-        TripStep::Undeliverable => {
-            if trip.handover.is_none() || trip.is_returned() {
-                return Err(Code::StopsFixed);
+            Message::Recover => match self.runtime.trip(self.id).await {
+                Ok(trip) => self.follow_up(&myself, state, &trip),
+                Err(refusal) if refusal.code == Code::NotOwner => {
+                    self.runtime.0.trips.actors.retire(self.id, &myself);
+                }
+                Err(refusal) => {
+                    warn!(trip = %self.id, %refusal, "failed to recover a trip, retrying");
+                    let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                    myself.send_after(pause, || Message::Recover);
+                }
+            },
+            Message::Released => {
+                let command = Command::Released { trip: self.id };
+                match self.runtime.propose::<Trip>(None, command).await {
+                    Ok(trip) => {
+                        self.runtime.learn_from(&trip);
+                        if payment::is_charged(&trip) {
+                            self.runtime.send_outbox(trip.rider);
+                        }
+                        self.runtime.0.trips.actors.retire(self.id, &myself);
+                    }
+                    Err(_) => {
+                        let pause = Duration::from_millis(REDRIVE_MAX_MS);
+                        myself.send_after(pause, || Message::Released);
+                    }
+                }
             }
-            waiting::check(trip, mover, at)?;
-            trip.handover.iter_mut().for_each(|handover| handover.is_returned = true);
-            return Ok(UNDELIVERABLE);
+            Message::Look => self.look(&myself, &mut state.watch),
+            Message::Away(at) => state.watch.away_at = Some(at),
+            Message::Idle => {
+                if state.releasing || state.watch.is_on() || state.stepped_since_idle {
+                    state.stepped_since_idle = false;
+                    myself.send_after(Duration::from_millis(IDLE_MS), || Message::Idle);
+                } else {
+                    self.runtime.0.trips.actors.retire(self.id, &myself);
+                }
+            }
         }
-        TripStep::Replace => return Ok(DRIVER_DELAYED),
-        TripStep::Arrive | TripStep::Pause | TripStep::Resume | TripStep::Cash { .. } => {}
+        Ok(())
     }
-    Ok("")
 }
 
-/// Refuses a reading of the taximeter above its limit.
-fn check_meter(trip: &Trip, ending: &Ending, by: Initiator) -> Result<(), Code> {
-    let is_fine = !charges::has_taximeter(&trip.quote)
-        || Limit::of_meter(&trip.quote, by).allows(ending.meter_minor);
-    if is_fine { Ok(()) } else { Err(Code::BadRequest) }
-}
-
-/// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
-fn hand_over(trip: &mut Trip, proof: Option<&Proof>, by: Initiator) -> Result<&'static str, Code> {
-    let Some(handover) = trip.handover.as_mut().filter(|it| !it.is_returned) else { return Ok("") };
-    match (handover.delivery.proof, proof) {
-        (ProofRule::None | ProofRule::Reference, Some(Proof::Reference(reference))) => {
-            handover.reference = Some(reference.clone());
+impl TripActor {
+    /// Starts what follows from the new state of a trip.
+    fn follow_up(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
+        // A repeated step gets its first response, and the trip may have ended since.
+        let live = &self.runtime.0.trips.live;
+        match self.runtime.applied::<Trip>(Key::Trip(self.id)) {
+            Some(newest) => {
+                live.note(&newest);
+                self.watch(myself, &mut state.watch, &newest);
+            }
+            None => live.forget_those(|trip| trip == self.id),
         }
-        (ProofRule::None, _) => {}
-        (_, None) if by == Initiator::System => return Ok(WITHOUT_PROOF),
-        (ProofRule::Code(pin), Some(Proof::Code(given))) => {
-            try_code(pin, Some(*given), &mut handover.wrong)?
+        self.release_if_due(myself, state, trip);
+        self.runtime.tell_progress(trip);
+        self.runtime.unwatch(trip);
+        if trip.release_due && payment::is_charged(trip) {
+            self.runtime.work_on_payment(PaymentId::of(trip.id));
         }
-        (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::BadRequest),
+        if let Some(booking) = trip.replaced_by {
+            // If this node fails before that, the next leader finds the open booking.
+            self.runtime.recover_booking(booking);
+        }
     }
-    Ok("")
-}
 
-/// Ends a trip whose booking changed to a better driver. It has no bill.
-pub fn leave(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
-    close(trip, TripState::Cancelled, REASSIGNED, stamp, events);
-}
-
-/// Ends a trip without a step of its parties, in any state. It has no bill.
-pub fn close(
-    trip: &mut Trip,
-    to: TripState,
-    reason: &str,
-    stamp: Stamp,
-    events: &mut Vec<EventKind>,
-) {
-    let from = trip.state;
-    (trip.state, trip.release_due) = (to, true);
-    note(trip, Some(from), Initiator::System, reason, stamp, events);
-}
-
-/// Checks the code that starts the trip.
-fn unlock(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
-    trip.code.as_mut().map_or(Ok(()), |code| try_code(code.pin, given, &mut code.wrong))
-}
-
-/// Compares a code. A wrong one uses up one try.
-fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
-    if *wrong >= TRIES_MAX {
-        return Err(Code::OtpTriesExceeded);
+    /// Sends the release to the driver's actor until the actor has stored that the driver is free.
+    fn release_if_due(&self, myself: &ActorRef<Message>, state: &mut State, trip: &Trip) {
+        let Some(request) = release_request(trip).filter(|_| !state.releasing) else { return };
+        state.releasing = true;
+        let runtime = self.runtime.clone();
+        let myself = myself.clone();
+        tokio::spawn(async move {
+            let mut pause_ms = REDRIVE_FIRST_MS;
+            while let Err(refusal) =
+                runtime.deps().router.send(request.clone(), runtime.background()).await
+            {
+                if refusal.code == Code::DriverNotFound {
+                    break; // There is no driver to release.
+                }
+                if myself.get_status() > ractor::ActorStatus::Running {
+                    return; // The next leader of the partition continues the release.
+                }
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                pause_ms = (pause_ms * 2).min(REDRIVE_MAX_MS);
+            }
+            let _actor_gone = myself.cast(Message::Released);
+        });
     }
-    if given == Some(pin) {
-        return Ok(());
+}
+
+/// Returns the request that frees the driver of a trip that is over. `None` if they are free, or if
+/// they must first report the cash.
+pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
+    if !trip.release_due || payment::awaits_cash(trip) {
+        return None;
     }
-    *wrong += u8::from(given.is_some());
-    Err(Code::InvalidOtp)
+    let driver = trip.driver;
+    let offer = trip.offer;
+    let earned = domain::rides::trip::earned(trip);
+    let ended = Ended { trip: trip.id, state: trip.state, earned };
+    let with_strike = strikes::is_for_driver(&trip.transitions, strikes::has_not_waited(trip));
+    Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
 }
 
-/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the new ones.
-/// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) -> Vec<TrailPoint> {
-    let Some(started_at) = fare::started_at(trip) else { return Vec::new() };
-    if driver != trip.driver || trip.state.is_over() {
-        return Vec::new();
+impl Runtime {
+    pub(crate) fn tell_trip(&self, id: TripId, message: Message) {
+        self.0.trips.actors.tell(id, message, || (TripActor { runtime: self.clone(), id }, ()));
     }
-    let is_first = trip.meter.taken == 0;
-    let mut points = piece.points();
-    points.retain(|point| {
-        meter::belongs(point, started_at, at)
-            && meter::add(&mut trip.meter, *point, trip.top_speed_kmh)
-    });
-    if let Some(first) = points.iter().min_by_key(|point| point.recorded_at).filter(|_| is_first) {
-        check_start(trip, first, at.since(started_at));
+
+    /// Returns the settings that the trip of a booking keeps. This node leads the partition of the booking,
+    /// so its replica has the record.
+    pub(crate) fn trip_rules(&self, booking: BookingId) -> TripRules {
+        let RuntimeDeps { policy, rng, .. } = self.deps();
+        let digits = || Pin(u16::try_from(rng.random() % u64::from(PINS)).unwrap_or_default());
+        let book = policy.load();
+        let booking: Option<Booking> = self.applied(Key::Booking(booking));
+        let own = booking.as_ref().map(|booking| book.of(booking));
+        let policy = own.as_deref().unwrap_or(&book);
+        let code = match policy.start_code {
+            StartRule::None => CodeRule::None,
+            StartRule::PerTrip => CodeRule::Trip(digits()),
+            StartRule::Pin => CodeRule::RiderOr(digits()),
+        };
+        let is_shared = booking.is_some_and(|booking| booking.need.company == Company::Riders);
+        let no_show_ms = if is_shared { policy.no_show_shared_ms } else { policy.no_show_ms };
+        TripRules { code, top_speed_kmh: policy.top_speed_kmh, no_show_ms }
     }
-    points
-}
 
-/// Notes if the first position of a trail is too far from the pickup. `since_ms` bounds how far the
-/// car has come since the start. It is the log's time, because the phone's is the driver's word.
-fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
-    let driven_mm = meter::reach_mm(trip.top_speed_kmh, since_ms);
-    let slack_mm = driven_mm.saturating_add(u64::from(first.accuracy_m) * 1_000);
-    trip.was_away |= !fare::is_at_pickup(trip, first.point, slack_mm);
-}
-
-/// Adds a live position of the driver to a trip's distance. Returns true if that changed the trip.
-/// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn sighted(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
-    let Some(started_at) = fare::started_at(trip) else { return false };
-    let is_added = !trip.state.is_over()
-        && meter::belongs(&point, started_at, at)
-        && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
-    if is_added && trip.live.taken == 1 {
-        check_start(trip, &point, at.since(started_at));
+    /// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
+    async fn car_of(&self, trip: &Trip) -> Option<Point> {
+        let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
+        self.find_cars([driver]).await.get(&driver).map(|seen| seen.point)
     }
-    is_added
-}
 
-/// Returns what it would cost the rider to cancel a trip now, in minor units. Fails as the
-/// cancellation would.
-pub fn cancellation_fee(
-    mut trip: Trip,
-    booking: &Booking,
-    car: Option<Point>,
-    stamp: Stamp,
-) -> Result<u64, Code> {
-    let car = Whereabouts { at: car, ..Whereabouts::default() };
-    let mover = Mover { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
-    let cancel = TripStep::Cancel { reason: String::new() };
-    step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
-    let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
-    Ok(bill.map_or(0, |bill| bill.total_minor()))
-}
+    /// Returns true if the trip that this one follows has ended. The read is safe, because an ended trip
+    /// never begins again. A trip that was lost with its region counts as over.
+    async fn is_clear(&self, trip: &Trip) -> Result<bool, Refusal> {
+        let Some(earlier) = trip.after else { return Ok(true) };
+        match self.deps().router.request(GetTrip { trip: earlier }, self.background()).await {
+            Ok(earlier) => Ok(earlier.state.is_over()),
+            Err(refusal) if refusal.code == Code::TripNotFound => Ok(true),
+            Err(refusal) => Err(refusal),
+        }
+    }
 
-/// Returns the amounts that an ended trip earned. `None` if the trip has no bill.
-pub fn earned(trip: &Trip) -> Option<Earned> {
-    let bill = trip.bill?;
-    let total_minor = bill.total_minor();
-    let driver_minor = bill.driver_minor();
-    let currency = trip.quote.tariff.currency;
-    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: bill.doubt() })
-}
+    /// Looks up what a step needs from other nodes. The steps of a plain ride need nothing.
+    async fn whereabouts(&self, id: TripId, step: &TripStep) -> Result<Whereabouts, Refusal> {
+        let unknown = Whereabouts::default();
+        let begins = matches!(step, TripStep::Arrive | TripStep::Start { .. });
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let has_place =
+            matches!(step, TripStep::Reach { .. } | TripStep::NoShow | TripStep::Undeliverable);
+        if !begins && !cancels && !has_place {
+            return Ok(unknown);
+        }
+        // A new leader may not have applied the trip yet.
+        let trip: Trip = match self.applied(Key::Trip(id)) {
+            Some(trip) => trip,
+            None => self.trip(id).await?,
+        };
+        let is_clear =
+            begins && (trip.state != TripState::Assigned || self.is_clear(&trip).await?);
+        let may_charge = matches!(step, TripStep::Start { .. })
+            && domain::rides::trip::waiting::is_past_free_time(&trip, self.deps().clock.wall());
+        let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
+        let at = if needs_car { self.car_of(&trip).await } else { None };
+        Ok(Whereabouts { at, is_clear, ..unknown })
+    }
 
-fn note(
-    trip: &mut Trip,
-    from: Option<TripState>,
-    by: Initiator,
-    reason: &str,
-    Stamp { at, region }: Stamp,
-    events: &mut Vec<EventKind>,
-) {
-    let to = trip.state;
-    let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
-    let reason = reason.into();
-    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None });
-    events.push(EventKind::TripMoved { from, to, by });
+    /// Starts the actor of a new trip that follows another, so that it does not wait for ever.
+    pub(crate) fn watch_next_ride(&self, trip: &Trip) {
+        if trip.after.is_some() {
+            self.tell_trip(trip.id, Message::Recover);
+        }
+    }
+
+    /// Returns what it would cost the rider to cancel a trip now, in minor units.
+    pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
+        let trip = self.trip(id).await?;
+        let booking = self.booking(trip.booking).await?;
+        let car = if trip.state == TripState::Arrived { self.car_of(&trip).await } else { None };
+        let stamp = Stamp { at: self.deps().clock.wall(), region: self.deps().region };
+        Ok(domain::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
+    }
+
+    /// Applies a step to a trip.
+    pub(crate) async fn step_trip(
+        &self,
+        trip: TripId,
+        step: TripStep,
+        mover: Mover,
+        staff: Option<String>,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Trip, Refusal> {
+        let deps = self.deps();
+        let region = deps.region;
+        let Mover { by, driver, rider, .. } = mover;
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let car = Box::pin(self.whereabouts(trip, &step)).await?;
+        let calls_off = cancels && by == Initiator::Driver || step == TripStep::Replace;
+        let rebook = calls_off.then(|| deps.booking_id(trip.slot()));
+        let command = Box::new(Command::StepTrip {
+            trip,
+            step,
+            by,
+            driver,
+            rider,
+            rebook,
+            car,
+            region,
+            staff,
+        });
+        let (reply, response) = oneshot::channel();
+        self.tell_trip(trip, Message::Step { command, idempotency, reply });
+        let trip = response_of("the trip's actor", response).await?;
+        if cancels && by == Initiator::Rider || is_no_show(&trip) {
+            self.penalise_rider(trip.booking);
+        }
+        Ok(trip)
+    }
 }

@@ -1,7 +1,7 @@
 //! The payment services of the cluster: their settings, and the calls to them. Secrets exist only
 //! in the configuration and in memory.
 //!
-//! * [`actors::payments::provider`]: the trait of the actors, with its values.
+//! * [`domain::payments::provider`]: the trait of the actors, with its values.
 //! * `settings`: the table. `breaker`: when a service that fails is called. `stripe`: the requests.
 //!   `signature`: the proof that an event comes from the service.
 
@@ -12,13 +12,13 @@ mod stripe;
 
 pub use settings::{BadSettings, ProviderEntry};
 
-use actors::payments::provider::{
+use arc_swap::ArcSwap;
+use breaker::Breaker;
+use domain::payments::provider::{
     Checkout, Intent, IntentRef, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
 };
-use actors::policy::tenants::Tenants;
-use arc_swap::ArcSwap;
-use breaker::Breaker;
+use domain::policy::tenants::Tenants;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, RefundState, Returned};

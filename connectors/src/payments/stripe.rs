@@ -16,7 +16,7 @@
 use super::seconds;
 use super::settings::Settings;
 use crate::http_client::{self, Caller, NoResponse, Response, Verdict};
-use actors::payments::provider::{
+use domain::payments::provider::{
     Checkout, Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup,
     StatementKind, StatementLine, StatementPage, StatementQuery,
 };

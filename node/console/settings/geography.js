@@ -20,7 +20,7 @@ import {
     without,
 } from './store.js';
 
-/** As `RINGS_MAX` and `CORNERS_MAX` in `actors/src/policy/city.rs`, and `CORNERS_MAX` in `zone.rs`. */
+/** As `RINGS_MAX` and `CORNERS_MAX` in `domain/src/policy/city.rs`, and `CORNERS_MAX` in `zone.rs`. */
 const CITY_LIMITS = { rings: 8, corners: 512 };
 const ZONE_LIMITS = { rings: 1, corners: 32 };
 

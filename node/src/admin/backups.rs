@@ -8,7 +8,7 @@ use crate::App;
 use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use actors::runtime::refusal;
+use actors::refusal;
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
 use axum::Json;
 use axum::extract::State;

@@ -7,8 +7,8 @@ pub mod warnings;
 
 use crate::peer::discovery::Discovery;
 use crate::router::{NodeRouter, Owner};
-use actors::geo::cell_of;
 use api::{KeyKind, Lookup, Member, SplitCell};
+use domain::geo::cell_of;
 use h3o::CellIndex;
 use ledger::replicated::{CLUSTER_GROUP, Splits};
 use ledger::{Ledger, Replicated};

@@ -17,12 +17,12 @@ mod pace;
 
 use crate::admin::cluster::Facts;
 use crate::admin::cluster::state::ClusterState;
-use actors::admin::map;
-use actors::policy::rulebook::Rulebook;
-use actors::seeded_bugs::SeededBugs;
 use api::{LiveExtent, LiveJobs};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use domain::admin::map;
+use domain::policy::rulebook::Rulebook;
+use domain::seeded_bugs::SeededBugs;
 use futures_util::future::join_all;
 use h3o::CellIndex;
 use ledger::restarted;

@@ -43,10 +43,10 @@ pub(crate) use key_reader::KeyReader;
 pub use key_set::{BadKeys, KeyMark, read_keys};
 pub use key_sources::{BadSources, KeySources};
 
-use actors::policy::tenants::Tenants;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use domain::policy::tenants::Tenants;
 use jsonwebtoken::{Algorithm, Validation};
 use key_reader::KeyUrl;
 use key_set::{Key, Origin};

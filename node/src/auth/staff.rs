@@ -1,7 +1,7 @@
 //! The document `staff`: who may sign in to the console by invitation, and in which role.
 
 use super::Role;
-use actors::policy::tenants::{PLATFORM, Tenants};
+use domain::policy::tenants::{PLATFORM, Tenants};
 use proto::Tenancy;
 use serde::Deserialize;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! The claim `tenant`. In a cluster with tenants every token needs it, and other clusters ignore it.
 
 use super::{BadToken, Verifier};
-use actors::policy::tenants::{PLATFORM, Tenants};
 use arc_swap::ArcSwap;
+use domain::policy::tenants::{PLATFORM, Tenants};
 use proto::{Scope, Tenancy};
 use std::sync::Arc;
 

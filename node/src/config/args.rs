@@ -8,8 +8,8 @@ use super::{
 use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
 use crate::net::tls::TlsFiles;
-use actors::seeded_bugs::SeededBugs;
 use connectors::secret::Secret;
+use domain::seeded_bugs::SeededBugs;
 use ipnet::IpNet;
 use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::Address;

@@ -32,7 +32,7 @@ use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
 use crate::config::policy_document::PolicyBody;
 use crate::net::tls::TlsFiles;
-use actors::seeded_bugs::SeededBugs;
+use domain::seeded_bugs::SeededBugs;
 use ledger::replicated::bootstrap::{ClusterId, Layout};
 use ledger::replicated::{SeededBugs as LedgerBugs, Timers};
 use membership::{Address, SplitTable};

@@ -4,7 +4,7 @@
 use super::ConfigError;
 use super::policy_document::{self, PolicyBody};
 use super::settings::Settings;
-use actors::policy::Policy;
+use domain::policy::Policy;
 use serde_json::{Map, Value};
 
 const TABLE: &str = "policy";

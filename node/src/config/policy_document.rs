@@ -3,10 +3,10 @@
 //! Builds of different versions can read each other's document. A missing value gets
 //! this build's default. An unknown value has no effect here, but stays if others are changed.
 
-use actors::policy::Policy;
-use actors::policy::city::Cities;
-use actors::policy::rulebook::Rulebook;
-use actors::policy::rules::Rule;
+use domain::policy::Policy;
+use domain::policy::city::Cities;
+use domain::policy::rulebook::Rulebook;
+use domain::policy::rules::Rule;
 use proto::code::{Code, Refusal};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

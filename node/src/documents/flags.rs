@@ -9,9 +9,6 @@ use crate::http::problem::{Problem, status};
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
 use crate::input::{place, ride};
-use actors::policy::flags::{Evaluation, Flags, Missing, Reason};
-use actors::policy::rulebook::Rulebook;
-use actors::policy::rules::Subject;
 use api::{
     EvaluatedFlag, EvaluatedFlags, FlagContext, FlagError, FlagFailure, FlagReason, FlagRequest,
     FlagResult,
@@ -20,6 +17,9 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
+use domain::policy::flags::{Evaluation, Flags, Missing, Reason};
+use domain::policy::rulebook::Rulebook;
+use domain::policy::rules::Subject;
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId};
 
@@ -200,7 +200,7 @@ mod tests {
             ("new-map".to_owned(), flag(json!([{ "share_pct": { "on": 50 } }]))),
         ]))
         .unwrap();
-        let book = Rulebook::from(actors::policy::Policy::default());
+        let book = Rulebook::from(domain::policy::Policy::default());
         let subject = book.subject_at(None, proto::WallMs(0));
         let response = serde_json::to_value(all(&flags, &subject, None)).unwrap();
         let details = "this flag depends on the person, and no person is named";

@@ -3,10 +3,10 @@
 use super::feed::{Feed, mark};
 use super::sender::{Next, Sender};
 use crate::telemetry::metrics::{Metrics, SinkLabels};
-use actors::policy::tenants::Tenants;
-use actors::seeded_bugs::{SeededBug, SeededBugs};
 use arc_swap::ArcSwap;
 use connectors::events::{SinkError, Target};
+use domain::policy::tenants::Tenants;
+use domain::seeded_bugs::{SeededBug, SeededBugs};
 use parking_lot::Mutex;
 use proto::record::events::sink::SinkCursor;
 use proto::units::Clock;

@@ -6,7 +6,7 @@ use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
 use axum::Json;
 use axum::extract::State;

@@ -2,8 +2,8 @@
 
 use super::delivery::{Delivery, DeliveryDeps, Progress, Room};
 use super::feed::{mark, predecessors};
-use actors::machine::system;
 use connectors::events::{Start, Target};
+use domain::machine::system;
 use ledger::{Refused, restarted};
 use parking_lot::Mutex;
 use proto::codec::{self, CodecError};

@@ -3,9 +3,9 @@
 
 use super::feed::{Feed, predecessors};
 use crate::router::Service;
-use actors::machine::system;
-use actors::runtime::deps::Context;
-use actors::runtime::refusal;
+use actors::deps::Context;
+use actors::refusal;
+use domain::machine::system;
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::Key;

@@ -3,10 +3,10 @@
 
 use super::problem::Problem;
 use crate::App;
-use actors::policy::app_version::required;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue};
+use domain::policy::app_version::required;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use std::convert::Infallible;

@@ -7,7 +7,7 @@ use super::problem::Problem;
 use crate::App;
 use crate::auth::Identity;
 use crate::router::scope::sees;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::http::request::Parts;

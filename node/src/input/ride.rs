@@ -1,7 +1,7 @@
 //! Validates what a ride needs of a vehicle, and reads the states by which rides are filtered.
 
 use crate::http::problem::Problem;
-use actors::rides::booking::schedule::{AHEAD_MAX_MS, AHEAD_MIN_MS};
+use domain::rides::booking::schedule::{AHEAD_MAX_MS, AHEAD_MIN_MS};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
 use proto::WallMs;

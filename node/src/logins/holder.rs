@@ -4,7 +4,7 @@ use crate::App;
 use crate::auth::Role;
 use crate::auth::staff::{self, Member, Staff};
 use crate::router::scope::sees;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::logins::{Logins, LoginsChange, Person};

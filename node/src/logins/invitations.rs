@@ -12,8 +12,6 @@ use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::links;
-use actors::logins::{INVITATION_MS, INVITATIONS_MAX, next_invitation_in_ms, open_invitation};
-use actors::notifications::Message;
 use api::{Invitation, Login, Logins, NewInvitation};
 use axum::Json;
 use axum::extract::State;
@@ -24,6 +22,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::notifications::{
     Budget, Channel as _, Failed, Notification, Recipient, Service, TEXT_MAX,
 };
+use domain::logins::{INVITATION_MS, INVITATIONS_MAX, next_invitation_in_ms, open_invitation};
+use domain::notifications::Message;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;
 use proto::record::logins::{Digest, LoginsChange, Person};

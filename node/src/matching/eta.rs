@@ -3,9 +3,9 @@
 
 use crate::config::Config;
 use crate::documents::Current;
-use actors::geo::Drive;
-use actors::policy::Policy;
-use actors::runtime::matching::eta::{Estimator, Eta, StraightLine};
+use actors::matching::eta::{Estimator, Eta, StraightLine};
+use domain::geo::Drive;
+use domain::policy::Policy;
 use proto::Point;
 use proto::units::Clock;
 use roads::{FileError, Roads, Snap};
@@ -180,7 +180,7 @@ mod tests {
     /// `HANSOM_CITY=FILE.roads@LAT,LNG cargo test --release -p node --lib insertion -- --nocapture`
     #[test]
     fn an_insertion_into_sixteen_cars_finds_a_place_by_road() {
-        use actors::matching::insertion::{Limits, cheapest_of_each};
+        use domain::matching::insertion::{Limits, cheapest_of_each};
         use proto::record::DriverStatus;
         use proto::record::positions::cell::{Candidate, Sharing};
         use proto::record::rides::itinerary::{Action, Stop};

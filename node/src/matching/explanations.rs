@@ -2,7 +2,7 @@
 //! limited size. They are written beside the dispatch, in one batch a second. If too many wait,
 //! an explanation is dropped and counted, because no ride may wait for its explanation.
 
-use actors::runtime::deps::Explanations;
+use actors::deps::Explanations;
 use futures_util::future::BoxFuture;
 use ledger::{Capped, Pages, StoreError};
 use parking_lot::Mutex;

@@ -10,10 +10,10 @@
 
 use super::{Addressed, Notifier, SWITCH};
 use crate::http::problem;
-use actors::notifications::{Medium, sources};
-use actors::runtime::refusal;
+use actors::refusal;
 use connectors::events::{MAIL, Sink, SinkError, Start, Target};
 use connectors::notifications::{Service, Untaken};
+use domain::notifications::{Medium, sources};
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};

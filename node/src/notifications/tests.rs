@@ -1,5 +1,5 @@
 use super::*;
-use actors::notifications::Message;
+use domain::notifications::Message;
 use proto::RiderId;
 use proto::record::Phone;
 use proto::record::notifications::{Contact, Contacts, DeviceKind, Private};

@@ -1,4 +1,4 @@
-//! Cards, wallets, charges, refunds and balances. `actors::payments` has the rules, and `connectors::payments`
+//! Cards, wallets, charges, refunds and balances. `domain::payments` has the rules, and `connectors::payments`
 //! calls the payment service.
 
 pub(crate) mod balances;

@@ -1,4 +1,4 @@
-//! Split fares. `actors::payments::split` has the rules.
+//! Split fares. `domain::payments::split` has the rules.
 
 use crate::App;
 use crate::auth::Identity;
@@ -8,12 +8,12 @@ use crate::http::problem::Problem;
 use crate::http::response::{Reply, show};
 use crate::payments::{views, wallets};
 use crate::people::views as people;
-use actors::payments::split;
 use api::{Empty, NewSplit, Rider, Split};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use domain::payments::split;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::{self, wallet};

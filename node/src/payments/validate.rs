@@ -33,7 +33,7 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         }
         let minor = amount(amount_minor.ok_or_else(|| missing("amount_minor"))?)?;
         let currency = currency.as_deref().ok_or_else(|| missing("currency"))?;
-        let currency = actors::policy::city::currency(currency)
+        let currency = domain::policy::city::currency(currency)
             .map_err(|why| Problem::bad("currency", why))?;
         Ok(BalanceChange::Post { adjustment: Adjustment { kind, minor, currency }, force })
     };
@@ -69,7 +69,7 @@ pub(crate) fn wallet_change(
         }
     };
     let currency =
-        actors::policy::city::currency(&currency).map_err(|why| Problem::bad("currency", why))?;
+        domain::policy::city::currency(&currency).map_err(|why| Problem::bad("currency", why))?;
     Ok((change, currency, text::line("reason", reason)?))
 }
 

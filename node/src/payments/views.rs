@@ -1,7 +1,7 @@
 //! Converts payments, accounts and totals.
 
 use crate::people::views::{balances_of, card};
-use actors::policy::city::Seller;
+use domain::policy::city::Seller;
 use jiff::tz::TimeZone;
 use proto::record::payments::{
     Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,

@@ -1,13 +1,13 @@
-//! Erases riders and drivers (GDPR, Article 17). The rules are in `actors::people::erasure`.
+//! Erases riders and drivers (GDPR, Article 17). The rules are in `domain::people::erasure`.
 
 use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
 use crate::http::response::{Reply, show};
-use actors::people::erasure::{driver_obstacle, rider_obstacle};
 use api::Erasure;
 use axum::extract::State;
 use axum::http::StatusCode;
+use domain::people::erasure::{driver_obstacle, rider_obstacle};
 use proto::record::command::Command;
 use proto::record::people::party::Party;
 use proto::rpc::{GetDriver, GetRider, Submit};

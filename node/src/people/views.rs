@@ -1,6 +1,6 @@
 //! Converts riders, drivers and vehicles to JSON.
 
-use actors::payments::wallet::reserved;
+use domain::payments::wallet::reserved;
 use proto::record::payments::Card;
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
@@ -123,7 +123,7 @@ pub(crate) const fn driver_status(status: DriverStatus) -> api::DriverStatus {
 
 /// Shows a driver with the last position.
 pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api::DriverMeta {
-    let trip_count_today = actors::rides::driver::trips_today(&known, now);
+    let trip_count_today = domain::rides::driver::trips_today(&known, now);
     let api::Driver {
         driver_id,
         city_id,

@@ -8,13 +8,13 @@ use crate::http::response::Reply;
 use crate::input::place::{Around, Checked, ping, point};
 use crate::input::position;
 use crate::people::views::driver_status;
-use actors::matching::dispatch::Prospect;
-use actors::runtime::{NearbyQuery, NearbyResult};
+use actors::{NearbyQuery, NearbyResult};
 use api::{DriverFix, Fix, FixCounts, Nearby};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
+use domain::matching::dispatch::Prospect;
 use proto::code::Refusal;
 use proto::record::Key;
 use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
@@ -93,7 +93,7 @@ async fn apply(app: &App, all: impl Iterator<Item = Result<Ping, Problem>>) -> R
 
 /// Checks the radius and the number of results of a search.
 pub(crate) fn within_sight(radius_m: u32, max: u16) -> Result<(), Problem> {
-    let radius_max = actors::geo::SEARCH_RADIUS_MAX_M;
+    let radius_max = domain::geo::SEARCH_RADIUS_MAX_M;
     if !(1..=radius_max).contains(&radius_m) {
         return Err(Problem::bad("radius_m", format!("must be 1 to {radius_max}")));
     }

@@ -12,7 +12,7 @@ mod outbox;
 
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
-use actors::runtime::{CellPings, PingsByCell, Runtime};
+use actors::{CellPings, PingsByCell, Runtime};
 use ledger::TaskMonitor;
 use membership::Membership;
 use outbox::{Awaited, Outbox, Role};

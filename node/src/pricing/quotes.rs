@@ -8,18 +8,18 @@ use crate::http::response::Reply;
 use crate::input::ride::Extras;
 use crate::input::{place, ride};
 use crate::pricing::seal::{Sealed, VALID_MS, Way};
-use actors::geo::{Drive, center_of, distance_m};
-use actors::policy::rulebook::Rulebook;
-use actors::policy::rules::Subject;
-use actors::policy::{Policy, RideOrder};
-use actors::pricing::fare;
-use actors::rides::booking::schedule::AHEAD_MIN_MS;
-use actors::runtime::NearbyQuery;
-use actors::seeded_bugs::SeededBug;
+use actors::NearbyQuery;
 use api::{Car, Cars, NewQuote, Quotes, RideQuote};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use domain::geo::{Drive, center_of, distance_m};
+use domain::policy::rulebook::Rulebook;
+use domain::policy::rules::Subject;
+use domain::policy::{Policy, RideOrder};
+use domain::pricing::fare;
+use domain::rides::booking::schedule::AHEAD_MIN_MS;
+use domain::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::code::{Code, Refusal};
@@ -473,7 +473,7 @@ fn blurred(cars: &[CellIndex], minute: u64) -> Vec<Point> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::policy::city::Cities;
+    use domain::policy::city::Cities;
     use proto::DriverId;
     use proto::record::DriverStatus;
     use serde_json::json;

@@ -2,9 +2,9 @@
 //! cluster honours it later. So no node stores quotes.
 
 use crate::random::SeededRandom;
-use actors::geo::distance_m;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use domain::geo::distance_m;
 use membership::{KeyRing, Seal};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::Need;
@@ -136,7 +136,7 @@ pub(crate) fn agreed(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::policy::Policy;
+    use domain::policy::Policy;
     use membership::{ClusterKey, Purpose};
     use proto::record::VehicleType;
 
@@ -183,7 +183,7 @@ mod tests {
             (None, ONE_BP, Ok((dearer, ONE_BP))),
             (None, 11_000, Err(Code::PriceChanged)),
         ] {
-            let now = actors::pricing::fare::quote(dearer, surge_now, 5_000, 600);
+            let now = domain::pricing::fare::quote(dearer, surge_now, 5_000, 600);
             let agreed = agreed(held, held.is_some(), &now);
             assert_eq!(agreed, result, "{held:?}, surge {surge_now}");
         }
@@ -193,7 +193,7 @@ mod tests {
     fn a_rider_sees_a_new_tariff_before_they_book_with_an_expired_quote() {
         let expired = quote();
         let agreed = |tariff| {
-            let now = actors::pricing::fare::quote(tariff, ONE_BP, 5_000, 600);
+            let now = domain::pricing::fare::quote(tariff, ONE_BP, 5_000, 600);
             agreed(Some(&expired), false, &now)
         };
         let evening = Tariff { base_minor: 999, ..expired.tariff };

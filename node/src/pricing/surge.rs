@@ -6,9 +6,9 @@
 //! the last table applies, and a later request gets the new one.
 
 use crate::router::NodeRouter;
-use actors::geo::cell_of;
-use actors::policy::Policy;
-use actors::pricing::surge::{self, MINUTE_MS};
+use domain::geo::cell_of;
+use domain::policy::Policy;
+use domain::pricing::surge::{self, MINUTE_MS};
 use h3o::Resolution;
 use parking_lot::Mutex;
 use proto::code::Refusal;

@@ -15,7 +15,7 @@ use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
 use super::{AUTHOR, LEARN_WITHIN, RegionService};
 use crate::documents::drill::LastDrill;
 use crate::documents::regions::{RegionTable, Round};
-use actors::runtime::deps::{RandomSource as _, Vault as _};
+use actors::deps::{RandomSource as _, Vault as _};
 use futures_util::future::join_all;
 use ledger::Ledger as _;
 use proto::code::Refusal;

@@ -7,7 +7,7 @@ use crate::http::identity::identify;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use api::{Regions, RegionsFile};
 use axum::Json;
 use axum::extract::{Request, State};

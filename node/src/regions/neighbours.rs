@@ -3,7 +3,7 @@
 use crate::random::SeededRandom;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::metrics::regions::{REGIONS_PATH, TRIPS_PATH};
-use actors::runtime::deps::RandomSource as _;
+use actors::deps::RandomSource as _;
 use api::{RegionPlace, Regions};
 use connectors::http_client;
 use proto::RegionId;

@@ -3,11 +3,11 @@
 use crate::App;
 use crate::documents::regions::wrong_region;
 use crate::http::problem::Problem;
-use actors::rides::trip::SETTLED;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use axum::extract::Request;
 use axum::middleware::Next;
 use axum::response::Response;
+use domain::rides::trip::SETTLED;
 use proto::code::{Code, Refusal};
 use proto::record::{CityId, Trip};
 use proto::rpc::GetDriver;

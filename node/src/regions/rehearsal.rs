@@ -4,8 +4,8 @@
 use super::RegionService;
 use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
-use actors::rides::trip::earned;
-use actors::runtime::deps::{Context, Vault as _};
+use actors::deps::{Context, Vault as _};
+use domain::rides::trip::earned;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;

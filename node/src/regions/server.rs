@@ -6,7 +6,7 @@
 use super::RegionService;
 use super::phones::SentCopies;
 use crate::router::Service;
-use actors::runtime::deps::{Context, Vault as _};
+use actors::deps::{Context, Vault as _};
 use futures_util::future::BoxFuture;
 use proto::TripId;
 use proto::code::{Code, Refusal};

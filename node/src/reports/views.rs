@@ -2,9 +2,9 @@
 
 use crate::payments::views::payment_status;
 use crate::people::views::balances_of;
-use actors::payments::daybook::Sums;
-use actors::payments::{accounts, earnings};
 use api::{DaybookOutcome, StatementKind};
+use domain::payments::daybook::Sums;
+use domain::payments::{accounts, earnings};
 use proto::record::Driver;
 use proto::record::daybook::{Amounts, Line, Row, RowKind};
 use proto::record::payments::{AdjustmentKind, PastAdjustment};

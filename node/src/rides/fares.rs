@@ -2,7 +2,7 @@
 
 use crate::App;
 use crate::http::stale;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use api::{Offer, PastTrip};
 use proto::TripId;
 use proto::record::pricing::fare::Quote;
@@ -17,7 +17,7 @@ pub(crate) const OFFER_WAITS_MS: u32 = 250;
 /// Adds to an offer what its driver decides by: money, length and addresses of the ride.
 pub(crate) fn set_ride(offer: &mut Offer, booking: &Booking) {
     let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
-    let fare = actors::pricing::fare::quoted(&booking.quote);
+    let fare = domain::pricing::fare::quoted(&booking.quote);
     offer.estimated_fare_minor = Some(total_minor);
     offer.estimated_driver_minor = Some(fare.driver_minor());
     offer.currency = Some(tariff.currency.to_string());

@@ -4,7 +4,7 @@
 
 use crate::auth::Identity;
 use crate::http::extractors::RequestContext;
-use actors::rides::history::rough;
+use domain::rides::history::rough;
 use proto::code::{Code, Refusal};
 use proto::record::rides::delivery::Delivery;
 use proto::record::{Booking, Offer, OfferState, Place, Trip};

@@ -3,7 +3,7 @@
 
 pub(crate) mod session_refresh;
 
-use actors::runtime::deps::Sockets;
+use actors::deps::Sockets;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::rpc::{Push, Session};

@@ -2,7 +2,7 @@
 //! itself.
 
 use crate::rides::views::trip_status;
-use actors::rides::trip;
+use domain::rides::trip;
 use proto::record::TripState;
 use proto::record::command::TripStep;
 use proto::record::rides::trip::Ending;

@@ -7,14 +7,14 @@ use crate::http::response::{Reply, show};
 use crate::rides::{desk, fares, itinerary, validate, views};
 use crate::router::Served;
 use crate::{App, people};
-use actors::pricing::fare;
-use actors::rides::trip::waiting;
 use api::{
     Acceptance, Driver, Empty, Offers, Trip, TripCancellation, TripCash, TripEnd, TripPause,
     TripStart,
 };
 use axum::extract::State;
 use axum::http::StatusCode;
+use domain::pricing::fare;
+use domain::rides::trip::waiting;
 use proto::record::command::{Idempotency, TripStep};
 use proto::record::rides::trip::TRIES_MAX;
 use proto::record::{self, Initiator};

@@ -3,9 +3,9 @@
 //! both of them.
 
 use super::{NodeRouter, Owner, Served};
-use actors::load_shedding::SAVED_MS;
-use actors::runtime::deps::Context;
-use actors::runtime::has_responded;
+use actors::deps::Context;
+use actors::has_responded;
+use domain::load_shedding::SAVED_MS;
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::envelope::Route;
 use proto::record::Booking;
@@ -96,7 +96,7 @@ impl NodeRouter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::load_shedding::{Overload, Work};
+    use domain::load_shedding::{Overload, Work};
 
     const ONE: NodeId = NodeId(1);
     const TWO: NodeId = NodeId(2);

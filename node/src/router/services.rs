@@ -3,9 +3,9 @@
 
 use super::attached::Attached;
 use super::frames::Frames;
-use actors::policy::Policy;
-use actors::runtime::deps::Context;
-use actors::runtime::{NearbyQuery, NearbyResult, Runtime};
+use actors::deps::Context;
+use actors::{NearbyQuery, NearbyResult, Runtime};
+use domain::policy::Policy;
 use futures_util::future::BoxFuture;
 use proto::NodeId;
 use proto::Point;

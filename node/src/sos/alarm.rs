@@ -3,8 +3,8 @@
 
 use super::table::StoredIncident;
 use super::{Origin, Sender, Sos, SosCaller, records};
-use actors::runtime::deps::{Alarm, Alarms};
-use actors::sos::safety::Sign;
+use actors::deps::{Alarm, Alarms};
+use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::notifications::Private;

@@ -4,12 +4,12 @@
 use super::Sos;
 use super::settings::Reach;
 use super::table::{StoredIncident, Table};
-use actors::seeded_bugs::SeededBug;
-use actors::sos::incident::contacts::InformedContacts;
-use actors::sos::incident::escalation::{Due, due, is_mine, order};
-use actors::sos::incident::{self, State, is_anonymous, lacks_records, state};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient, Service};
 use connectors::sos::RESPONSE_WITHIN;
+use domain::seeded_bugs::SeededBug;
+use domain::sos::incident::contacts::InformedContacts;
+use domain::sos::incident::escalation::{Due, due, is_mine, order};
+use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
 use proto::record::Phone;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, EntryKind, Incident, Turn, cut,

@@ -4,8 +4,8 @@
 
 use super::lenient;
 use crate::input::card_numbers;
-use actors::sos::incident::State;
 use api::{SosCaller, SosEntry, SosPosition, SosRaised};
+use domain::sos::incident::State;
 use proto::record::notifications::{EMERGENCY_MAX, EmergencyContact, Private};
 use proto::record::people::party::Phone;
 use proto::record::sos::incident::{

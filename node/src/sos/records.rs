@@ -5,10 +5,10 @@
 //! it. A node tries each second until the partitions respond, and stores the result as an entry.
 
 use super::Sos;
-use actors::notifications::described;
-use actors::runtime::deps::{Context, Router};
-use actors::seeded_bugs::SeededBug;
-use actors::sos::incident;
+use actors::deps::{Context, Router};
+use domain::notifications::described;
+use domain::seeded_bugs::SeededBug;
+use domain::sos::incident;
 use futures_util::future::try_join_all;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;

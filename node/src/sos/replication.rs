@@ -10,7 +10,7 @@ use super::Sos;
 use super::store::{Numbered, OnSynced};
 use crate::peer::pool::{Lane, Pool};
 use crate::router::Service;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use futures_util::future::BoxFuture;
 use ledger::restarted;
 use membership::{Membership, View};

@@ -3,7 +3,7 @@
 
 use super::Sos;
 use crate::telemetry::metrics::gauge;
-use actors::sos::incident::retention;
+use domain::sos::incident::retention;
 use proto::record::sos::incident::Incident;
 use std::fs::{DirEntry, read_dir};
 use std::os::unix::fs::MetadataExt as _;

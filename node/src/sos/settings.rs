@@ -1,11 +1,11 @@
 //! The table `emergencies` of the configuration: whom an emergency is reported to. It is no document
 //! of the cluster, because a node that runs alone cannot read documents.
 
-use actors::sos::incident::escalation::Recipients;
 use api::{NewDevice, SosSettings, SosText};
 use connectors::notifications::{Recipient, Service, checked_device};
 use connectors::secret::{Secret, secret_file};
 use connectors::sos::Centre;
+use domain::sos::incident::escalation::Recipients;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::Point;
 use proto::record::Phone;

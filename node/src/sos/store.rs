@@ -16,8 +16,8 @@ pub(crate) use limits::is_full;
 
 use super::table::{StoredIncident, Table};
 use super::{Origin, Sender, SosCaller};
-use actors::seeded_bugs::{SeededBug, SeededBugs};
-use actors::sos::incident::{self, retention};
+use domain::seeded_bugs::{SeededBug, SeededBugs};
+use domain::sos::incident::{self, retention};
 use ledger::replicated::{Journal, JournalFailed};
 use ledger::{Batch, Pair, Store, StoreError, TaskMonitor};
 use parking_lot::{Mutex, MutexGuard};

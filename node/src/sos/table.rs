@@ -2,8 +2,8 @@
 //! incident takes about 1 KB.
 
 use crate::net::connections::Source;
-use actors::sos::incident::escalation::{Ages, open_for_ms};
-use actors::sos::incident::{self, State};
+use domain::sos::incident::escalation::{Ages, open_for_ms};
+use domain::sos::incident::{self, State};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE};
 use proto::slot::frozen_hash;
@@ -229,7 +229,7 @@ impl Table {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use actors::sos::incident::escalation::{Recipients, due};
+    use domain::sos::incident::escalation::{Recipients, due};
     use proto::record::sos::incident::{Action, Delivery, DeliveryOutcome, EntryKey, Turn};
     use proto::{NodeId, WallMs};
 

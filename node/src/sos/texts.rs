@@ -2,9 +2,9 @@
 
 use crate::documents::texts::Texts;
 use crate::input::links::defanged;
-use actors::notifications::Message;
-use actors::sos::incident;
 use api::IncidentAddress;
+use domain::notifications::Message;
+use domain::sos::incident;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Action, Caller, Incident};
 use proto::{IncidentId, Point};

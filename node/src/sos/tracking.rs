@@ -4,8 +4,8 @@
 use super::Sos;
 use crate::input::links::defanged;
 use crate::links::{Tracked, ended};
-use actors::sos::incident::{self, State};
 use api::{Tracking, TrackingStatus};
+use domain::sos::incident::{self, State};
 use proto::IncidentId;
 use proto::code::Refusal;
 use proto::record::sos::incident::{EntryKind, Incident, Numbers, PHONE};

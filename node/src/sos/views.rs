@@ -1,7 +1,7 @@
 //! Converts incidents to what support, phones and dispatch centres get.
 
 use super::texts::Facts;
-use actors::sos::incident::{self, State};
+use domain::sos::incident::{self, State};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
     Action, Caller, DeliveryOutcome, Entry, EntryKind, Fix, Incident, Numbered,

@@ -21,7 +21,7 @@ use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
 use crate::startup::stores::{Stores, ThisStart, open_ledger};
 use crate::telemetry::metrics::Metrics;
-use actors::seeded_bugs::SeededBug;
+use domain::seeded_bugs::SeededBug;
 use ledger::replicated::{LastAddresses, Origin, last_addresses};
 use ledger::{DiskId, Pace, Replicated, Store, StoreError, TaskMonitor};
 use membership::{Address, Member, Membership};
@@ -170,9 +170,7 @@ async fn join_here(
     );
     // Incidents are copied before the ledger is open.
     router.services().sos.attach(Arc::<Sos>::clone(&sos));
-    sos.attach_records(
-        Arc::downgrade(&router) as std::sync::Weak<dyn actors::runtime::deps::Router>
-    );
+    sos.attach_records(Arc::downgrade(&router) as std::sync::Weak<dyn actors::deps::Router>);
     sos.attach_peers(&membership, Arc::clone(&pool));
     let addresses = Addresses::new(membership.watch(), last_seen);
     let following = Arc::clone(&addresses).follow(Arc::clone(&pool));

@@ -4,7 +4,7 @@ use crate::auth::Verifier;
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
 use crate::telemetry::metrics::{KindLabels, Metrics, gauge};
-use actors::runtime::Gauges;
+use actors::Gauges;
 use ledger::{Ledger, Replicated};
 use std::path::Path;
 use std::sync::atomic::Ordering;

@@ -94,7 +94,7 @@ pub(crate) struct Messages;
 
 #[cfg(test)]
 mod tests {
-    use actors::notifications::Message;
+    use domain::notifications::Message;
 
     #[test]
     fn the_document_names_each_push() {

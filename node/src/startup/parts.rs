@@ -25,11 +25,11 @@ use crate::startup::threads::PriorityThreads;
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::stages::DispatchStages;
 use crate::telemetry::traces::Traces;
-use actors::payments::provider::Provider;
-use actors::runtime::{Runtime, RuntimeDeps};
-use actors::seeded_bugs::SeededBug;
+use actors::{Runtime, RuntimeDeps};
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
+use domain::payments::provider::Provider;
+use domain::seeded_bugs::SeededBug;
 use ledger::{Partitions, Replicated, StorageKeys, TaskMonitor};
 use membership::seal::Purpose;
 use membership::{ClusterKey, KeyRing, Membership};
@@ -67,7 +67,7 @@ pub(super) struct NodeParts {
     pub(super) ledger: Replicated,
     pub(super) discovery: Arc<Discovery>,
     pub(super) documents: Documents,
-    pub(super) eta: Arc<actors::runtime::matching::eta::Estimator>,
+    pub(super) eta: Arc<actors::matching::eta::Estimator>,
     pub(super) channels: Arc<Channels>,
     /// The services in the table `payments`.
     pub(super) providers: Arc<Providers>,
@@ -112,19 +112,17 @@ impl NodeParts {
             region: self.config.region,
             partitions,
             membership: self.membership.clone(),
-            router: Arc::clone(&self.router) as Arc<dyn actors::runtime::deps::Router>,
-            sockets: Arc::clone(&self.sockets) as Arc<dyn actors::runtime::deps::Sockets>,
-            explanations: Arc::clone(&self.explanations)
-                as Arc<dyn actors::runtime::deps::Explanations>,
-            notifications: Arc::clone(&self.notifications)
-                as Arc<dyn actors::runtime::deps::Notifications>,
-            alarms: Arc::clone(&self.emergencies.sos) as Arc<dyn actors::runtime::deps::Alarms>,
+            router: Arc::clone(&self.router) as Arc<dyn actors::deps::Router>,
+            sockets: Arc::clone(&self.sockets) as Arc<dyn actors::deps::Sockets>,
+            explanations: Arc::clone(&self.explanations) as Arc<dyn actors::deps::Explanations>,
+            notifications: Arc::clone(&self.notifications) as Arc<dyn actors::deps::Notifications>,
+            alarms: Arc::clone(&self.emergencies.sos) as Arc<dyn actors::deps::Alarms>,
             provider: Arc::clone(&self.provider),
-            vault: Arc::clone(&self.vault) as Arc<dyn actors::runtime::deps::Vault>,
+            vault: Arc::clone(&self.vault) as Arc<dyn actors::deps::Vault>,
             stages: Arc::new(DispatchStages::new(Arc::clone(&self.metrics), self.traces.clone())),
             clock: Arc::clone(&self.clock),
             eta: Arc::clone(&self.eta),
-            rng: Arc::clone(&self.rng) as Arc<dyn actors::runtime::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
             policy: Arc::clone(&self.documents.current().policy),
             off: Arc::clone(&self.documents.current().off),
             cell_replicas: match self.config.seeded_bugs.has(SeededBug::RingTrustsGossip) {

@@ -37,8 +37,8 @@ use crate::startup::stores::{count_start, open_explanations, open_stores};
 use crate::startup::{metrics, routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
-use actors::payments::provider::Provider;
-use actors::runtime::Runtime;
+use actors::Runtime;
+use domain::payments::provider::Provider;
 use ledger::{Ledger, StorageKeys, TaskMonitor, restarted};
 use proto::units::Clock;
 use roads::Roads;
@@ -448,7 +448,7 @@ impl NodeParts {
             sockets: Arc::clone(&self.sockets),
             streams,
             clock: Arc::clone(&self.clock),
-            rng: Arc::clone(&self.rng) as Arc<dyn actors::runtime::deps::RandomSource>,
+            rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
             metrics: Arc::clone(&self.metrics),
             emergencies: self.emergencies.clone(),
             regions: Arc::clone(&self.regions),

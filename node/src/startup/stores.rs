@@ -7,8 +7,8 @@ use crate::matching::explanations::{self, ExplanationStore};
 use crate::peer::replicas::LedgerPeers;
 use crate::random::SeededRandom;
 use crate::startup::error::StartError;
-use actors::machine::Machine;
-use actors::runtime::deps::RandomSource;
+use actors::deps::RandomSource;
+use domain::machine::Machine;
 use ledger::replicated::{Parts, Retention, Settings};
 use ledger::{
     DiskId, Encrypted, LogStore, MemoryPages, MemoryStore, Pace, Pages, Replicated, SledPages,

@@ -12,7 +12,7 @@ pub mod regions;
 pub mod sos;
 pub mod storage;
 
-use actors::runtime::counters::{CounterRow, Counters};
+use actors::counters::{CounterRow, Counters};
 use apps::AppRequests;
 use backup::BackupMetrics;
 use process::ProcessMetrics;
@@ -259,7 +259,7 @@ pub struct Metrics {
     /// Actors by kind.
     pub actors: Family<KindLabels, Gauge>,
     /// The counters of the actor runtime, by name. The runtime counts by itself, so its values are
-    /// copied here. Their table is in `actors/src/runtime/counters.rs`.
+    /// copied here. Their table is in `actors/src/counters.rs`.
     pub runtime: BTreeMap<&'static str, Counter>,
 }
 

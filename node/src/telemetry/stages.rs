@@ -6,7 +6,7 @@
 use crate::telemetry::metrics::{Metrics, StageLabels};
 use crate::telemetry::traces::otlp::{KeyValue, Span};
 use crate::telemetry::traces::{Traces, span};
-use actors::runtime::stages::{Part, Stage, Stages};
+use actors::stages::{Part, Stage, Stages};
 use proto::BookingId;
 use proto::slot::frozen_hash;
 use std::sync::Arc;

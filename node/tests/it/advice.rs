@@ -1,7 +1,7 @@
 //! Advice to idle drivers where to wait.
 
 use crate::support::solo_with_clock;
-use actors::matching::advice::area_center;
+use domain::matching::advice::area_center;
 use proto::Point;
 use serde_json::{Value, json};
 use testkit::{Client, Keys, Phone, SQUARE, north_of, place, until};

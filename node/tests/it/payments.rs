@@ -2,7 +2,7 @@
 //! in memory.
 
 use crate::support::{Disks, TestNode, environment, solo_in, solo_with_clock};
-use actors::payments::provider::{
+use domain::payments::provider::{
     Checkout, Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError,
     Setup, StatementPage, StatementQuery,
 };

@@ -1,7 +1,7 @@
 //! Requests that a client repeats long after their first response.
 
 use crate::support::solo;
-use actors::machine::idempotency::RESPONSES_MAX;
+use domain::machine::idempotency::RESPONSES_MAX;
 use futures_util::future::join_all;
 use ledger::Ledger;
 use proto::GroupId;

@@ -1,8 +1,8 @@
 //! The daybook through the API: many rows across a change of daylight saving time, and bad requests.
 
 use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo, solo_in};
-use actors::machine::system;
-use actors::payments::payment;
+use domain::machine::system;
+use domain::payments::payment;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

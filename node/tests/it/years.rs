@@ -4,7 +4,7 @@
 //! This measures a ride on disk, and leaves a data directory for `hansom node --single`:
 //! `HANSOM_RIDES=100000 HANSOM_DIR=/tmp/rides cargo test --release -p node --test it -- --nocapture takes_at_most`
 
-use actors::machine::Machine;
+use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
 use ledger::replicated::{Keep, Origin, Parts, Retention, Settings};

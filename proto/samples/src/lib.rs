@@ -2,7 +2,7 @@
 //! update syntax, such as `Offer { attempt: 2, ..nth_offer(1) }`. A new field of a record therefore
 //! gets its value here, and not in each test.
 //!
-//! The golden scripts in `actors/tests` print some of these values, such as the plate.
+//! The golden scripts in `domain/tests` print some of these values, such as the plate.
 //!
 //! This is a crate of its own, so that the crates that ship are built the same way for tests and
 //! without them.

@@ -13,9 +13,9 @@
 //! Several offers of one booking are out at once, to different drivers.
 #![expect(clippy::unwrap_used, reason = "a record that cannot be read must fail the test")]
 
-use actors::machine::{Machine, system};
-use actors::rides::booking::reassign::former;
-use actors::seeded_bugs::SeededBugs;
+use domain::machine::{Machine, system};
+use domain::rides::booking::reassign::former;
+use domain::seeded_bugs::SeededBugs;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
 use proto::record::rides::attempt::ATTEMPTS_MAX;
@@ -106,7 +106,7 @@ impl World {
         machine.check_invariants();
         let outcome: Outcome = codec::decode(&applied.outcome).unwrap();
         if let (Command::Release { offer, .. }, Ok(Entity::Driver(record))) = (&command, &outcome) {
-            let known = actors::rides::driver::outcome(record, *offer).is_some();
+            let known = domain::rides::driver::outcome(record, *offer).is_some();
             let done = matches!(command, Command::Release { ended: Some(_), .. });
             assert!(known || done, "S4: {offer} was withdrawn without a mark");
         }
@@ -288,7 +288,7 @@ impl World {
         }
         for record in self.driver_records() {
             for offer in record.jobs.iter().map(|job| &job.offer) {
-                if actors::rides::driver::outcome(&record, offer.id).is_some() {
+                if domain::rides::driver::outcome(&record, offer.id).is_some() {
                     return Err(format!("S4: {} holds {}, which has ended", record.id, offer.id));
                 }
             }
@@ -308,7 +308,7 @@ impl World {
             {
                 return Err(format!("{} is over, but has open attempts", booking.id));
             }
-            self.at_once = self.at_once.max(actors::rides::booking::pending(&booking).count());
+            self.at_once = self.at_once.max(domain::rides::booking::pending(&booking).count());
             let of_it = |trip: &&Trip| trip.booking == booking.id;
             let left: Vec<TripId> = former(&booking).map(|(_, trip)| trip).collect();
             for trip in trips.iter().filter(of_it) {

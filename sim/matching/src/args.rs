@@ -5,7 +5,7 @@ use crate::extra_riders::ExtraRiders;
 use crate::files::Files;
 use crate::shipped_policy::Ours;
 use crate::surge::{Rule, Surge};
-use actors::policy::Policy;
+use domain::policy::Policy;
 use std::path::PathBuf;
 
 const EXAMPLES: &str = "\

@@ -10,9 +10,9 @@
 
 use crate::city::Request;
 use crate::random_draws::{ACCEPTED_MAX, Draws};
-use actors::geo;
-use actors::pricing::surge::{self, Census, Limits, SURGE_MAX_BP, Smoothed};
-pub use actors::pricing::surge::{COUNT_AT_MS, MINUTE_MS};
+use domain::geo;
+use domain::pricing::surge::{self, Census, Limits, SURGE_MAX_BP, Smoothed};
+pub use domain::pricing::surge::{COUNT_AT_MS, MINUTE_MS};
 use h3o::{CellIndex, Resolution};
 use proto::Point;
 use proto::record::pricing::fare::ONE_BP;
@@ -43,7 +43,7 @@ pub enum Rule {
     Fixed(u32),
     /// In each area, `1 + 0.5 (bookings of 5 minutes / free cars - 1.2)`.
     Ratio,
-    /// The shipped rule, [`actors::pricing::surge`].
+    /// The shipped rule, [`domain::pricing::surge`].
     Feedback,
     /// The shipped rule. Half of the cars that come free within [`SOON_MS`] count as free.
     FeedbackSoon,

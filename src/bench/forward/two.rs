@@ -1,9 +1,9 @@
 //! Two nodes in one process, with the parts that a request between them needs.
 
 use super::{ForwardError, REQUEST_BYTES, RESPONSE_BYTES};
-use actors::policy::Policy;
-use actors::runtime::deps::{Context, Router as _};
-use actors::runtime::{NearbyQuery, NearbyResult};
+use actors::deps::{Context, Router as _};
+use actors::{NearbyQuery, NearbyResult};
+use domain::policy::Policy;
 use futures_util::future::BoxFuture;
 use ledger::{
     Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Partitions, Refused,

@@ -6,7 +6,7 @@
 use super::repository::{Manifest, Repository};
 use super::{AT_ONCE, BackupError, Chosen, progress};
 use crate::commands::ledger::StorageKeysFile;
-use actors::runtime::deps::RandomSource as _;
+use actors::deps::RandomSource as _;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
 use ledger::replicated::backup::{Image, Restore};

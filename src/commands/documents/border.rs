@@ -1,6 +1,6 @@
 //! Turns the border that a city publishes (GeoJSON, RFC 7946) into the `rings` of its document.
 
-use actors::policy::city::{CORNERS_MAX, RINGS_MAX};
+use domain::policy::city::{CORNERS_MAX, RINGS_MAX};
 use geo::{
     Area as _, BooleanOps as _, Centroid as _, Contains as _, Coord, Geometry, GeometryCollection,
     LineString, MapCoords as _, MultiPolygon, Polygon, Simplify as _,

@@ -5,7 +5,7 @@ use super::{EXPECTED, Expected, KEYS, Release, VERSION};
 use crate::support::emulator::Emulator;
 use crate::support::nodes::{Cluster, table_from};
 use crate::support::people::By;
-use actors::rides::history::ENDED_MAX;
+use domain::rides::history::ENDED_MAX;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::fs;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::secret::Secret;
-use actors::payments::provider::IntentRef;
 use axum::extract::Request;
+use domain::payments::provider::IntentRef;
 use parking_lot::Mutex;
 use proto::{Slot, TripId, WallMs};
 use reqwest::Url;

@@ -1,8 +1,8 @@
 //! Converts the picture of a box to the JSON types of the live map.
 
 use super::merge::Cars;
-use actors::admin::map::outline;
 use api::{BoxPoint, LiveBookings, LiveCars, LiveCell, LiveCells};
+use domain::admin::map::outline;
 use h3o::{CellIndex, Resolution};
 use membership::View;
 use proto::record::admin::map::{CELLS_MAX, CarState, MapBooking, MapBox, MapCell};

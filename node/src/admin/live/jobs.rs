@@ -2,9 +2,9 @@
 
 use crate::payments::views::payment_status;
 use crate::rides::views::{first_payment, place};
-use actors::admin::desk::{order, since};
-use actors::policy::rulebook::Rulebook;
 use api::{JobCar, JobStatus, LiveJob, LiveJobs, PaymentStatus};
+use domain::admin::desk::{order, since};
+use domain::policy::rulebook::Rulebook;
 use proto::WallMs;
 use proto::record::admin::desk::{DeskJob, JobPage};
 use proto::record::payments::PaymentState;

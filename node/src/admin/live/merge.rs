@@ -1,7 +1,7 @@
 //! Merges the responses of the members to one picture.
 
-use actors::admin::map::Selection;
-use actors::seeded_bugs::{SeededBug, SeededBugs};
+use domain::admin::map::Selection;
+use domain::seeded_bugs::{SeededBug, SeededBugs};
 use proto::record::admin::map::{BOOKINGS_MAX, CARS_MAX, MapBooking, MapCar, MapCell, MapView};
 use proto::{BookingId, DriverId};
 use rustc_hash::FxHashMap;
@@ -118,7 +118,7 @@ mod tests {
         let highest = highest_rank(merged.total);
         let sent = (0..16_000).map(|raw| car(raw, 1));
         let sent: Vec<MapCar> =
-            sent.filter(|car| actors::admin::map::rank(car.driver) <= highest).collect();
+            sent.filter(|car| domain::admin::map::rank(car.driver) <= highest).collect();
         assert!((12_000..13_000).contains(&sent.len()), "{}", sent.len());
         let ids =
             |cars: &[MapCar]| -> BTreeSet<DriverId> { cars.iter().map(|it| it.driver).collect() };

@@ -4,7 +4,7 @@
 use super::{BUILT_IN, Table, Texts};
 use crate::input::language::Language;
 use crate::input::links;
-use actors::notifications::Message;
+use domain::notifications::Message;
 use std::collections::BTreeMap;
 
 /// The languages of the texts in the program.

@@ -9,7 +9,7 @@ use crate::peer::encryption::Private;
 use crate::peer::handshake::HandshakeRefusal::Starting;
 use crate::peer::handshake::{self, HelloError, Identity};
 use crate::random::SeededRandom;
-use actors::runtime::deps::RandomSource;
+use actors::deps::RandomSource;
 use ledger::restarted;
 use membership::ClusterKey;
 use proto::NodeId;

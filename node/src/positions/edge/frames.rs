@@ -7,7 +7,7 @@ pub(crate) use crate::positions::frames::{decode, may_say, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::Lane;
 use crate::telemetry::metrics::KindLabels;
-use actors::runtime::{NearbyQuery, NearbyResult};
+use actors::{NearbyQuery, NearbyResult};
 use prometheus_client::metrics::counter::Counter;
 use proto::code::Refusal;
 use proto::edge::{BadBody, Found, Frame, Kind, Near, Pinged, Refused, Spotted};

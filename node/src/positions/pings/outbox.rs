@@ -2,7 +2,7 @@
 
 use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use parking_lot::Mutex;
 use proto::envelope::Subject;
 use proto::record::positions::cell::{Ping, PingFate, PingFates};

@@ -6,7 +6,7 @@
 
 use crate::rides::sockets::SocketRegistry;
 use crate::router::NodeRouter;
-use actors::runtime::deps::Sockets;
+use actors::deps::Sockets;
 use ledger::Partitions;
 use membership::Membership;
 use proto::rpc::{RefreshSessions, Session};

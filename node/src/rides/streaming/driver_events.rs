@@ -4,8 +4,8 @@ use super::cursor;
 use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, Told, Why};
 use crate::rides::views::{offer, trip_status};
-use actors::matching::advice::DRIVE_MAX_MS;
 use api::{DriverMessage, Itinerary, OfferEndReason};
+use domain::matching::advice::DRIVE_MAX_MS;
 use proto::{DriverId, NodeId, RegionId, WallMs};
 
 const fn offer_end_reason(why: Why) -> OfferEndReason {

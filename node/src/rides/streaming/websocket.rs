@@ -26,7 +26,7 @@ use crate::rides::sockets::Connection;
 use crate::rides::streaming::driver_events::message;
 use crate::rides::streaming::sse::{LastEvent, Since};
 use crate::rides::streams::{DriverEvent, DriverStreamHandle, SOCKETS_MAX, Told};
-use actors::runtime::deps::Context;
+use actors::deps::Context;
 use api::{AppMessage, DriverMessage};
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;

@@ -2,7 +2,7 @@
 //! I/O.
 
 use crate::rides::streams::table::{Next, StreamState};
-use actors::sos::safety::{self, Sign};
+use domain::sos::safety::{self, Sign};
 use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{Followed, Followee, Following, Happened, LastPosition, Mark, Now};
 use proto::units::Point;

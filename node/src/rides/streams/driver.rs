@@ -12,7 +12,7 @@
 mod news;
 
 use crate::rides::streams::table::{Next, StreamState};
-use actors::rides::booking::reassign;
+use domain::rides::booking::reassign;
 use news::why;
 pub(crate) use news::{DriverEvent, Job, Place, Told, Why};
 use proto::record::events::event::EventKind;

@@ -1,7 +1,7 @@
 //! Converts the offers and attempts of a booking, and the explanation of its searches.
 
 use crate::auth::Identity;
-use actors::rides::booking::attempts::offers as offers_of;
+use domain::rides::booking::attempts::offers as offers_of;
 use proto::record::matching::explain::{
     Considered, Dropped, Explanation, Fate, Searched, SearchedNode,
 };

@@ -4,9 +4,9 @@ use super::place;
 use crate::payments::views::{seller, zone_name};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
-use actors::payments::payment::is_charged;
-use actors::policy::city::Cities;
-use actors::rides::trip::waiting;
+use domain::payments::payment::is_charged;
+use domain::policy::city::Cities;
+use domain::rides::trip::waiting;
 use proto::record::payments::Method;
 use proto::record::pricing::fare::{Bill, Measure};
 use proto::record::rides::delivery::{Delivery, ProofRule};
@@ -154,7 +154,7 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
     api::Trip {
         extras: extras(&trip),
         note: trip.rider_card.note.clone(),
-        taximeter: actors::pricing::fare::charges::has_taximeter(&trip.quote),
+        taximeter: domain::pricing::fare::charges::has_taximeter(&trip.quote),
         fixed_minor: trip.quote.set_price_minor(),
         tip_minor: trip.quote.tip_minor,
         trip_id: trip.id,
@@ -194,8 +194,8 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
         currency: trip.quote.tariff.currency.to_string(),
         current_location: None,
         eta_sec: None,
-        distance_m: actors::pricing::fare::metres(
-            actors::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
+        distance_m: domain::pricing::fare::metres(
+            domain::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
                 .max(trip.live.settled_mm),
         ),
         odometer_km: trip.ending.as_ref().and_then(|it| it.odometer_m).map(km),
@@ -278,7 +278,7 @@ pub(crate) fn receipt(
         time_zone: zone_name(&cities.time_zone(city)),
         reference: None,
         status: trip_status(trip.state),
-        started_at_ms: actors::pricing::fare::started_at(&trip).map(|at| at.0),
+        started_at_ms: domain::pricing::fare::started_at(&trip).map(|at| at.0),
         ended_at_ms,
         trip_summary: trip.bill.as_ref().and_then(summary),
         fare: fare(&trip),

@@ -6,7 +6,6 @@ use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::sos::ListPlace;
-use actors::sos::incident;
 use api::{
     AnonymousClosed, AnonymousClosing, Incident, IncidentClosing, IncidentDetails, IncidentList,
     IncidentNote, IncidentState, IncidentTrail, NewIncidentNote,
@@ -15,6 +14,7 @@ use axum::Json;
 use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::IntoResponse;
+use domain::sos::incident;
 use proto::{IncidentId, WallMs};
 use serde::Deserialize;
 use utoipa::IntoParams;

@@ -4,7 +4,7 @@
 use super::{
     EVENT, IncidentStore, OnSynced, PAGE, POSITION, Write, entry, row, summary_key, unreadable,
 };
-use actors::sos::incident::retention;
+use domain::sos::incident::retention;
 use ledger::Batch;
 use ledger::replicated::JournalFailed;
 use proto::code::{Code, Refusal};

@@ -11,8 +11,8 @@
 
 use super::super::table::QuotaKey;
 use super::{Origin, Sender, SosCaller, Table};
-use actors::seeded_bugs::{SeededBug, SeededBugs};
-use actors::sos::incident::{self, State, retention};
+use domain::seeded_bugs::{SeededBug, SeededBugs};
+use domain::sos::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Entry, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};

@@ -14,7 +14,7 @@
 //! only restrains a client with many calls, such as a gateway.
 //!
 //! # Not done
-//! The nodes' own admission control (`actors::load_shedding`) measures how long ready tasks wait. In the
+//! The nodes' own admission control (`domain::load_shedding`) measures how long ready tasks wait. In the
 //! simulation they never wait, so it has no effect.
 
 use super::{City, id, place, text};

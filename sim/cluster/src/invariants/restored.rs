@@ -2,7 +2,7 @@
 //! the effect of a change that another one lacks. Within each, drivers' jobs fit and the books balance.
 
 use super::Violation;
-use actors::machine::Machine;
+use domain::machine::Machine;
 use ledger::{Ledger, Replicated};
 use proto::codec;
 use proto::machine::StateMachine;

@@ -2,11 +2,11 @@
 //! sockets. All nodes share one. It has the faults of a real provider until it is calmed.
 
 use crate::world::libc_overrides;
-use actors::payments::provider::{
+use connectors::http_client::Response;
+use domain::payments::provider::{
     Checkout, Intent, IntentRef, IntentState, NewIntent, NewRefund, Payer, Provider, ProviderError,
     Setup, StatementPage, StatementQuery,
 };
-use connectors::http_client::Response;
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use proto::record::payments::{Card, Failure, RefundState, Returned};

@@ -11,8 +11,8 @@
 mod ride;
 mod service;
 
-use actors::machine::{Machine, system};
-use actors::seeded_bugs::{SeededBug, SeededBugs};
+use domain::machine::{Machine, system};
+use domain::seeded_bugs::{SeededBug, SeededBugs};
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, Outcome};
 use proto::record::payments::{Charge, Failure, PaymentState, RefundState};
@@ -61,7 +61,7 @@ enum Next {
     },
 }
 
-/// An actor. It has the same steps as those in `actors/src/runtime/payments`.
+/// An actor. It has the same steps as those in `actors/src/payments`.
 #[derive(Debug, Clone)]
 struct PaymentActor {
     next: Next,

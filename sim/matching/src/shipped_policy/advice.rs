@@ -3,9 +3,9 @@
 use super::cells::Rest;
 use super::rides::need;
 use super::{Due, Run, car_of, driver};
-use actors::geo::{self, Flat};
-use actors::matching::advice::{self, Call};
-use actors::positions::index::Query;
+use domain::geo::{self, Flat};
+use domain::matching::advice::{self, Call};
+use domain::positions::index::Query;
 use proto::record::positions::cell::Seek;
 use proto::{DriverId, MonoMs, Scope, WallMs};
 

@@ -1,12 +1,12 @@
 //! The cells of the city as one node would have them: the index of each ring key, and the demand
 //! board.
 
-use actors::geo::{self, Flat};
-use actors::policy::Policy;
-use actors::positions::board::{Board, WAKE_MAX};
-use actors::positions::crowd::CrowdCounter;
-use actors::positions::index::{self, AvailabilityChange, ENDING_MAX, Query, Supply};
-use actors::positions::recent::RecentRiders;
+use domain::geo::{self, Flat};
+use domain::policy::Policy;
+use domain::positions::board::{Board, WAKE_MAX};
+use domain::positions::crowd::CrowdCounter;
+use domain::positions::index::{self, AvailabilityChange, ENDING_MAX, Query, Supply};
+use domain::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::positions::cell::{

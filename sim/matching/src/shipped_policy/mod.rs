@@ -1,6 +1,6 @@
 //! Runs the shipped policy: the cores of `actors`, driven by a virtual clock. There is a
 //! [`Dispatch`] for each rider, [`Claims`] for each car, the cells' index and demand board, and
-//! [`actors::matching::reassign`]. Every message between them takes time and may be lost. The
+//! [`domain::matching::reassign`]. Every message between them takes time and may be lost. The
 //! responses are those of the real actors.
 //!
 //! Differences from a cluster:
@@ -26,11 +26,11 @@ use crate::event_queue::Queue;
 use crate::fleet::{Arrival, Fleet};
 use crate::random_draws::Draws;
 use crate::surge::{self, Prices, Surge};
-use actors::matching::claim::{self, Claim, Claims};
-use actors::matching::dispatch::{AskedDrivers, Dispatch, Effect, Event, Origin, Ranked, Start};
-use actors::policy::Policy;
-use actors::rides::booking::schedule;
 use cells::Cells;
+use domain::matching::claim::{self, Claim, Claims};
+use domain::matching::dispatch::{AskedDrivers, Dispatch, Effect, Event, Origin, Ranked, Start};
+use domain::policy::Policy;
+use domain::rides::booking::schedule;
 use proto::record::Offer;
 use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::units::Clock;

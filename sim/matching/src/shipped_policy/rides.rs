@@ -4,12 +4,12 @@
 use super::{Due, NODES, PING_MS, REFILL_MS, Run, TAKEOVER_MS, booking, car_of, driver};
 use crate::fleet::{Arrival, DWELL_MS, Reached, Rider};
 use crate::surge::{self, Cars};
-use actors::geo;
-use actors::matching::dispatch::{
+use domain::geo;
+use domain::matching::dispatch::{
     self, CANDIDATES_MAX, Event, Findings, Prospect, Ranked, SEARCH_RADII_M, WIDEST_M, cost,
 };
-use actors::matching::reassign;
-use actors::positions::index::Query;
+use domain::matching::reassign;
+use domain::positions::index::Query;
 use proto::record::positions::cell::{Candidate, Demand, Ending, Seek};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Action, Insertion, JobSpec};
@@ -381,7 +381,7 @@ impl Run<'_, '_> {
         }
         for car in (node..self.desks.len()).step_by(NODES) {
             let desk = &mut self.desks[car];
-            desk.claims = actors::matching::claim::Claims::default();
+            desk.claims = domain::matching::claim::Claims::default();
             let lost = std::mem::take(&mut desk.waiting);
             for (rider, life, _) in lost.into_values() {
                 let silent = Event::Claimed(driver(car), None);

@@ -4,8 +4,8 @@
 use super::rides::need;
 use super::{Run, car_of};
 use crate::fleet::{self, SEATS};
-use actors::matching::dispatch::{Prospect, Ranked, cost};
-use actors::matching::insertion::{self, Limits, Waypoint};
+use domain::matching::dispatch::{Prospect, Ranked, cost};
+use domain::matching::insertion::{self, Limits, Waypoint};
 use proto::record::positions::cell::{Candidate, SharingQuery};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{

@@ -1,0 +1,162 @@
+//! Traits for what the actors need from outside. `node` implements them over sockets, and the
+//! simulation over a simulated network.
+
+use domain::sos::safety::Sign;
+use ledger::BoxFuture;
+use proto::code::Refusal;
+use proto::envelope::{Subject, decode_response};
+use proto::record::Trip;
+use proto::record::backup::{Backup, BackupKey};
+use proto::record::matching::explain::Explanation;
+use proto::record::notifications::EmergencyContact;
+use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
+use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId};
+
+/// Who a request is for, its trace, and its deadline.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Context {
+    /// One id for all requests that one client request causes.
+    pub trace: u128,
+    /// Who the request is for.
+    pub subject: Subject,
+    /// How long the caller waits, in milliseconds.
+    pub deadline_ms: u32,
+    /// The records that the request may be about. The router of the caller's node enforces it.
+    pub scope: Scope,
+}
+
+impl Context {
+    /// Returns the same context with another deadline.
+    pub const fn within_ms(self, deadline_ms: u32) -> Self {
+        Self { deadline_ms, ..self }
+    }
+    /// Returns the same context for any record. The caller has checked in another way that the
+    /// request is within the scope.
+    pub const fn unscoped(self) -> Self {
+        Self { scope: Scope::All, ..self }
+    }
+}
+
+/// Sends a request to its owner and returns the response. The request is served here, forwarded or
+/// refused.
+pub trait Router: Send + Sync + 'static {
+    /// Returns the encoded response to a request.
+    fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>>;
+}
+
+impl dyn Router {
+    /// Returns the typed response to a request.
+    pub async fn request<A: Rpc>(
+        &self,
+        request: A,
+        context: Context,
+    ) -> Result<A::Response, Refusal> {
+        let bytes = self.send(request.wrap(), context).await?;
+        decode_response(&bytes)
+    }
+}
+
+/// The client sockets of this node.
+pub trait Sockets: Send + Sync + 'static {
+    /// Queues a push for a socket. Returns false if there is no such socket or its queue is full.
+    fn push(&self, session: Session, push: Push) -> bool;
+    /// Returns true if a socket is open.
+    fn has(&self, session: Session) -> bool;
+    /// Queues a push for a socket, and waits until it was written or given up. Returns false if
+    /// there was no such socket or its queue was full.
+    fn show(&self, session: Session, push: Push) -> BoxFuture<'static, bool>;
+}
+
+/// Stores explanations of how bookings were dispatched, for a day. Losing one loses no ride.
+pub trait Explanations: Send + Sync + 'static {
+    /// Stores an explanation of a booking. Never waits: if too many wait to be written, it is
+    /// dropped and counted.
+    fn keep(&self, booking: BookingId, explanation: Explanation);
+    /// Returns the explanations of a booking that this node still has, oldest term first.
+    fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>>;
+}
+
+/// Notifies riders and drivers.
+pub trait Notifications: Send + Sync + 'static {
+    /// Notes that a command of this node was committed, at this index of the partition's log. Never
+    /// waits: if too many commands wait, it is dropped and counted. Nobody else notes the command,
+    /// so no notification is sent twice.
+    fn committed(&self, group: GroupId, index: u64);
+}
+
+/// A rider who needs help, or may need it.
+#[derive(Debug, Clone)]
+pub struct Alarm {
+    pub trip: Trip,
+    /// Where the driver was last seen.
+    pub car: Option<LastPosition>,
+    /// Why the rider was asked. `None` if this node does not know it.
+    pub sign: Option<Sign>,
+    /// True if the rider asks for help, false if they have not answered.
+    pub wants_help: bool,
+    /// The people whom the rider has named for an emergency.
+    pub contacts: Vec<EmergencyContact>,
+    /// The rider's language; may be empty.
+    pub language: String,
+}
+
+/// Reports riders to the emergency service. No decision about a ride depends on it.
+pub trait Alarms: Send + Sync + 'static {
+    /// Begins an incident, and returns it. A repeated alarm about the same trip gets the same one.
+    fn raise(&self, alarm: Alarm) -> BoxFuture<'_, Result<IncidentId, Refusal>>;
+    /// Tells support that a rider is safe who had not answered.
+    fn is_safe(&self, trip: TripId) -> BoxFuture<'_, ()>;
+}
+
+/// What a phone had of a trip that it was told to store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Checked {
+    /// The version that it was told to store.
+    Current,
+    /// Another version.
+    Behind,
+    /// No version.
+    Missing,
+    /// A value that does not open.
+    Unreadable,
+}
+
+/// The result of taking back a trip from a phone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Restoration {
+    /// The trip goes on.
+    Restored,
+    /// The trip is over, or its driver or rider has another one.
+    Refused,
+    /// The value does not open.
+    Unreadable,
+}
+
+/// Seals copies of trips for drivers' phones, and counts what comes back.
+pub trait Vault: Send + Sync + 'static {
+    /// Returns true if this cluster has seal keys. Without them, every phone gets an empty
+    /// response.
+    fn has_keys(&self) -> bool;
+    /// Seals a copy for one phone and one key. `None` if this cluster has no seal keys.
+    fn seal(&self, driver: DriverId, key: &BackupKey, value: &Backup) -> Option<Vec<u8>>;
+    /// Opens a copy. `None` if it was changed, belongs to another phone or key, or its seal key is
+    /// missing.
+    fn open(&self, driver: DriverId, key: &BackupKey, sealed: &[u8]) -> Option<Backup>;
+    /// Counts what a phone had, by name and version of its app.
+    fn count_check(&self, driver: DriverId, app: &str, found: Checked);
+    /// Counts a restoration.
+    fn count_restoration(&self, result: Restoration);
+}
+
+/// Creates ids. Randomness comes from outside, so that a simulation can replay it.
+pub trait RandomSource: Send + Sync + 'static {
+    /// Returns 64 random bits.
+    fn random(&self) -> u64;
+
+    /// Returns a new secret.
+    fn secret(&self) -> proto::cipher::Secret {
+        let mut bytes = [0; 32];
+        bytes.as_chunks_mut().0.fill_with(|| self.random().to_le_bytes());
+        proto::cipher::Secret(bytes)
+    }
+}

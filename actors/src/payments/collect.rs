@@ -1,0 +1,449 @@
+//! The steps of a charge.
+
+use super::{Pause, PaymentActor, State};
+use crate::RuntimeDeps;
+use domain::payments::payment::share_intents;
+use domain::payments::provider::{
+    Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
+};
+use domain::seeded_bugs::SeededBug;
+use ledger::BoxFuture;
+use proto::RiderId;
+use proto::code::{Code, Refusal};
+use proto::record::Payment;
+use proto::record::command::{Command, Idempotency};
+use proto::record::payments::{Card, Charge, Failure, PaymentState};
+use tracing::{debug, error, warn};
+
+/// The first pauses between looks at a payment without a result, in milliseconds.
+const FIRST_PAUSES_MS: [u64; 3] = [1_000, 2_000, 4_000];
+/// The later pauses.
+const PAUSE_MS: u64 = 10_000;
+/// The pauses after [`LATER_AFTER`] looks. A failure of the provider has then left thousands of
+/// payments. Stripe serves a hundred requests a second, and each charge needs two.
+const PAUSE_LATER_MS: u64 = 120_000;
+/// Number of looks after which a payment waits longer: five minutes.
+const LATER_AFTER: u32 = 33;
+/// The pause while the payer authenticates. The app requests a look too, and so does the provider.
+const AUTHENTICATING_PAUSE_MS: u64 = 5 * 60 * 1_000;
+/// After this time, an attempt without the payer's authentication has failed.
+const AUTHENTICATE_WITHIN_MS: u64 = 15 * 60 * 1_000;
+
+/// A payment after the actor has done what is possible now.
+#[derive(Debug)]
+pub(super) struct Progress {
+    pub(super) payment: Payment,
+    /// The payer needs it to authenticate.
+    pub(super) client_secret: Option<String>,
+    pub(super) pause: Pause,
+}
+
+impl Progress {
+    fn done(payment: Payment) -> Self {
+        Self { payment, client_secret: None, pause: None }
+    }
+}
+
+/// Why the actor cannot continue now.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// The ledger did not store or read a record.
+    Ledger(Refusal),
+    /// The provider did not do what was requested.
+    Provider(ProviderError),
+}
+
+impl From<Refusal> for Stop {
+    fn from(refusal: Refusal) -> Self {
+        Self::Ledger(refusal)
+    }
+}
+
+impl From<ProviderError> for Stop {
+    fn from(error: ProviderError) -> Self {
+        Self::Provider(error)
+    }
+}
+
+impl From<Stop> for Refusal {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Ledger(refusal) => refusal,
+            Stop::Provider(error) => {
+                let detail = format!("{error}; send the request again to see the result");
+                Self::new(Code::Retry, detail)
+            }
+        }
+    }
+}
+
+/// Returns the payment's committed intent. `None` if it has none.
+pub(super) fn intent_of(payment: &Payment) -> Option<IntentRef> {
+    let provider = payment.card.as_ref()?.provider.clone();
+    Some(IntentRef { provider, intent: payment.intent.clone()? })
+}
+
+impl State {
+    /// Returns the pause after another call without a result.
+    pub(super) fn next_pause(&mut self) -> u64 {
+        let pause = usize::try_from(self.looks).ok().and_then(|n| FIRST_PAUSES_MS.get(n));
+        let later = if self.looks < LATER_AFTER { PAUSE_MS } else { PAUSE_LATER_MS };
+        self.looks = self.looks.saturating_add(1);
+        pause.copied().unwrap_or(later)
+    }
+
+    /// Returns the idempotency key of a request. A provider may repeat a stored 5xx response for
+    /// the same key, so the next try has another one. After a lost response, it has the same one.
+    /// So two actors of one payment use the same keys in the same order, and get the same
+    /// responses.
+    pub(super) fn key(&mut self, request: &str) -> String {
+        if self.request != request {
+            request.clone_into(&mut self.request);
+            self.failures = 0;
+        }
+        match self.failures {
+            0 => request.to_owned(),
+            failures => format!("{request}-{}", u32::from(failures) + 1),
+        }
+    }
+
+    /// Notes the result of the request with that key.
+    pub(super) fn keyed<T>(
+        &mut self,
+        result: Result<T, ProviderError>,
+    ) -> Result<T, ProviderError> {
+        if let Err(ProviderError::Failed(_)) = result {
+            self.failures = self.failures.saturating_add(1);
+        }
+        result
+    }
+
+    /// Returns the pause after an error of the provider, or the reason if the provider has refused
+    /// the request for good. If the settings lack the provider, the log names the payment, because
+    /// only an operator can help.
+    pub(super) fn note(&mut self, payment: &Payment, error: ProviderError) -> Result<u64, String> {
+        match error {
+            ProviderError::Refused(why) => return Err(why),
+            ProviderError::TooSmall => return Err(error.to_string()),
+            ProviderError::Missing if !self.is_reported => {
+                self.is_reported = true;
+                let provider = payment.card.as_ref().map(|card| card.provider.as_str());
+                error!(payment = %payment.id, provider, %error, "a payment or its refund waits");
+            }
+            ProviderError::Failed(_)
+            | ProviderError::Lost(_)
+            | ProviderError::Limited(_)
+            | ProviderError::Unavailable(_)
+            | ProviderError::Missing => {}
+        }
+        Ok(self.next_pause())
+    }
+}
+
+impl PaymentActor {
+    /// Charges the card of a payment under way, as far as that is possible now.
+    pub(super) async fn collect(
+        &self,
+        state: &mut State,
+        payment: Payment,
+    ) -> Result<Progress, Refusal> {
+        self.runtime.0.payments.note_open(&payment);
+        let attempt = payment.attempt;
+        let error = match self.charge(state, payment.clone()).await {
+            Ok(progress) => return Ok(progress),
+            Err(Stop::Ledger(refusal)) => return Err(refusal),
+            Err(Stop::Provider(error)) => error,
+        };
+        if error == ProviderError::TooSmall && payment.intent.is_none() {
+            // The rider has done nothing wrong, and no card could ever pay it.
+            let minor = payment.total_minor;
+            warn!(payment = %self.id, minor, "an amount below the provider's minimum is written off");
+            let command = Command::WriteOff { payment: self.id, intent: None };
+            return self.runtime.propose_payment(self.id, None, command).await.map(Progress::done);
+        }
+        debug!(payment = %self.id, %error, "a payment has no result yet");
+        match state.note(&payment, error) {
+            Ok(pause_ms) => Ok(Progress { payment, client_secret: None, pause: Some(pause_ms) }),
+            Err(why) => {
+                error!(payment = %self.id, why, "the provider refuses a payment");
+                let why = Failure::ProviderRefused;
+                self.settle(Charge::Failed { attempt, why }).await.map(Progress::done)
+            }
+        }
+    }
+
+    async fn charge(&self, state: &mut State, payment: Payment) -> Result<Progress, Stop> {
+        let attempt = payment.attempt;
+        let Some(card) = payment.card.clone() else {
+            let why = Failure::CardMissing;
+            return Ok(Progress::done(self.settle(Charge::Failed { attempt, why }).await?));
+        };
+        let (payment, mut intent) = self.committed(state, payment, card).await?;
+        if intent.state == IntentState::Ready
+            && let Some(committed) = intent_of(&payment)
+        {
+            // After a failure, the payer asks for the next attempt in the app.
+            let payer = if attempt == 1 { Payer::Absent } else { Payer::Present };
+            self.may_move_money()?;
+            intent = self.call(|provider| provider.confirm(committed, payer)).await?;
+        }
+        let result = match intent.state {
+            IntentState::Succeeded => Charge::Paid,
+            IntentState::Declined(why) => Charge::Failed { attempt, why },
+            IntentState::Authenticating { client_secret } => {
+                let now = self.runtime.deps().clock.wall();
+                if now.since(payment.tried_at) <= AUTHENTICATE_WITHIN_MS {
+                    let client_secret = Some(client_secret);
+                    let pause = Some(AUTHENTICATING_PAUSE_MS);
+                    return Ok(Progress { payment, client_secret, pause });
+                }
+                Charge::Failed { attempt, why: Failure::AuthenticationRequired }
+            }
+            IntentState::Ready | IntentState::Processing | IntentState::Cancelled => {
+                let pause = Some(state.next_pause());
+                return Ok(Progress { payment, client_secret: None, pause });
+            }
+        };
+        Ok(Progress::done(self.settle(result).await?))
+    }
+
+    /// Returns the payment with its committed intent. Creates one if there is none, or if it was
+    /// cancelled.
+    async fn committed(
+        &self,
+        state: &mut State,
+        payment: Payment,
+        card: Card,
+    ) -> Result<(Payment, Intent), Stop> {
+        let mut replaces = None;
+        if let Some(committed) = intent_of(&payment) {
+            let intent = self.call(|provider| provider.look_up(committed)).await?;
+            if intent.state != IntentState::Cancelled {
+                return Ok((payment, intent));
+            }
+            replaces = Some(intent.reference);
+        }
+        let Payment { total_minor: minor, currency, attempt, .. } = payment;
+        // With the same key, the provider would return the cancelled one again.
+        let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
+        let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
+        let deps = self.runtime.deps();
+        let confirms_early = deps.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
+        if confirms_early {
+            key = format!("{key}-{}", deps.rng.random());
+        }
+        let new = NewIntent { payment: self.id, key, minor, currency, card: card.clone() };
+        let created = match self.lost_intent(&new).await? {
+            Some(found) => found,
+            None => {
+                self.may_move_money()?;
+                state.keyed(self.call(|provider| provider.create(new)).await)?
+            }
+        };
+        let reference = created.reference.clone();
+        if confirms_early {
+            let early = IntentRef { provider: card.provider, intent: reference.clone() };
+            self.call(|provider| provider.confirm(early, Payer::Absent)).await?;
+        }
+        let payment = self.id;
+        let command = Command::SetIntent { payment, intent: reference.clone(), replaces };
+        let payment = self.runtime.propose_payment(payment, None, command).await?;
+        match intent_of(&payment) {
+            // Another leader was faster. The new intent is never confirmed.
+            Some(committed) if committed.intent != reference => {
+                let intent = self.call(|provider| provider.look_up(committed)).await?;
+                Ok((payment, intent))
+            }
+            Some(_) | None => Ok((payment, created)),
+        }
+    }
+
+    /// Returns the intent that the cluster created for a payment before it was restored, and has forgotten.
+    /// The provider forgets idempotency keys after a day, so a new intent could charge the rider again.
+    async fn lost_intent(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
+        if (self.runtime.deps().recovered_at)() < Some(self.id.trip().created_at()) {
+            return Ok(None);
+        }
+        let found = self.call(|provider| provider.find(new.clone())).await?;
+        Ok(found.filter(|intent| intent.state != IntentState::Cancelled))
+    }
+
+    /// Fails while an operator has payments off. The payment or refund then waits.
+    pub(super) fn may_move_money(&self) -> Result<(), ProviderError> {
+        match self.runtime.are_payments_off() {
+            true => Err(ProviderError::Unavailable("payments are off".to_owned())),
+            false => Ok(()),
+        }
+    }
+
+    async fn settle(&self, result: Charge) -> Result<Payment, Refusal> {
+        let command = Command::SettlePayment { payment: self.id, result };
+        let payment = self.runtime.propose_payment(self.id, None, command).await?;
+        if payment.state == PaymentState::Paid {
+            self.runtime.send_outbox(payment.payer);
+        }
+        Ok(payment)
+    }
+
+    /// Calls the provider, once one of the places for calls is free.
+    pub(super) async fn call<'a, T>(
+        &'a self,
+        call: impl FnOnce(&'a dyn Provider) -> BoxFuture<'a, Result<T, ProviderError>>,
+    ) -> Result<T, ProviderError> {
+        let RuntimeDeps { provider, .. } = self.runtime.deps();
+        self.runtime.0.payments.call(call(&**provider)).await
+    }
+
+    /// Queries the provider for the state of the payment or its refund, and stores it.
+    pub(super) async fn look_up(&self, state: &mut State) -> Result<Progress, Refusal> {
+        let payment = self.runtime.payment(self.id).await?;
+        match payment.state {
+            PaymentState::Processing => self.collect(state, payment).await,
+            PaymentState::Failed(_) => Ok(self.look_up_failed(payment).await?),
+            PaymentState::Paid => {
+                let Some(refunds) = self.runtime.refunds(self.id).await? else {
+                    return Ok(Progress::done(payment));
+                };
+                let (_, pause) = self.continue_refund(state, &payment, refunds).await?;
+                Ok(Progress { payment, client_secret: None, pause })
+            }
+            PaymentState::WrittenOff => Ok(Progress::done(payment)),
+        }
+    }
+
+    /// Checks whether the card was charged after all: the payer may authenticate late.
+    async fn look_up_failed(&self, payment: Payment) -> Result<Progress, Stop> {
+        let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
+        let intent = self.call(|provider| provider.look_up(committed)).await?;
+        match intent.state {
+            IntentState::Succeeded => Ok(Progress::done(self.settle(Charge::Paid).await?)),
+            IntentState::Ready
+            | IntentState::Declined(_)
+            | IntentState::Authenticating { .. }
+            | IntentState::Processing
+            | IntentState::Cancelled => Ok(Progress::done(payment)),
+        }
+    }
+
+    /// Begins the next attempt at the payer's request, unless one is under way.
+    pub(super) async fn pay(
+        &self,
+        state: &mut State,
+        rider: RiderId,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Progress, Refusal> {
+        let payment = self.runtime.payment(self.id).await?;
+        if payment.payer != rider {
+            return Err(Code::Unauthorized.into());
+        }
+        if let Some(requested) = idempotency
+            && let Some(first) = self.runtime.responded_before(rider, requested).await?
+        {
+            // The request has begun its attempt before, so it begins no other.
+            first?;
+            return self.look_up(state).await;
+        }
+        if payment.state.is_settled() {
+            return Err(Code::PaymentSettled.into());
+        }
+        let saved = self.runtime.rider(rider).await?.card.ok_or(Code::CardMissing)?;
+        match self.prepare(&payment, saved).await {
+            Ok(Prepared::Ready { cancelled }) => {
+                let command = Command::PayAgain { payment: self.id, cancelled };
+                let payment = self.runtime.propose_payment(self.id, idempotency, command).await?;
+                match payment.state {
+                    PaymentState::Processing => self.collect(state, payment).await,
+                    PaymentState::Failed(_) | PaymentState::Paid | PaymentState::WrittenOff => {
+                        Ok(Progress::done(payment))
+                    }
+                }
+            }
+            Ok(Prepared::UnderWay) => self.look_up(state).await,
+            Err(Stop::Provider(ProviderError::Refused(why))) => {
+                error!(payment = %self.id, why, "the provider refuses another attempt");
+                Ok(Progress::done(payment))
+            }
+            Err(stop) => Err(stop.into()),
+        }
+    }
+
+    /// Gives the saved card to the intent, which clears the old decline. So a later look-up can
+    /// tell an old decline from a new one.
+    async fn prepare(&self, payment: &Payment, saved: Card) -> Result<Prepared, Stop> {
+        let is_under_way = payment.state == PaymentState::Processing;
+        let Some(committed) = intent_of(payment) else {
+            return Ok(match is_under_way {
+                true => Prepared::UnderWay,
+                false => Prepared::Ready { cancelled: None },
+            });
+        };
+        let intent = self.call(|provider| provider.look_up(committed.clone())).await?;
+        match intent.state {
+            IntentState::Succeeded | IntentState::Processing => return Ok(Prepared::UnderWay),
+            IntentState::Ready if is_under_way => return Ok(Prepared::UnderWay),
+            IntentState::Authenticating { .. }
+                if is_under_way && payment.card.as_ref() == Some(&saved) =>
+            {
+                return Ok(Prepared::UnderWay);
+            }
+            IntentState::Cancelled => {
+                return Ok(Prepared::Ready { cancelled: Some(committed.intent) });
+            }
+            IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating { .. } => {}
+        }
+        if payment.card.as_ref().is_some_and(|card| share_intents(card, &saved)) {
+            self.call(|provider| provider.set_card(committed, saved)).await?;
+            return Ok(Prepared::Ready { cancelled: None });
+        }
+        let left = self.call(|provider| provider.cancel(committed)).await?;
+        match left.state {
+            IntentState::Cancelled => Ok(Prepared::Ready { cancelled: Some(left.reference) }),
+            IntentState::Ready
+            | IntentState::Declined(_)
+            | IntentState::Authenticating { .. }
+            | IntentState::Processing
+            | IntentState::Succeeded => Ok(Prepared::UnderWay),
+        }
+    }
+
+    /// Cancels the intent, so that the card can't be charged any more, and gives up the amount.
+    pub(super) async fn write_off(
+        &self,
+        state: &mut State,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Progress, Refusal> {
+        let payment = self.runtime.payment(self.id).await?;
+        match payment.state {
+            PaymentState::Paid => return Err(Code::PaymentSettled.into()),
+            PaymentState::WrittenOff => return Ok(Progress::done(payment)),
+            PaymentState::Processing | PaymentState::Failed(_) => {}
+        }
+        if let Some(committed) = intent_of(&payment) {
+            let left = self.call(|provider| provider.cancel(committed)).await;
+            let left = left.map_err(|error| Refusal::from(Stop::Provider(error)))?;
+            if left.state != IntentState::Cancelled {
+                // The card was charged, or is being charged at this moment.
+                let progress = self.look_up(state).await?;
+                return match progress.payment.state {
+                    PaymentState::Paid => Err(Code::PaymentSettled.into()),
+                    PaymentState::Processing | PaymentState::Failed(_) => {
+                        let detail = "the provider is charging the card; nothing was written off";
+                        Err(Refusal::new(Code::Retry, detail))
+                    }
+                    PaymentState::WrittenOff => Ok(progress),
+                };
+            }
+        }
+        let command = Command::WriteOff { payment: self.id, intent: payment.intent };
+        let payment = self.runtime.propose_payment(self.id, idempotency, command).await?;
+        Ok(Progress::done(payment))
+    }
+}
+
+/// Whether the next attempt can begin.
+enum Prepared {
+    /// It can. `cancelled` is the intent, if it was cancelled.
+    Ready { cancelled: Option<String> },
+    /// The last attempt is still under way, or has succeeded.
+    UnderWay,
+}

@@ -1,0 +1,160 @@
+//! The steps of a refund. The record says which refund is under way, so a new leader looks for that
+//! one before it repeats the request.
+
+use super::collect::{Stop, intent_of};
+use super::{Pause, PaymentActor, RESPONSE_WITHIN, State};
+use crate::registry::Reply;
+use domain::payments::payment::{corrected, no_refunds, settle_refund};
+use domain::payments::provider::{NewRefund, ProviderError};
+use domain::seeded_bugs::SeededBug;
+use proto::code::{Code, Refusal};
+use proto::record::command::{Command, Idempotency};
+use proto::record::payments::{PaymentState, RefundState};
+use proto::record::{Payment, Refunds};
+use std::pin::pin;
+use tokio::time::timeout;
+use tracing::{error, warn};
+
+impl PaymentActor {
+    /// Refunds an amount, and sends the result to the caller. If the provider takes long, the
+    /// caller gets the refund under way.
+    pub(super) async fn respond_to_refund(
+        &self,
+        state: &mut State,
+        minor: Option<u64>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Refunds>,
+    ) -> Pause {
+        let (payment, started) = match self.start_refund(minor, idempotency).await {
+            Ok(started) => started,
+            Err(refusal) => {
+                let _caller_gone = reply.send(Err(refusal));
+                return None;
+            }
+        };
+        let mut work = pin!(self.continue_refund(state, &payment, started));
+        let Ok(done) = timeout(RESPONSE_WITHIN, &mut work).await else {
+            let _caller_gone = reply.send(Ok(started));
+            return work.await.ok()?.1;
+        };
+        let (response, pause) = match done {
+            Ok((refunds, pause)) => (Ok(refunds), pause),
+            Err(refusal) => (Err(refusal), None),
+        };
+        let _caller_gone = reply.send(response);
+        pause
+    }
+
+    /// Commits that a refund is under way. A repeated request gets the state of its first refund,
+    /// also after later ones.
+    async fn start_refund(
+        &self,
+        minor: Option<u64>,
+        idempotency: Option<Idempotency>,
+    ) -> Result<(Payment, Refunds), Refusal> {
+        let payment = self.runtime.payment(self.id).await?;
+        let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
+        let started = self.runtime.propose::<Refunds>(idempotency, command).await?;
+        let last = self.runtime.refunds(self.id).await?.unwrap_or(started);
+        let own = match last.number == started.number {
+            true => last,
+            false if payment.card.is_none() => started,
+            false => self.earlier_refund(&payment, started).await?,
+        };
+        Ok((payment, own))
+    }
+
+    /// Returns the result of a refund that a later one has followed. The record has only the last
+    /// one, so the provider is queried. Nothing is refunded here.
+    async fn earlier_refund(
+        &self,
+        payment: &Payment,
+        started: Refunds,
+    ) -> Result<Refunds, Refusal> {
+        let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
+        let number = started.number;
+        let known = self.call(|provider| provider.look_up_refund(intent, self.id, number)).await;
+        let known = known.map_err(|error| Refusal::from(Stop::Provider(error)))?;
+        let mut own = started;
+        // A later refund starts only after the result of this one. So a refund that the provider
+        // does not have was refused.
+        settle_refund(&mut own, number, known == Some(RefundState::Refunded));
+        Ok(own)
+    }
+
+    /// Compares what has gone back to the payer of a paid payment with the provider's records, and
+    /// takes over its sums. A refund can fail days after it has succeeded, people can refund in the
+    /// provider's console, and the payer's bank can take the money back.
+    pub(super) async fn audit(&self, payment: &Payment) -> Result<(), Refusal> {
+        let intent = intent_of(payment).filter(|_| payment.state == PaymentState::Paid);
+        let Some(intent) = intent else { return Ok(()) };
+        let known = self.runtime.refunds(self.id).await?.unwrap_or_else(|| no_refunds(payment));
+        let returned = match self.call(|provider| provider.returned(intent)).await {
+            Ok(returned) => returned,
+            // The account is closed, so nothing changes there any more.
+            Err(ProviderError::Refused(_)) => return Ok(()),
+            Err(error) => return Err(Stop::Provider(error).into()),
+        };
+        if corrected(known, &known, returned) != known {
+            warn!(payment = %self.id, ?returned, "the provider has other refunds or disputes");
+            let command = Command::CorrectRefunds { known, returned };
+            self.runtime.propose::<Refunds>(None, command).await?;
+        }
+        Ok(())
+    }
+
+    /// Continues a refund under way, as far as that is possible now.
+    pub(super) async fn continue_refund(
+        &self,
+        state: &mut State,
+        payment: &Payment,
+        refunds: Refunds,
+    ) -> Result<(Refunds, Pause), Refusal> {
+        if refunds.state != RefundState::Processing {
+            return Ok((refunds, None));
+        }
+        let decided = match self.refund(state, payment, &refunds).await {
+            Ok(decided) => decided,
+            Err(Stop::Ledger(refusal)) => return Err(refusal),
+            Err(Stop::Provider(error)) => match state.note(payment, error) {
+                Ok(pause_ms) => return Ok((refunds, Some(pause_ms))),
+                Err(why) => {
+                    error!(payment = %self.id, why, "the provider refuses a refund");
+                    RefundState::Refused
+                }
+            },
+        };
+        let refunded = match decided {
+            RefundState::Processing => return Ok((refunds, Some(state.next_pause()))),
+            RefundState::Refunded => true,
+            RefundState::Refused => false,
+        };
+        let Refunds { number, .. } = refunds;
+        let command = Command::SettleRefund { payment: self.id, number, refunded };
+        Ok((self.runtime.propose::<Refunds>(None, command).await?, None))
+    }
+
+    async fn refund(
+        &self,
+        state: &mut State,
+        payment: &Payment,
+        refunds: &Refunds,
+    ) -> Result<RefundState, Stop> {
+        let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
+        let Refunds { number, minor, currency, .. } = *refunds;
+        let mut key = state.key(&format!("{}-refund-{number}", self.id));
+        let deps = self.runtime.deps();
+        if deps.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
+            key = format!("{key}-{}", deps.rng.random());
+        } else {
+            let of = intent.clone();
+            let known = self.call(|provider| provider.look_up_refund(of, self.id, number)).await?;
+            if let Some(known) = known {
+                return Ok(known);
+            }
+        }
+        self.may_move_money()?;
+        let new = NewRefund { intent, payment: self.id, number, key, minor, currency };
+        Ok(state.keyed(self.call(|provider| provider.refund(new)).await)?)
+    }
+}

@@ -1,0 +1,36 @@
+//! Automatic bans. The actor that has recorded a strike proposes the ban, with the limits of the
+//! party's city. If the proposal is lost, the next strike proposes it again.
+
+use crate::Runtime;
+use domain::people::strikes;
+use proto::BookingId;
+use proto::record::command::Command;
+use proto::record::people::party::Party;
+use proto::record::{Booking, CityId, Key, Rider};
+
+/// While an operator has this feature off, strikes lead to no ban.
+const SWITCH: &str = "penalties";
+
+impl Runtime {
+    /// Returns the command that bans a party for their strikes. `None` if there are too few.
+    pub(crate) fn penalty(&self, party: Party, city: CityId, strikes: u8) -> Option<Command> {
+        let policy = self.deps().policy.load().of_city(city);
+        let strikes_max = policy.strikes_max;
+        let ban_s = strikes::ban_s(strikes, strikes_max, policy.strikes_ban_s)?;
+        let is_off = self.deps().off.load().contains(SWITCH);
+        (!is_off).then_some(Command::Penalise { party, strikes_max, ban_s })
+    }
+
+    /// Bans the rider of a booking that they have just cancelled, if that was a strike too many.
+    pub(crate) fn penalise_rider(&self, booking: BookingId) {
+        // This node has just applied the cancellation.
+        let Some(booking) = self.applied::<Booking>(Key::Booking(booking)) else { return };
+        let Some(rider) = self.applied::<Rider>(Key::Rider(booking.rider)) else { return };
+        let party = Party::Rider(rider.id);
+        let Some(command) = self.penalty(party, booking.need.city, rider.strikes) else { return };
+        let runtime = self.clone();
+        tokio::spawn(async move {
+            let _next_time = runtime.propose::<Rider>(None, command).await;
+        });
+    }
+}

@@ -1,0 +1,455 @@
+//! The ledger's interface for the actors: typed commands, typed entities, and one kind of refusal.
+
+use super::Runtime;
+use domain::admin::{desk, listing};
+use domain::machine::Machine;
+use domain::machine::idempotency::{RETENTION_MS, ResponseKeys, repeated};
+use domain::notifications;
+use domain::payments::accounts;
+use domain::rides::booking::reassign;
+use domain::rides::history;
+use domain::seeded_bugs::SeededBug;
+use futures_util::future::join_all;
+use ledger::{Partitions, Refused};
+use proto::code::{Code, Refusal};
+use proto::record::admin::desk::{JobPage, JobQuery};
+use proto::record::admin::list::{ListPage, ListQuery};
+use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
+use proto::record::logins::{Logins, Person};
+use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
+use proto::record::notifications::Contacts;
+use proto::record::payments::{Accounts, PastAdjustment};
+use proto::record::people::party::Party;
+use proto::record::pricing::surge::SurgeTable;
+use proto::record::rides::driver::DriverAvailability;
+use proto::record::rides::trail::TrailPiece;
+use proto::record::rides::trip::PastTrip;
+use proto::record::wallet::WalletEntry;
+use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
+use proto::rpc::{
+    DriverAdjustments, DriverTrips, GetDriver, GetSurgeTables, RiderBookings, WalletEntries,
+};
+use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec};
+use serde::de::DeserializeOwned;
+
+/// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
+/// frame.
+const PAGE_MAX: usize = 50;
+/// Maximum number of surge tables in one response: 720 KB if all are full.
+const TABLES_MAX: u16 = 8;
+
+/// Converts a refusal of the ledger to one that clients get.
+pub fn refusal(refused: Refused) -> Refusal {
+    let detail = refused.to_string();
+    match refused {
+        Refused::NotLeader { hint } => {
+            Refusal { owner: hint, ..Refusal::new(Code::NotOwner, detail) }
+        }
+        Refused::Overloaded => Refusal::new(Code::Overloaded, detail),
+        Refused::TooLarge => Refusal::new(Code::TooLarge, detail),
+        Refused::Unknown => Refusal::new(Code::Retry, detail),
+    }
+}
+
+pub(super) fn malformed(error: impl std::fmt::Display) -> Refusal {
+    Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
+}
+
+/// Decodes a piece of a trail from the archive.
+pub(crate) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), Refusal> {
+    let Ok(Key::TripTrail(_, at)) = Key::from_bytes(&key) else {
+        return Err(malformed("not a piece of a trail"));
+    };
+    Ok((at, codec::decode(&piece).map_err(malformed)?))
+}
+
+/// Returns a record as this node's replica has applied it, also from the archive.
+pub(super) fn read_applied<T: DeserializeOwned>(
+    partitions: &Partitions,
+    key: Key,
+) -> Result<Option<T>, Refusal> {
+    let bytes = partitions.ledger().read_stale(partitions.group(key.slot()), &key.to_bytes());
+    bytes.map_err(refusal)?.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
+}
+
+/// The response to an idempotency key, and where it is.
+enum Stored {
+    Live(StoredResponse),
+    Archived(StoredResponse),
+}
+
+/// Searches this node's replica for the response to a key. The archive comes second, because the
+/// response may move there at any moment.
+fn stored_response(
+    partitions: &Partitions,
+    party: Party,
+    key: u64,
+) -> Result<Option<Stored>, Refusal> {
+    match read_applied(partitions, party.key(key))? {
+        Some(response) => Ok(Some(Stored::Live(response))),
+        None => Ok(read_applied(partitions, party.old_key(key))?.map(Stored::Archived)),
+    }
+}
+
+/// Returns true if this node's replica has a response to a rider's idempotency key.
+///
+/// # Errors
+/// If this node has no replica of the rider's partition, or cannot read its archive.
+pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Result<bool, Refusal> {
+    Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
+}
+
+/// A driver's availability, as this node's replica has it.
+pub(crate) enum LocalAvailability {
+    /// This node leads the partition.
+    Authoritative(DriverAvailability),
+    /// This node does not lead, so the value may be stale.
+    Stale(DriverAvailability),
+    /// This node leads, and the driver is not registered.
+    Unregistered,
+}
+
+impl Runtime {
+    /// Proposes a command to the partition of its subject. Once it is durable, returns the record
+    /// that it has changed.
+    pub(crate) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
+        &self,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<T, Refusal> {
+        self.commit(idempotency, command).await?.try_into()
+    }
+
+    /// Does the same for any outcome.
+    pub(crate) async fn commit(
+        &self,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<Entity, Refusal> {
+        let partitions = &self.deps().partitions;
+        let group = partitions.group(command.subject().slot());
+        let mut proposal = Proposal::new(idempotency, command);
+        proposal.secret = proposal.command.may_add_person().then(|| self.deps().rng.secret());
+        if let Some(requested) = idempotency {
+            // The position is read first. Whatever is stored later, the state machine still has, or it
+            // knows that it may have lost it.
+            let (mut until, _) = partitions.ledger().applied_until(group).map_err(refusal)?;
+            let party = self.party(proposal.command.subject())?;
+            let stored = party.map(|party| stored_response(partitions, party, requested.key));
+            let now = self.deps().clock.trusted();
+            match stored.transpose()?.flatten() {
+                Some(Stored::Live(response)) if now.since(response.at) <= RETENTION_MS => {
+                    until = response.position.saturating_sub(1);
+                }
+                Some(Stored::Archived(response)) => {
+                    if let Some(outcome) = repeated(&response, requested, now) {
+                        return Ok(outcome?);
+                    }
+                }
+                Some(Stored::Live(_)) | None => {}
+            }
+            proposal.searched_until = Some(until);
+        }
+        let bytes = codec::encode(&proposal);
+        let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
+        if notifications::may_follow(&proposal.command) {
+            self.deps().notifications.committed(group, committed.index);
+            if self.deps().seeded_bugs.has(SeededBug::NotificationsTwice) {
+                self.deps().notifications.committed(group, committed.index);
+            }
+        }
+        let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
+        let outcome = match outcome {
+            Err(Code::BookingNotFound | Code::TripNotFound) => {
+                self.respond_from_history(committed.at, proposal).await?
+            }
+            outcome => outcome,
+        };
+        Ok(outcome?)
+    }
+
+    /// Returns the party whose responses include those about a record. `None` if there is no such
+    /// record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
+    fn party(&self, subject: Key) -> Result<Option<Party>, Refusal> {
+        let partitions = &self.deps().partitions;
+        let rider = match subject {
+            Key::Driver(id) => return Ok(Some(Party::Driver(id))),
+            Key::Rider(id) => Some(id),
+            Key::Booking(_) => read_applied(partitions, subject)?.map(|it: Booking| it.rider),
+            Key::Trip(_) => read_applied(partitions, subject)?.map(|it: Trip| it.rider),
+            Key::Payment(_) => read_applied(partitions, subject)?.map(|it: Payment| it.payer),
+            _ => None,
+        };
+        Ok(rider.map(Party::Rider))
+    }
+
+    /// Responds to a command about an archived booking. The response is the one stored under its
+    /// idempotency key, or the result of the command on a copy of the record.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only rides are archived and changed")]
+    async fn respond_from_history(
+        &self,
+        at: WallMs,
+        proposal: Proposal,
+    ) -> Result<Outcome, Refusal> {
+        let Proposal { idempotency, command, .. } = proposal;
+        let booking = match command.subject() {
+            Key::Booking(id) => id,
+            Key::Trip(id) => self.trip(id).await?.booking,
+            _ => return Err(malformed("not a booking")),
+        };
+        let booking = self.booking(booking).await?;
+        if let Some(requested) = idempotency
+            && let Some(outcome) = self.responded_before(booking.rider, requested).await?
+        {
+            return Ok(outcome);
+        }
+        let mut trips = Vec::new();
+        for trip in reassign::trips(&booking) {
+            trips.push(self.trip(trip).await?);
+        }
+        Ok(Machine::respond_from_history(at, booking, trips, command))
+    }
+
+    /// Returns the first response to a rider's idempotency key. The state machine would return the
+    /// same if it still had the booking.
+    pub(crate) async fn responded_before(
+        &self,
+        rider: RiderId,
+        requested: Idempotency,
+    ) -> Result<Option<Outcome>, Refusal> {
+        let at = self.deps().clock.trusted();
+        let party = Party::Rider(rider);
+        let response = match self.find(party.key(requested.key)).await? {
+            None => read_applied(&self.deps().partitions, party.old_key(requested.key))?,
+            live => live,
+        };
+        Ok(response.and_then(|response| repeated(&response, requested, at)))
+    }
+
+    /// Returns a page of a partition's live records.
+    pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
+        let partitions = &self.deps().partitions;
+        let group = partitions.group(query.slot);
+        let live = partitions.ledger().live(group).await.map_err(refusal)?;
+        let records = live.starting_at(listing::first_key(query).to_bytes());
+        let now = self.deps().clock.wall();
+        listing::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
+    }
+
+    /// Returns the most urgent jobs of a partition.
+    pub(crate) async fn jobs(&self, query: JobQuery) -> Result<JobPage, Refusal> {
+        let partitions = &self.deps().partitions;
+        let live = partitions.ledger().live(partitions.group(query.slot)).await.map_err(refusal)?;
+        let records = live.starting_at(desk::first_key().to_bytes());
+        let now = self.deps().clock.wall();
+        desk::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
+    }
+
+    /// Returns a rider's bookings, newest first.
+    pub(crate) async fn bookings_of(
+        &self,
+        request: RiderBookings,
+    ) -> Result<Vec<Booking>, Refusal> {
+        let RiderBookings { rider, before, max } = request;
+        self.rider(rider).await?;
+        let before = before.map(|before| Key::RiderBooking(rider, before).to_bytes());
+        let page = self.archived(rider.slot(), Key::of_rider(rider), before, max).await?;
+        let bookings = page.into_iter().map(|(key, _)| async move {
+            match Key::from_bytes(&key) {
+                Ok(Key::RiderBooking(_, id)) => self.booking(id).await,
+                Ok(_) | Err(_) => Err(malformed("not an entry of a rider's list")),
+            }
+        });
+        join_all(bookings).await.into_iter().collect()
+    }
+
+    /// Returns the trips that a driver has ended, newest first.
+    pub(crate) async fn trips_of(&self, request: DriverTrips) -> Result<Vec<PastTrip>, Refusal> {
+        let DriverTrips { driver, before, max } = request;
+        self.driver(driver).await?;
+        let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
+        let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
+        page.into_iter().map(|(_, driven)| codec::decode(&driven).map_err(malformed)).collect()
+    }
+
+    /// Returns the adjustments of a driver's balance, newest first.
+    pub(crate) async fn adjustments_of(
+        &self,
+        request: DriverAdjustments,
+    ) -> Result<Vec<PastAdjustment>, Refusal> {
+        let DriverAdjustments { driver, before, max } = request;
+        self.driver(driver).await?;
+        let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
+        let page = self.archived(driver.slot(), Key::of_adjustments(driver), before, max).await?;
+        page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
+    }
+
+    /// Returns the statement of a rider's wallet, newest first.
+    pub(crate) async fn wallet_entries(
+        &self,
+        request: WalletEntries,
+    ) -> Result<Vec<WalletEntry>, Refusal> {
+        let WalletEntries { rider, before, max } = request;
+        let before = before.map(|at| Key::WalletEntry(rider, at, 0).to_bytes());
+        let page = self.archived(rider.slot(), Key::of_wallet(rider), before, max).await?;
+        page.into_iter().map(|(_, entry)| codec::decode(&entry).map_err(malformed)).collect()
+    }
+
+    /// Returns surge tables of a city, newest first.
+    pub(crate) async fn surge_tables(
+        &self,
+        request: GetSurgeTables,
+    ) -> Result<Vec<SurgeTable>, Refusal> {
+        let GetSurgeTables { city, before, max } = request;
+        let before = before.map(|minute| Key::SurgeTable(city, minute).to_bytes());
+        let page = self.archived(city.slot(), Key::of_city(city), before, max.min(TABLES_MAX));
+        let tables = page.await?.into_iter();
+        tables.map(|(_, table)| codec::decode(&table).map_err(malformed)).collect()
+    }
+
+    pub(crate) async fn archived(
+        &self,
+        slot: Slot,
+        prefix: Vec<u8>,
+        before: Option<Vec<u8>>,
+        max: u16,
+    ) -> Result<Vec<ledger::Pair>, Refusal> {
+        let partitions = &self.deps().partitions;
+        let max = usize::from(max).min(PAGE_MAX);
+        let page = partitions.ledger().page(partitions.group(slot), prefix, before, max);
+        page.await.map_err(refusal)
+    }
+
+    /// Proposes a command for a payment. A payment that is settled by now is returned as it is.
+    pub(crate) async fn propose_payment(
+        &self,
+        payment: PaymentId,
+        idempotency: Option<Idempotency>,
+        command: Command,
+    ) -> Result<Payment, Refusal> {
+        match self.propose(idempotency, command).await {
+            Err(refusal) if refusal.code == Code::PaymentNotFound => self.payment(payment).await,
+            proposed => proposed,
+        }
+    }
+
+    /// Returns the accounts of a partition.
+    pub(crate) async fn accounts(&self, slot: Slot, scope: Scope) -> Result<Accounts, Refusal> {
+        let partitions = &self.deps().partitions;
+        let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
+        let first = Key::of_accounts();
+        let mut all = Accounts::default();
+        let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
+        for (key, value) in own {
+            if scope.owns(Key::from_bytes(key).map_err(malformed)?.slot()) {
+                accounts::merge(&mut all, &codec::decode(value).map_err(malformed)?);
+            }
+        }
+        Ok(all)
+    }
+
+    async fn read<T: DeserializeOwned>(&self, key: Key, missing: Code) -> Result<T, Refusal> {
+        self.find(key).await?.ok_or_else(|| missing.into())
+    }
+
+    /// Returns a record as this node's replica has applied it, without a quorum. The record may be
+    /// older than what was acknowledged, but never older than an event that the caller has read
+    /// here before.
+    pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+        read_applied(&self.deps().partitions, key).ok()?
+    }
+
+    /// Does the same if this node leads the record's partition. Its replica then has all that was
+    /// acknowledged, unless it has lost the lead and has not noticed yet.
+    pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+        let deps = self.deps();
+        (deps.partitions.leader(key.slot()) == Some(deps.node)).then(|| self.applied(key))?
+    }
+
+    async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {
+        let partitions = &self.deps().partitions;
+        let group = partitions.group(key.slot());
+        let bytes = partitions.ledger().read(group, key.to_bytes()).await.map_err(refusal)?;
+        bytes.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
+    }
+
+    pub(crate) async fn driver(&self, id: DriverId) -> Result<Driver, Refusal> {
+        self.read(Key::Driver(id), Code::DriverNotFound).await
+    }
+
+    /// Returns a driver's availability, as this node's replica has applied it, or `None` if it has
+    /// no replica. The value may be older than what was acknowledged, even if this node has not yet
+    /// received that it lost the lead. Receivers compare its version.
+    pub(crate) fn availability(&self, id: DriverId) -> Option<LocalAvailability> {
+        let partitions = &self.deps().partitions;
+        let key = Key::Driver(id);
+        let group = partitions.group(id.slot());
+        let leads = partitions.leader(id.slot()) == Some(self.deps().node);
+        let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()?;
+        let Some(bytes) = bytes else { return leads.then_some(LocalAvailability::Unregistered) };
+        let driver: Driver = codec::decode(&bytes).ok()?;
+        if !leads {
+            return Some(LocalAvailability::Stale(driver.availability()));
+        }
+        self.learn_progress(&driver);
+        Some(LocalAvailability::Authoritative(self.stands(&driver)))
+    }
+
+    pub(crate) async fn rider(&self, id: RiderId) -> Result<Rider, Refusal> {
+        self.read(Key::Rider(id), Code::RiderNotFound).await
+    }
+
+    pub(crate) async fn booking(&self, id: BookingId) -> Result<Booking, Refusal> {
+        self.read(Key::Booking(id), Code::BookingNotFound).await
+    }
+
+    pub(crate) async fn trip(&self, id: TripId) -> Result<Trip, Refusal> {
+        self.read(Key::Trip(id), Code::TripNotFound).await
+    }
+
+    /// Returns a trip with the name and number of its driver. For an archived trip, they come from the
+    /// driver's record, and stay empty if the driver was erased.
+    pub(crate) async fn trip_with_driver(&self, id: TripId) -> Result<Trip, Refusal> {
+        let mut trip = self.trip(id).await?;
+        if history::lacks_driver(&trip) {
+            let read = GetDriver { driver: trip.driver };
+            match self.deps().router.request(read, self.background()).await {
+                Ok(Driver { name, profile, .. }) => {
+                    (trip.driver_card.name, trip.driver_card.phone) = (name, profile.phone);
+                }
+                Err(refusal) if refusal.code == Code::DriverNotFound => {}
+                // The refusal may name the owner of the driver, who is not that of the trip.
+                Err(refusal) => return Err(Refusal::new(Code::Retry, refusal.detail)),
+            }
+        }
+        Ok(trip)
+    }
+
+    pub(crate) async fn payment(&self, id: PaymentId) -> Result<Payment, Refusal> {
+        self.read(Key::Payment(id), Code::PaymentNotFound).await
+    }
+
+    /// Returns the refunds of a payment, if there are any.
+    pub(crate) async fn refunds(&self, payment: PaymentId) -> Result<Option<Refunds>, Refusal> {
+        self.find(Key::Refunds(payment)).await
+    }
+
+    /// Returns how a party is reached. A party without a record has no contacts.
+    pub(crate) async fn contacts(&self, party: Party) -> Result<Contacts, Refusal> {
+        Ok(self.find(Key::Contacts(party)).await?.unwrap_or_default())
+    }
+
+    /// Returns the queue of a zone. A queue without a record is empty.
+    pub(crate) async fn logins(&self, person: Person) -> Result<Logins, Refusal> {
+        Ok(self.find(Key::Logins(person)).await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn travel_times(&self, id: TravelTimesId) -> Result<TravelTimes, Refusal> {
+        Ok(self.find(Key::TravelTimes(id)).await?.unwrap_or_default())
+    }
+
+    pub(crate) async fn queue(&self, zone: ZoneId) -> Result<Queue, Refusal> {
+        Ok(self.find(Key::Queue(zone)).await?.unwrap_or(Queue::empty(zone)))
+    }
+}

@@ -1,0 +1,332 @@
+//! The state machine of a booking. It decides which driver gets the ride. An accepted offer counts only once
+//! the booking has assigned its driver, and that decision never changes.
+//!
+//! ```text
+//!          OfferStart                Assign
+//!   open <------------> offering -------------> assigned ---> completed | cancelled
+//!     |    OfferEnd        |
+//!     +--------------------+--- Cancel ---> cancelled
+//!                          +--- Expire ---> expired
+//! ```
+//!
+//! A booking for later is *scheduled* before it is open: see [`schedule`]. Before the pickup, an assigned
+//! booking may change to a better driver: see [`reassign`]. A phone can bring back a trip: see
+//! [`restore`].
+
+pub mod attempts;
+pub mod desk;
+pub mod reassign;
+pub mod restore;
+pub mod schedule;
+
+use proto::record::command::OfferFate;
+use proto::record::events::event::{EventKind, OfferClose};
+use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
+use proto::record::{Attempt, Initiator, Trip, TripState};
+use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
+
+/// Maximum number of replacements of a booking whose drivers cancelled.
+pub const REPLACEMENTS_MAX: u8 = 5;
+
+/// The decision about an accepted offer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// The booking takes this driver. The caller creates a trip with the first id. The second id is
+    /// the booking's former trip, which ends.
+    Created(TripId, Option<TripId>),
+    /// The booking took this driver before. This is the trip.
+    Again(TripId),
+}
+
+/// Records the intent to offer. Refused if the booking has ended, the attempt is past, the driver
+/// has its offer now, or [`OFFERS_MAX`] others were asked. Only staff may offer it to a driver who has declined.
+pub fn offer_start(
+    booking: &mut Booking,
+    offer: &Offer,
+    attempts: &[Attempt],
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    searching(booking)?;
+    if booking.offers.iter().any(|(known, _)| known.id == offer.id) {
+        return Ok(());
+    }
+    let forbids =
+        |state| state == OfferState::Pending || state == OfferState::Declined && offer.rank > 0;
+    if offer.attempt < booking.attempt
+        || booking
+            .offers
+            .iter()
+            .any(|(known, state)| known.driver == offer.driver && forbids(*state))
+    {
+        return Err(Code::OfferExpired);
+    }
+    add_offer(booking, offer)?;
+    booking.state = BookingState::Offering;
+    attempts::note(booking, attempts, events);
+    attempts::offered(booking, offer.attempt);
+    let Offer { id, driver, attempt, .. } = *offer;
+    let row = booking.attempts.iter().rfind(|row| row.number == attempt);
+    events.push(EventKind::OfferMade {
+        offer: id,
+        driver,
+        attempt,
+        radius_m: row.map_or(0, |row| row.radius_m),
+        candidates: row.map_or(0, |row| row.candidates_found),
+    });
+    Ok(())
+}
+
+/// Adds a pending offer. A full record makes room by dropping the oldest offer whose driver has a later one, so
+/// repeated offers never use it up.
+fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
+    let offers = &mut booking.offers;
+    if offers.len() >= OFFERS_MAX {
+        let drivers: Vec<DriverId> =
+            offers.iter().map(|(known, _)| known.driver).chain([offer.driver]).collect();
+        let repeated = (0..offers.len()).find(|at| drivers[at + 1..].contains(&drivers[*at]));
+        offers.remove(repeated.ok_or(Code::OfferExpired)?);
+    }
+    offers.push((offer.clone(), OfferState::Pending));
+    booking.attempt = offer.attempt;
+    Ok(())
+}
+
+/// Ends a pending offer. An offer that ended before does not change.
+pub fn offer_end(
+    booking: &mut Booking,
+    offer: OfferId,
+    fate: OfferFate,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let (state, why) = match fate {
+        OfferFate::Declined => (OfferState::Declined, OfferClose::Declined),
+        OfferFate::NotHeld => (OfferState::Cancelled, OfferClose::NotHeld),
+        OfferFate::Expired => (OfferState::Expired, OfferClose::Expired),
+    };
+    let entry = booking.offers.iter_mut().find(|(known, _)| known.id == offer);
+    let (made, known) = entry.ok_or(Code::OfferNotFound)?;
+    if *known == OfferState::Pending {
+        *known = state;
+        events.push(closed(made, why));
+    }
+    if booking.state == BookingState::Offering && pending(booking).next().is_none() {
+        booking.state = BookingState::Open;
+    }
+    Ok(())
+}
+
+/// Assigns the driver of an accepted offer. A repeated call returns the same trip.
+pub fn assign(
+    booking: &mut Booking,
+    offer: OfferId,
+    driver: DriverId,
+    trip: TripId,
+    events: &mut Vec<EventKind>,
+) -> Result<Decision, Code> {
+    // The decision stays after the trip has ended, because the same accept may arrive again.
+    let won = accepted(booking).map(|offer| offer.id).zip(booking.trip);
+    let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
+    if let Some((_, created)) = before {
+        return Ok(Decision::Again(created));
+    }
+    let searches = booking.state.is_searching();
+    let has = won.map(|(_, trip)| trip);
+    let live = |(known, state): &&(Offer, OfferState)| {
+        known.id == offer && known.driver == driver && *state == OfferState::Pending
+    };
+    let Some((Offer { attempt, .. }, _)) = booking.offers.iter().find(live) else {
+        return Err(if searches { Code::OfferExpired } else { Code::OfferTaken });
+    };
+    let attempt = *attempt;
+    for (known, state) in &mut booking.offers {
+        *state = match (*state, has) {
+            (OfferState::Pending, _) if known.id == offer => OfferState::Accepted,
+            (OfferState::Pending, _) => {
+                events.push(closed(known, OfferClose::Assigned));
+                OfferState::Cancelled
+            }
+            (OfferState::Accepted, Some(trip)) => OfferState::Reassigned { trip },
+            (other, _) => other,
+        };
+    }
+    events.push(match has {
+        None => {
+            attempts::won(booking, attempt);
+            EventKind::BookingAssigned { driver, trip }
+        }
+        Some(_) => EventKind::BookingReassigned { driver, trip },
+    });
+    booking.state = BookingState::Assigned { offer, driver, trip };
+    booking.trip = Some(trip);
+    Ok(Decision::Created(trip, has))
+}
+
+/// Cancels a booking before it has a driver. A second call changes nothing.
+pub fn cancel(
+    booking: &mut Booking,
+    by: Initiator,
+    reason: &str,
+    attempts: &[Attempt],
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    match booking.state {
+        // Another booking has replaced this one. The rider must cancel that one.
+        BookingState::Cancelled { .. } if booking.replaced_by.is_some() => {
+            return Err(Code::BookingEnded);
+        }
+        BookingState::Cancelled { .. } => return Ok(()),
+        BookingState::Scheduled => {}
+        BookingState::Open
+        | BookingState::Offering
+        | BookingState::Assigned { .. }
+        | BookingState::Expired
+        | BookingState::Completed
+        | BookingState::Paid => searching(booking)?,
+    }
+    end_offers(booking, OfferClose::Cancelled, events);
+    attempts::note(booking, attempts, events);
+    attempts::called_off(booking);
+    booking.state = BookingState::Cancelled { by, reason: reason.into() };
+    events.push(EventKind::BookingCancelled { by });
+    Ok(())
+}
+
+/// Ends the search without a driver. A booking that has a driver or has ended does not change.
+pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
+    if booking.state.is_searching() {
+        end_offers(booking, OfferClose::Expired, events);
+        attempts::note(booking, attempts, events);
+        attempts::gave_up(booking);
+        booking.state = BookingState::Expired;
+        events.push(EventKind::BookingExpired);
+    }
+}
+
+/// Updates a booking after a step of its trip. Pending offers to better drivers end, because a
+/// booking keeps its driver from the pickup on.
+pub fn follow(
+    booking: &mut Booking,
+    trip: TripState,
+    by: Initiator,
+    reason: &str,
+    events: &mut Vec<EventKind>,
+) {
+    let why = match trip {
+        TripState::Cancelled => OfferClose::Cancelled,
+        TripState::Assigned
+        | TripState::Arrived
+        | TripState::InProgress
+        | TripState::Paused
+        | TripState::Completed => OfferClose::Assigned,
+    };
+    end_offers(booking, why, events);
+    match trip {
+        TripState::Completed => {
+            booking.state = BookingState::Completed;
+            events.push(EventKind::BookingCompleted);
+        }
+        TripState::Cancelled => {
+            booking.state = BookingState::Cancelled { by, reason: reason.into() };
+            events.push(EventKind::BookingCancelled { by });
+        }
+        TripState::Assigned | TripState::Arrived | TripState::InProgress | TripState::Paused => {}
+    }
+}
+
+/// Takes over the stops, the destination and the estimate of its trip, for a later driver.
+pub fn follow_route(booking: &mut Booking, trip: &Trip) {
+    booking.stops = trip.route.stops.iter().map(|(place, _)| place.clone()).collect();
+    booking.destination = trip.destination.clone();
+    booking.quote = trip.quote;
+}
+
+/// Returns a new booking with the same booking request, for one whose driver cancelled. It is not
+/// offered to that driver again. `None` after [`REPLACEMENTS_MAX`] replacements.
+pub fn replace(
+    booking: &mut Booking,
+    id: BookingId,
+    driver: DriverId,
+    at: WallMs,
+    events: &mut Vec<EventKind>,
+) -> Option<Booking> {
+    if booking.replacements >= REPLACEMENTS_MAX {
+        return None;
+    }
+    let mut next = successor(booking, id, at, events);
+    next.replacements += 1;
+    next.passed_over.push(driver);
+    Some(next)
+}
+
+/// Returns an open booking for the same ride, and notes it as the replacement of this one.
+fn successor(
+    booking: &mut Booking,
+    id: BookingId,
+    at: WallMs,
+    events: &mut Vec<EventKind>,
+) -> Booking {
+    booking.replaced_by = Some(id);
+    events.push(EventKind::BookingReplaced { by: id });
+    let mut next = Booking {
+        id,
+        state: BookingState::Open,
+        attempt: 0,
+        offers: Vec::new(),
+        attempts: Vec::new(),
+        trip: None,
+        created_at: at,
+        opened_at: at,
+        updated_at: at,
+        replaces: Some(booking.id),
+        replaced_by: None,
+        ..booking.clone()
+    };
+    schedule::open(&mut next, at);
+    next
+}
+
+/// Returns the pending offers.
+pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
+    let is_pending = |(_, state): &&(Offer, OfferState)| *state == OfferState::Pending;
+    booking.offers.iter().filter(is_pending).map(|(offer, _)| offer)
+}
+
+/// Returns the accepted offer, which belongs to the current trip.
+pub fn accepted(booking: &Booking) -> Option<&Offer> {
+    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+    won.map(|(offer, _)| offer)
+}
+
+/// Stores the time of the last change.
+pub fn touch(booking: &mut Booking, at: WallMs) {
+    attempts::touch(booking, at);
+    booking.updated_at = at;
+}
+
+/// Returns why a booking gets no further offers, if its search is over.
+pub fn searching(booking: &Booking) -> Result<(), Code> {
+    match booking.state {
+        BookingState::Open | BookingState::Offering => Ok(()),
+        BookingState::Assigned { .. } => Err(Code::BookingAssigned),
+        BookingState::Scheduled => Err(Code::BookingScheduled),
+        BookingState::Cancelled { .. }
+        | BookingState::Expired
+        | BookingState::Completed
+        | BookingState::Paid => Err(Code::BookingEnded),
+    }
+}
+
+/// Ends the pending offers of a booking that needs them no more.
+fn end_offers(booking: &mut Booking, why: OfferClose, events: &mut Vec<EventKind>) {
+    for (offer, state) in &mut booking.offers {
+        if *state == OfferState::Pending {
+            *state = OfferState::Cancelled;
+            events.push(closed(offer, why));
+        }
+    }
+}
+
+/// Returns the event of an offer that has ended without a trip.
+const fn closed(offer: &Offer, why: OfferClose) -> EventKind {
+    EventKind::OfferClosed { offer: offer.id, driver: offer.driver, why }
+}

@@ -1,0 +1,422 @@
+//! The state machine of a driver: the only lock in the system.
+//!
+//! A driver has up to four *jobs*. Each is an offer that they have to answer, or one that they have
+//! accepted. At most one job has no trip yet, and [`itinerary::are_compatible`] says which jobs may be
+//! together. A job leaves only after its trip has ended, so what holds for jobs holds for trips.
+//!
+//! A timer ends a job in the state *offered*. Only the booking's response or the trip's end ends one
+//! that is *accepted*. Every command names its offer. A command that arrives late, twice or out of
+//! order finds the offer in `outcomes` and changes nothing.
+//!
+//! ```text
+//!            Hold               Accept             Confirm
+//!   none ----------> offered -----------> accepted --------> accepted, with its trip
+//!     ^                 |                    |                   |
+//!     +-- ExpireHold ---+                    |                   |
+//!     +-- Decline ------+                    |                   |
+//!     +-- Release ------+------ Release -----+----- Release -----+
+//! ```
+//!
+//! If a phone brings back a trip after the loss of a region, [`readmit`] binds its driver at once.
+
+mod idle;
+
+pub use idle::noting_idle;
+
+use crate::rides::itinerary;
+use crate::seeded_bugs::{SeededBug, SeededBugs};
+use proto::record::events::event::EventKind;
+use proto::record::people::party::{Rating, is_banned};
+use proto::record::people::vehicle::Vehicle;
+use proto::record::rides::driver::{Driver, Duty, Job, JobState, Kyc, OUTCOMES_MAX, OfferEnd};
+use proto::record::rides::itinerary::{Action, Company, Insertion, Placement};
+use proto::record::{Ban, CityId, Offer, Profile, TripState};
+use proto::{Code, DriverId, OfferId, TripId, WallMs};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The details that a driver registers with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Newcomer {
+    /// The new id.
+    pub id: DriverId,
+    /// The operator's own key for this person.
+    pub external_id: Option<String>,
+    /// The name that riders see.
+    pub name: String,
+    pub city: CityId,
+    pub vehicle: Vehicle,
+    /// The verification, if there is one.
+    pub kyc: Option<Kyc>,
+    /// Phone number, code and language.
+    pub profile: Profile,
+}
+
+/// Returns a new driver, off duty.
+pub fn newcomer(details: Newcomer) -> Driver {
+    let Newcomer { id, external_id, name, city, vehicle, kyc, profile } = details;
+    Driver {
+        id,
+        external_id,
+        name,
+        city,
+        vehicle,
+        kyc,
+        duty: Duty::Offline,
+        jobs: Vec::new(),
+        order: Vec::new(),
+        outcomes: VecDeque::new(),
+        version: 1,
+        profile,
+        ban: None,
+        driven: (0, 0),
+        refused: 0,
+        idle_since: WallMs(0),
+        rating: Rating::default(),
+        rated: VecDeque::new(),
+        strikes: 0,
+        balances: BTreeMap::new(),
+        holds: Vec::new(),
+        adjustments: 0,
+    }
+}
+
+/// Registers a new driver, or returns the known one unchanged. Refused if the id belongs to another
+/// `external_id`.
+pub fn register(
+    known: Option<&Driver>,
+    newcomer: Driver,
+    events: &mut Vec<EventKind>,
+) -> Result<Driver, Code> {
+    match known {
+        Some(driver) if driver.external_id == newcomer.external_id => Ok(driver.clone()),
+        Some(_) => Err(Code::NameTaken),
+        None => {
+            events.push(EventKind::Registered);
+            Ok(newcomer)
+        }
+    }
+}
+
+/// Returns true if the driver's verification is in force at `now`.
+pub fn is_verified(driver: &Driver, now: WallMs) -> bool {
+    driver.kyc.as_ref().is_some_and(|kyc| now < kyc.until)
+}
+
+/// Returns true if a driver may take no further ride, because they are banned or not verified.
+pub fn is_unfit(driver: &Driver, now: WallMs) -> bool {
+    is_banned(driver.ban.as_ref(), now) || !is_verified(driver, now)
+}
+
+/// Puts a driver on or off duty. Going off duty declines a held offer, and is refused while an
+/// accepted offer or a trip is open.
+pub fn set_duty(
+    driver: &mut Driver,
+    online: bool,
+    now: WallMs,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let wanted = if online { Duty::Online } else { Duty::Offline };
+    if driver.duty == wanted {
+        return Ok(());
+    }
+    match wanted {
+        Duty::Online if is_banned(driver.ban.as_ref(), now) => return Err(Code::DriverBanned),
+        Duty::Online if !is_verified(driver, now) => return Err(Code::KycRequired),
+        Duty::Online => {}
+        Duty::Offline if driver.accepted().next().is_some() => return Err(Code::DriverBusy),
+        Duty::Offline => end_offered(driver, OfferEnd::Declined, events),
+    }
+    driver.duty = wanted;
+    stand(driver, events);
+    Ok(())
+}
+
+/// Bans a driver, or lifts the ban.
+///
+/// An open offer is declined. A driver without trips goes off duty at once, and another one when their
+/// trips have ended. The driver's actor has a next ride replaced.
+pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
+    driver.ban = ban;
+    leave_if_unfit(driver, now, events);
+}
+
+/// Verifies a driver, or ends the verification. A driver who is not verified goes off duty as if
+/// they were banned.
+pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut Vec<EventKind>) {
+    driver.kyc = kyc;
+    leave_if_unfit(driver, now, events);
+}
+
+/// Takes a driver off duty who is banned or not verified.
+fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
+    if is_unfit(driver, now) {
+        end_offered(driver, OfferEnd::Declined, events);
+        // This is refused during a trip. [`release`] calls it again when the trip ends.
+        let _on_a_trip = set_duty(driver, false, now, events);
+    }
+}
+
+/// Returns why a driver cannot get an offer now, if so.
+pub fn can_accept(driver: &Driver, now: WallMs) -> Result<(), Code> {
+    match driver.duty {
+        _ if is_banned(driver.ban.as_ref(), now) => Err(Code::DriverBanned),
+        _ if !is_verified(driver, now) => Err(Code::KycRequired),
+        _ if !driver.jobs.is_empty() => Err(Code::DriverBusy),
+        Duty::Offline => Err(Code::DriverOffline),
+        Duty::Online => Ok(()),
+    }
+}
+
+/// Returns the number of trips that the driver completed on the day of `now` (UTC).
+pub fn trips_today(driver: &Driver, now: WallMs) -> u32 {
+    let (day, trips) = driver.driven;
+    if day == day_of(now) { trips } else { 0 }
+}
+
+fn day_of(at: WallMs) -> u32 {
+    u32::try_from(at.0 / (24 * 60 * 60 * 1_000)).unwrap_or(u32::MAX)
+}
+
+/// Adds an offer to the jobs of a driver who is on duty, if it fits.
+///
+/// # Errors
+/// `DRIVER_BUSY` if another job has no trip yet, if the offer's placement was made for other jobs, or if
+/// the car has no room for it.
+pub fn hold(
+    driver: &mut Driver,
+    offer: &Offer,
+    now: WallMs,
+    seeded_bugs: SeededBugs,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    if driver.job(offer.id).is_some() {
+        return Ok(());
+    }
+    if outcome(driver, offer.id).is_some() {
+        return Err(Code::OfferExpired);
+    }
+    if driver.duty == Duty::Offline {
+        return Err(Code::DriverOffline);
+    }
+    let is_asked = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
+    let is_leaving = !driver.jobs.is_empty() && is_unfit(driver, now);
+    let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.company);
+    if driver.jobs.iter().any(is_asked) || is_leaving || is_too_large {
+        return Err(Code::DriverBusy);
+    }
+    let (after, insertion) = match (&driver.jobs[..], offer.placement) {
+        ([], _) => (None, Insertion::default()),
+        ([only], Placement::Next) => (only.trip(), Insertion::default()),
+        (_, Placement::Among { insertion, version }) if version == driver.version => {
+            (None, insertion)
+        }
+        _ => return Err(Code::DriverBusy),
+    };
+    driver.jobs.push(Job { offer: offer.clone(), after, state: JobState::Offered });
+    if !itinerary::are_compatible(&driver.vehicle, &driver.jobs)
+        && !seeded_bugs.has(SeededBug::HoldIgnoresRoom)
+    {
+        driver.jobs.pop();
+        return Err(Code::DriverBusy);
+    }
+    insertion.apply(&mut driver.order, (offer.id, Action::Pickup), (offer.id, Action::Dropoff));
+    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
+    stand(driver, events);
+    Ok(())
+}
+
+/// Ends an offer that the driver has not answered, because its time ran out.
+pub fn expire_hold(
+    driver: &mut Driver,
+    offer: OfferId,
+    seeded_bugs: SeededBugs,
+    events: &mut Vec<EventKind>,
+) {
+    if driver
+        .job(offer)
+        .is_some_and(|job| job.is_offered() || seeded_bugs.has(SeededBug::TtlFreesTaken))
+    {
+        end(driver, offer, OfferEnd::Expired, events);
+    }
+}
+
+/// Declines an offer. Declining it twice is no error.
+pub fn decline(
+    driver: &mut Driver,
+    offer: OfferId,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    match driver.job(offer).map(|job| job.state) {
+        Some(JobState::Offered) => {
+            end(driver, offer, OfferEnd::Declined, events);
+            return Ok(());
+        }
+        Some(JobState::Accepted { .. }) => return Err(Code::OfferAlreadyAccepted),
+        None => {}
+    }
+    match outcome(driver, offer) {
+        Some(OfferEnd::Declined) => Ok(()),
+        Some(OfferEnd::Expired) => Err(Code::OfferExpired),
+        Some(OfferEnd::Taken) => Err(Code::OfferTaken),
+        Some(OfferEnd::Done) => Err(Code::OfferAlreadyAccepted),
+        None => Err(Code::OfferNotFound),
+    }
+}
+
+/// Accepts an offer. Accepting it again with the same key is no error.
+pub fn accept(
+    driver: &mut Driver,
+    offer: OfferId,
+    key: Option<u64>,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer) else {
+        let is_taken = driver.accepted().any(|job| job.offer.spec.company == Company::Alone);
+        return Err(match outcome(driver, offer) {
+            _ if is_taken => Code::DriverBusy,
+            Some(OfferEnd::Expired | OfferEnd::Declined) => Code::OfferExpired,
+            Some(OfferEnd::Taken) => Code::OfferTaken,
+            Some(OfferEnd::Done) => Code::OfferAlreadyAccepted,
+            None => Code::OfferNotFound,
+        });
+    };
+    match job.state {
+        JobState::Offered => {
+            job.state = JobState::Accepted { key, trip: None };
+            events.push(EventKind::OfferAccepted { offer });
+            stand(driver, events);
+            Ok(())
+        }
+        JobState::Accepted { key: first, .. } if first == key => Ok(()),
+        JobState::Accepted { .. } => Err(Code::OfferAlreadyAccepted),
+    }
+}
+
+/// Stores the trip that the booking created for an accepted offer.
+pub fn confirm(driver: &mut Driver, offer: OfferId, trip: TripId) {
+    if let Some(job) = driver.jobs.iter_mut().find(|job| job.offer.id == offer)
+        && let JobState::Accepted { trip: noted @ None, .. } = &mut job.state
+    {
+        *noted = Some(trip);
+        // Cells must learn that the car can take a further job.
+        driver.version += u64::from(itinerary::room_beside(driver).is_some());
+    }
+}
+
+/// Binds a driver to a trip that their phone has brought back. An offer that they only hold ends. The
+/// order of the stops was lost, so they are sorted by their deadlines.
+///
+/// Refused if the trip has ended for this driver, or if it does not fit what they have accepted.
+pub fn readmit(
+    driver: &mut Driver,
+    offer: &Offer,
+    (trip, after): (TripId, Option<TripId>),
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    if outcome(driver, offer.id) == Some(OfferEnd::Done) {
+        return Err(Code::TripAlreadyEnded);
+    }
+    if driver.job(offer.id).is_some_and(|job| !job.is_offered()) {
+        confirm(driver, offer.id, trip);
+        return Ok(());
+    }
+    let state = JobState::Accepted { key: None, trip: Some(trip) };
+    let mut jobs: Vec<Job> = driver.accepted().cloned().collect();
+    jobs.push(Job { offer: offer.clone(), after, state });
+    if !itinerary::are_compatible(&driver.vehicle, &jobs) {
+        return Err(Code::DriverBusy);
+    }
+    if driver.job(offer.id).is_none() {
+        end_offered(driver, OfferEnd::Taken, events);
+    }
+    driver.jobs = jobs;
+    driver.order = by_deadline(driver);
+    driver.duty = Duty::Online;
+    // A phone whose socket is open learns from the log which booking it has to follow.
+    events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
+    events.push(EventKind::OfferAccepted { offer: offer.id });
+    stand(driver, events);
+    Ok(())
+}
+
+/// Returns the stops of all jobs, the most urgent first. Those of a next ride come last.
+fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
+    let mut stops = Vec::new();
+    for job in &driver.jobs {
+        let Offer { id, spec, .. } = job.offer;
+        stops.push(((driver.is_next(job), spec.pickup_by), (id, Action::Pickup)));
+        stops.push((
+            (driver.is_next(job), spec.dropoff_by.max(spec.pickup_by)),
+            (id, Action::Dropoff),
+        ));
+    }
+    stops.sort_by_key(|(urgency, _)| *urgency);
+    stops.into_iter().map(|(_, stop)| stop).collect()
+}
+
+/// Frees the driver of this offer, held or taken. Returns the offer, or `None` if the driver did
+/// not have it.
+///
+/// An offer without an outcome that the driver never had is marked as ended too, because it may
+/// still arrive.
+pub fn release(
+    driver: &mut Driver,
+    offer: OfferId,
+    ended: Option<TripState>,
+    now: WallMs,
+    events: &mut Vec<EventKind>,
+) -> Option<Offer> {
+    let Some(left) = driver.job(offer).map(|job| job.offer.clone()) else {
+        if ended.is_none() && outcome(driver, offer).is_none() {
+            remember(driver, offer, OfferEnd::Taken);
+        }
+        return None;
+    };
+    let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
+    end(driver, offer, how, events);
+    if ended == Some(TripState::Completed) {
+        driver.driven = (day_of(now), trips_today(driver, now) + 1);
+    }
+    if ended.is_some() && idle::waits(driver) {
+        driver.idle_since = now;
+    }
+    leave_if_unfit(driver, now, events);
+    Some(left)
+}
+
+/// Returns how an offer ended for the driver. Only the last [`OUTCOMES_MAX`] outcomes are kept.
+pub fn outcome(driver: &Driver, offer: OfferId) -> Option<OfferEnd> {
+    driver.outcomes.iter().rev().find(|(id, _)| *id == offer).map(|(_, end)| *end)
+}
+
+/// Ends the offer that waits for the driver's answer, if there is one.
+fn end_offered(driver: &mut Driver, how: OfferEnd, events: &mut Vec<EventKind>) {
+    if let Some(offer) = driver.offered().map(|offer| offer.id) {
+        end(driver, offer, how, events);
+    }
+}
+
+/// Removes a job and its stops.
+fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<EventKind>) {
+    driver.jobs.retain(|job| job.offer.id != offer);
+    driver.order.retain(|(of, _)| *of != offer);
+    if matches!(how, OfferEnd::Declined | OfferEnd::Expired) {
+        driver.refused = driver.refused.saturating_add(1);
+    }
+    remember(driver, offer, how);
+    events.push(EventKind::OfferEnded { offer, how });
+    stand(driver, events);
+}
+
+fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
+    if driver.outcomes.len() == OUTCOMES_MAX {
+        driver.outcomes.pop_front();
+    }
+    driver.outcomes.push_back((offer, how));
+}
+
+/// Reports the new availability as an event.
+pub(crate) fn stand(driver: &mut Driver, events: &mut Vec<EventKind>) {
+    driver.version += 1;
+    events.push(EventKind::Availability(driver.status()));
+}

@@ -1,0 +1,469 @@
+//! The state machine of a trip: a table of steps, and the parties that may take them.
+//!
+//! | from \ step | arrive | start | pause | resume | end | cancel |
+//! |---|---|---|---|---|---|---|
+//! | assigned | arrived | in progress | not started | not started | not started | cancelled |
+//! | arrived | same | in progress | not started | not started | not started | cancelled |
+//! | in progress | already started | already started | paused | not paused | completed | in progress |
+//! | paused | already started | already started | already paused | in progress | completed | in progress |
+//! | completed | already ended | already ended | already ended | already ended | already ended | already completed |
+//! | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled | cancelled |
+//!
+//! The report about cash follows a completed trip, and changes only who collects the fare.
+//!
+//! The other steps are in the table as those that they resemble, and have further conditions:
+//!
+//! | step | like | condition |
+//! |---|---|---|
+//! | reach a stop | pause | the stop is ahead, and the car is there: [`route`] |
+//! | change the stops | none: the state stays | the ride is private: [`route`] |
+//! | no-show | cancel, after the arrival | the car has waited at the pickup: [`waiting`] |
+//! | undeliverable | resume | the car has waited at the destination: [`waiting`] |
+//! | hand over | end | the proof is right |
+//! | replace | cancel, before the arrival | the cluster takes it |
+
+pub mod route;
+pub mod waiting;
+
+pub use crate::pricing::fare::{NO_SHOW, is_no_show};
+
+use crate::payments::payment;
+use crate::pricing::fare::charges::{self, Limit};
+use crate::pricing::{fare, meter};
+use proto::record::Initiator;
+use proto::record::command::{CodeRule, TripRules, TripStep, Whereabouts};
+use proto::record::events::event::EventKind;
+use proto::record::payments::Method;
+use proto::record::people::party::Pin;
+use proto::record::rides::booking::{Booking, Offer, OfferState};
+use proto::record::rides::delivery::{Handover, Proof, ProofRule};
+use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
+use proto::record::rides::trip::{
+    DriverCard, Earned, Ending, RiderCard, Route, StartCode, StopState, TRIES_MAX, Transition,
+    Trip, TripState,
+};
+use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
+
+/// Maximum number of transitions of a trip. It allows 100 pauses, more than a day of errands needs.
+/// Beyond it a pause is refused, so that the trip can still be ended.
+pub const TRANSITIONS_MAX: usize = 208;
+
+/// The cancel reason of a trip that ended because its booking changed to a better driver.
+pub const REASSIGNED: &str = "REASSIGNED";
+/// The cancel reason of what a rider had instead of a trip that a phone has brought back.
+pub const RESTORED: &str = "RESTORED";
+/// The cancel reason of a trip that a phone has brought back too late.
+pub const OUTDATED: &str = "OUTDATED";
+/// The cancel reason of a trip in which nothing has happened for a day.
+pub const ABANDONED: &str = "ABANDONED";
+/// The time without a transition after which a trip is abandoned, in milliseconds.
+const ABANDONED_AFTER_MS: u64 = 24 * 60 * 60 * 1_000;
+/// The reason of the end of a trip that another region has ended before.
+pub const SETTLED: &str = "SETTLED";
+/// The cancel reason of a next ride whose driver's earlier trip takes too long, or who may not go on.
+pub const DRIVER_DELAYED: &str = "DRIVER_DELAYED";
+/// The reason of a transition that changes the stops or the destination.
+pub const STOPS_CHANGED: &str = "STOPS_CHANGED";
+/// The reason of the transition after which goods go back to their sender.
+pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
+/// The reason of the end of a delivery that staff have ended without its proof.
+pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
+/// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
+pub const OWN_REASONS: [&str; 8] = [
+    super::booking::desk::SEARCH_AGAIN,
+    ABANDONED,
+    REASSIGNED,
+    RESTORED,
+    OUTDATED,
+    SETTLED,
+    NO_SHOW,
+    DRIVER_DELAYED,
+];
+
+/// Returns true if nobody will end a trip any more: the phones are lost, or the trip ended after the backup
+/// from which it was restored. It is then cancelled without a charge, so that its rider and driver are free.
+pub fn is_abandoned(trip: &Trip, now: WallMs) -> bool {
+    let is_old = |last: &Transition| now.since(last.at) > ABANDONED_AFTER_MS;
+    !trip.state.is_over() && trip.transitions.last().is_some_and(is_old)
+}
+
+/// The parties of a new trip.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Parties {
+    pub rider: RiderCard,
+    /// The rider's own start code.
+    pub pin: Option<Pin>,
+    pub driver: DriverCard,
+    /// The driver's trip that must end first.
+    pub after: Option<TripId>,
+    pub rules: TripRules,
+}
+
+/// Creates the trip for the accepted offer of a booking. `None` if the booking has no accepted
+/// offer.
+pub fn create(
+    booking: &Booking,
+    id: TripId,
+    parties: Parties,
+    at: WallMs,
+    events: &mut Vec<EventKind>,
+) -> Option<Trip> {
+    let pin = match parties.rules.code {
+        CodeRule::None => None,
+        CodeRule::Trip(digits) => Some(digits),
+        CodeRule::RiderOr(digits) => Some(parties.pin.unwrap_or(digits)),
+    };
+    let accepted = |(_, state): &&(Offer, OfferState)| *state == OfferState::Accepted;
+    let (offer, _) = booking.offers.iter().find(accepted)?;
+    let mut trip = Trip {
+        id,
+        booking: booking.id,
+        offer: offer.id,
+        rider: booking.rider,
+        driver: offer.driver,
+        pickup: booking.pickup.clone(),
+        destination: booking.destination.clone(),
+        state: TripState::Assigned,
+        transitions: Vec::new(),
+        release_due: false,
+        driver_card: parties.driver,
+        rider_card: parties.rider,
+        code: pin.map(|pin| StartCode { pin, wrong: 0 }),
+        quote: booking.quote,
+        meter: Meter::default(),
+        live: Meter::default(),
+        ending: None,
+        bill: None,
+        method: booking.method,
+        replaced_by: None,
+        top_speed_kmh: parties.rules.top_speed_kmh,
+        was_away: false,
+        spec: offer.spec,
+        after: parties.after,
+        route: Route {
+            stops: booking.stops.iter().map(|place| (place.clone(), StopState::Ahead)).collect(),
+            ..Route::default()
+        },
+        pickup_at: booking.pickup_at(),
+        no_show_ms: parties.rules.no_show_ms,
+        waited_ms: None,
+        handover: booking.delivery.clone().map(|delivery| {
+            Box::new(Handover {
+                delivery: *delivery,
+                wrong: 0,
+                reference: None,
+                is_returned: false,
+            })
+        }),
+    };
+    note(&mut trip, None, Initiator::Driver, "", Stamp { at, region: id.region() }, events);
+    Some(trip)
+}
+
+/// Returns the state after a step, or the error of the tables above.
+pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
+    use TripState::{Arrived, Assigned, Cancelled, Completed, InProgress, Paused};
+    use TripStep::{
+        Arrive, Cancel, Cash, End, HandOver, NoShow, Pause, Reach, Replace, Reroute, Resume, Start,
+        Undeliverable,
+    };
+    match (from, step) {
+        (Completed, Cash { .. }) => Ok(Completed),
+        (_, Cash { .. }) => Err(Code::CashNotDue),
+        (Completed, Cancel { .. }) => Err(Code::TripAlreadyCompleted),
+        (Completed, _) => Err(Code::TripAlreadyEnded),
+        (Cancelled, _) => Err(Code::TripCancelled),
+        (_, Reroute(_)) => Ok(from),
+        (Assigned | Arrived, Arrive) => Ok(Arrived),
+        (Assigned | Arrived, Start { .. }) => Ok(InProgress),
+        (Assigned | Arrived, Cancel { .. }) | (Assigned, Replace) | (Arrived, NoShow) => {
+            Ok(Cancelled)
+        }
+        (Assigned, NoShow) => Err(Code::WaitLonger),
+        (
+            Assigned | Arrived,
+            Pause | Reach { .. } | Resume | Undeliverable | End(_) | HandOver(..),
+        ) => Err(Code::TripNotStarted),
+        (InProgress, Pause | Reach { .. }) => Ok(Paused),
+        (Paused, Resume | Undeliverable) => Ok(InProgress),
+        (InProgress | Paused, End(_) | HandOver(..)) => Ok(Completed),
+        (InProgress | Paused, Arrive | Start { .. } | NoShow | Replace) | (Arrived, Replace) => {
+            Err(Code::TripAlreadyStarted)
+        }
+        (InProgress | Paused, Cancel { .. }) => Err(Code::CannotCancelInProgress),
+        (InProgress, Resume | Undeliverable) => Err(Code::TripNotPaused),
+        (Paused, Pause | Reach { .. }) => Err(Code::TripAlreadyPaused),
+    }
+}
+
+/// The party that takes a step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Mover {
+    /// The role.
+    pub by: Initiator,
+    /// The driver's id, if a driver takes the step.
+    pub driver: Option<DriverId>,
+    /// The rider's id, if a rider takes the step.
+    pub rider: Option<RiderId>,
+    pub car: Whereabouts,
+}
+
+/// When and where a trip moves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Stamp {
+    /// The time of the command.
+    pub at: WallMs,
+    /// The region of this cluster.
+    pub region: RegionId,
+}
+
+/// Moves a trip. Only its own driver drives it, only its rider changes its way, and only these two
+/// cancel it. Staff may take each step.
+///
+/// A refused step changes nothing, except that a wrong code uses up one try.
+pub fn step(
+    trip: &mut Trip,
+    step: &TripStep,
+    mover: Mover,
+    stamp: Stamp,
+    events: &mut Vec<EventKind>,
+) -> Result<(), Code> {
+    authorize(trip, step, mover)?;
+    let from = trip.state;
+    let to = next(from, step)?;
+    if let TripStep::Cash { paid } = step {
+        return payment::report_cash(trip, *paid);
+    }
+    if to == from && *step == TripStep::Arrive {
+        return Ok(());
+    }
+    if from == TripState::Assigned
+        && to != from
+        && !to.is_over()
+        && trip.after.is_some()
+        && !mover.car.is_clear
+    {
+        return Err(Code::EarlierTripOpen);
+    }
+    if to == TripState::Paused && to != from && !has_room(trip) {
+        return Err(Code::TripAlreadyPaused);
+    }
+    let reason = take(trip, step, mover, stamp.at)?;
+    trip.state = to;
+    trip.release_due = to.is_over();
+    note(trip, Some(from), mover.by, reason, stamp, events);
+    if to.is_over() {
+        meter::finish(&mut trip.meter, trip.top_speed_kmh);
+        trip.bill = fare::bill(trip);
+    }
+    if to == TripState::Cancelled && trip.method == Method::Cash {
+        trip.method = Method::Card; // the driver does not meet the rider to collect a fee
+    }
+    Ok(())
+}
+
+fn authorize(trip: &Trip, step: &TripStep, mover: Mover) -> Result<(), Code> {
+    let is_riders = matches!(step, TripStep::Reroute(_));
+    match mover.by {
+        Initiator::System => Ok(()),
+        Initiator::Driver if mover.driver != Some(trip.driver) => Err(Code::UnauthorizedDriver),
+        Initiator::Driver if is_riders || *step == TripStep::Replace => Err(Code::Unauthorized),
+        Initiator::Driver => Ok(()),
+        Initiator::Rider if mover.rider != Some(trip.rider) => Err(Code::Unauthorized),
+        Initiator::Rider if is_riders || matches!(step, TripStep::Cancel { .. }) => Ok(()),
+        Initiator::Rider => Err(Code::UnauthorizedDriver),
+    }
+}
+
+/// Returns true if a trip can make a transition that it does not need for its end.
+fn has_room(trip: &Trip) -> bool {
+    trip.transitions.len() + 4 <= TRANSITIONS_MAX
+}
+
+/// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
+/// of its transition.
+fn take<'a>(
+    trip: &mut Trip,
+    step: &'a TripStep,
+    mover: Mover,
+    at: WallMs,
+) -> Result<&'a str, Code> {
+    match step {
+        TripStep::Start { pin } => {
+            if mover.by == Initiator::Driver {
+                unlock(trip, *pin)?;
+            }
+            trip.waited_ms = waiting::charged_ms(trip, mover, at);
+        }
+        TripStep::Cancel { reason } => {
+            let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
+            trip.was_away = trip.state == TripState::Arrived && trip.top_speed_kmh > 0 && !is_there;
+            return Ok(reason);
+        }
+        TripStep::End(ending) => {
+            check_meter(trip, ending, mover.by)?;
+            let reason = hand_over(trip, None, mover.by)?;
+            trip.ending = Some(ending.clone());
+            return Ok(reason);
+        }
+        TripStep::HandOver(ending, proof) => {
+            hand_over(trip, Some(proof), mover.by)?;
+            trip.ending = Some(ending.clone());
+        }
+        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover)?,
+        TripStep::Reroute(new) => {
+            return route::change(trip, new, mover.by).map(|()| STOPS_CHANGED);
+        }
+        TripStep::NoShow => return waiting::check(trip, mover, at).map(|()| NO_SHOW),
+        TripStep::Undeliverable => {
+            if trip.handover.is_none() || trip.is_returned() {
+                return Err(Code::StopsFixed);
+            }
+            waiting::check(trip, mover, at)?;
+            trip.handover.iter_mut().for_each(|handover| handover.is_returned = true);
+            return Ok(UNDELIVERABLE);
+        }
+        TripStep::Replace => return Ok(DRIVER_DELAYED),
+        TripStep::Arrive | TripStep::Pause | TripStep::Resume | TripStep::Cash { .. } => {}
+    }
+    Ok("")
+}
+
+/// Refuses a reading of the taximeter above its limit.
+fn check_meter(trip: &Trip, ending: &Ending, by: Initiator) -> Result<(), Code> {
+    let is_fine = !charges::has_taximeter(&trip.quote)
+        || Limit::of_meter(&trip.quote, by).allows(ending.meter_minor);
+    if is_fine { Ok(()) } else { Err(Code::BadRequest) }
+}
+
+/// Checks the proof that ends a delivery. Goods that went back need none. Returns the reason of the end.
+fn hand_over(trip: &mut Trip, proof: Option<&Proof>, by: Initiator) -> Result<&'static str, Code> {
+    let Some(handover) = trip.handover.as_mut().filter(|it| !it.is_returned) else { return Ok("") };
+    match (handover.delivery.proof, proof) {
+        (ProofRule::None | ProofRule::Reference, Some(Proof::Reference(reference))) => {
+            handover.reference = Some(reference.clone());
+        }
+        (ProofRule::None, _) => {}
+        (_, None) if by == Initiator::System => return Ok(WITHOUT_PROOF),
+        (ProofRule::Code(pin), Some(Proof::Code(given))) => {
+            try_code(pin, Some(*given), &mut handover.wrong)?
+        }
+        (ProofRule::Code(_) | ProofRule::Reference, _) => return Err(Code::BadRequest),
+    }
+    Ok("")
+}
+
+/// Ends a trip whose booking changed to a better driver. It has no bill.
+pub fn leave(trip: &mut Trip, stamp: Stamp, events: &mut Vec<EventKind>) {
+    close(trip, TripState::Cancelled, REASSIGNED, stamp, events);
+}
+
+/// Ends a trip without a step of its parties, in any state. It has no bill.
+pub fn close(
+    trip: &mut Trip,
+    to: TripState,
+    reason: &str,
+    stamp: Stamp,
+    events: &mut Vec<EventKind>,
+) {
+    let from = trip.state;
+    (trip.state, trip.release_due) = (to, true);
+    note(trip, Some(from), Initiator::System, reason, stamp, events);
+}
+
+/// Checks the code that starts the trip.
+fn unlock(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
+    trip.code.as_mut().map_or(Ok(()), |code| try_code(code.pin, given, &mut code.wrong))
+}
+
+/// Compares a code. A wrong one uses up one try.
+fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
+    if *wrong >= TRIES_MAX {
+        return Err(Code::OtpTriesExceeded);
+    }
+    if given == Some(pin) {
+        return Ok(());
+    }
+    *wrong += u8::from(given.is_some());
+    Err(Code::InvalidOtp)
+}
+
+/// Adds the positions that the driver's phone recorded to a trip's distance. Returns the new ones.
+/// Positions from before the start do not count, nor do those for a trip that is over.
+pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) -> Vec<TrailPoint> {
+    let Some(started_at) = fare::started_at(trip) else { return Vec::new() };
+    if driver != trip.driver || trip.state.is_over() {
+        return Vec::new();
+    }
+    let is_first = trip.meter.taken == 0;
+    let mut points = piece.points();
+    points.retain(|point| {
+        meter::belongs(point, started_at, at)
+            && meter::add(&mut trip.meter, *point, trip.top_speed_kmh)
+    });
+    if let Some(first) = points.iter().min_by_key(|point| point.recorded_at).filter(|_| is_first) {
+        check_start(trip, first, at.since(started_at));
+    }
+    points
+}
+
+/// Notes if the first position of a trail is too far from the pickup. `since_ms` bounds how far the
+/// car has come since the start. It is the log's time, because the phone's is the driver's word.
+fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
+    let driven_mm = meter::reach_mm(trip.top_speed_kmh, since_ms);
+    let slack_mm = driven_mm.saturating_add(u64::from(first.accuracy_m) * 1_000);
+    trip.was_away |= !fare::is_at_pickup(trip, first.point, slack_mm);
+}
+
+/// Adds a live position of the driver to a trip's distance. Returns true if that changed the trip.
+/// Positions from before the start do not count, nor do those for a trip that is over.
+pub fn sighted(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
+    let Some(started_at) = fare::started_at(trip) else { return false };
+    let is_added = !trip.state.is_over()
+        && meter::belongs(&point, started_at, at)
+        && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
+    if is_added && trip.live.taken == 1 {
+        check_start(trip, &point, at.since(started_at));
+    }
+    is_added
+}
+
+/// Returns what it would cost the rider to cancel a trip now, in minor units. Fails as the
+/// cancellation would.
+pub fn cancellation_fee(
+    mut trip: Trip,
+    booking: &Booking,
+    car: Option<Point>,
+    stamp: Stamp,
+) -> Result<u64, Code> {
+    let car = Whereabouts { at: car, ..Whereabouts::default() };
+    let mover = Mover { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
+    let cancel = TripStep::Cancel { reason: String::new() };
+    step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
+    let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));
+    Ok(bill.map_or(0, |bill| bill.total_minor()))
+}
+
+/// Returns the amounts that an ended trip earned. `None` if the trip has no bill.
+pub fn earned(trip: &Trip) -> Option<Earned> {
+    let bill = trip.bill?;
+    let total_minor = bill.total_minor();
+    let driver_minor = bill.driver_minor();
+    let currency = trip.quote.tariff.currency;
+    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: bill.doubt() })
+}
+
+fn note(
+    trip: &mut Trip,
+    from: Option<TripState>,
+    by: Initiator,
+    reason: &str,
+    Stamp { at, region }: Stamp,
+    events: &mut Vec<EventKind>,
+) {
+    let to = trip.state;
+    let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
+    let reason = reason.into();
+    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None });
+    events.push(EventKind::TripMoved { from, to, by });
+}

@@ -1,0 +1,149 @@
+//! Nodes merge what they know of an incident by union. Whatever the order in which entries arrive,
+//! and however often, nodes with the same entries have the same summary.
+
+use domain::sos::incident::retention::{deleted, outline, without_details};
+use domain::sos::incident::{State, add, state, tasks};
+use proptest::prelude::*;
+use proto::record::notifications::Private;
+use proto::record::people::party::Party;
+use proto::record::sos::incident::{
+    Action, Caller, Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, Fix, Incident, PHONE,
+    Raised, Turn,
+};
+use proto::{DriverId, IncidentId, NodeId, Point, RiderId, WallMs};
+use std::collections::BTreeMap;
+
+fn fix(step: i32) -> Fix {
+    Fix { point: Point::from_e7(step, step).unwrap(), accuracy_m: 5 }
+}
+
+fn kind() -> impl Strategy<Value = EntryKind> {
+    let taps = 1_u32..5;
+    let raised = (any::<bool>(), any::<Option<u8>>());
+    let raised = raised.prop_map(|(silent, battery_pct)| {
+        let caller = |pct: u8| Caller { name: Private(pct.to_string()), ..Caller::default() };
+        EntryKind::Raised(Box::new(Raised {
+            silent,
+            battery_pct,
+            fix: battery_pct.map(|pct| fix(pct.into())),
+            caller: battery_pct.map(caller),
+            ..Raised::default()
+        }))
+    });
+    let delivery = (1_u64..4, 0_usize..6, 0_u32..3, 0_u32..3, 0_usize..3, any::<bool>());
+    let delivery = delivery.prop_map(|(node, action, round, number, outcome, centre)| {
+        let outcomes = [DeliveryOutcome::Failed, DeliveryOutcome::Sent, DeliveryOutcome::Confirmed];
+        EntryKind::Delivery(Delivery {
+            node: NodeId(node),
+            action: Action::ALL[action],
+            recipient: if centre { "city" } else { "" }.to_owned(),
+            turn: Turn { round, number },
+            outcome: outcomes[outcome],
+            detail: String::new(),
+        })
+    });
+    let party = any::<Option<bool>>().prop_map(|rider| {
+        let party = |rider| match rider {
+            true => Party::Rider(RiderId::from_raw(1)),
+            false => Party::Driver(DriverId::from_raw(1)),
+        };
+        EntryKind::Identified { party: rider.map(party) }
+    });
+    let agent = |agent: bool| if agent { "eve" } else { "mallory" }.to_owned();
+    prop_oneof![
+        raised,
+        (0_i32..9).prop_map(|step| EntryKind::Position(fix(step))),
+        Just(EntryKind::Note { agent: None, text: Private::default() }),
+        Just(EntryKind::Safe),
+        party,
+        delivery,
+        (taps.clone(), any::<bool>())
+            .prop_map(move |(taps, eve)| EntryKind::Acknowledged { agent: agent(eve), taps }),
+        (taps, any::<bool>()).prop_map(move |(taps, eve)| {
+            EntryKind::Closed { agent: agent(eve), reason: String::new(), taps }
+        }),
+    ]
+}
+
+/// Returns some entries of one incident. Each has its own name.
+fn entries() -> impl Strategy<Value = Vec<Entry>> {
+    let named = (prop::sample::select(vec![PHONE, 5, 9]), 0_u32..9);
+    prop::collection::btree_map(named, (0_u64..9, kind()), 0..25).prop_map(
+        |all: BTreeMap<(u64, u32), (u64, EntryKind)>| {
+            let entry = |((source, n), (at, kind))| {
+                let key = EntryKey { incident: IncidentId::from_raw(1), source, n };
+                Entry { key, at: WallMs(at), kind }
+            };
+            all.into_iter().map(entry).collect()
+        },
+    )
+}
+
+fn summary<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Incident {
+    let mut incident = Incident::default();
+    for entry in entries {
+        add(&mut incident, entry);
+    }
+    incident
+}
+
+proptest! {
+    #[test]
+    fn any_order_and_repetition_gives_the_same_summary(
+        (all, shuffled) in entries().prop_flat_map(|all| {
+            let twice = [all.clone(), all.clone()].concat();
+            (Just(all), Just(twice).prop_shuffle())
+        }),
+    ) {
+        let one = summary(&all);
+        let other = summary(&shuffled);
+        prop_assert_eq!(&one, &other);
+        prop_assert_eq!(state(&one), state(&other));
+        prop_assert_eq!(tasks(&one), tasks(&other));
+        prop_assert_eq!(one.hash, all.iter().fold(0, |hash, entry| hash ^ entry.key.hash()));
+    }
+
+    #[test]
+    fn nodes_that_exchange_what_they_lack_agree(
+        all in entries(),
+        here in prop::collection::vec(any::<bool>(), 25),
+        there in prop::collection::vec(any::<bool>(), 25),
+    ) {
+        let some = |kept: &[bool]| -> Vec<Entry> {
+            all.iter().zip(kept).filter(|(_, kept)| **kept).map(|(entry, _)| entry.clone()).collect()
+        };
+        let here = some(&here);
+        let there = some(&there);
+        let one = summary(here.iter().chain(&there));
+        prop_assert_eq!(&one, &summary(there.iter().chain(&here)));
+        // What one node lacks follows from the numbers of the other one.
+        let known = summary(&here).known;
+        let lacks = |entry: &&Entry| {
+            known.get(&entry.key.source).is_none_or(|numbers| !numbers.contains(entry.key.n))
+        };
+        let sent: Vec<&Entry> = there.iter().filter(lacks).collect();
+        prop_assert_eq!(one, summary(here.iter().chain(sent)));
+    }
+
+    #[test]
+    fn a_node_that_was_away_learns_from_an_outline_that_the_incident_was_closed(
+        mut all in entries(),
+        kept in prop::collection::vec(any::<bool>(), 25),
+        at in 0_u64..9,
+    ) {
+        let key = EntryKey { incident: IncidentId::from_raw(1), source: 7, n: 0 };
+        let closed = EntryKind::Closed { agent: "eve".into(), reason: "safe".into(), taps: 30 };
+        all.push(Entry { key, at: WallMs(at), kind: closed });
+        let here = summary(&all);
+        // The closing was the last entry, so the other node does not know it.
+        let away = all.iter().zip(&kept).filter(|(entry, kept)| **kept && entry.key != key);
+        let mut away = summary(away.map(|(entry, _)| entry));
+        for entry in &all {
+            add(&mut away, &without_details(entry).unwrap_or_else(|| deleted(entry.key)));
+        }
+        prop_assert_eq!(state(&away), State::Closed);
+        prop_assert_eq!(outline(&away), outline(&here));
+        prop_assert_eq!(outline(&outline(&here)), outline(&here));
+        prop_assert_eq!(away.hash, here.hash);
+    }
+}

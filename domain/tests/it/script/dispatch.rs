@@ -1,0 +1,233 @@
+//! Scripts for the dispatch core. Each line is a time and an event, and the output is the effects.
+
+use super::names::{driver, offer, offer_id, shorten};
+use domain::geo;
+use domain::matching::dispatch::{AskedDrivers, Origin};
+use domain::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
+use domain::policy::Policy;
+use proto::record::Offer;
+use proto::record::matching::explain::Searched;
+use proto::record::positions::cell::{Candidate, Crowd};
+use proto::record::rides::driver::DriverStatus;
+use proto::record::rides::itinerary::Placement;
+use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
+use proto::{DriverId, MonoMs, WallMs};
+use std::collections::VecDeque;
+
+/// A dispatch, and the drivers of its pending requests.
+#[derive(Default)]
+struct Stage {
+    dispatch: Option<Dispatch>,
+    claiming: VecDeque<DriverId>,
+    starting: VecDeque<DriverId>,
+}
+
+pub(crate) fn interpret(lines: &[&str]) -> Vec<Vec<String>> {
+    let mut stage = Stage::default();
+    lines.iter().map(|line| stage.step(line)).collect()
+}
+
+impl Stage {
+    fn step(&mut self, line: &str) -> Vec<String> {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let now = MonoMs(words[0].strip_suffix("ms").unwrap().parse().unwrap());
+        let mut out = Vec::new();
+        match &words[1..] {
+            ["begin", rest @ ..] => {
+                let number = |place: usize, or| rest.get(place).map_or(or, |n| n.parse().unwrap());
+                let mut policy =
+                    Policy { max_offers_per_attempt: number(0, 1), ..Policy::default() };
+                if let Some(seconds) = rest.get(2) {
+                    policy.booking_ttl_ms = seconds.parse::<u32>().unwrap() * 1_000;
+                }
+                let earlier = (1_000..).take(number(1, 0).into()).map(DriverId::from_raw);
+                let start = Start { asked: AskedDrivers::declined(earlier), ..Start::default() };
+                self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
+            }
+            // With a policy that allows requests to yield a driver.
+            ["appeals"] => {
+                let policy = Policy { yield_ms: 60_000, ..Policy::default() };
+                let start = Start::default();
+                self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
+            }
+            // With a policy that binds drivers. Optionally, the booking replaces one whose driver did not come.
+            ["binds", within, replaces @ ..] => {
+                let next_within_ms =
+                    within.strip_suffix('s').unwrap().parse::<u32>().unwrap() * 1_000;
+                let policy = Policy { next_within_ms, ..Policy::default() };
+                let origin = Origin { is_replacement: !replaces.is_empty(), ..Origin::default() };
+                let start = Start { origin, ..Start::default() };
+                self.dispatch = Some(Dispatch::begin(now, policy, start, &mut out));
+            }
+            ["take-up", age_ms, id, to] => {
+                let start = Start {
+                    age_ms: age_ms.strip_suffix("ms").unwrap().parse().unwrap(),
+                    ride_ms: 0,
+                    attempt: 2,
+                    asked: AskedDrivers::default(),
+                    pending: vec![offer(id, "b1", to, 2)],
+                    origin: Origin::default(),
+                };
+                self.dispatch = Some(Dispatch::begin(now, Policy::default(), start, &mut out));
+            }
+            ["attempts"] => {
+                let steps = self.dispatch.as_ref().unwrap().steps().iter();
+                return steps.map(say_step).collect();
+            }
+            ["searches"] => {
+                let (searches, forgotten) = self.dispatch.as_ref().unwrap().searches();
+                assert_eq!(forgotten, 0);
+                return searches.iter().flat_map(say_search).map(shorten).collect();
+            }
+            words => {
+                let event = self.event(words);
+                self.dispatch.as_mut().unwrap().step(now, event, &mut out);
+            }
+        }
+        for effect in &out {
+            if let Effect::Claim { candidate, .. } = effect {
+                self.claiming.push_back(candidate.driver);
+            }
+            if let Effect::Start { candidate, .. } = effect {
+                self.starting.push_back(candidate.driver);
+            }
+        }
+        out.iter().map(|effect| shorten(say(effect))).collect()
+    }
+
+    fn event(&mut self, words: &[&str]) -> Event {
+        match words {
+            ["found", rest @ ..] => {
+                let waiting = rest.iter().find_map(|word| word.strip_prefix("waiting="));
+                // `crowd=6%`: so many of the recent bookings nearby wait.
+                let crowd =
+                    rest.iter().find_map(|word| word.strip_prefix("crowd=")?.strip_suffix('%'));
+                let crowd = crowd.map_or(0, |pct| pct.parse().unwrap());
+                Event::Found(Findings {
+                    candidates: rest.iter().filter_map(|word| candidate(word)).collect(),
+                    waiting: waiting.map_or(0, |n| n.parse().unwrap()),
+                    crowd: Crowd { recent: 100, waiting: crowd },
+                    queued: rest.contains(&"queue"),
+                    ..Findings::default()
+                })
+            }
+            // Without a driver in the line, the response belongs to the oldest claim.
+            ["claimed", response] => {
+                Event::Claimed(self.claiming.pop_front().unwrap(), claim_response(response))
+            }
+            ["claimed", who, response] => {
+                self.claiming.retain(|claimed| *claimed != driver(who));
+                Event::Claimed(driver(who), claim_response(response))
+            }
+            ["taken", who] => {
+                self.claiming.retain(|claimed| *claimed != driver(who));
+                Event::Taken(driver(who), None)
+            }
+            ["started", "refused"] => Event::Started(self.starting.pop_front().unwrap(), None),
+            ["started", id, to] => {
+                self.starting.retain(|started| *started != driver(to));
+                Event::Started(driver(to), Some(offer(id, "b1", to, 1)))
+            }
+            // An operator has chosen this driver.
+            ["chosen", id, to] => Event::Chosen(Offer { rank: 0, ..offer(id, "b1", to, 1) }),
+            ["held", id, "held"] => Event::Held(offer_id(id), Some(HoldResponse::Held)),
+            ["held", id, "busy"] => Event::Held(offer_id(id), Some(HoldResponse::Busy)),
+            ["held", id, "nothing"] => Event::Held(offer_id(id), None),
+            ["news", id, "declined"] => Event::News(offer_id(id), OfferNews::Declined),
+            ["news", id, "expired"] => Event::News(offer_id(id), OfferNews::Expired),
+            ["appealed", "nobody"] => Event::YieldRequested(None),
+            ["appealed", who] => Event::YieldRequested(Some(driver(who))),
+            ["woken", car] => Event::Woken(candidate(car).unwrap()),
+            ["settled"] => Event::Settled(None),
+            ["settled", "by", id] => Event::Settled(Some(offer_id(id))),
+            ["deferred"] => Event::Deferred,
+            ["tick"] => Event::Tick,
+            other => panic!("no event {other:?}"),
+        }
+    }
+}
+
+fn claim_response(word: &str) -> Option<ClaimResponse> {
+    match word {
+        "granted" => Some(ClaimResponse::Granted),
+        "lost" => Some(ClaimResponse::Lost(None)),
+        "busy" => Some(ClaimResponse::Busy(None)),
+        "nothing" => None,
+        other => panic!("no response {other}"),
+    }
+}
+
+fn say_step(step: &Step) -> String {
+    let Step { number, radius_m, candidates_found, began_at, ended_at } = *step;
+    let until = ended_at.map_or("now".into(), |at| format!("{}ms", at.0));
+    format!("attempt {number} {radius_m}m {}ms to {until}, found {candidates_found}", began_at.0)
+}
+
+fn say_search(search: &Searched) -> Vec<String> {
+    let Searched { attempt, radius_m, age_ms, waiting, .. } = search;
+    let mut said = vec![format!("attempt {attempt} {radius_m}m at {age_ms}ms waiting {waiting}")];
+    for it in &search.considered {
+        let woken = if it.woken { " woken" } else { "" };
+        let offer = it.offer.map_or(String::new(), |offer| format!(" {offer}"));
+        said.push(format!("  {} rank {}{woken} {:?}{offer}", it.driver, it.rank, it.fate));
+    }
+    said.extend(search.dropped.iter().map(|it| format!("  {} {}", it.driver, it.filter.as_str())));
+    said
+}
+
+/// `d1:500` is driver d1 in a straight distance of 500 m, with an estimate from that distance. In
+/// `d1:500+7s`, the driver's ride ends there in 7 s. In `d1:500~7s`, they have waited for 7 s.
+fn candidate(word: &str) -> Option<Prospect> {
+    let (who, place) = word.split_once(':')?;
+    let (place, waited) = place.split_once('~').unwrap_or((place, "0s"));
+    let (distance_m, soon) = place.split_once('+').unwrap_or((place, "0s"));
+    let distance_m = distance_m.parse().unwrap();
+    let ms = |text: &str| text.strip_suffix('s').unwrap().parse::<u64>().unwrap() * 1_000;
+    let free_in_ms = ms(soon);
+    let idle_ms = ms(waited);
+    let Policy { speed_cms, detour_pct, .. } = Policy::default();
+    let candidate = Candidate {
+        driver: driver(who),
+        point: samples::point(),
+        at: WallMs(0),
+        distance_m,
+        status: DriverStatus::Free,
+        version: 1,
+        spare: 0,
+        rating_gap: 0,
+        idle_since: WallMs(0),
+    };
+    let eta_ms = geo::eta_ms(distance_m, speed_cms, detour_pct);
+    Some(Prospect { free_in_ms, idle_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) })
+}
+
+fn say(effect: &Effect) -> String {
+    match effect {
+        Effect::Claim { candidate, priority_ms, contended } => format!(
+            "claim {} eta {}s favour {priority_ms}ms{}",
+            candidate.driver,
+            candidate.eta_s,
+            if *contended { " contended" } else { "" }
+        ),
+        Effect::Start { candidate, attempt } => {
+            format!(
+                "start an offer to {} rank {} attempt {attempt}{}",
+                candidate.driver,
+                candidate.rank,
+                if candidate.placement() == Placement::Next { " as a next ride" } else { "" }
+            )
+        }
+        Effect::Hold(offer) => format!("hold {} for {}", offer.driver, offer.id),
+        Effect::Search { radius_m } => format!("search {radius_m}m"),
+        Effect::EndOffer(offer, fate) => format!("end {offer} {fate:?}"),
+        Effect::Release(driver, offer) => format!("release {driver} from {offer}"),
+        Effect::RequestYield { within_ms, but_not } => {
+            let but_not: Vec<String> = but_not.iter().map(|it| format!(" not {it}")).collect();
+            format!("appeal within {within_ms}ms{}", but_not.concat())
+        }
+        Effect::Advise { .. } => "advise".into(),
+        Effect::Expire => "expire".into(),
+        Effect::Finish => "finish".into(),
+        Effect::WakeAt(at) => format!("wake at {}ms", at.0),
+    }
+}

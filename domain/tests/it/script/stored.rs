@@ -1,0 +1,55 @@
+//! The records of a partition as the ledger stores them. The ledger reads only those that a command
+//! names as changed, and a node that restarts has no others.
+
+use super::names::rider;
+use domain::machine::{Machine, system};
+use proto::WallMs;
+use proto::machine::{Applied, Level, StateMachine};
+use proto::record::Key;
+use std::collections::BTreeMap;
+
+/// The stored records, by key.
+#[derive(Default)]
+pub(super) struct Stored(BTreeMap<Vec<u8>, Vec<u8>>);
+
+impl Stored {
+    /// Stores the records that a command names. The error is another one that it has changed.
+    pub(super) fn follow(&mut self, machine: &Machine, applied: &Applied) -> Result<(), Key> {
+        for key in &applied.changed {
+            match machine.read(key) {
+                Some(value) => self.0.insert(key.clone(), value),
+                None => self.0.remove(key),
+            };
+        }
+        let all: BTreeMap<Vec<u8>, Vec<u8>> = machine.scan(None, usize::MAX).into_iter().collect();
+        let differs = |key: &&Vec<u8>| self.0.get(*key) != all.get(*key);
+        match all.keys().chain(self.0.keys()).find(differs) {
+            Some(key) => Err(Key::from_bytes(key).unwrap()),
+            None => Ok(()),
+        }
+    }
+
+    /// Restores the partition from the stored records, as after a restart. Fails if it is not the
+    /// same.
+    pub(super) fn restart(&self, machine: &Machine) {
+        let mut again = Machine::default();
+        for (key, value) in &self.0 {
+            again.restore(key, value).unwrap();
+        }
+        again.check_invariants();
+        let records = |machine: &Machine| machine.scan(None, usize::MAX);
+        assert!(records(&again) == records(machine), "a restart changes the records");
+        assert_eq!(again.open_work(), machine.open_work(), "a restart changes the open work");
+    }
+}
+
+#[test]
+fn a_change_that_a_command_does_not_name_is_found() {
+    let rider = rider("r1");
+    let register = samples::register_rider(samples::rider(rider, ""));
+    let mut machine = Machine::default();
+    let mut applied = machine.apply(WallMs(1), Level::KNOWN, &system(register));
+    assert_eq!(Stored::default().follow(&machine, &applied), Ok(()));
+    applied.changed.clear();
+    assert_eq!(Stored::default().follow(&machine, &applied), Err(Key::Rider(rider)));
+}
