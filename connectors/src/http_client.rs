@@ -38,7 +38,7 @@ pub enum Verdict {
 }
 
 /// Returns true if a body is one that only the service itself writes.
-pub type IsOwn = fn(&Response) -> bool;
+pub type IsServiceBody = fn(&Response) -> bool;
 
 /// A response, maybe of a proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub struct Response {
     /// The body. Null if it is not JSON, is too long, or got lost.
     pub json: Value,
     /// True if the body is a web page, as proxies and login portals send.
-    pub is_page: bool,
+    pub is_html: bool,
     /// How long the service wants no repeat.
     pub retry_after: Option<Duration>,
 }
@@ -62,15 +62,15 @@ impl Response {
         Self {
             status,
             json: serde_json::from_slice(body).unwrap_or_default(),
-            is_page,
+            is_html: is_page,
             retry_after: None,
         }
     }
 
     /// Returns what the response says, as in the table above.
-    pub fn verdict(&self, is_own: IsOwn) -> Verdict {
+    pub fn verdict(&self, is_own: IsServiceBody) -> Verdict {
         match self.status {
-            200..300 if !self.is_page || is_own(self) => Verdict::Success,
+            200..300 if !self.is_html || is_own(self) => Verdict::Success,
             429 => Verdict::NotExecuted,
             408 | 409 | 425 => Verdict::Unknown,
             400..500 if is_own(self) => Verdict::Refused,
@@ -105,14 +105,14 @@ pub struct Caller {
     /// The longest body that is read, in bytes.
     body_max: usize,
     /// The longest pause that `Retry-After` can cause for all requests.
-    pause_max: Duration,
+    retry_after_max: Duration,
     /// The number of pauses that have not ended.
     pauses: Arc<AtomicUsize>,
 }
 
 impl Caller {
     pub fn new(body_max: usize, pause_max: Duration) -> Self {
-        Self { body_max, pause_max, pauses: Arc::default() }
+        Self { body_max, retry_after_max: pause_max, pauses: Arc::default() }
     }
 
     /// Sends a request, unless the service has asked for a pause.
@@ -128,7 +128,7 @@ impl Caller {
         })?;
         let status = response.status();
         let retry_after = retry_after(response.headers()).filter(|_| !status.is_success());
-        if let Some(pause) = retry_after.map(|pause| pause.min(self.pause_max))
+        if let Some(pause) = retry_after.map(|pause| pause.min(self.retry_after_max))
             && !pause.is_zero()
         {
             self.pauses.fetch_add(1, Ordering::Relaxed);

@@ -14,24 +14,24 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// After this many checks, the limiter forgets keys that have their whole budget again.
-const FORGET_EVERY: u64 = 16_384;
+const CHECKS_PER_CLEANUP: u64 = 16_384;
 
 /// The node's clock, for the rate limiter.
 #[derive(Clone)]
-struct Ticks(Arc<dyn Clock>);
+struct LimiterClock(Arc<dyn Clock>);
 
 /// A time of that clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Tick(Nanos);
+struct LimiterInstant(Nanos);
 
-impl std::ops::Add<Nanos> for Tick {
+impl std::ops::Add<Nanos> for LimiterInstant {
     type Output = Self;
     fn add(self, more: Nanos) -> Self {
         Self(self.0 + more)
     }
 }
 
-impl Reference for Tick {
+impl Reference for LimiterInstant {
     fn duration_since(&self, earlier: Self) -> Nanos {
         self.0.duration_since(earlier.0)
     }
@@ -40,18 +40,18 @@ impl Reference for Tick {
     }
 }
 
-impl governor::clock::Clock for Ticks {
-    type Instant = Tick;
-    fn now(&self) -> Tick {
-        Tick(Nanos::new(self.0.mono().0.saturating_mul(1_000_000)))
+impl governor::clock::Clock for LimiterClock {
+    type Instant = LimiterInstant;
+    fn now(&self) -> LimiterInstant {
+        LimiterInstant(Nanos::new(self.0.mono().0.saturating_mul(1_000_000)))
     }
 }
 
 /// A rate limiter with a separate count for each key.
 pub struct Limiter<K: Hash + Eq + Clone> {
-    limiter: RateLimiter<K, HashMapStateStore<K>, Ticks, NoOpMiddleware<Tick>>,
-    clock: Ticks,
-    requested: AtomicU64,
+    limiter: RateLimiter<K, HashMapStateStore<K>, LimiterClock, NoOpMiddleware<LimiterInstant>>,
+    clock: LimiterClock,
+    checks: AtomicU64,
 }
 
 impl<K: Hash + Eq + Clone> std::fmt::Debug for Limiter<K> {
@@ -63,15 +63,17 @@ impl<K: Hash + Eq + Clone> std::fmt::Debug for Limiter<K> {
 impl<K: Hash + Eq + Clone> Limiter<K> {
     /// Allows each key this quota.
     pub fn new(quota: Quota, clock: &Arc<dyn Clock>) -> Self {
-        let clock = Ticks(Arc::clone(clock));
+        let clock = LimiterClock(Arc::clone(clock));
         let limiter = RateLimiter::new(quota, HashMapStateStore::default(), clock.clone());
-        Self { limiter, clock, requested: AtomicU64::new(0) }
+        Self { limiter, clock, checks: AtomicU64::new(0) }
     }
 
     /// Counts `count` at once, or nothing. The refusal is `RATE_LIMITED` with this detail, and has
     /// the time until the next try.
     pub fn admit(&self, who: &K, count: NonZeroU32, detail: &str) -> Result<(), Refusal> {
-        if self.requested.fetch_add(1, Ordering::Relaxed) % FORGET_EVERY == FORGET_EVERY - 1 {
+        if self.checks.fetch_add(1, Ordering::Relaxed) % CHECKS_PER_CLEANUP
+            == CHECKS_PER_CLEANUP - 1
+        {
             self.limiter.retain_recent();
         }
         let retry_after_ms = match self.limiter.check_key_n(who, count) {
@@ -101,10 +103,10 @@ mod tests {
     fn a_key_that_is_not_seen_for_a_while_leaves_no_entry() {
         let clock = Arc::new(ManualClock::default());
         let limiter = Limiter::new(Quota::per_minute(NonZeroU32::MIN), &(clock.clone() as _));
-        for key in 1..FORGET_EVERY {
+        for key in 1..CHECKS_PER_CLEANUP {
             assert_eq!(limiter.admit_one(&key, ""), Ok(()));
         }
-        assert_eq!(limiter.limiter.len() as u64, FORGET_EVERY - 1);
+        assert_eq!(limiter.limiter.len() as u64, CHECKS_PER_CLEANUP - 1);
         clock.0.store(180_000, Ordering::Relaxed);
         assert_eq!(limiter.admit_one(&0, ""), Ok(()));
         assert_eq!(limiter.limiter.len(), 1);

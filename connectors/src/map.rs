@@ -10,12 +10,12 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// How long a search may take. The user is typing.
-const WITHIN: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest response, in bytes. A result has about 500.
 const BODY_MAX: usize = 256 << 10;
 /// The longest pause that Photon can ask for.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
-/// The most requests in progress. If Photon hangs, further searches do without it at once.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+/// Maximum number of requests in progress. If Photon hangs, further searches do without it at once.
 const IN_PROGRESS_MAX: usize = 16;
 /// Number of results that are requested. Some may be outside the city.
 const RESULTS: &str = "20";
@@ -32,8 +32,8 @@ pub struct Photon {
 impl Photon {
     /// Makes a client for the server whose `/api` and `/reverse` are below `url`.
     pub fn new(url: Url) -> reqwest::Result<Self> {
-        let http = builder(&url, WITHIN).build()?;
-        let caller = Caller::new(BODY_MAX, PAUSE_MAX);
+        let http = builder(&url, REQUEST_TIMEOUT).build()?;
+        let caller = Caller::new(BODY_MAX, RETRY_AFTER_MAX);
         Ok(Self { url, http, caller, permits: Semaphore::new(IN_PROGRESS_MAX) })
     }
 

@@ -9,10 +9,10 @@ use reqwest::{Client, Url};
 use std::time::Duration;
 
 /// How long an attempt may take, so that a repeat begins within the 5 s that a centre has.
-pub const RESPONSE_WITHIN: Duration = Duration::from_secs(3);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The longest pause after `Retry-After`. By then, an agent is asked to call the centre.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
 /// A system that takes over incidents by `POST`.
 #[derive(Debug, Clone)]
@@ -28,8 +28,8 @@ pub struct Centre {
 impl Centre {
     /// Creates the client of a centre.
     pub fn new(name: &str, url: Url, token: Option<Secret>) -> reqwest::Result<Self> {
-        let client = http_client::builder(&url, RESPONSE_WITHIN).build()?;
-        let caller = Caller::new(http::RESPONSE_MAX, PAUSE_MAX);
+        let client = http_client::builder(&url, RESPONSE_TIMEOUT).build()?;
+        let caller = Caller::new(http::RESPONSE_MAX, RETRY_AFTER_MAX);
         Ok(Self { name: name.to_owned(), url, token, client, caller })
     }
 }
@@ -49,7 +49,7 @@ impl Channel for Centre {
             let response = self.caller.call(request.json(&notification.incident)).await?;
             // Centres share no format of errors. A refusal delays the next try by a minute, so it
             // counts as the centre's own only if it is JSON.
-            match (http::is_taken(&response), response.json.is_null()) {
+            match (http::is_accepted(&response), response.json.is_null()) {
                 (true, _) => Ok(Delivered::Confirmed),
                 (false, true) => Err(http::failure(&response, "")),
                 (false, false) => Err(http::failure(&response, "of the centre")),
@@ -102,7 +102,7 @@ mod tests {
         let deliver = async || centre.deliver("sos_1/0", &notification).await;
         assert_eq!(deliver().await, Ok(Delivered::Confirmed));
         for may_repeat in [true, true, true, false] {
-            assert_eq!(deliver().await.unwrap_err().may_repeat(), may_repeat);
+            assert_eq!(deliver().await.unwrap_err().is_retryable(), may_repeat);
         }
         let taken = taken.lock();
         assert_eq!(taken[0].0, "sos_1/0");

@@ -38,7 +38,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// How long after its assignment a trip can come back from a phone, in milliseconds: 24 hours.
 pub const RESTORABLE_MS: u64 = 24 * 60 * 60 * 1_000;
 /// More than the clocks of two nodes can differ, in milliseconds: an hour.
-const CLOCKS_DIFFER_MS: u64 = 60 * 60 * 1_000;
+const CLOCK_SKEW_MAX_MS: u64 = 60 * 60 * 1_000;
 
 /// What the region knows of a trip, in its state or in its archive.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,7 +132,7 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
             let has_ours = live.iter().any(|key| key.version == *ours);
             if has_ours && delete.is_empty() { Step::Nothing } else { Step::Store { delete } }
         }
-        RegionTrip::Unknown if now.since(trip.created_at()) > RESTORABLE_MS + CLOCKS_DIFFER_MS => {
+        RegionTrip::Unknown if now.since(trip.created_at()) > RESTORABLE_MS + CLOCK_SKEW_MAX_MS => {
             Step::GiveUp { delete: others(None) }
         }
         RegionTrip::Unknown if phone.values.is_none() => Step::Get,
@@ -146,18 +146,18 @@ pub fn decide(trip: TripId, phone: OnPhone<'_>, known: &RegionTrip, now: WallMs)
 
 /// The version that wins a join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Which {
-    /// That of the region.
+pub enum Winner {
+    /// The region's version.
     Ours,
-    /// That of the phone.
+    /// The phone's version.
     Theirs,
 }
 
 /// Returns which version of a trip under way wins: the one with more steps, then the one with the
 /// later state, then the one whose steps have the greater encoding.
-pub fn join(ours: &Trip, theirs: &Trip) -> Which {
+pub fn join(ours: &Trip, theirs: &Trip) -> Winner {
     let rank = |trip: &Trip| (trip.transitions.len(), trip.state, codec::encode(&trip.transitions));
-    if rank(theirs) > rank(ours) { Which::Theirs } else { Which::Ours }
+    if rank(theirs) > rank(ours) { Winner::Theirs } else { Winner::Ours }
 }
 
 /// Returns true if a rider can't go on with a trip that a phone brings back. It is too old, or one
@@ -202,7 +202,7 @@ pub fn driver_copy(driver: Driver) -> Driver {
 }
 
 /// Returns true if a copy has one ride under way, whose records name each other.
-pub fn is_whole(copy: &RideCopy) -> bool {
+pub fn is_consistent(copy: &RideCopy) -> bool {
     let RideCopy { rider, booking, trip } = copy;
     let Trip { id, offer, driver, .. } = *trip;
     let offers = booking.offers.iter().map(|(offer, _)| (offer.id, offer.driver));
@@ -300,8 +300,8 @@ mod tests {
             decide(trip, OnPhone { keys: &old, values: None }, &RegionTrip::Unknown, WallMs(ms))
         };
         // Until then, the state machine decides, because it has the time of the log.
-        assert_eq!(after(RESTORABLE_MS + CLOCKS_DIFFER_MS), Step::Get);
-        assert_eq!(after(RESTORABLE_MS + CLOCKS_DIFFER_MS + 1), give_up("1.2 1.3"));
+        assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS), Step::Get);
+        assert_eq!(after(RESTORABLE_MS + CLOCK_SKEW_MAX_MS + 1), give_up("1.2 1.3"));
     }
 
     #[test]

@@ -21,7 +21,7 @@ const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
 
 /// The share of a cell around its centre that is certainly inside. The rest covers the error of the
 /// flat map over half a cell: 0.1 % at 85 degrees of latitude, and less everywhere else.
-const CERTAIN: f64 = 0.98;
+const INNER_RADIUS_SHARE: f64 = 0.98;
 
 /// Maximum number of corners of a cell: a pentagon that straddles faces of H3's icosahedron.
 const CORNERS_MAX: usize = 10;
@@ -60,7 +60,7 @@ pub fn distance_within(a: Point, b: Point, radius_m: u32) -> Option<u32> {
 /// The surroundings of a point, to measure many distances from it without trigonometry. A flat map
 /// excludes far points. Its longitudes are scaled by the cosine of the point's own latitude.
 #[derive(Debug, Clone, Copy)]
-pub struct Flat {
+pub struct FlatProjection {
     center: Point,
     lng_scale: f64,
     sin_lat: f64,
@@ -69,14 +69,14 @@ pub struct Flat {
 }
 
 /// Maximum error of the flat map, in percent. At 70 degrees and a distance of 25 km it is 0.6 %.
-const FLAT_WRONG_PCT: f64 = 1.0;
-/// Beyond this latitude [`Flat`] excludes no point.
+const FLAT_ERROR_MAX_PCT: f64 = 1.0;
+/// Beyond this latitude [`FlatProjection`] excludes no point.
 const MAP_LAT_MAX_DEG: f64 = 70.0;
 /// Up to this difference of latitude and of longitude, three terms of a series replace a sine or an
 /// arcsine. It is 55 km of latitude, and the fourth term is less than a nanometre.
 const SERIES_MAX_DEG: f64 = 0.5;
 
-impl Flat {
+impl FlatProjection {
     /// Returns the map around a point.
     pub fn around(center: Point) -> Self {
         let flat = center.lat().abs() <= MAP_LAT_MAX_DEG;
@@ -129,7 +129,7 @@ impl Flat {
             return 0.0;
         }
         let degrees = (north * north + east * east).sqrt();
-        degrees.to_radians() * EARTH_RADIUS_M * (1.0 - FLAT_WRONG_PCT / 100.0)
+        degrees.to_radians() * EARTH_RADIUS_M * (1.0 - FLAT_ERROR_MAX_PCT / 100.0)
     }
 
     /// Returns true if `to` is certainly farther than `radius_m`, which is at most 25,000. If
@@ -248,7 +248,7 @@ impl CellShape {
             outer_rad = outer_rad.max(center.distance_rads(*corner));
         }
         let flat = center.lat().abs() <= FLAT_LAT_MAX_DEG;
-        let certain_deg = if flat { inner_rad.to_degrees() * CERTAIN } else { 0.0 };
+        let certain_deg = if flat { inner_rad.to_degrees() * INNER_RADIUS_SHARE } else { 0.0 };
         let reach_deg = if flat { outer_rad.to_degrees() * 1.01 } else { 0.0 };
         let lng_scale = center.lat_radians().cos();
         let mut edges = [(0.0, 0.0); CORNERS_MAX];
@@ -273,7 +273,7 @@ impl CellShape {
 
     /// Returns true if `point` is certainly in the cell. If false, H3 must compute the cell. For a
     /// point across the antimeridian from the cell's centre, the result is always false.
-    pub fn certainly_holds(&self, point: Point) -> bool {
+    pub fn certainly_contains(&self, point: Point) -> bool {
         let north = point.lat() - self.center.lat();
         let east = (point.lng() - self.center.lng()) * self.lng_scale;
         let off_deg_sq = north * north + east * east;
@@ -285,12 +285,12 @@ impl CellShape {
             && self
                 .edges
                 .iter()
-                .all(|(to_north, to_east)| north * to_north + east * to_east < CERTAIN)
+                .all(|(to_north, to_east)| north * to_north + east * to_east < INNER_RADIUS_SHARE)
     }
 
     /// Returns a lower bound of the distance from the map's centre to the cell, in metres. 0 if the
     /// centre is inside.
-    pub fn nearest_on(&self, flat: &Flat) -> u32 {
+    pub fn nearest_on(&self, flat: &FlatProjection) -> u32 {
         if !flat.flat {
             // One more, since both this distance and the point's are rounded.
             return distance_m(flat.center, self.center).saturating_sub(self.reach_m + 1);
@@ -307,16 +307,16 @@ fn line_through((a_north, a_east): (f64, f64), (b_north, b_east): (f64, f64)) ->
 
 /// Returns the angle between `from` and the great circle through `a` and `b`, in radians.
 fn angle_to_arc(from: LatLng, a: LatLng, b: LatLng) -> f64 {
-    let [fx, fy, fz] = unit(from);
-    let [ax, ay, az] = unit(a);
-    let [bx, by, bz] = unit(b);
+    let [fx, fy, fz] = unit_vector(from);
+    let [ax, ay, az] = unit_vector(a);
+    let [bx, by, bz] = unit_vector(b);
     let normal = [ay * bz - az * by, az * bx - ax * bz, ax * by - ay * bx];
     let [nx, ny, nz] = normal;
     let length = (nx * nx + ny * ny + nz * nz).sqrt();
     ((fx * nx + fy * ny + fz * nz) / length).abs().min(1.0).asin()
 }
 
-fn unit(at: LatLng) -> [f64; 3] {
+fn unit_vector(at: LatLng) -> [f64; 3] {
     let lat = at.lat_radians();
     let lng = at.lng_radians();
     [lat.cos() * lng.cos(), lat.cos() * lng.sin(), lat.sin()]
@@ -408,7 +408,7 @@ mod tests {
     #[test]
     fn the_certain_outline_never_names_the_wrong_cell() {
         let mut rng = ChaCha8Rng::seed_from_u64(8);
-        let mut requested = 0_u32;
+        let mut checked = 0_u32;
         let mut certain = 0_u32;
         let mut faces = BTreeSet::new();
         for (name, lat, lng) in places() {
@@ -430,18 +430,15 @@ mod tests {
                     near(&mut rng, middle.0, middle.1, 25.0),
                 ];
                 for point in points {
-                    requested += 1;
-                    if shape.certainly_holds(point) {
+                    checked += 1;
+                    if shape.certainly_contains(point) {
                         certain += 1;
                         assert_eq!(cell_of(point), cell, "{name}: {point:?}");
                     }
                 }
             }
         }
-        assert!(
-            requested >= 100_000 && certain > requested / 8,
-            "{certain} of {requested} were certain"
-        );
+        assert!(checked >= 100_000 && certain > checked / 8, "{certain} of {checked} were certain");
         assert!(faces.len() > 1, "no cell straddled two faces");
     }
 
@@ -451,7 +448,7 @@ mod tests {
         for (name, lat, lng) in &PLACES[..8] {
             let inside = (0..1_000)
                 .map(|_| near(&mut rng, *lat, *lng, 1_500.0))
-                .filter(|point| CellShape::of(cell_of(*point)).certainly_holds(*point))
+                .filter(|point| CellShape::of(cell_of(*point)).certainly_contains(*point))
                 .count();
             assert!(inside > 850, "{name}: {inside} of 1000");
         }
@@ -464,7 +461,7 @@ mod tests {
             for _ in 0..500 {
                 let point = near(&mut rng, lat, lng, 3_000.0);
                 let from = near(&mut rng, lat, lng, 3_000.0);
-                let flat = Flat::around(from);
+                let flat = FlatProjection::around(from);
                 let nearest_m = CellShape::of(cell_of(point)).nearest_on(&flat);
                 let true_m = distance_m(from, point);
                 assert!(nearest_m <= true_m, "{name}: {from:?} to {point:?}");
@@ -480,7 +477,7 @@ mod tests {
             for spread_m in [10.0, 5_000.0, 40_000.0].repeat(2_000) {
                 let from = near(&mut rng, lat, lng, spread_m);
                 let to = near(&mut rng, lat, lng, spread_m);
-                let series_m = Flat::around(from).distance_m(to);
+                let series_m = FlatProjection::around(from).distance_m(to);
                 assert_eq!(series_m, distance_m(from, to), "{name}: {from:?} to {to:?}");
             }
         }
@@ -509,9 +506,9 @@ mod tests {
             let b = at(lat_to.clamp(-90.0, 90.0), lng_to);
             let true_m = distance_m(a, b);
             prop_assume!(true_m <= 25_000);
-            prop_assert!(!Flat::around(a).surely_beyond(b, true_m));
+            prop_assert!(!FlatProjection::around(a).surely_beyond(b, true_m));
             if lat.abs() < 60.0 {
-                prop_assert!(Flat::around(a).surely_beyond(b, true_m * 97 / 100 - true_m.min(2)) || true_m < 200);
+                prop_assert!(FlatProjection::around(a).surely_beyond(b, true_m * 97 / 100 - true_m.min(2)) || true_m < 200);
             }
         }
 

@@ -17,83 +17,83 @@ use proto::MonoMs;
 
 /// A node with a longer mean wait than this is overloaded, in microseconds. A search sends requests
 /// to other nodes, and gets its responses within a few such waits or not at all.
-const BEHIND_US: u64 = 20_000;
+const OVERLOAD_LAG_US: u64 = 20_000;
 /// With a longer mean wait than this, new rides get a driver too late, in microseconds. Finding a
 /// driver takes the claim window and some eight waits.
-const FAR_BEHIND_US: u64 = 50_000;
+const SEVERE_LAG_US: u64 = 50_000;
 /// A single window shows lasting overload if its waits add up to this without the longest, in
 /// microseconds.
-const LASTING_US: u64 = 500_000;
+const SUSTAINED_LAG_US: u64 = 500_000;
 /// Number of measurements in one window. It lasts 0.4 s on a calm node, 0.1 s on a busy one, and
 /// longer on an overloaded one.
 const WINDOW: u32 = 4;
 /// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
-const AGAIN_MOST: u64 = 2_000_000;
+const REPEAT_RATE_MAX: u64 = 2_000_000;
 /// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so with up
 /// to 100 waiting bookings none is delayed.
-const AGAIN_LEAST: u64 = 50_000;
+const REPEAT_RATE_MIN: u64 = 50_000;
 /// Increase of that rate after each step without overload.
-const AGAIN_REGAINED: u64 = 10_000;
+const REPEAT_RATE_INCREASE: u64 = 10_000;
 /// Duration of one step, in milliseconds.
 const STEP_MS: u64 = 100;
 /// Maximum number of steps after one window. From the maximum to the minimum it takes 13.
 const STEPS_MAX: u64 = 16;
 
 /// Time over which the rate of assignments is averaged, in milliseconds.
-const AVERAGED_MS: u64 = 3_000;
+const AVERAGING_WINDOW_MS: u64 = 3_000;
 /// Number of new bookings that a node admits for every hundred assignments, if tasks wait for
-/// [`FAR_BEHIND_US`]. It is below 100, so that the queue becomes shorter. At twice the wait it is half.
+/// [`SEVERE_LAG_US`]. It is below 100, so that the queue becomes shorter. At twice the wait it is half.
 const ADMITTED_PCT: u64 = 90;
 /// Minimum number of admitted bookings for every hundred assignments, however long tasks wait.
-const ADMITTED_LEAST_PCT: u64 = 30;
+const ADMITTED_MIN_PCT: u64 = 30;
 /// Minimum number of admitted bookings, in thousandths of a booking per second. Five a second take
 /// a tenth of a core, so they are not what overloads a node. A node that has just started has no
 /// rate of assignments yet.
-const ADMITTED_LEAST: u64 = 5_000;
+const ADMISSION_RATE_MIN: u64 = 5_000;
 /// Without overload, the limit grows by its own size in this time, in milliseconds. With compound
 /// growth it doubles in four seconds.
-const GROWN_MS: u64 = 5_000;
+const LIMIT_GROWTH_MS: u64 = 5_000;
 /// The limit is removed when it reaches this multiple of the rate of assignments.
-const LIFTED_TIMES: u64 = 4;
+const LIMIT_REMOVAL_FACTOR: u64 = 4;
 /// How long unused admissions are saved, in milliseconds. Other nodes may hold back bookings for
 /// this long, and none of the admissions is lost.
-pub const SAVED_MS: u64 = 1_000;
+pub const BURST_MS: u64 = 1_000;
 /// One admission in millionths. A thousandth per second, for one millisecond, is one of them.
 const TOKEN: u64 = 1_000_000;
 
 /// A refused client may retry after this multiple of the mean wait.
-const BACK_AFTER_WAITS: u64 = 10;
+const RETRY_AFTER_LAG_FACTOR: u64 = 10;
 /// An overload that has lasted long will probably go on. So the retry delay is at least the time for
 /// which bookings have been limited, divided by this. Without it, a node that kept its waits short by
 /// refusing told clients to return in 200 ms, and refused each rider twenty times.
-const BACK_AFTER_LIMITED_PARTS: u64 = 8;
+const RETRY_AFTER_OVERLOAD_DIVISOR: u64 = 8;
 /// Maximum retry delay, in milliseconds.
-const BACK_MAX_MS: u32 = 3_000;
+const RETRY_AFTER_MAX_MS: u32 = 3_000;
 
 /// Work that can wait, the least urgent first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Work {
     /// A repeated search of a booking.
-    Again,
+    RepeatedSearch,
     /// A new booking.
-    New,
+    NewBooking,
 }
 
-/// A token bucket that holds the admissions of [`SAVED_MS`].
+/// A token bucket that holds the admissions of [`BURST_MS`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Bucket {
+struct TokenBucket {
     /// The saved admissions, in millionths.
     credit: u64,
     /// When the credit was last raised.
     credited_at: MonoMs,
 }
 
-impl Bucket {
+impl TokenBucket {
     /// Returns true at most at `rate`, in thousandths per second.
     fn admits(&mut self, now: MonoMs, rate: u64) -> bool {
-        let saved_ms = now.since(self.credited_at).min(SAVED_MS);
+        let saved_ms = now.since(self.credited_at).min(BURST_MS);
         self.credited_at = self.credited_at.max(now);
-        self.credit = (self.credit + rate * saved_ms).min((rate * SAVED_MS).max(TOKEN));
+        self.credit = (self.credit + rate * saved_ms).min((rate * BURST_MS).max(TOKEN));
         let may = self.credit >= TOKEN;
         if may {
             self.credit -= TOKEN;
@@ -104,7 +104,7 @@ impl Bucket {
 
 /// The number of new bookings that are admitted. Rates are in thousandths of a booking per second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Intake {
+struct AdmissionControl {
     /// Number of drivers assigned in the current window.
     assigned: u64,
     /// The average rate of assignments.
@@ -113,23 +113,24 @@ struct Intake {
     limit: Option<u64>,
     /// How long there has been a limit, in milliseconds.
     limited_ms: u64,
-    bucket: Bucket,
+    bucket: TokenBucket,
 }
 
-impl Intake {
+impl AdmissionControl {
     /// Ends a window of `lasted_ms`. It changes the average as much as one of `counted_ms`.
     /// `admitted_pct` is the share of the assignments that is admitted, or `None` without overload.
     fn adapt(&mut self, admitted_pct: Option<u64>, lasted_ms: u64, counted_ms: u64) {
-        let counted_ms = counted_ms.clamp(1, AVERAGED_MS);
+        let counted_ms = counted_ms.clamp(1, AVERAGING_WINDOW_MS);
         let rate = self.assigned * 1_000_000 / lasted_ms.max(1);
-        self.rate = (self.rate * (AVERAGED_MS - counted_ms) + rate * counted_ms) / AVERAGED_MS;
+        self.rate = (self.rate * (AVERAGING_WINDOW_MS - counted_ms) + rate * counted_ms)
+            / AVERAGING_WINDOW_MS;
         self.assigned = 0;
         self.limit = match (admitted_pct, self.limit) {
-            (Some(pct), _) => Some((self.rate * pct / 100).max(ADMITTED_LEAST)),
+            (Some(pct), _) => Some((self.rate * pct / 100).max(ADMISSION_RATE_MIN)),
             (None, None) => None,
             (None, Some(limit)) => {
-                let limit = limit + limit * lasted_ms.min(GROWN_MS) / GROWN_MS + 1;
-                let lifted = self.rate.max(ADMITTED_LEAST) * LIFTED_TIMES;
+                let limit = limit + limit * lasted_ms.min(LIMIT_GROWTH_MS) / LIMIT_GROWTH_MS + 1;
+                let lifted = self.rate.max(ADMISSION_RATE_MIN) * LIMIT_REMOVAL_FACTOR;
                 (limit < lifted).then_some(limit)
             }
         };
@@ -154,9 +155,9 @@ pub struct Overload {
     /// Mean of the last complete window.
     mean_us: u64,
     /// The admitted rate of repeated searches, in thousandths per second.
-    again_rate: u64,
-    again: Bucket,
-    new: Intake,
+    repeat_rate: u64,
+    repeated_searches: TokenBucket,
+    new_bookings: AdmissionControl,
 }
 
 impl Default for Overload {
@@ -167,9 +168,9 @@ impl Default for Overload {
             longest_us: 0,
             measured: 0,
             mean_us: 0,
-            again_rate: AGAIN_MOST,
-            again: Bucket::default(),
-            new: Intake::default(),
+            repeat_rate: REPEAT_RATE_MAX,
+            repeated_searches: TokenBucket::default(),
+            new_bookings: AdmissionControl::default(),
         }
     }
 }
@@ -177,7 +178,7 @@ impl Default for Overload {
 impl Overload {
     /// Returns true if some new bookings may be refused.
     pub const fn limits_bookings(&self) -> bool {
-        self.new.limit.is_some()
+        self.new_bookings.limit.is_some()
     }
 
     /// Counts how long a task that was ready waited before it ran at `now`, in microseconds.
@@ -194,7 +195,7 @@ impl Overload {
         if self.measured < WINDOW {
             return;
         }
-        let lasts = self.is_far_behind() || self.sum_us - self.longest_us >= LASTING_US;
+        let lasts = self.is_far_behind() || self.sum_us - self.longest_us >= SUSTAINED_LAG_US;
         self.mean_us = self.sum_us / u64::from(WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
@@ -204,41 +205,41 @@ impl Overload {
         self.measured = 0;
         let stays_behind = lasts && self.is_far_behind();
         for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_MAX) {
-            self.again_rate = match self.mean_us {
-                _ if stays_behind => AGAIN_LEAST,
-                us if us > BEHIND_US => (self.again_rate * 3 / 4).max(AGAIN_LEAST),
-                _ => (self.again_rate + AGAIN_REGAINED).min(AGAIN_MOST),
+            self.repeat_rate = match self.mean_us {
+                _ if stays_behind => REPEAT_RATE_MIN,
+                us if us > OVERLOAD_LAG_US => (self.repeat_rate * 3 / 4).max(REPEAT_RATE_MIN),
+                _ => (self.repeat_rate + REPEAT_RATE_INCREASE).min(REPEAT_RATE_MAX),
             };
         }
         let admitted_pct = stays_behind
-            .then(|| (ADMITTED_PCT * FAR_BEHIND_US / self.mean_us).max(ADMITTED_LEAST_PCT));
-        self.new.adapt(admitted_pct, lasted_ms, counted_ms);
+            .then(|| (ADMITTED_PCT * SEVERE_LAG_US / self.mean_us).max(ADMITTED_MIN_PCT));
+        self.new_bookings.adapt(admitted_pct, lasted_ms, counted_ms);
     }
 
     /// Counts a booking that got its driver.
     pub fn assigned(&mut self) {
-        self.new.assigned += 1;
+        self.new_bookings.assigned += 1;
     }
 
     /// Returns true if the mean wait of the last window was far too long.
     pub const fn is_far_behind(&self) -> bool {
-        self.mean_us > FAR_BEHIND_US
+        self.mean_us > SEVERE_LAG_US
     }
 
     /// Returns true if work that can wait may run now.
     pub fn admits(&mut self, now: MonoMs, work: Work) -> bool {
         match work {
-            Work::Again => self.again.admits(now, self.again_rate),
-            Work::New => self.new.admits(now),
+            Work::RepeatedSearch => self.repeated_searches.admits(now, self.repeat_rate),
+            Work::NewBooking => self.new_bookings.admits(now),
         }
     }
 
     /// Returns the retry delay for a refused client, in milliseconds. If all clients retried at
     /// once, they would cause the next overload.
     pub fn back_in_ms(&self) -> u32 {
-        let by_wait_ms = self.mean_us.saturating_mul(BACK_AFTER_WAITS) / 1_000;
-        let by_duration_ms = self.new.limited_ms / BACK_AFTER_LIMITED_PARTS;
-        u32::try_from(by_wait_ms.max(by_duration_ms)).unwrap_or(u32::MAX).min(BACK_MAX_MS)
+        let by_wait_ms = self.mean_us.saturating_mul(RETRY_AFTER_LAG_FACTOR) / 1_000;
+        let by_duration_ms = self.new_bookings.limited_ms / RETRY_AFTER_OVERLOAD_DIVISOR;
+        u32::try_from(by_wait_ms.max(by_duration_ms)).unwrap_or(u32::MAX).min(RETRY_AFTER_MAX_MS)
     }
 
     /// Returns the mean wait of the last window, in microseconds.
@@ -275,9 +276,9 @@ mod tests {
         /// Returns how many of 3,000 repeated searches and as many new bookings would be admitted,
         /// after a second without any.
         fn admitted(&self) -> (usize, usize) {
-            let (now, mut overload) = (self.now.plus_ms(SAVED_MS), self.overload.clone());
+            let (now, mut overload) = (self.now.plus_ms(BURST_MS), self.overload.clone());
             let mut of = |work| (0..3_000).filter(|_| overload.admits(now, work)).count();
-            (of(Work::Again), of(Work::New))
+            (of(Work::RepeatedSearch), of(Work::NewBooking))
         }
 
         /// Runs for at least `ms` milliseconds. Riders request 20 bookings a second, the node
@@ -293,7 +294,7 @@ mod tests {
                         self.overload.assigned();
                         assigned += 1;
                     }
-                    if at % 50 == 0 && self.overload.admits(MonoMs(at), Work::New) {
+                    if at % 50 == 0 && self.overload.admits(MonoMs(at), Work::NewBooking) {
                         admitted += 1;
                     }
                 }
@@ -306,7 +307,7 @@ mod tests {
     #[test]
     fn a_node_that_keeps_up_puts_nothing_off() {
         let mut node = Node::default();
-        node.windows(50, BEHIND_US);
+        node.windows(50, OVERLOAD_LAG_US);
         assert_eq!(node.admitted(), (2_000, 3_000));
     }
 
@@ -314,15 +315,15 @@ mod tests {
     fn searches_wait_before_riders_are_refused_but_never_all_and_a_node_recovers() {
         let mut node = Node::default();
         (1..WINDOW).for_each(|_| node.wait(0));
-        node.wait(u64::from(WINDOW) * BEHIND_US + u64::from(WINDOW));
-        assert_eq!(node.overload.mean_us(), BEHIND_US + 1);
+        node.wait(u64::from(WINDOW) * OVERLOAD_LAG_US + u64::from(WINDOW));
+        assert_eq!(node.overload.mean_us(), OVERLOAD_LAG_US + 1);
         assert_eq!(node.admitted(), (1_500, 3_000));
         node.wait(3_000_000);
         (1..WINDOW).for_each(|_| node.wait(0));
         assert_eq!(node.admitted(), (1_125, 3_000), "a pause of three seconds");
-        node.windows(50, FAR_BEHIND_US);
+        node.windows(50, SEVERE_LAG_US);
         assert_eq!(node.admitted(), (50, 3_000));
-        node.windows(2, FAR_BEHIND_US + 1);
+        node.windows(2, SEVERE_LAG_US + 1);
         assert_eq!(node.admitted(), (50, 5), "no assignments: five a second are admitted");
         node.windows(200, 0);
         assert_eq!(node.admitted(), (2_000, 3_000));
@@ -330,14 +331,14 @@ mod tests {
 
     #[test]
     fn at_twice_the_wait_half_as_many_bookings_are_admitted_down_to_a_minimum() {
-        for (wait_us, expected) in [(FAR_BEHIND_US + 1, 89), (2 * FAR_BEHIND_US, 45), (500_000, 30)]
+        for (wait_us, expected) in [(SEVERE_LAG_US + 1, 89), (2 * SEVERE_LAG_US, 45), (500_000, 30)]
         {
             let mut node = Node::default();
             node.windows(1, wait_us);
             (1..WINDOW).for_each(|_| node.wait(wait_us));
             // The node assigns drivers to 100 bookings a second.
             let lasted_ms = u64::from(WINDOW) * (PAUSE_MS + wait_us / 1_000);
-            node.overload.new.rate = 100_000;
+            node.overload.new_bookings.rate = 100_000;
             (0..lasted_ms / 10).for_each(|_| node.overload.assigned());
             node.wait(wait_us);
             assert_eq!(node.admitted().1, expected, "{wait_us} us");
@@ -354,7 +355,8 @@ mod tests {
             let from = node.now;
             node.wait(queued * 1_000_000 / 600);
             let times = (from.0..node.now.0).flat_map(|at| [MonoMs(at); 3]);
-            let admitted = times.filter(|at| node.overload.admits(*at, Work::Again)).count() as u64;
+            let admitted =
+                times.filter(|at| node.overload.admits(*at, Work::RepeatedSearch)).count() as u64;
             queued = (queued + admitted).saturating_sub(node.now.since(from) * 600 / 1_000);
             if from >= MonoMs(60_000) {
                 searched += admitted;
@@ -398,9 +400,9 @@ mod tests {
     #[test]
     fn the_retry_delay_grows_while_an_overload_lasts_and_ends_with_it() {
         let mut node = Node::default();
-        node.serve(1_000, FAR_BEHIND_US + 1);
+        node.serve(1_000, SEVERE_LAG_US + 1);
         assert_eq!(node.overload.back_in_ms(), 500);
-        node.serve(20_000, FAR_BEHIND_US + 1);
+        node.serve(20_000, SEVERE_LAG_US + 1);
         node.windows(1, 0);
         assert!((2_000..3_000).contains(&node.overload.back_in_ms()), "{:?}", node.overload);
         node.serve(15_000, 0);

@@ -4,10 +4,10 @@ use proto::record::logins::{Digest, Login, Logins, LoginsChange};
 use proto::{Code, WallMs};
 
 /// How long an invitation is valid, in milliseconds: a day.
-pub const INVITATION_MS: u64 = 24 * 60 * 60 * 1_000;
-/// The most invitations of a person in a day. Each may cost an SMS.
+pub const INVITATION_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
+/// Maximum number of invitations of a person in a day. Each may cost an SMS.
 pub const INVITATIONS_MAX: usize = 5;
-/// The most devices of a person. A further one replaces the oldest.
+/// Maximum number of devices of a person. A further one replaces the oldest.
 const DEVICES_MAX: usize = 5;
 
 /// Returns the device with this secret.
@@ -18,7 +18,7 @@ pub fn device(logins: &Logins, secret: Digest) -> Option<Login> {
 /// Returns when the open invitation was made. `None` if it is used or has expired.
 pub fn open_invitation(logins: &Logins, now: WallMs) -> Option<WallMs> {
     let made_at = logins.code.and(logins.invited_at.last().copied());
-    made_at.filter(|at| now.since(*at) < INVITATION_MS)
+    made_at.filter(|at| now.since(*at) < INVITATION_TTL_MS)
 }
 
 /// Returns when the invitation with this code was made, if it is still open.
@@ -29,7 +29,7 @@ pub fn invitation(logins: &Logins, code: Digest, now: WallMs) -> Option<WallMs> 
 /// Returns how long it takes until the person may be invited again, in milliseconds; 0 for at once.
 pub fn next_invitation_in_ms(logins: &Logins, now: WallMs) -> u64 {
     let oldest = logins.invited_at.iter().rev().nth(INVITATIONS_MAX - 1);
-    oldest.map_or(0, |at| at.plus_ms(INVITATION_MS).since(now))
+    oldest.map_or(0, |at| at.plus_ms(INVITATION_TTL_MS).since(now))
 }
 
 /// Applies a change. A refusal changes nothing: `RATE_LIMITED` for one invitation too many, and
@@ -96,7 +96,7 @@ mod tests {
         invite(&mut logins, "old", 0).unwrap();
         invite(&mut logins, "new", 10).unwrap();
         assert_eq!(redeem(&mut logins, "old", "phone", 11), Err(Code::Unauthenticated));
-        let end = 10 + INVITATION_MS;
+        let end = 10 + INVITATION_TTL_MS;
         assert_eq!(redeem(&mut logins, "new", "phone", end), Err(Code::Unauthenticated));
         assert_eq!(redeem(&mut logins, "new", "phone", end - 1), Ok(()));
     }
@@ -110,10 +110,10 @@ mod tests {
         }
         let mut emptied = logins.clone();
         change(&mut emptied, LoginsChange::RemoveAll, WallMs(5)).unwrap();
-        assert_eq!(invite(&mut emptied, "sixth", INVITATION_MS - 1), Err(Code::RateLimited));
+        assert_eq!(invite(&mut emptied, "sixth", INVITATION_TTL_MS - 1), Err(Code::RateLimited));
 
-        invite(&mut logins, "sixth", INVITATION_MS).unwrap();
-        redeem(&mut logins, "sixth", "phone 5", INVITATION_MS).unwrap();
+        invite(&mut logins, "sixth", INVITATION_TTL_MS).unwrap();
+        redeem(&mut logins, "sixth", "phone 5", INVITATION_TTL_MS).unwrap();
         let is_known = |secret| device(&logins, Digest::of(secret)).is_some();
         assert_eq!(["phone 0", "phone 1", "phone 5"].map(is_known), [false, true, true]);
     }

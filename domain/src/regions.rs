@@ -56,7 +56,7 @@ pub fn login_part(logins: Option<&Logins>) -> Part {
 }
 
 /// Returns true if a copy has the parts of its kind of person, in their order.
-pub fn is_whole(copy: &PersonCopy) -> bool {
+pub fn is_complete(copy: &PersonCopy) -> bool {
     use Part::{Ban, Card, Contact, Details, Devices, Kyc, Logins, Standing, Vehicle};
     let parts: Vec<&Part> = copy.parts.iter().map(|(_, part)| part).collect();
     match (copy.person, &parts[..]) {
@@ -98,7 +98,7 @@ pub fn join(ours: PersonCopy, theirs: PersonCopy) -> PersonCopy {
 }
 
 /// Returns true if `theirs` has something that `ours` lacks.
-pub fn is_news(ours: Option<&PersonCopy>, theirs: &PersonCopy, now: WallMs) -> bool {
+pub fn has_updates(ours: Option<&PersonCopy>, theirs: &PersonCopy, now: WallMs) -> bool {
     let ours = ours.filter(|ours| !is_forgotten(ours, now));
     !is_forgotten(theirs, now)
         && ours.is_none_or(|ours| join(ours.clone(), theirs.clone()) != *ours)
@@ -140,7 +140,7 @@ pub fn set_in_driver(
         Part::Vehicle(..) if !driver.jobs.is_empty() => return Err(Code::DriverBusy),
         Part::Vehicle(city, vehicle) => {
             (driver.city, driver.vehicle) = (city, vehicle);
-            driver::stand(driver, events);
+            driver::emit_availability(driver, events);
         }
         Part::Kyc(kyc) => driver::set_kyc(driver, kyc, now, events),
         Part::Ban(ban) => driver::ban(driver, ban, now, events),

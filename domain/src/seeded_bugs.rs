@@ -68,6 +68,8 @@ pub enum SeededBug {
     ShortPickupCap,
     /// A cell has one owner, which gossip alone chooses, even if that node cannot respond in time.
     RingTrustsGossip,
+    /// A trip's actor panics after the trip has ended. Supervision hides this from clients.
+    TripActorPanics,
 }
 
 /// The seeded bugs.
@@ -107,6 +109,7 @@ impl SeededBugs {
         ("share-paid-again", SeededBug::SharePaidAgain),
         ("short-pickup-cap", SeededBug::ShortPickupCap),
         ("ring-trusts-gossip", SeededBug::RingTrustsGossip),
+        ("trip-actor-panics", SeededBug::TripActorPanics),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

@@ -152,8 +152,8 @@ pub trait Ledger: Send + Sync + 'static {
         max: usize,
     ) -> BoxFuture<'_, Result<LoggedPage, Refused>>;
 
-    /// Returns the same events. A reader that was away for longer than the retention time continues
-    /// with what is left.
+    /// Like [`Self::event_page`], but returns only the events. A reader that was away for longer
+    /// than the retention time continues with what is left.
     fn events(
         &self,
         group: GroupId,
@@ -187,7 +187,7 @@ pub trait Ledger: Send + Sync + 'static {
 
     /// Updates the cached leader of a group. `None` clears it. Only a hint, and ignored for groups
     /// with a replica on this node.
-    fn heard(&self, group: GroupId, leader: Option<NodeId>) {
+    fn update_leader_hint(&self, group: GroupId, leader: Option<NodeId>) {
         let _ = group;
         let _ = leader;
     }

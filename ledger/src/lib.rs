@@ -47,7 +47,7 @@ pub use partitions::Partitions;
 pub use peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;
 pub use store::{
-    Batch, Capped, DirectoryError, DiskId, Encrypted, KeyId, KeysInUse, LogStore, MemoryDisk,
+    Batch, CappedStore, DirectoryError, DiskId, Encrypted, KeyId, KeysInUse, LogStore, MemoryDisk,
     MemoryPages, MemoryStore, Pages, Pair, SledPages, StorageKeys, Store, StoreError, StoreReader,
 };
 pub use task_monitor::{TaskMonitor, restarted};

@@ -17,7 +17,7 @@ const QUIET_PER_S: u32 = 150;
 /// From this many log entries a second on, the pace is at its maximum. It grows evenly in between.
 const BUSY_PER_S: u32 = 400;
 /// The rate is a moving average over about this time, in milliseconds. A short burst causes no pace.
-const AVERAGED_MS: u64 = 1_000;
+const AVERAGING_WINDOW_MS: u64 = 1_000;
 
 /// The pace of one node. The ledger sets it. Clones share the same value. The default is always 0.
 #[derive(Debug, Clone, Default)]
@@ -28,7 +28,7 @@ pub struct Pace {
 
 impl Pace {
     /// The usual maximum, in milliseconds. A command waits for four to five paces.
-    pub const USUAL_MAX_MS: u8 = 20;
+    pub const DEFAULT_MAX_MS: u8 = 20;
 
     /// Creates a pace that grows to `max_ms` milliseconds on a busy node.
     pub fn up_to(max_ms: u8) -> Self {
@@ -44,7 +44,8 @@ impl Pace {
     /// Counts the log entries that the node has applied in the last `lasted_ms` milliseconds.
     pub(crate) fn count(&self, entries: u64, lasted_ms: u64) {
         let before = u64::from(self.entries_per_s.load(Ordering::Relaxed));
-        let rate = (before * AVERAGED_MS + entries * 1_000) / (AVERAGED_MS + lasted_ms);
+        let rate =
+            (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + lasted_ms);
         // With this limit, the pace ends two seconds after the load, however high that was.
         let rate = u32::try_from(rate).unwrap_or(u32::MAX).min(2 * BUSY_PER_S);
         self.entries_per_s.store(rate, Ordering::Relaxed);

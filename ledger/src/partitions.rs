@@ -40,8 +40,8 @@ impl Partitions {
         self.slots.groups()
     }
     /// Updates the cached leader of a slot's partition. `None` clears it.
-    pub fn heard(&self, slot: Slot, leader: Option<NodeId>) {
-        self.ledger.heard(self.group(slot), leader);
+    pub fn update_leader_hint(&self, slot: Slot, leader: Option<NodeId>) {
+        self.ledger.update_leader_hint(self.group(slot), leader);
     }
     /// Returns the nodes that should have a replica of a slot's partition.
     pub fn replicas(&self, slot: Slot) -> Vec<NodeId> {

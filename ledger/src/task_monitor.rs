@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The pause before a task starts again.
-const RESTART_AFTER: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs a task until it returns. After a panic, logs an error with the name of the task and starts
 /// it again.
@@ -21,8 +21,8 @@ pub async fn restarted<F: Future<Output = ()>>(name: &'static str, start: impl F
         if task.catch_unwind().await.is_ok() {
             return;
         }
-        tracing::error!(task = name, "a task has panicked, and starts again");
-        tokio::time::sleep(RESTART_AFTER).await;
+        tracing::error!(task = name, "background task panicked, restarting it");
+        tokio::time::sleep(RESTART_DELAY).await;
     }
 }
 

@@ -6,8 +6,8 @@
 //! they arrive in another member's digest, so the mean is about half the gossip interval.
 
 use crate::config::Config;
-use crate::facts::{self, Sighting};
 use crate::member::Member;
+use crate::properties::{self, GossipedMember};
 use crate::transport::Transport;
 use arc_swap::ArcSwap;
 use async_trait::async_trait;
@@ -27,9 +27,9 @@ use std::time::Duration;
 /// How often a member gossips with three others, and how often it checks which members are alive.
 pub const GOSSIP_INTERVAL: Duration = Duration::from_millis(100);
 /// A member is silent when no heartbeat has arrived for this many mean intervals.
-const PHI: f64 = 8.0;
+const PHI_THRESHOLD: f64 = 8.0;
 /// Heartbeat intervals that the mean is taken over.
-const WINDOW: usize = 100;
+const SAMPLING_WINDOW: usize = 100;
 /// Longer intervals come from a pause and do not count for the mean.
 const INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// How long a dead generation is remembered. It takes a line in every digest for half of this time,
@@ -52,8 +52,8 @@ pub(crate) async fn start(
         // chitchat would call them for ever. `Membership` calls the current ones instead.
         seed_nodes: Vec::new(),
         failure_detector_config: FailureDetectorConfig {
-            phi_threshold: PHI,
-            sampling_window_size: WINDOW,
+            phi_threshold: PHI_THRESHOLD,
+            sampling_window_size: SAMPLING_WINDOW,
             max_interval: INTERVAL_MAX,
             // The prior mean, with the weight of five intervals. The default of 5 s would delay the
             // detection of a new peer's death.
@@ -64,39 +64,45 @@ pub(crate) async fn start(
         catchup_callback: None,
         extra_liveness_predicate: None,
     };
-    let transport = Prepared(Mutex::new(Some(socket)));
-    chitchat::spawn_chitchat(chitchat, facts::announce(me), &transport)
+    let transport = SingleSocketTransport(Mutex::new(Some(socket)));
+    chitchat::spawn_chitchat(chitchat, properties::announce(me), &transport)
         .await
         .map_err(|error| error.to_string())
 }
 
 /// Returns the live processes except `me` whose properties have arrived, in order of (id,
 /// generation).
-pub(crate) fn sightings(me: &ChitchatId, live: &BTreeMap<ChitchatId, NodeState>) -> Vec<Sighting> {
+pub(crate) fn live_members(
+    me: &ChitchatId,
+    live: &BTreeMap<ChitchatId, NodeState>,
+) -> Vec<GossipedMember> {
     live.iter()
         .filter(|(id, _)| *id != me)
         .filter_map(|(id, state)| {
             let node = NodeId(id.node_id.parse().ok()?);
-            facts::read(node, id.generation_id, |key| state.get(key))
+            properties::read(node, id.generation_id, |key| state.get(key))
         })
         .collect()
 }
 
 /// Returns the addresses of live processes that have moved since their start. chitchat keeps
 /// sending to the address with which a process started.
-pub(crate) fn moved(me: &ChitchatId, live: &BTreeMap<ChitchatId, NodeState>) -> Vec<SocketAddr> {
+pub(crate) fn changed_addresses(
+    me: &ChitchatId,
+    live: &BTreeMap<ChitchatId, NodeState>,
+) -> Vec<SocketAddr> {
     let moved = |(id, state): (&ChitchatId, &NodeState)| {
-        let peer = state.get(facts::PEER)?.parse().ok()?;
+        let peer = state.get(properties::PEER)?.parse().ok()?;
         (id != me && peer != id.gossip_advertise_addr).then_some(peer)
     };
     live.iter().filter_map(moved).collect()
 }
 
 /// A transport that opens the one socket it was given.
-struct Prepared(Mutex<Option<GossipSocket>>);
+struct SingleSocketTransport(Mutex<Option<GossipSocket>>);
 
 #[async_trait]
-impl chitchat::transport::Transport for Prepared {
+impl chitchat::transport::Transport for SingleSocketTransport {
     async fn open(&self, _listen_addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         let socket = self.0.lock().take();
         match socket {

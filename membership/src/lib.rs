@@ -30,7 +30,7 @@
 //! * **Members.** A process is a member if the [`Transport`] delivers its messages. In a node, that is
 //!   `node::peer::gossip`, whose connections need the cluster's key and id. So a node starts gossip
 //!   only once it knows its cluster and its id, which `node::peer::discovery` finds out. A node that
-//!   has just started owns no cells until it can serve them ([`Membership::take_weight`]).
+//!   has just started owns no cells until it can serve them ([`Membership::set_weight`]).
 //! * **After a pause** (SIGSTOP, a stalled machine) a process sees all other members as silent,
 //!   although the silence was its own. It detects the pause from its clock and removes no member
 //!   for a second. The two ticks before a removal alone hide most of it. Without both, the process
@@ -62,12 +62,12 @@
 pub mod address;
 pub mod config;
 pub mod cover;
-mod facts;
 pub mod generation;
 mod gossip;
 pub mod links;
 pub mod member;
 pub mod membership;
+mod properties;
 pub mod ready;
 pub mod ring;
 mod roster;
@@ -78,7 +78,7 @@ pub mod view;
 
 pub use address::{Address, BadAddress};
 pub use config::{Config, ConfigError};
-pub use cover::KeyNear;
+pub use cover::NearbyKey;
 pub use generation::{GenerationError, next_generation};
 pub use gossip::GOSSIP_INTERVAL;
 pub use member::Member;

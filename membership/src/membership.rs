@@ -1,9 +1,9 @@
 //! The node's handle on the cluster's members, and the task that updates it.
 
 use crate::config::{Config, ConfigError};
-use crate::facts;
 use crate::gossip::{self, GOSSIP_INTERVAL, GossipSocket};
 use crate::member::Member;
+use crate::properties;
 use crate::ready::NotReady;
 use crate::ring::WEIGHT_MAX;
 use crate::roster::Roster;
@@ -26,13 +26,13 @@ use tokio::time::MissedTickBehavior;
 
 /// A tick later than this means that the process was paused. Peers count as silent after 335 to 464
 /// ms, so a shorter pause rarely makes them seem silent.
-const PAUSE_MS: u64 = 500;
+const PAUSE_THRESHOLD_MS: u64 = 500;
 /// How long a goodbye is gossiped before gossip ends: three rounds to three members each.
-const GOODBYE: Duration = Duration::from_millis(300);
+const LEAVE_GOSSIP_DURATION: Duration = Duration::from_millis(300);
 /// After this many ticks (5 s), a member with another split table is logged.
-const ASTRAY_TICKS: u32 = 50;
+const SPLIT_MISMATCH_TICKS: u32 = 50;
 /// Ticks between two messages to a seed that is no live member: half a second.
-const SEEDS_TICKS: u64 = 5;
+const SEED_RETRY_TICKS: u64 = 5;
 
 /// Why a member did not start.
 #[derive(Debug, thiserror::Error)]
@@ -118,7 +118,7 @@ impl Membership {
             roster: Roster::new(config.me.clone()),
             me: config.me.id,
             splits: Arc::new(config.splits.clone()),
-            astray: BTreeMap::new(),
+            split_mismatch_ticks: BTreeMap::new(),
             last_tick: clock.mono(),
             clock,
             ticks: 0,
@@ -166,7 +166,7 @@ impl Membership {
     /// Changes this member's weight on the ring, to at most [`WEIGHT_MAX`] units. Returns once its
     /// own view has the new weight, within a gossip interval. The other members receive it with the
     /// next gossip. A member that cannot serve cells yet starts with weight 0.
-    pub async fn take_weight(&self, weight: u32) {
+    pub async fn set_weight(&self, weight: u32) {
         let weight = weight.min(WEIGHT_MAX);
         self.shared.weight.store(weight, Ordering::Relaxed);
         let shows = |view: &Arc<View>| {
@@ -220,7 +220,7 @@ impl Membership {
 }
 
 /// The event that one iteration of the task handles.
-enum Turn {
+enum LoopEvent {
     Changed,
     Ticked,
     Ended,
@@ -234,7 +234,7 @@ struct Observer {
     /// The table whose version was gossiped last.
     splits: Arc<SplitTable>,
     /// For how many ticks each member has had a different table.
-    astray: BTreeMap<NodeId, u32>,
+    split_mismatch_ticks: BTreeMap<NodeId, u32>,
     clock: Arc<dyn Clock>,
     last_tick: MonoMs,
     ticks: u64,
@@ -268,33 +268,33 @@ impl Observer {
             // In a fixed order, so that a simulation with one seed handles the same events.
             let turn = tokio::select! {
                 biased;
-                told = stop.changed() => Turn::Stop { goodbye: told.is_ok() },
-                _ = &mut ended => Turn::Ended,
-                news = live.changed() => if news.is_ok() { Turn::Changed } else { Turn::Ended },
-                _ = ticks.tick() => Turn::Ticked,
+                told = stop.changed() => LoopEvent::Stop { goodbye: told.is_ok() },
+                _ = &mut ended => LoopEvent::Ended,
+                news = live.changed() => if news.is_ok() { LoopEvent::Changed } else { LoopEvent::Ended },
+                _ = ticks.tick() => LoopEvent::Ticked,
             };
             match turn {
-                Turn::Changed => {
+                LoopEvent::Changed => {
                     let live = live.borrow_and_update();
-                    self.roster.see(gossip::sightings(&me, &live));
-                    self.moved = gossip::moved(&me, &live);
+                    self.roster.update(gossip::live_members(&me, &live));
+                    self.moved = gossip::changed_addresses(&me, &live);
                 }
-                Turn::Ticked => {
+                LoopEvent::Ticked => {
                     self.tick();
-                    self.say_splits(shared, &gossip).await;
-                    self.say_weight(shared, &gossip).await;
-                    self.say_unreachable(shared, &gossip).await;
-                    self.look_for_strays();
-                    self.say_peer(shared, &gossip).await;
-                    self.call_seeds(shared, &gossip);
+                    self.announce_splits(shared, &gossip).await;
+                    self.announce_weight(shared, &gossip).await;
+                    self.announce_unreachable(shared, &gossip).await;
+                    self.log_split_mismatches();
+                    self.announce_peer(shared, &gossip).await;
+                    self.contact_seeds(shared, &gossip);
                 }
-                Turn::Ended => {
+                LoopEvent::Ended => {
                     tracing::error!(member = %self.me, "gossip has failed, restart this node");
                     break;
                 }
-                Turn::Stop { goodbye } => {
+                LoopEvent::Stop { goodbye } => {
                     if goodbye {
-                        say_goodbye(&gossip).await;
+                        announce_leave(&gossip).await;
                     }
                     break;
                 }
@@ -312,11 +312,11 @@ impl Observer {
         let now = self.clock.mono();
         let since_ms = now.since(self.last_tick);
         self.last_tick = now;
-        if since_ms > PAUSE_MS {
+        if since_ms > PAUSE_THRESHOLD_MS {
             tracing::warn!(
                 member = %self.me,
                 since_ms,
-                "this node was paused, keeping its members for a second"
+                "process pause detected, suspending failure detection for a second"
             );
             self.roster.resume();
         }
@@ -324,52 +324,56 @@ impl Observer {
     }
 
     /// Gossips the version of the split table if it is new.
-    async fn say_splits(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+    async fn announce_splits(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
         let newest = Arc::clone(&shared.splits.lock());
         if newest.version() != self.splits.version() {
             self.roster.set_split_version(newest.version());
             let version = newest.version().to_string();
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::SPLIT, &version))
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::SPLIT, &version)
+                })
                 .await;
         }
         self.splits = newest;
     }
 
     /// Gossips the weight if it is new.
-    async fn say_weight(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+    async fn announce_weight(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
         let weight = shared.weight.load(Ordering::Relaxed);
         if self.roster.set_weight(weight) {
             let text = weight.to_string();
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::WEIGHT, &text))
+                .with_chitchat(|chitchat| chitchat.self_node_state().set(properties::WEIGHT, &text))
                 .await;
         }
     }
 
     /// Gossips the unreachable members if they have changed.
-    async fn say_unreachable(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+    async fn announce_unreachable(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
         let peers = shared.unreachable.load_full();
         if self.roster.set_unreachable(&peers) {
-            let text = facts::id_list(&peers);
+            let text = properties::id_list(&peers);
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::UNREACHABLE, &text))
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::UNREACHABLE, &text)
+                })
                 .await;
         }
     }
 
     /// Logs members whose split table differs for too long, once each. For a moment after a change
     /// this is normal.
-    fn look_for_strays(&mut self) {
+    fn log_split_mismatches(&mut self) {
         let mine = self.splits.version();
         let strays = self.roster.members().into_iter().filter(|m| m.split_version != mine);
-        self.astray = strays
+        self.split_mismatch_ticks = strays
             .map(|member| {
-                let ticks = self.astray.get(&member.id).map_or(1, |ticks| ticks.saturating_add(1));
-                if ticks == ASTRAY_TICKS {
+                let ticks = self.split_mismatch_ticks.get(&member.id).map_or(1, |ticks| ticks.saturating_add(1));
+                if ticks == SPLIT_MISMATCH_TICKS {
                     tracing::warn!(
                         member = %member.id,
-                        "member has another split table, requests for its cells may fail"
+                        "member disagrees on which H3 cells are split, requests for its cells may fail"
                     );
                 }
                 (member.id, ticks)
@@ -378,21 +382,21 @@ impl Observer {
     }
 
     /// Gossips the address for peers if it is new.
-    async fn say_peer(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
+    async fn announce_peer(&mut self, shared: &Shared, gossip: &ChitchatHandle) {
         let peer = **shared.peer.load();
         if self.roster.set_peer(peer) {
             let text = peer.to_string();
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(facts::PEER, &text))
+                .with_chitchat(|chitchat| chitchat.self_node_state().set(properties::PEER, &text))
                 .await;
         }
     }
 
     /// Gossips with the addresses that chitchat does not know.
-    fn call_seeds(&self, shared: &Shared, gossip: &ChitchatHandle) {
+    fn contact_seeds(&self, shared: &Shared, gossip: &ChitchatHandle) {
         let view = shared.current.load();
         let seeds = shared.seeds.load();
-        let is_due = self.ticks % SEEDS_TICKS == 1; // from the first tick on
+        let is_due = self.ticks % SEED_RETRY_TICKS == 1; // from the first tick on
         let is_missing = |at: &&SocketAddr| view.members().iter().all(|live| live.peer != **at);
         for peer in seeds.iter().filter(|at| is_due && is_missing(at)).chain(&self.moved) {
             // It fails if gossip has ended, which the next turn handles.
@@ -408,9 +412,9 @@ impl Observer {
     }
 }
 
-async fn say_goodbye(gossip: &ChitchatHandle) {
-    gossip.with_chitchat(|chitchat| chitchat.self_node_state().set(facts::LEFT, "1")).await;
-    tokio::time::sleep(GOODBYE).await;
+async fn announce_leave(gossip: &ChitchatHandle) {
+    gossip.with_chitchat(|chitchat| chitchat.self_node_state().set(properties::LEFT, "1")).await;
+    tokio::time::sleep(LEAVE_GOSSIP_DURATION).await;
 }
 
 fn log_changes(last: &View, next: &View) {
@@ -433,8 +437,10 @@ fn log_changes(last: &View, next: &View) {
             _ => {}
         }
         match [last, next].map(|view| view.broken_links().is_degraded(*id)) {
-            [false, true] => tracing::warn!(member = %id, "member is degraded, moving its cells"),
-            [true, false] => tracing::info!(member = %id, "member is no longer degraded"),
+            [false, true] => {
+                tracing::warn!(member = %id, "member cannot reach a majority, reassigning its H3 cells")
+            }
+            [true, false] => tracing::info!(member = %id, "member can reach a majority again"),
             _ => {}
         }
     }

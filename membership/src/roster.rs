@@ -5,11 +5,11 @@
 //!   gossip shows both as live.
 //! * A goodbye removes a member at once. Silence removes it after [`REMOVAL_TICKS`]: a process that
 //!   resumes after a pause sees all others as silent twice, for some 100 ms.
-//! * After a pause of this process no member is removed for [`HOLD_TICKS`], because the silence was
+//! * After a pause of this process no member is removed for [`PAUSE_GRACE_TICKS`], because the silence was
 //!   its own.
 
-use crate::facts::Sighting;
 use crate::member::Member;
+use crate::properties::GossipedMember;
 use crate::ready::NotReady;
 use proto::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,19 +21,19 @@ use std::net::SocketAddr;
 pub(crate) const REMOVAL_TICKS: u32 = 2;
 /// How many ticks after a pause of this process no member is removed. Both false silences were
 /// measured to end within 300 ms; ten ticks are a second.
-pub(crate) const HOLD_TICKS: u32 = 10;
+pub(crate) const PAUSE_GRACE_TICKS: u32 = 10;
 
 /// The current members, and what is needed to update them.
 #[derive(Debug)]
 pub(crate) struct Roster {
     me: Member,
-    shown: BTreeMap<NodeId, Shown>,
+    entries: BTreeMap<NodeId, RosterEntry>,
     superseded: Option<u64>,
-    hold_ticks: u32,
+    grace_ticks: u32,
 }
 
 #[derive(Debug)]
-struct Shown {
+struct RosterEntry {
     member: Member,
     /// For how many ticks it has been missing. `None` while it is live.
     missing: Option<u32>,
@@ -42,7 +42,7 @@ struct Shown {
 impl Roster {
     /// Creates a roster with this member alone.
     pub(crate) fn new(me: Member) -> Self {
-        Self { me, shown: BTreeMap::new(), superseded: None, hold_ticks: 0 }
+        Self { me, entries: BTreeMap::new(), superseded: None, grace_ticks: 0 }
     }
 
     /// Sets the version of this member's split table.
@@ -70,7 +70,7 @@ impl Roster {
     /// Returns the members in order of id, this one included.
     pub(crate) fn members(&self) -> Vec<Member> {
         let mut members: BTreeMap<NodeId, &Member> =
-            self.shown.iter().map(|(id, shown)| (*id, &shown.member)).collect();
+            self.entries.iter().map(|(id, shown)| (*id, &shown.member)).collect();
         members.insert(self.me.id, &self.me);
         members.into_values().cloned().collect()
     }
@@ -81,18 +81,18 @@ impl Roster {
     }
 
     /// Takes the live processes, without this one, and updates the members.
-    pub(crate) fn see(&mut self, sightings: Vec<Sighting>) {
+    pub(crate) fn update(&mut self, sightings: Vec<GossipedMember>) {
         let newest = self.newest(sightings);
         let mut seen = BTreeSet::new();
         for (id, sighting) in newest {
             if sighting.left {
-                self.shown.remove(&id);
+                self.entries.remove(&id);
             } else {
-                self.shown.insert(id, Shown { member: sighting.member, missing: None });
+                self.entries.insert(id, RosterEntry { member: sighting.member, missing: None });
                 seen.insert(id);
             }
         }
-        for (id, shown) in &mut self.shown {
+        for (id, shown) in &mut self.entries {
             if !seen.contains(id) {
                 shown.missing.get_or_insert(0);
             }
@@ -101,11 +101,11 @@ impl Roster {
 
     /// Advances by one gossip interval.
     pub(crate) fn tick(&mut self) {
-        if self.hold_ticks > 0 {
-            self.hold_ticks -= 1;
+        if self.grace_ticks > 0 {
+            self.grace_ticks -= 1;
             return;
         }
-        self.shown.retain(|_, shown| {
+        self.entries.retain(|_, shown| {
             shown.missing = shown.missing.map(|ticks| ticks + 1);
             shown.missing.is_none_or(|ticks| ticks < REMOVAL_TICKS)
         });
@@ -113,13 +113,13 @@ impl Roster {
 
     /// Called when this process has resumed after a pause.
     pub(crate) const fn resume(&mut self) {
-        self.hold_ticks = HOLD_TICKS;
+        self.grace_ticks = PAUSE_GRACE_TICKS;
     }
 
     /// Returns the highest generation of each id. Also checks whether another process uses this
     /// member's id.
-    fn newest(&mut self, sightings: Vec<Sighting>) -> BTreeMap<NodeId, Sighting> {
-        let mut newest: BTreeMap<NodeId, Sighting> = BTreeMap::new();
+    fn newest(&mut self, sightings: Vec<GossipedMember>) -> BTreeMap<NodeId, GossipedMember> {
+        let mut newest: BTreeMap<NodeId, GossipedMember> = BTreeMap::new();
         self.superseded = None;
         for sighting in sightings {
             let id = sighting.member.id;
@@ -144,8 +144,8 @@ mod tests {
         Member { generation, ..Member::at(NodeId(id), "127.0.0.1:1".parse().unwrap()) }
     }
 
-    fn sighting(id: u64, generation: u64) -> Sighting {
-        Sighting { member: member(id, generation), left: false }
+    fn sighting(id: u64, generation: u64) -> GossipedMember {
+        GossipedMember { member: member(id, generation), left: false }
     }
 
     fn roster() -> Roster {
@@ -159,12 +159,12 @@ mod tests {
     #[test]
     fn a_member_appears_at_once_and_disappears_after_two_silent_ticks() {
         let mut roster = roster();
-        roster.see(vec![sighting(2, 1), sighting(3, 1)]);
+        roster.update(vec![sighting(2, 1), sighting(3, 1)]);
         assert_eq!(shown(&roster), [(1, 1), (2, 1), (3, 1)]);
-        roster.see(vec![sighting(2, 1)]);
+        roster.update(vec![sighting(2, 1)]);
         roster.tick();
         assert_eq!(shown(&roster).len(), 3, "one silent tick removes no member");
-        roster.see(vec![sighting(2, 1)]);
+        roster.update(vec![sighting(2, 1)]);
         roster.tick();
         assert_eq!(shown(&roster), [(1, 1), (2, 1)]);
     }
@@ -173,8 +173,8 @@ mod tests {
     fn a_silence_that_ends_starts_from_nought_the_next_time() {
         let mut roster = roster();
         for _ in 0..5 {
-            roster.see(vec![sighting(2, 1)]);
-            roster.see(vec![]);
+            roster.update(vec![sighting(2, 1)]);
+            roster.update(vec![]);
             roster.tick();
             assert_eq!(shown(&roster), [(1, 1), (2, 1)]);
         }
@@ -183,30 +183,30 @@ mod tests {
     #[test]
     fn the_higher_generation_counts_whatever_the_order() {
         let mut roster = roster();
-        roster.see(vec![sighting(2, 7), sighting(2, 6)]);
+        roster.update(vec![sighting(2, 7), sighting(2, 6)]);
         assert_eq!(shown(&roster), [(1, 1), (2, 7)]);
-        roster.see(vec![sighting(2, 7), sighting(2, 8)]);
+        roster.update(vec![sighting(2, 7), sighting(2, 8)]);
         assert_eq!(shown(&roster), [(1, 1), (2, 8)]);
     }
 
     #[test]
     fn a_goodbye_removes_at_once_but_not_the_next_generation() {
         let mut roster = roster();
-        roster.see(vec![sighting(2, 1), sighting(3, 1)]);
-        let gone = Sighting { left: true, ..sighting(2, 1) };
-        roster.see(vec![gone.clone(), sighting(3, 1)]);
+        roster.update(vec![sighting(2, 1), sighting(3, 1)]);
+        let gone = GossipedMember { left: true, ..sighting(2, 1) };
+        roster.update(vec![gone.clone(), sighting(3, 1)]);
         assert_eq!(shown(&roster), [(1, 1), (3, 1)]);
-        roster.see(vec![gone, sighting(2, 2), sighting(3, 1)]);
+        roster.update(vec![gone, sighting(2, 2), sighting(3, 1)]);
         assert_eq!(shown(&roster), [(1, 1), (2, 2), (3, 1)]);
     }
 
     #[test]
     fn nobody_is_removed_for_a_second_after_a_pause() {
         let mut roster = roster();
-        roster.see(vec![sighting(2, 1)]);
+        roster.update(vec![sighting(2, 1)]);
         roster.resume();
-        roster.see(vec![]);
-        for _ in 0..HOLD_TICKS {
+        roster.update(vec![]);
+        for _ in 0..PAUSE_GRACE_TICKS {
             roster.tick();
             assert_eq!(shown(&roster), [(1, 1), (2, 1)]);
         }
@@ -218,13 +218,13 @@ mod tests {
     #[test]
     fn another_process_under_the_same_id_is_a_fault_unless_it_is_older() {
         let mut roster = roster();
-        roster.see(vec![sighting(1, 0)]);
+        roster.update(vec![sighting(1, 0)]);
         assert_eq!(roster.fault(), None);
-        roster.see(vec![sighting(1, 1)]);
+        roster.update(vec![sighting(1, 1)]);
         assert_eq!(roster.fault(), Some(NotReady::Superseded { generation: 1 }));
-        roster.see(vec![sighting(1, 5), sighting(1, 3)]);
+        roster.update(vec![sighting(1, 5), sighting(1, 3)]);
         assert_eq!(roster.fault(), Some(NotReady::Superseded { generation: 5 }));
-        roster.see(vec![]);
+        roster.update(vec![]);
         assert_eq!(roster.fault(), None);
     }
 }

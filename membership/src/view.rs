@@ -1,7 +1,7 @@
 //! The live members and the owners of all cells, as one immutable value that is replaced as a
 //! whole. A request uses one view from beginning to end, and never sees half of a change.
 
-use crate::cover::{KeyNear, Surroundings};
+use crate::cover::{CoverCache, NearbyKey};
 use crate::links::BrokenLinks;
 use crate::member::Member;
 use crate::ready::NotReady;
@@ -32,8 +32,8 @@ pub struct View {
     broken_links: BrokenLinks,
     ring: Arc<Ring>,
     /// The owners of the ring keys that splits have created.
-    placed: Arc<BTreeMap<u64, NodeId>>,
-    around: Arc<Surroundings>,
+    split_owners: Arc<BTreeMap<u64, NodeId>>,
+    cover_cache: Arc<CoverCache>,
 }
 
 impl View {
@@ -67,11 +67,11 @@ impl View {
         };
         let (placed, around) = match last {
             Some(last) if Arc::ptr_eq(&ring, &last.ring) && parts.splits == last.parts.splits => {
-                (Arc::clone(&last.placed), Arc::clone(&last.around))
+                (Arc::clone(&last.split_owners), Arc::clone(&last.cover_cache))
             }
-            Some(_) | None => (Arc::new(placed(&ring, &parts.splits)), Arc::default()),
+            Some(_) | None => (Arc::new(split_owners(&ring, &parts.splits)), Arc::default()),
         };
-        Self { parts, broken_links, ring, placed, around }
+        Self { parts, broken_links, ring, split_owners: placed, cover_cache: around }
     }
 
     /// Returns the contents of the view.
@@ -142,14 +142,14 @@ impl View {
 
     /// Returns the member that owns a ring key.
     pub fn cell_owner(&self, ring_key: u64) -> Option<NodeId> {
-        self.placed.get(&ring_key).copied().or_else(|| self.ring.lookup(ring_key))
+        self.split_owners.get(&ring_key).copied().or_else(|| self.ring.lookup(ring_key))
     }
 
     /// Returns the preference list of a ring key: its owner, then the next members on the ring, at
     /// most `n` in all.
     pub fn cell_owners(&self, ring_key: u64, n: usize) -> Vec<NodeId> {
         let mut owners = self.ring.lookup_n(ring_key, n);
-        if let Some(owner) = self.placed.get(&ring_key) {
+        if let Some(owner) = self.split_owners.get(&ring_key) {
             owners.retain(|node| node != owner);
             owners.insert(0, *owner);
             owners.truncate(n);
@@ -160,12 +160,12 @@ impl View {
     /// Returns the ring keys that may contain a place within `radius_m` of `center`, nearest first,
     /// then in order of key. They cover the whole circle. A radius above
     /// [`RADIUS_MAX_M`](crate::cover::RADIUS_MAX_M) is reduced to it.
-    pub fn keys_within(&self, center: Point, radius_m: u32) -> Vec<KeyNear> {
+    pub fn keys_within(&self, center: Point, radius_m: u32) -> Vec<NearbyKey> {
         let owner = |key| self.cell_owner(key);
-        self.around.keys(center, radius_m, &self.parts.splits, owner)
+        self.cover_cache.keys(center, radius_m, &self.parts.splits, owner)
     }
 
-    /// Returns the same keys, grouped by owner.
+    /// Returns the keys of [`Self::keys_within`], grouped by owner.
     pub fn owners_within(&self, center: Point, radius_m: u32) -> BTreeMap<NodeId, Vec<u64>> {
         let mut owners: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
         for near in self.keys_within(center, radius_m) {
@@ -183,7 +183,7 @@ impl View {
 /// Returns the owners of the ring keys that splits have created. The children of one cell carry the
 /// highest load. If seven of them were hashed separately, several would often get the same owner,
 /// so they are spread evenly instead.
-fn placed(ring: &Ring, splits: &SplitTable) -> BTreeMap<u64, NodeId> {
+fn split_owners(ring: &Ring, splits: &SplitTable) -> BTreeMap<u64, NodeId> {
     let mut placed = BTreeMap::new();
     for cell in splits.cells() {
         let children = cell.resolution().succ().map(|finer| cell.children(finer).collect());

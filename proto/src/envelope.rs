@@ -16,8 +16,8 @@ pub const VERSION: u8 = 1;
 pub const PAYLOAD_MAX: usize = 1 << 20;
 /// The largest frame, with payload and header, in bytes.
 pub const FRAME_MAX: usize = PAYLOAD_MAX + 4096;
-/// The most times a request is forwarded. Two members may have different hash rings for one gossip
-/// round. A third hop would only add latency.
+/// Maximum number of times a request is forwarded. Two members may have different hash rings for
+/// one gossip round. A third hop would only add latency.
 pub const HOPS_MAX: u8 = 2;
 
 /// Determines which node owns a request.

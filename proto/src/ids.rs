@@ -19,7 +19,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// The layout version in the top four bits of every 128-bit id.
-const LAYOUT: u128 = 1;
+const LAYOUT_VERSION: u128 = 1;
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
 /// Why a text is not an id of the requested kind.
@@ -92,10 +92,10 @@ macro_rules! wide_id {
             pub const fn generate(slot: Slot, at: WallMs, random: u64) -> Self {
                 let ms = at.0 as u128 & 0xffff_ffff_ffff;
                 let random = random as u128 & 0xffff_ffff_ffff;
-                let id = LAYOUT << 124 | (slot.0 as u128) << 96 | ms << 48 | random;
+                let id = LAYOUT_VERSION << 124 | (slot.0 as u128) << 96 | ms << 48 | random;
                 Self(id).made_in(RegionId::FIRST)
             }
-            /// Returns the same id as another region creates it.
+            /// Returns this id with its region replaced.
             pub const fn made_in(self, region: RegionId) -> Self {
                 let others = !((RegionId::MAX as u128) << 112);
                 Self(self.0 & others | (region.0 as u128) << 112)
@@ -141,7 +141,7 @@ macro_rules! wide_id {
             type Err = IdError;
             fn from_str(text: &str) -> Result<Self, IdError> {
                 let raw = decode(text, $prefix, 26, 128)?;
-                if raw >> 124 != LAYOUT { Err(IdError::Layout) } else { Ok(Self(raw)) }
+                if raw >> 124 != LAYOUT_VERSION { Err(IdError::Layout) } else { Ok(Self(raw)) }
             }
         }
     };

@@ -56,8 +56,8 @@ pub trait StateMachine: Send + 'static {
     /// which it is executed. The level never decreases, but the time may.
     fn apply(&mut self, at: WallMs, level: Level, command: &[u8]) -> Applied;
 
-    /// Does the same with all that the log knows of the time. The ledger calls this one. Where no proposer
-    /// waits, as on a follower, the outcome is not wanted and may be left empty.
+    /// Like [`Self::apply`], with the entry's full [`LogTime`]. The ledger calls this one. Where no
+    /// proposer waits, as on a follower, the outcome is not wanted and may be left empty.
     fn execute(
         &mut self,
         time: LogTime,

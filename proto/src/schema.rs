@@ -17,12 +17,12 @@ use utoipa::{PartialSchema, ToSchema};
 /// A digit of Crockford's base32. Lower-case letters are accepted too.
 const DIGIT: &str = "[0-9A-HJKMNP-TV-Za-hjkmnp-tv-z]";
 /// The digits of 64 bits. The first digit has four of them.
-const NARROW: &str = "[0-9A-Fa-f]DIGIT{12}";
+const ID_64_PATTERN: &str = "[0-9A-Fa-f]DIGIT{12}";
 /// The digits of 128 bits. The first four bits are the layout, 1.
-const WIDE: &str = "0[GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
+const ID_128_PATTERN: &str = "0[GHJKMNP-TV-Zghjkmnp-tv-z]DIGIT{24}";
 
 /// The digits of 128 random bits. The first digit has three of them.
-const RANDOM: &str = "[0-7]DIGIT{25}";
+const RANDOM_ID_PATTERN: &str = "[0-7]DIGIT{25}";
 
 /// The name of a capability of a vehicle or its driver. In Rust, these are plain strings.
 pub struct Capability;
@@ -68,14 +68,14 @@ macro_rules! schemas {
 }
 
 schemas! {
-    RiderId: id("rdr", NARROW);
-    DriverId: id("drv", NARROW);
-    ZoneId: id("zon", NARROW);
-    BookingId: id("bkg", WIDE);
-    TripId: id("trp", WIDE);
-    OfferId: id("off", WIDE);
-    PaymentId: id("pay", WIDE);
-    IncidentId: id("sos", RANDOM);
+    RiderId: id("rdr", ID_64_PATTERN);
+    DriverId: id("drv", ID_64_PATTERN);
+    ZoneId: id("zon", ID_64_PATTERN);
+    BookingId: id("bkg", ID_128_PATTERN);
+    TripId: id("trp", ID_128_PATTERN);
+    OfferId: id("off", ID_128_PATTERN);
+    PaymentId: id("pay", ID_128_PATTERN);
+    IncidentId: id("sos", RANDOM_ID_PATTERN);
     EventId: id("evt", "[0-9]+_[0-9]+_[0-9]+");
     NodeId: ObjectBuilder::new().schema_type(Type::String).build();
     Code: explained("An error code.", Code::ALL.iter().map(|code| (code.as_str(), code.meaning())));

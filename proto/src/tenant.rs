@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct Tenant(u8);
 
 impl Tenant {
-    /// The most tenants of a cluster.
+    /// Maximum number of tenants of a cluster.
     pub const COUNT: u8 = 64;
 
     /// Returns the tenant with this number. `None` if no tenant can have it.

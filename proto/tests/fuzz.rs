@@ -8,7 +8,7 @@
 use fuzz::corrupted;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
-use proto::edge::Intake;
+use proto::edge::FrameBuffer;
 use proto::envelope::{Envelope, Reply};
 use proto::record::admin::map;
 use proto::record::command::{Outcome, Proposal, StoredResponse};
@@ -113,7 +113,7 @@ fn fuzz_what_travels_between_nodes() {
 #[test]
 fn fuzz_frames_of_gateways() {
     each(vec![vec![0; 64]], |bytes| {
-        let mut intake = Intake::up_to(64);
+        let mut intake = FrameBuffer::up_to(64);
         for piece in bytes.chunks(7) {
             let room = intake.room();
             let length = room.len().min(piece.len());

@@ -5,8 +5,8 @@ use crate::routing::index::Index;
 use proto::Point;
 
 /// The largest distance between a place and its street, in metres.
-const STREET_WITHIN_M: f32 = 100.0;
-/// The most pieces of a street that are searched for a cross street in each direction.
+const STREET_RADIUS_M: f32 = 100.0;
+/// Maximum number of pieces of a street that are searched for a cross street in each direction.
 const PIECES_MAX: usize = 16;
 
 /// The address of a place.
@@ -28,7 +28,7 @@ pub(crate) fn address(
 ) -> Option<Address> {
     let is_wanted =
         |street| network.name_of(street).is_some() && (!is_stop || network.may_stop(street));
-    let piece = index.nearest(place, STREET_WITHIN_M, is_wanted)?;
+    let piece = index.nearest(place, STREET_RADIUS_M, is_wanted)?;
     let street = network.name_of(piece)?.to_owned();
     let line = network.line_of(piece);
     let ends = [line[0], line[line.len() - 1]].into_iter();

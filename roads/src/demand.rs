@@ -54,7 +54,7 @@ pub fn rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
     let rows = table.collect(|row| {
         // Taximeters report 0 or nothing if the driver did not enter a number.
         let passengers = passengers.and_then(|column| row.number(column).ok()).unwrap_or(1_u8);
-        Ok((row.moment(at)?, row.point(pickup)?, row.point(dropoff)?, passengers.max(1)))
+        Ok((row.timestamp_s(at)?, row.point(pickup)?, row.point(dropoff)?, passengers.max(1)))
     })?;
     let first_s = rows.iter().map(|row| row.0).fold(f64::INFINITY, f64::min);
     let mut rides: Vec<Ride> = rows

@@ -3,14 +3,15 @@
 use proto::Point;
 use serde::{Deserialize, Serialize};
 
-/// The most points of a feature, so that it fits into a frame of the file. Longer lines are thinned.
+/// Maximum number of points of a feature, so that it fits into a frame of the file. Longer lines
+/// are thinned.
 pub(crate) const POINTS_MAX: usize = 40_000;
 
 /// An area, a line or a point of the map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Feature {
     pub(crate) kind: Kind,
-    /// May be empty. That of an address is its house number.
+    /// May be empty. For an address, the house number.
     pub(crate) name: String,
     /// The street of an address, or the street and number of a named place. May be empty.
     pub(crate) street: String,

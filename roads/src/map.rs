@@ -36,7 +36,7 @@ pub struct Road {
 /// A road refers to a junction that does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a road refers to junction {junction}, but there are {junctions}")]
-pub struct Stranger {
+pub struct UnknownJunction {
     /// Index of the missing junction.
     pub junction: u32,
     /// Number of junctions.
@@ -52,11 +52,11 @@ pub struct Map {
 
 impl Map {
     /// Creates a map. Fails if a road refers to a junction that does not exist.
-    pub fn new(junctions: Vec<Point>, roads: Vec<Road>) -> Result<Self, Stranger> {
+    pub fn new(junctions: Vec<Point>, roads: Vec<Road>) -> Result<Self, UnknownJunction> {
         let ends = roads.iter().flat_map(|road| [road.from, road.to]);
         let there = junctions.len();
         match ends.max().filter(|junction| *junction as usize >= there) {
-            Some(junction) => Err(Stranger { junction, junctions: there }),
+            Some(junction) => Err(UnknownJunction { junction, junctions: there }),
             None => Ok(Self { junctions, roads }),
         }
     }
@@ -186,7 +186,7 @@ mod tests {
         let here = Point::from_e7(0, 0).unwrap();
         let road = Road { from: 0, to: 5, metres: 1, ms: 1 };
         let refused = Map::new(vec![here], vec![road]);
-        assert_eq!(refused, Err(Stranger { junction: 5, junctions: 1 }));
+        assert_eq!(refused, Err(UnknownJunction { junction: 5, junctions: 1 }));
     }
 
     #[test]

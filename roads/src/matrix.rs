@@ -10,9 +10,9 @@ use cch::INF_WEIGHT;
 use proto::Point;
 
 /// The value for "no way", instead of a time in milliseconds.
-pub const NEVER: u32 = u32::MAX;
+pub const UNREACHABLE: u32 = u32::MAX;
 
-/// The most junctions of a matrix: 16,384 squared are 1 GiB of driving times.
+/// Maximum number of junctions of a matrix: 16,384 squared are 1 GiB of driving times.
 pub const JUNCTIONS_MAX: usize = 16_384;
 
 /// A map without junctions, or with too many.
@@ -49,7 +49,7 @@ impl Matrix {
         let (hierarchy, weights) = Hierarchy::of_junctions(&junctions, &out);
         let times = hierarchy.customize(&weights);
         let all: Vec<u32> = (0..n).map(number).collect();
-        let mut ms = vec![NEVER; n * n];
+        let mut ms = vec![UNREACHABLE; n * n];
         let rows_each = n.div_ceil(std::thread::available_parallelism().map_or(1, usize::from));
         std::thread::scope(|scope| {
             for (goals, rows) in all.chunks(rows_each).zip(ms.chunks_mut(rows_each * n)) {
@@ -60,7 +60,7 @@ impl Matrix {
                     for (goal, row) in goals.iter().zip(rows.chunks_mut(n)) {
                         let found = hierarchy.times(times, Direction::Into, &[(*goal, 0)], all);
                         for (ms, found) in row.iter_mut().zip(found) {
-                            *ms = if found < INF_WEIGHT { found } else { NEVER };
+                            *ms = if found < INF_WEIGHT { found } else { UNREACHABLE };
                         }
                         step();
                     }
@@ -79,7 +79,7 @@ impl Matrix {
         Ok(Self { junctions, exact, out, linked, ms })
     }
 
-    /// Returns the time from one junction to another, in milliseconds; [`NEVER`] if there is no
+    /// Returns the time from one junction to another, in milliseconds; [`UNREACHABLE`] if there is no
     /// way.
     pub fn ms(&self, from: u32, to: u32) -> u32 {
         self.to(to)[from as usize]
@@ -97,7 +97,7 @@ impl Matrix {
         let to_goal = self.to(goal);
         let left_ms = |road: &&Road| to_goal[road.to as usize].saturating_add(road.ms);
         let best = self.out[at as usize].iter().min_by_key(left_ms)?;
-        (at != goal && left_ms(&best) < NEVER).then_some(*best)
+        (at != goal && left_ms(&best) < UNREACHABLE).then_some(*best)
     }
 
     /// Returns the places of the junctions.
@@ -141,7 +141,7 @@ mod tests {
     /// Returns the times to all junctions, computed by relaxing every road again and again.
     fn relaxed(map: &Map, from: u32) -> Vec<u32> {
         let n = map.junctions().len();
-        let mut naive = vec![NEVER; n];
+        let mut naive = vec![UNREACHABLE; n];
         naive[from as usize] = 0;
         for _ in 0..n {
             for road in map.roads() {
@@ -175,7 +175,10 @@ mod tests {
                 while let Some(road) = matrix.next(at, to) {
                     (at, took_ms) = (road.to, took_ms + road.ms);
                 }
-                assert!(matrix.ms(from, to) == NEVER || (at, took_ms) == (to, matrix.ms(from, to)));
+                assert!(
+                    matrix.ms(from, to) == UNREACHABLE
+                        || (at, took_ms) == (to, matrix.ms(from, to))
+                );
             }
         }
     }

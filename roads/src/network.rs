@@ -13,7 +13,7 @@ pub(crate) type EdgeId = u32;
 /// with restricted access. No drive takes this long (37 hours). So the best way passes the fewest
 /// such gates, and is the fastest of those that do. The remainder of a sum of costs, divided by
 /// this constant, is the driving time.
-pub(crate) const GATE_MS: u32 = 1 << 27;
+pub(crate) const GATE_PENALTY_MS: u32 = 1 << 27;
 
 /// Whether a ride can begin or end on a street.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub(crate) struct Network {
     pub(crate) first_out: Vec<u32>,
     /// The states that turns lead to.
     pub(crate) head: Vec<u32>,
-    /// Cost of each turn in milliseconds, on top of the edge before it. It includes [`GATE_MS`] for
+    /// Cost of each turn in milliseconds, on top of the edge before it. It includes [`GATE_PENALTY_MS`] for
     /// each gate.
     pub(crate) turn_ms: Vec<u32>,
     /// The states in the order in which they are contracted.
@@ -114,7 +114,7 @@ impl Network {
     /// there is no such turn.
     pub(crate) fn turn_between(&self, from: u32, to: u32) -> u32 {
         let turns = self.turns_from(from).filter(|turn| self.head[*turn] == to);
-        turns.map(|turn| self.turn_ms[turn] % GATE_MS).min().unwrap_or(0)
+        turns.map(|turn| self.turn_ms[turn] % GATE_PENALTY_MS).min().unwrap_or(0)
     }
 
     /// Returns the cost of each turn, including the edge before it, if edges take `edge_ms`.
@@ -130,7 +130,7 @@ impl Network {
 
     /// Returns the states of each edge except the first one, where drives begin. They are pairs
     /// (edge, state), sorted by edge.
-    pub(crate) fn further_states(&self) -> Vec<(EdgeId, u32)> {
+    pub(crate) fn extra_states(&self) -> Vec<(EdgeId, u32)> {
         let further = self.edges()..self.states();
         let mut states: Vec<_> =
             further.map(|state| (self.edge_of[state as usize], state)).collect();
@@ -147,7 +147,7 @@ impl Network {
         }
         let lengths: Vec<f64> = line.windows(2).map(|pair| metres(pair[0], pair[1])).collect();
         let total: f64 = lengths.iter().sum();
-        let at = |share: u32| f64::from(share) / f64::from(WHOLE) * total;
+        let at = |share: u32| f64::from(share) / f64::from(EDGE_UNITS) * total;
         let from_m = at(from);
         let to_m = at(to);
         let mut part = Vec::new();
@@ -177,8 +177,8 @@ impl Network {
     pub(crate) fn scale(&mut self, share: f64) {
         let times = self.edge_ms.iter_mut().map(|ms| (ms, 1));
         for (ms, least) in times.chain(self.turn_ms.iter_mut().map(|ms| (ms, 0))) {
-            let gates_ms = *ms / GATE_MS * GATE_MS;
-            let driven_ms = *ms % GATE_MS;
+            let gates_ms = *ms / GATE_PENALTY_MS * GATE_PENALTY_MS;
+            let driven_ms = *ms % GATE_PENALTY_MS;
             *ms = gates_ms + whole(f64::from(driven_ms) * share).max(least);
         }
     }
@@ -227,11 +227,11 @@ impl Network {
 }
 
 /// Number of units in the length of an edge. Positions on edges are counted in them.
-pub(crate) const WHOLE: u32 = 1 << 16;
+pub(crate) const EDGE_UNITS: u32 = 1 << 16;
 
 /// Returns the driving time from the start of an edge to position `at`, in milliseconds, rounded
 /// down.
 pub(crate) fn part_ms(edge_ms: u32, at: u32) -> u32 {
-    let part = u64::from(edge_ms) * u64::from(at.min(WHOLE)) / u64::from(WHOLE);
+    let part = u64::from(edge_ms) * u64::from(at.min(EDGE_UNITS)) / u64::from(EDGE_UNITS);
     u32::try_from(part).unwrap_or(edge_ms)
 }

@@ -1,14 +1,14 @@
 //! Random places on streets, drawn from a seed.
 
 use crate::geometry::metres;
-use crate::network::WHOLE;
+use crate::network::EDGE_UNITS;
 use crate::roads::Roads;
 use proto::Point;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 
-/// The most places that are drawn to find one nearby. This is enough if one street in a thousand is
-/// near.
+/// Maximum number of places that are drawn to find one nearby. This is enough if one street in a
+/// thousand is near.
 const NEAR_TRIES: u32 = 10_000;
 
 /// Draws places on streets. All edges where a car can stop are equally likely.
@@ -29,7 +29,7 @@ impl<'a> Places<'a> {
         let network = self.roads.network();
         let mut edges = (0..NEAR_TRIES).map(|_| self.rng.random_range(0..network.edges()));
         let edge = edges.find(|edge| network.may_stop(network.street_of(*edge).0)).unwrap_or(0);
-        let at = self.rng.random_range(0..=WHOLE);
+        let at = self.rng.random_range(0..=EDGE_UNITS);
         network.part(edge, at, at)[0]
     }
 

@@ -9,7 +9,7 @@ use crate::feature::{Feature, Form, Kind};
 use crate::file::{self, FileError};
 use crate::geometry::{corners, metres};
 use crate::map::Map;
-use crate::network::{EdgeId, Network, WHOLE};
+use crate::network::{EDGE_UNITS, EdgeId, Network};
 use crate::routing::hierarchy::{Direction, Hierarchy, Times};
 use crate::routing::index::{Index, Snap, SnapError};
 use crate::routing::oracle::{self, Backward};
@@ -24,7 +24,7 @@ use std::sync::OnceLock;
 pub const OFF_ROAD_MAX_M: u32 = 500;
 
 /// A position is named after a house or a place within this distance, in metres.
-const NAMED_WITHIN_M: f64 = 40.0;
+const NAMING_RADIUS_M: f64 = 40.0;
 
 /// Settings for a file of streets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub struct Roads {
     network: Network,
     index: Index,
     hierarchy: Hierarchy,
-    further: Vec<(EdgeId, u32)>,
+    extra_states: Vec<(EdgeId, u32)>,
     times: Times,
     bounds: MapBox,
     /// Made for the first tile.
@@ -90,7 +90,7 @@ impl Roads {
         let [south_west, north_east] = corners(&network.line).unwrap_or([network.line[0]; 2]);
         Self {
             index: Index::of(&network, settings.off_road_max_m),
-            further: network.further_states(),
+            extra_states: network.extra_states(),
             times,
             bounds: MapBox { south_west, north_east },
             atlas: OnceLock::new(),
@@ -145,14 +145,14 @@ impl Roads {
 
     /// Names a position after the nearest house or landmark, or else after its street.
     pub fn name_of(&self, at: Point) -> Option<Found> {
-        let near = self.atlas().near(at, NAMED_WITHIN_M).map(|it| &self.network.features[it]);
+        let near = self.atlas().near(at, NAMING_RADIUS_M).map(|it| &self.network.features[it]);
         // The name of a kiosk or a district does not help a driver.
         let is_door = |it: &&Feature| {
             matches!(it.kind, Kind::Address | Kind::Hotel | Kind::Station | Kind::Hospital)
         };
         let apart_m = |found: &Found| metres(found.at, at);
         let doors = near.filter(is_door).filter_map(Found::of);
-        let doors = doors.filter(|found| apart_m(found) <= NAMED_WITHIN_M);
+        let doors = doors.filter(|found| apart_m(found) <= NAMING_RADIUS_M);
         let found = doors.min_by(|a, b| apart_m(a).total_cmp(&apart_m(b))).or_else(|| {
             let street = address(&self.network, &self.index, at, true)?.street;
             Some(Found::new(FoundKind::Street, street, String::new(), at))
@@ -192,7 +192,11 @@ impl Roads {
     }
 
     fn streets(&self) -> Streets<'_> {
-        Streets { network: &self.network, further: &self.further, edge_ms: &self.network.edge_ms }
+        Streets {
+            network: &self.network,
+            extra_states: &self.extra_states,
+            edge_ms: &self.network.edge_ms,
+        }
     }
 
     fn fast(&self, direction: Direction, one: &Snap, many: &[Snap]) -> Vec<u64> {
@@ -226,7 +230,7 @@ impl Roads {
         Ok(self.route_between(&self.snap(from)?, &self.snap(to)?))
     }
 
-    /// Returns the same from the position of a car.
+    /// Returns the fastest drive from the position of a car.
     pub fn route_of_car(&self, car: Point, to: Point) -> Result<Route, SnapError> {
         Ok(self.route_between(&self.snap_car(car)?, &self.snap(to)?))
     }
@@ -260,14 +264,15 @@ impl Roads {
         let Some((start, states)) = path else {
             return Route::standing(from.on[0], &self.network);
         };
-        let mut legs = vec![Leg { edge: start.on.edge, from: start.on.at, to: WHOLE, turn_ms: 0 }];
+        let mut legs =
+            vec![Leg { edge: start.on.edge, from: start.on.at, to: EDGE_UNITS, turn_ms: 0 }];
         let mut before = start.on.edge; // a drive begins in the state of the edge's own number
         for state in states {
             let turn_ms = self.network.turn_between(before, state);
             legs.push(Leg {
                 edge: self.network.edge_of[state as usize],
                 from: 0,
-                to: WHOLE,
+                to: EDGE_UNITS,
                 turn_ms,
             });
             before = state;

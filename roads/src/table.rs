@@ -134,7 +134,7 @@ impl Row<'_> {
     }
 
     /// Returns the seconds since some fixed moment. The field is a number or a calendar time.
-    pub(crate) fn moment(&self, column: usize) -> Result<f64, SourceError> {
+    pub(crate) fn timestamp_s(&self, column: usize) -> Result<f64, SourceError> {
         if let Some(seconds) = self.parse::<f64>(column)
             && seconds.is_finite()
         {

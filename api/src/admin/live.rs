@@ -106,7 +106,7 @@ pub struct LiveNodes {
     pub takeovers: Vec<Takeover>,
 }
 
-/// The figures of a node.
+/// Statistics of a node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct LiveNode {
     /// The id of the node.

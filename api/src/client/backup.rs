@@ -20,12 +20,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-/// The most requests of one exchange. A restoration takes three: the keys, the values, and the
-/// check that nothing is left to do. The others are for changes that happen meanwhile.
+/// Maximum number of requests of one exchange. A restoration takes three: the keys, the values, and
+/// the check that nothing is left to do. The others are for changes that happen meanwhile.
 const REQUESTS_MAX: u8 = 8;
 /// How long the copy of a finished trip is kept, in milliseconds: 14 days.
-const FINISHED_KEPT_MS: u64 = 14 * 24 * 3_600_000;
-/// The most copies of finished trips, 36 a day.
+const FINISHED_RETENTION_MS: u64 = 14 * 24 * 3_600_000;
+/// Maximum number of copies of finished trips, 36 a day.
 const FINISHED_MAX: usize = 512;
 
 /// Where a phone stores the copies of one driver's trips. A call may take as long as a disk needs.
@@ -145,14 +145,14 @@ impl Exchange {
 
     /// Does what a response orders, and returns the keys that it set. After an error, all keys that
     /// the response replaces are still there.
-    pub fn obey(
+    pub fn apply_orders(
         &mut self,
         orders: BackupOrders,
         store: &dyn Store,
     ) -> Result<Vec<BackupKey>, BackupError> {
         let BackupOrders { set, delete, get } = orders;
-        let stored = set.keys().map(|key| parsed(key)).collect::<Result<Vec<_>, _>>()?;
-        let replaced = delete.iter().map(|key| parsed(key)).collect::<Result<Vec<_>, _>>()?;
+        let stored = set.keys().map(|key| parse_key(key)).collect::<Result<Vec<_>, _>>()?;
+        let replaced = delete.iter().map(|key| parse_key(key)).collect::<Result<Vec<_>, _>>()?;
         for (key, value) in stored.iter().zip(set.values()) {
             store.set(key, value.as_bytes())?;
         }
@@ -165,7 +165,7 @@ impl Exchange {
 }
 
 /// Parses a key of a response.
-fn parsed(key: &str) -> Result<BackupKey, Failure> {
+fn parse_key(key: &str) -> Result<BackupKey, Failure> {
     key.parse::<BackupKey>().map_err(|error| {
         let detail = format!("the key `{key}` {error}");
         Unreadable { status: 200, detail }.into()
@@ -177,7 +177,7 @@ fn forget(store: &dyn Store, now: WallMs) -> Result<(), StoreError> {
     let mut finished: Vec<BackupKey> = store.list()?.into_iter().filter(|key| key.over).collect();
     finished.sort_unstable_by_key(|key| Reverse(key.trip.created_at()));
     for (newer, key) in finished.iter().enumerate() {
-        if newer >= FINISHED_MAX || now.since(key.trip.created_at()) >= FINISHED_KEPT_MS {
+        if newer >= FINISHED_MAX || now.since(key.trip.created_at()) >= FINISHED_RETENTION_MS {
             store.delete(key)?;
         }
     }
@@ -203,7 +203,7 @@ impl Client {
             let orders: BackupOrders = self.call(request).send().await?;
             done.exchanges += 1;
             done.complete = orders.is_done();
-            done.stored.extend(exchange.obey(orders, store)?);
+            done.stored.extend(exchange.apply_orders(orders, store)?);
         }
         forget(store, self.0.clock.wall())?;
         Ok(done)

@@ -16,7 +16,7 @@ use std::pin::Pin;
 
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verb {
+pub(super) enum RequestKind {
     /// Reads once.
     Read,
     /// Reads a stream until it ends.
@@ -30,7 +30,7 @@ pub(super) enum Verb {
 /// A request, before a node is chosen for it.
 #[derive(Debug, Clone)]
 pub(super) struct Request {
-    pub(super) verb: Verb,
+    pub(super) verb: RequestKind,
     pub(super) method: Method,
     pub(super) path: String,
     pub(super) party: Option<Party>,
@@ -44,7 +44,7 @@ pub(super) struct Request {
 
 impl Request {
     pub(super) fn read(path: impl Into<String>) -> Self {
-        let verb = Verb::Read;
+        let verb = RequestKind::Read;
         let path = path.into();
         Self {
             verb,
@@ -59,13 +59,13 @@ impl Request {
     }
 
     pub(super) fn follow(path: impl Into<String>) -> Self {
-        Self { verb: Verb::Follow, ..Self::read(path) }
+        Self { verb: RequestKind::Follow, ..Self::read(path) }
     }
 
     pub(super) fn change(path: impl Into<String>, body: &impl Serialize) -> Self {
         let body = serde_json::to_vec(body).expect("request types have only strings as map keys");
         Self {
-            verb: Verb::Change,
+            verb: RequestKind::Change,
             method: Method::POST,
             body: Some(body.into()),
             ..Self::read(path)
@@ -73,7 +73,7 @@ impl Request {
     }
 
     pub(super) fn report(path: impl Into<String>, body: &impl Serialize) -> Self {
-        Self { verb: Verb::Report, method: Method::PUT, ..Self::change(path, body) }
+        Self { verb: RequestKind::Report, method: Method::PUT, ..Self::change(path, body) }
     }
 
     pub(super) fn of(self, slot: Slot) -> Self {
@@ -120,7 +120,7 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
 
     /// Replaces the key, for example with one stored before a crash, or one from an
     /// [`OutcomeUnknown`](super::OutcomeUnknown).
-    pub fn keyed(self, key: Key) -> Self {
+    pub fn with_key(self, key: Key) -> Self {
         Self { request: Request { key, ..self.request }, ..self }
     }
 
@@ -149,7 +149,7 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
     /// Returns true if the call changes something. If not, it does not matter whether an earlier
     /// try was executed.
     pub fn is_change(&self) -> bool {
-        self.request.verb == Verb::Change
+        self.request.verb == RequestKind::Change
     }
 
     /// Returns method and path, for logs.
@@ -159,12 +159,12 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
 
     /// Tries until the response is definite or the timeout of the client has passed.
     pub async fn send(&self) -> Result<T, Failure> {
-        self.watched(&mut ()).await
+        self.send_observed(&mut ()).await
     }
 
     /// Works like [`Self::send`], and reports each try to `watch`.
-    pub async fn watched(&self, watch: &mut dyn CallObserver) -> Result<T, Failure> {
-        self.client.settle(&self.request, watch).await
+    pub async fn send_observed(&self, watch: &mut dyn CallObserver) -> Result<T, Failure> {
+        self.client.send_with_retries(&self.request, watch).await
     }
 }
 

@@ -19,8 +19,8 @@
 //! ```
 
 use proto::edge::{
-    self, BadBody, BadFrame, CONNECTION, Found, Hello, Intake, Kind, Near, Pinged, Refused,
-    VERSION, Welcome,
+    self, BadBody, BadFrame, CONNECTION_FRAME_NUMBER, Found, FrameBuffer, Hello, Kind, Near,
+    Pinged, Refused, VERSION, Welcome,
 };
 use proto::record::positions::cell::{Ping, PingCounts};
 use std::fmt::Debug;
@@ -33,14 +33,14 @@ use tokio::sync::{Semaphore, TryAcquireError};
 use tokio::time::timeout;
 
 /// How long it may take to connect and receive the node's welcome.
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long one response may take. A node waits up to a second for an owner. It waits for several
 /// owners in a row if many frames are ahead of this one. A node that takes or sends nothing for so
 /// long is down. The operating system would detect it after a quarter of an hour.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Queued frames are written when they reach this size, in bytes.
 const QUEUE_BYTES: usize = 64 << 10;
-/// The most frames in flight, even if a node allows more.
+/// Maximum number of frames in flight, even if a node allows more.
 const PENDING_MAX: u32 = 65_536;
 
 /// Why a request got no response.
@@ -103,17 +103,17 @@ impl EdgeClient {
             let (read, write) = stream.into_split();
             Self::open(Box::new(read), Box::new(write), token.unwrap_or_default()).await
         };
-        timeout(CONNECT_WITHIN, connecting).await.map_err(|_| EdgeError::Timeout)?
+        timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| EdgeError::Timeout)?
     }
 
-    /// Does the same over an open stream, such as one of `tokio-rustls` to a node with TLS.
+    /// Connects over an open stream, such as one of `tokio-rustls` to a node with TLS.
     pub async fn over<S>(stream: S, token: Option<&str>) -> Result<Self, EdgeError>
     where
         S: AsyncRead + AsyncWrite + Debug + Send + Sync + 'static,
     {
         let (read, write) = tokio::io::split(stream);
         let opening = Self::open(Box::new(read), Box::new(write), token.unwrap_or_default());
-        timeout(CONNECT_WITHIN, opening).await.map_err(|_| EdgeError::Timeout)?
+        timeout(CONNECT_TIMEOUT, opening).await.map_err(|_| EdgeError::Timeout)?
     }
 
     async fn open(
@@ -126,15 +126,16 @@ impl EdgeClient {
         write.write_all(&hello).await?;
         write.flush().await?;
         let room = Arc::new(Semaphore::new(0));
-        let mut receiver = EdgeReceiver { read, intake: Intake::default(), room, room_max: 0 };
+        let mut receiver =
+            EdgeReceiver { read, buffer: FrameBuffer::default(), permits: room, permits_max: 0 };
         let welcome = receiver.welcome().await?;
         let pending_max = welcome.pending_max.clamp(1, PENDING_MAX);
-        receiver.room_max = usize::try_from(pending_max).unwrap_or(1);
-        receiver.room.add_permits(receiver.room_max);
-        let room = Arc::clone(&receiver.room);
+        receiver.permits_max = usize::try_from(pending_max).unwrap_or(1);
+        receiver.permits.add_permits(receiver.permits_max);
+        let room = Arc::clone(&receiver.permits);
         let pings_max = usize::try_from(welcome.pings_max).unwrap_or(0).min(edge::PINGS_MAX);
         let queue = Vec::new();
-        let sender = EdgeSender { write, room, queue, next: 1, pings_max, pending_max };
+        let sender = EdgeSender { write, permits: room, queue, next: 1, pings_max, pending_max };
         Ok(Self { sender, receiver, welcome })
     }
 
@@ -151,7 +152,7 @@ impl EdgeClient {
     pub async fn pings(&mut self, pings: &[Ping]) -> Result<PingCounts, EdgeError> {
         self.make_room().await?;
         let number = self.sender.send(pings).await?;
-        match self.respond(number).await? {
+        match self.await_response(number).await? {
             Response::Pinged(counts) => Ok(counts),
             Response::Found(_) => Err(BadBody::Kind(Kind::Found as u8).into()),
             Response::Refused(refused) => Err(refused.into()),
@@ -161,7 +162,7 @@ impl EdgeClient {
     pub async fn near(&mut self, near: &Near) -> Result<Found, EdgeError> {
         self.make_room().await?;
         let number = self.sender.near(near).await?;
-        match self.respond(number).await? {
+        match self.await_response(number).await? {
             Response::Found(found) => Ok(found),
             Response::Pinged(_) => Err(BadBody::Kind(Kind::Pinged as u8).into()),
             Response::Refused(refused) => Err(refused.into()),
@@ -171,9 +172,9 @@ impl EdgeClient {
     /// Receives responses to requests whose callers gave up, if there is no room for another
     /// request. The sender waits for room, and nobody else receives.
     async fn make_room(&mut self) -> Result<(), EdgeError> {
-        let receiving = timeout(RESPONSE_WITHIN, async {
+        let receiving = timeout(RESPONSE_TIMEOUT, async {
             self.sender.flush().await?;
-            while self.sender.room.available_permits() == 0 {
+            while self.sender.permits.available_permits() == 0 {
                 self.receiver.next().await?;
             }
             Ok(())
@@ -181,8 +182,8 @@ impl EdgeClient {
         receiving.await.map_err(|_| EdgeError::Timeout)?
     }
 
-    async fn respond(&mut self, number: u32) -> Result<Response, EdgeError> {
-        let responding = timeout(RESPONSE_WITHIN, async {
+    async fn await_response(&mut self, number: u32) -> Result<Response, EdgeError> {
+        let responding = timeout(RESPONSE_TIMEOUT, async {
             loop {
                 let (of, response) = self.receiver.next().await?;
                 // A response with another number belongs to a request whose caller gave up.
@@ -200,7 +201,7 @@ impl EdgeClient {
 pub struct EdgeSender {
     write: Box<dyn WriteHalf>,
     /// One permit for each frame that may still be sent. The receiver returns permits.
-    room: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Frames that were not written yet.
     queue: Vec<u8>,
     next: u32,
@@ -249,28 +250,30 @@ impl EdgeSender {
     /// the node takes nothing for ten seconds.
     pub async fn flush(&mut self) -> Result<(), EdgeError> {
         while !self.queue.is_empty() {
-            let writing = timeout(RESPONSE_WITHIN, self.write.write(&self.queue));
+            let writing = timeout(RESPONSE_TIMEOUT, self.write.write(&self.queue));
             let written = writing.await.map_err(|_| EdgeError::Timeout)??;
             if written == 0 {
                 return Err(EdgeError::Closed);
             }
             self.queue.drain(..written);
         }
-        Ok(timeout(RESPONSE_WITHIN, self.write.flush()).await.map_err(|_| EdgeError::Timeout)??)
+        Ok(timeout(RESPONSE_TIMEOUT, self.write.flush())
+            .await
+            .map_err(|_| EdgeError::Timeout)??)
     }
 
     async fn number(&mut self) -> Result<u32, EdgeError> {
         self.make_room(1).await?;
         let number = self.next;
         self.next = match number.wrapping_add(1) {
-            CONNECTION => 0,
+            CONNECTION_FRAME_NUMBER => 0,
             next => next,
         };
         Ok(number)
     }
 
     async fn make_room(&mut self, count: u32) -> Result<(), EdgeError> {
-        match self.room.try_acquire_many(count) {
+        match self.permits.try_acquire_many(count) {
             Ok(permits) => {
                 permits.forget();
                 return Ok(());
@@ -280,7 +283,7 @@ impl EdgeSender {
         }
         // The missing responses may be those to the queued frames.
         self.flush().await?;
-        self.room.acquire_many(count).await.map_err(|_| EdgeError::Closed)?.forget();
+        self.permits.acquire_many(count).await.map_err(|_| EdgeError::Closed)?.forget();
         Ok(())
     }
 }
@@ -289,10 +292,10 @@ impl EdgeSender {
 #[derive(Debug)]
 pub struct EdgeReceiver {
     read: Box<dyn ReadHalf>,
-    intake: Intake,
-    room: Arc<Semaphore>,
+    buffer: FrameBuffer,
+    permits: Arc<Semaphore>,
     /// The number of permits if no frame is in flight.
-    room_max: usize,
+    permits_max: usize,
 }
 
 impl EdgeReceiver {
@@ -301,7 +304,7 @@ impl EdgeReceiver {
     /// are in flight, or queued. Dropping the future loses nothing.
     pub async fn next(&mut self) -> Result<(u32, Response), EdgeError> {
         loop {
-            if let Some(frame) = self.intake.take()? {
+            if let Some(frame) = self.buffer.take()? {
                 let number = frame.number;
                 let response = match frame.kind()? {
                     Kind::Pinged => Response::Pinged(Pinged::get(frame.body)?.0),
@@ -312,15 +315,15 @@ impl EdgeReceiver {
                     }
                 };
                 if let Response::Refused(refused) = &response
-                    && number == CONNECTION
+                    && number == CONNECTION_FRAME_NUMBER
                 {
                     return Err(refused.clone().into());
                 }
-                self.room.add_permits(1);
+                self.permits.add_permits(1);
                 return Ok((number, response));
             }
-            let is_owed = self.room.available_permits() < self.room_max;
-            match timeout(RESPONSE_WITHIN, self.read()).await {
+            let is_owed = self.permits.available_permits() < self.permits_max;
+            match timeout(RESPONSE_TIMEOUT, self.read()).await {
                 Ok(read) => read?,
                 Err(_) if is_owed => return Err(EdgeError::Timeout),
                 Err(_) => {} // frames that were sent meanwhile have the same time
@@ -330,7 +333,7 @@ impl EdgeReceiver {
 
     async fn welcome(&mut self) -> Result<Welcome, EdgeError> {
         loop {
-            if let Some(frame) = self.intake.take()? {
+            if let Some(frame) = self.buffer.take()? {
                 return match frame.kind()? {
                     Kind::Welcome => Ok(Welcome::get(frame.body)?),
                     Kind::Refused => Err(Refused::get(frame.body)?.into()),
@@ -344,10 +347,10 @@ impl EdgeReceiver {
     }
 
     async fn read(&mut self) -> Result<(), EdgeError> {
-        match self.read.read(self.intake.room()).await? {
+        match self.read.read(self.buffer.room()).await? {
             0 => Err(EdgeError::Closed),
             bytes => {
-                self.intake.filled(bytes);
+                self.buffer.filled(bytes);
                 Ok(())
             }
         }
@@ -357,7 +360,7 @@ impl EdgeReceiver {
 impl Drop for EdgeReceiver {
     fn drop(&mut self) {
         // Without this, a waiting sender would never return.
-        self.room.close();
+        self.permits.close();
     }
 }
 
@@ -401,7 +404,7 @@ mod tests {
             sent.unwrap();
         }
         let reading = tokio::spawn(async move {
-            let mut intake = Intake::default();
+            let mut intake = FrameBuffer::default();
             let mut numbers = Vec::new();
             loop {
                 while let Some(frame) = intake.take().unwrap() {

@@ -2,7 +2,7 @@
 
 use super::Client;
 use super::call::{Call, Party, Request};
-use crate::client::around::Around;
+use crate::client::nearby_query::NearbyQuery;
 use crate::{
     Acceptance, Booking, BookingCancellation, BookingsPage, Cluster, Contacts, Driver, DriverFix,
     DriverMeta, Empty, Fix, FixCounts, Itinerary, Lookup, Nearby, NewBooking, NewDevice, NewDriver,
@@ -65,7 +65,7 @@ impl Client {
         self.call(Request { party, ..Request::change(path, &body) }.of(booking.slot()))
     }
     /// Returns drivers around a point.
-    pub fn nearby(&self, around: &Around) -> Call<'_, Nearby> {
+    pub fn nearby(&self, around: &NearbyQuery) -> Call<'_, Nearby> {
         self.call(Request::read(format!("/v1/nearby?{}", around.query())))
     }
 }
@@ -107,7 +107,7 @@ impl Client {
         self.call(Request::report("/v1/drivers/location", &positions))
     }
     /// Returns the past trips of a driver, newest first: the first page, or the page of a cursor.
-    pub fn driven(&self, driver: DriverId, cursor: Option<&str>) -> Call<'_, TripsPage> {
+    pub fn past_trips(&self, driver: DriverId, cursor: Option<&str>) -> Call<'_, TripsPage> {
         let path = format!("/v1/drivers/{driver}/bookings");
         self.call(Request::read(paged(path, cursor)).of(driver.slot()))
     }

@@ -89,7 +89,7 @@ pub struct Unreadable {
     outcome(*refused, *not_received)
 )]
 pub struct OutcomeUnknown {
-    /// The key for repeating the call; see [`Call::keyed`](super::Call::keyed).
+    /// The key for repeating the call; see [`Call::with_key`](super::Call::with_key).
     pub key: Key,
     /// The number of tries.
     pub tries: u32,
@@ -128,7 +128,7 @@ impl Effect {
     /// Returns what a missing response means.
     pub(super) const fn without_response(why: NoResponse) -> Self {
         match why {
-            NoResponse::NoConnection | NoResponse::NotSent | NoResponse::Nowhere => {
+            NoResponse::NoConnection | NoResponse::NotSent | NoResponse::NoAddress => {
                 Self::NotReceived
             }
             NoResponse::Lost | NoResponse::Timeout | NoResponse::TooLong => Self::Unknown,

@@ -13,7 +13,7 @@ use tokio::time::{Sleep, sleep};
 
 /// After this silence, the client changes to another node. A live node sends something every ten
 /// seconds.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest accepted event, in bytes. A booking with 64 offers and its trip take some 40 KB, and
 /// an incident some 2 KB.
 const EVENT_MAX: usize = 1 << 20;
@@ -23,7 +23,7 @@ const EVENT_MAX: usize = 1 << 20;
 #[derive(Debug)]
 struct Connection {
     stream: Stream,
-    silent: Pin<Box<Sleep>>,
+    idle_timer: Pin<Box<Sleep>>,
 }
 
 /// The received part of a stream, and the connection that it comes from.
@@ -38,10 +38,10 @@ pub(super) struct EventStream {
     was_lost: bool,
 }
 
-/// Returns a part of a pause. A dead node had the streams of thousands of phones, and they must not
-/// connect to the others at the same moment.
-fn part_of(pause: Duration, chance: u64) -> Duration {
-    pause * u32::try_from(chance % 1_000).unwrap_or(0) / 1_000
+/// Returns a random fraction of a delay. A dead node had the streams of thousands of phones, and
+/// they must not connect to the others at the same moment.
+fn jitter(pause: Duration, random: u64) -> Duration {
+    pause * u32::try_from(random % 1_000).unwrap_or(0) / 1_000
 }
 
 impl EventStream {
@@ -70,20 +70,20 @@ impl EventStream {
                 if std::mem::replace(&mut self.pauses, true) {
                     sleep(pause).await;
                 } else if was_lost {
-                    sleep(part_of(pause, request.key.chance(u32::MAX))).await;
+                    sleep(jitter(pause, request.key.random(u32::MAX))).await;
                 }
                 let stream = client.open(&request).await?;
-                self.open.insert(Connection { stream, silent: Box::pin(sleep(SILENCE_MAX)) })
+                self.open.insert(Connection { stream, idle_timer: Box::pin(sleep(IDLE_TIMEOUT)) })
             }
         };
         let received = tokio::select! {
             biased; // a caller may have been busy while the text arrived
             received = open.stream.next() => received,
-            () = &mut open.silent => Err(NoResponse::Timeout),
+            () = &mut open.idle_timer => Err(NoResponse::Timeout),
         };
         match received {
             Ok(Some(piece)) if self.text.len() + piece.len() <= EVENT_MAX => {
-                open.silent.set(sleep(SILENCE_MAX));
+                open.idle_timer.set(sleep(IDLE_TIMEOUT));
                 self.text.extend_from_slice(&piece);
             }
             // The stream ended, or sent too long an event. Another node continues.
@@ -98,7 +98,7 @@ impl EventStream {
     }
 
     /// Leaves out the pause before the next connection.
-    pub(super) const fn reopen_at_once(&mut self) {
+    pub(super) const fn skip_backoff(&mut self) {
         self.pauses = false;
     }
 }
@@ -107,24 +107,24 @@ impl Client {
     /// Opens a stream at some node.
     async fn open(&self, request: &Request) -> Result<Stream, Failure> {
         let opened = |response: &mut HttpResponse| match response.stream.take() {
-            Some(stream) => (Problem::default(), Verdict::Settled(Ok(stream))),
+            Some(stream) => (Problem::default(), Verdict::Final(Ok(stream))),
             None => {
                 let (problem, verdict) = read::<IgnoredAny>(response);
                 let verdict = match verdict {
-                    Verdict::Settled(Err(failure)) => Verdict::Settled(Err(failure)),
-                    Verdict::Settled(Ok(_)) => Verdict::Settled(Err(Unreadable {
+                    Verdict::Final(Err(failure)) => Verdict::Final(Err(failure)),
+                    Verdict::Final(Ok(_)) => Verdict::Final(Err(Unreadable {
                         status: response.status,
                         detail: "the response is not an event stream".to_owned(),
                     }
                     .into())),
-                    Verdict::Again { first_ms, sent_ms, why, effect } => {
-                        Verdict::Again { first_ms, sent_ms, why, effect }
+                    Verdict::Retry { base_ms, retry_after_ms, why, effect } => {
+                        Verdict::Retry { base_ms, retry_after_ms, why, effect }
                     }
                 };
                 (problem, verdict)
             }
         };
-        self.persist(request, &mut (), opened).await
+        self.retry_loop(request, &mut (), opened).await
     }
 }
 
@@ -135,7 +135,7 @@ pub(super) fn field<'a>(event: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Parses the data of an event.
-pub(super) fn parsed<T: DeserializeOwned>(data: &str) -> Result<T, Failure> {
+pub(super) fn parse_data<T: DeserializeOwned>(data: &str) -> Result<T, Failure> {
     serde_json::from_str(data)
         .map_err(|error| Unreadable { status: 200, detail: error.to_string() }.into())
 }
@@ -147,9 +147,9 @@ mod tests {
     #[test]
     fn phones_that_lost_one_node_connect_at_different_times() {
         let pause = Duration::from_millis(500);
-        let parts = (0..1_000).map(|chance| part_of(pause, chance));
+        let parts = (0..1_000).map(|random| jitter(pause, random));
         let mean = parts.clone().sum::<Duration>() / 1_000;
         assert!((240..260).contains(&mean.as_millis()), "{mean:?}");
-        assert!(parts.min() == Some(Duration::ZERO) && part_of(pause, u64::MAX) < pause);
+        assert!(parts.min() == Some(Duration::ZERO) && jitter(pause, u64::MAX) < pause);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Client;
 use super::call::{Party, Request};
-use super::event_stream::{EventStream, field, parsed};
+use super::event_stream::{EventStream, field, parse_data};
 use crate::client::error::Failure;
 use crate::{BookingEvent, DriverPosition};
 use proto::ids::{BookingId, RiderId};
@@ -10,20 +10,20 @@ use std::time::Duration;
 
 /// The pause before reopening a stream that ended without an event. The node has too many streams,
 /// or its reader was too slow.
-const PAUSE: Duration = Duration::from_millis(500);
+const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
 /// An event of a followed booking.
 #[derive(Debug, Clone, PartialEq)]
-pub struct RideNews {
+pub struct RideEvent {
     /// The position after this event. Another process can continue from it.
     pub cursor: String,
     /// The content.
-    pub said: Said,
+    pub data: RideEventData,
 }
 
 /// The content of an event.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Said {
+pub enum RideEventData {
     /// The current state of the booking, or a change of it.
     Booking(Box<BookingEvent>),
     /// A change of the booking's trip.
@@ -71,20 +71,21 @@ impl Follow {
     /// Returns the next event. `None` after the last one. If a node fails, another continues
     /// without gaps or repetitions. If none does within the client's timeout, this returns an
     /// error, and the next call continues. Dropping the future loses no event.
-    pub async fn next(&mut self) -> Result<Option<RideNews>, Failure> {
+    pub async fn next(&mut self) -> Result<Option<RideEvent>, Failure> {
         while !self.ended {
             if let Some(news) = self.take_event()? {
                 self.cursor = Some(news.cursor.clone());
-                self.events.reopen_at_once();
-                self.ended = matches!(news.said, Said::End(_) | Said::Replaced(_));
+                self.events.skip_backoff();
+                self.ended =
+                    matches!(news.data, RideEventData::End(_) | RideEventData::Replaced(_));
                 return Ok(Some(news));
             }
             let client = &self.client;
             let booking = self.booking;
             let party = self.rider.map(Party::Rider);
             let cursor = self.cursor.as_deref();
-            let request = || Request { party, ..stream_of(client, booking, cursor) };
-            self.events.receive(client, PAUSE, request).await?;
+            let request = || Request { party, ..stream_request(client, booking, cursor) };
+            self.events.receive(client, RECONNECT_DELAY, request).await?;
         }
         Ok(None)
     }
@@ -95,9 +96,9 @@ impl Follow {
     }
 
     /// Removes and returns the first complete event of the received text.
-    fn take_event(&mut self) -> Result<Option<RideNews>, Failure> {
+    fn take_event(&mut self) -> Result<Option<RideEvent>, Failure> {
         while let Some(event) = self.events.take() {
-            if let Some(news) = event_of(&event)? {
+            if let Some(news) = parse_event(&event)? {
                 return Ok(Some(news));
             }
         }
@@ -106,7 +107,7 @@ impl Follow {
 }
 
 /// Returns the request for the stream of a booking, from its beginning or after a cursor.
-fn stream_of(client: &Client, booking: BookingId, cursor: Option<&str>) -> Request {
+fn stream_request(client: &Client, booking: BookingId, cursor: Option<&str>) -> Request {
     let cursor = cursor.map(|cursor| format!("?cursor={cursor}"));
     let path = format!("/v1/bookings/{booking}/stream{}", cursor.unwrap_or_default());
     let request = Request::follow(path).of(booking.slot());
@@ -114,20 +115,20 @@ fn stream_of(client: &Client, booking: BookingId, cursor: Option<&str>) -> Reque
 }
 
 /// Parses an event. `None` if it is a comment.
-fn event_of(text: &str) -> Result<Option<RideNews>, Failure> {
+fn parse_event(text: &str) -> Result<Option<RideEvent>, Failure> {
     let (Some(name), Some(cursor)) = (field(text, "event"), field(text, "id")) else {
         return Ok(None);
     };
     let data = field(text, "data").unwrap_or_default();
     let said = match name {
-        "booking" => Said::Booking(parsed(data)?),
-        "trip" => Said::Trip(parsed(data)?),
-        "position" => Said::Position(parsed(data)?),
-        "end" => Said::End(parsed(data)?),
-        "replaced" => Said::Replaced(parsed(data)?),
-        _ => Said::Unknown,
+        "booking" => RideEventData::Booking(parse_data(data)?),
+        "trip" => RideEventData::Trip(parse_data(data)?),
+        "position" => RideEventData::Position(parse_data(data)?),
+        "end" => RideEventData::End(parse_data(data)?),
+        "replaced" => RideEventData::Replaced(parse_data(data)?),
+        _ => RideEventData::Unknown,
     };
-    Ok(Some(RideNews { cursor: cursor.to_owned(), said }))
+    Ok(Some(RideEvent { cursor: cursor.to_owned(), data: said }))
 }
 
 #[cfg(test)]
@@ -216,13 +217,15 @@ mod tests {
         let mut follow = client.follow(booking, None);
         let mut told = Vec::new();
         while let Some(news) = follow.next().await.unwrap() {
-            told.push(match news.said {
-                Said::Booking(event) | Said::Trip(event) | Said::End(event) => {
+            told.push(match news.data {
+                RideEventData::Booking(event)
+                | RideEventData::Trip(event)
+                | RideEventData::End(event) => {
                     format!("{:?}", event.what.unwrap())
                 }
-                Said::Position(position) => format!("{} s", position.eta_sec),
-                Said::Replaced(_) => panic!("the booking is not replaced"),
-                Said::Unknown => "?".to_owned(),
+                RideEventData::Position(position) => format!("{} s", position.eta_sec),
+                RideEventData::Replaced(_) => panic!("the booking is not replaced"),
+                RideEventData::Unknown => "?".to_owned(),
             });
         }
         assert_eq!(told, ["Snapshot", "Moved", "9 s", "?", "End"]);
@@ -239,7 +242,7 @@ mod tests {
     async fn a_silent_node_is_noticed_although_the_caller_stops_waiting_again_and_again() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let seeds = vec![listener.local_addr().unwrap().to_string()];
-        let config = Config { way: Routing::AnySeed, ..Config::new(seeds, 7) };
+        let config = Config { routing: Routing::AnySeed, ..Config::new(seeds, 7) };
         let client = Client::new(config, Arc::new(Still)).unwrap();
         let mut follow = client.follow(BookingId::generate(Slot(1), WallMs(1), 2), None);
         let responding = async {
@@ -255,7 +258,8 @@ mod tests {
         let heartbeat = Duration::from_secs(5);
         let noticing = async {
             loop {
-                let receiving = follow.events.receive(&client, PAUSE, || Request::follow("/"));
+                let receiving =
+                    follow.events.receive(&client, RECONNECT_DELAY, || Request::follow("/"));
                 if timeout(heartbeat, receiving).await.is_ok() {
                     return;
                 }

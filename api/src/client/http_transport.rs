@@ -1,7 +1,7 @@
 //! Sends one request to one node over HTTP. The connections come from a [`Transport`]: reqwest in
 //! real programs, and a simulated network in the deterministic simulation.
 
-use super::call::{Party, Request, Verb};
+use super::call::{Party, Request, RequestKind};
 use crate::client::node_selector::IN_FLIGHT_PER_NODE;
 use crate::client::observer::NoResponse;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long it may take to open a connection.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The longest accepted response, in bytes. A page of fifty bookings takes some 50 KB, as do two
 /// hundred drivers around a point. A node's metrics, which list partitions and peers, take a few
 /// hundred KB.
@@ -34,15 +34,16 @@ pub struct Token(HeaderValue);
 /// A text that can't be a token. The error does not contain the text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a token consists of visible ASCII characters, at least one")]
-pub struct NoToken;
+pub struct InvalidToken;
 
 impl Token {
     /// Creates a token. Only the cluster can check whether it is valid.
-    pub fn new(text: &str) -> Result<Self, NoToken> {
+    pub fn new(text: &str) -> Result<Self, InvalidToken> {
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(NoToken);
+            return Err(InvalidToken);
         }
-        let mut value = HeaderValue::try_from(format!("Bearer {text}")).map_err(|_| NoToken)?;
+        let mut value =
+            HeaderValue::try_from(format!("Bearer {text}")).map_err(|_| InvalidToken)?;
         value.set_sensitive(true);
         Ok(Self(value))
     }
@@ -105,12 +106,15 @@ impl Transport for reqwest::Client {
         request: http::Request<Bytes>,
     ) -> BoxFuture<'_, Result<http::Response<Stream>, NoResponse>> {
         Box::pin(async move {
-            let mut response = self.execute(request.try_into().map_err(why)?).await.map_err(why)?;
+            let mut response = self
+                .execute(request.try_into().map_err(classify_error)?)
+                .await
+                .map_err(classify_error)?;
             let mut head = http::Response::new(());
             *head.status_mut() = response.status();
             *head.headers_mut() = std::mem::take(response.headers_mut());
             let pieces = stream::try_unfold(response, async |mut response| {
-                Ok(response.chunk().await.map_err(why)?.map(|piece| (piece, response)))
+                Ok(response.chunk().await.map_err(classify_error)?.map(|piece| (piece, response)))
             });
             Ok(head.map(|()| Stream::new(pieces)))
         })
@@ -128,7 +132,7 @@ pub fn connections(authorities: &[Certificate]) -> Result<Arc<dyn Transport>, Bu
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .tcp_nodelay(true)
-        .connect_timeout(CONNECT_WITHIN)
+        .connect_timeout(CONNECT_TIMEOUT)
         .pool_max_idle_per_host(IN_FLIGHT_PER_NODE)
         .build()?;
     Ok(Arc::new(pool))
@@ -173,7 +177,7 @@ impl HttpTransport {
             Some(Party::Driver(driver)) => sent = sent.header("x-driver-id", driver.to_string()),
             Some(Party::Rider(rider)) => sent = sent.header("x-user-id", rider.to_string()),
         }
-        if request.verb == Verb::Change {
+        if request.verb == RequestKind::Change {
             sent = sent.header("idempotency-key", request.key.to_string());
         }
         if request.body.is_some() {
@@ -193,7 +197,7 @@ impl HttpTransport {
             body: None,
             stream: None,
         };
-        if request.verb == Verb::Follow && head.status.is_success() {
+        if request.verb == RequestKind::Follow && head.status.is_success() {
             received.stream = Some(pieces);
         } else {
             received.body = read(pieces).await?;
@@ -213,7 +217,7 @@ async fn read(mut pieces: Stream) -> Result<Option<Vec<u8>>, NoResponse> {
     Ok(Some(body))
 }
 
-fn why(error: reqwest::Error) -> NoResponse {
+fn classify_error(error: reqwest::Error) -> NoResponse {
     if error.is_connect() {
         NoResponse::NoConnection
     } else if error.is_timeout() {

@@ -13,7 +13,7 @@ pub struct Key(pub u128);
 
 impl Key {
     /// Returns the call's `n`-th random number.
-    pub(super) fn chance(self, n: u32) -> u64 {
+    pub(super) fn random(self, n: u32) -> u64 {
         frozen_hash(&[&self.0.to_be_bytes()[..], &n.to_be_bytes()].concat())
     }
 }
@@ -50,6 +50,6 @@ mod tests {
         assert_eq!(key.to_string(), "00000000000000000123456789abcdef");
         assert_eq!(key.to_string().parse(), Ok(key));
         assert_eq!("0123".parse::<Key>(), Err(IdError::Length { want: 32, got: 4 }));
-        assert_ne!(key.chance(1), key.chance(2));
+        assert_ne!(key.random(1), key.random(2));
     }
 }

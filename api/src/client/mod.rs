@@ -36,7 +36,7 @@
 //! use proto::units::Clock;
 //! use std::sync::Arc;
 //!
-//! /// One ride. `chance` comes from the system's random generator and is unique per client.
+//! /// One ride. `random` comes from the system's random generator and is unique per client.
 //! async fn ride(clock: Arc<dyn Clock>, chance: u128) -> Result<(), Box<dyn std::error::Error>> {
 //!     let seeds = vec!["10.0.0.1:8001".to_owned(), "10.0.0.2:8001".to_owned()];
 //!     let client = Client::new(Config::new(seeds, chance), Arc::clone(&clock))?;
@@ -88,7 +88,6 @@
 //!
 //! [`DriverMessage`]: crate::DriverMessage
 
-mod around;
 mod backoff;
 mod backup;
 mod call;
@@ -100,6 +99,7 @@ mod events;
 mod follow;
 mod http_transport;
 mod key;
+mod nearby_query;
 mod node_selector;
 mod observer;
 mod payments;
@@ -107,15 +107,15 @@ mod regions;
 mod retry_budget;
 mod sos;
 
-pub use around::Around;
 pub use backoff::RetryPolicy;
 pub use backup::{BackedUp, BackupError, Exchange, Files, InMemory, Store, StoreError};
 pub use call::{Call, Party};
 pub use error::{Failure, OutcomeUnknown, Reason, Refused, Unreadable};
-pub use follow::{Follow, RideNews, Said};
+pub use follow::{Follow, RideEvent, RideEventData};
 pub use http::Method;
-pub use http_transport::{BuildError, NoToken, Stream, Token, Transport, connections};
+pub use http_transport::{BuildError, InvalidToken, Stream, Token, Transport, connections};
 pub use key::Key;
+pub use nearby_query::NearbyQuery;
 pub use node_selector::{Routing, Seeds};
 pub use observer::{AttemptResult, CallAttempt, CallObserver, NoResponse};
 pub use regions::RegionPolicy;
@@ -131,7 +131,7 @@ use parking_lot::Mutex;
 use proto::code::Code;
 use proto::slot::frozen_hash;
 use proto::units::{Clock, MonoMs};
-use regions::{Heard, Next, RegionSelector, Turn};
+use regions::{FailoverState, NextAttempt, RegionSelector, RegionSignal};
 use retry_budget::RetryBudget;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -141,17 +141,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The first pause before a retry if the response asks for none.
-const PAUSE_MS: u64 = 100;
+const BACKOFF_BASE_MS: u64 = 100;
 /// The first pause after a failed or broken connection. It is short, because another node is
 /// probably alive.
-const PAUSE_NO_RESPONSE_MS: u64 = 20;
+const NO_RESPONSE_BACKOFF_MS: u64 = 20;
 /// The shortest pause while the retry budget is used up. Thousands of calls may be waiting for it.
-const NO_BUDGET_PAUSE_MS: u64 = 200;
+const NO_BUDGET_BACKOFF_MS: u64 = 200;
 /// The shortest time for a try. With less, the client would leave before the response, and the node
 /// might execute what nobody waits for.
-const TRY_MIN_MS: u64 = 100;
+const ATTEMPT_TIMEOUT_MIN_MS: u64 = 100;
 /// How long a node may take to return the list of members.
-const LEARN_WITHIN_MS: u64 = 1_000;
+const DISCOVERY_TIMEOUT_MS: u64 = 1_000;
 
 /// The settings of a client.
 #[derive(Debug)]
@@ -159,12 +159,12 @@ pub struct Config {
     /// The addresses of some nodes.
     pub seeds: Box<dyn Seeds>,
     /// How a node is chosen for a request.
-    pub way: Routing,
+    pub routing: Routing,
     /// How often and how long a call is tried.
     pub retry_policy: RetryPolicy,
     /// The random number from which idempotency keys are derived. Take it from the system's
     /// generator. If two clients use the same number, the cluster confuses their calls.
-    pub chance: u128,
+    pub rng_seed: u128,
     /// The token that the client sends, if the cluster requires one. [`Client::set_token`] replaces
     /// it.
     pub token: Option<Token>,
@@ -174,13 +174,13 @@ pub struct Config {
 
 impl Config {
     /// Returns the settings that suit most programs.
-    pub fn new(seeds: impl Seeds + 'static, chance: u128) -> Self {
+    pub fn new(seeds: impl Seeds + 'static, random: u128) -> Self {
         let retry_policy = RetryPolicy::default();
         Self {
             seeds: Box::new(seeds),
-            way: Routing::LastOwner,
+            routing: Routing::LastOwner,
             retry_policy,
-            chance,
+            rng_seed: random,
             token: None,
             transport: None,
         }
@@ -189,14 +189,14 @@ impl Config {
 
 /// A client. Clones are cheap and share connections and all stored data. It needs a tokio runtime.
 #[derive(Clone)]
-pub struct Client(Arc<Parts>);
+pub struct Client(Arc<Inner>);
 
-struct Parts {
-    carrier: HttpTransport,
+struct Inner {
+    transport: HttpTransport,
     regions: RegionSelector,
     retry_policy: RetryPolicy,
     clock: Arc<dyn Clock>,
-    chance: u128,
+    rng_seed: u128,
     calls: AtomicU64,
     budget: Mutex<RetryBudget>,
 }
@@ -209,33 +209,42 @@ impl fmt::Debug for Client {
 
 /// What a response means for the call.
 enum Verdict<T> {
-    Settled(Result<T, Failure>),
-    Again { first_ms: u64, sent_ms: Option<u64>, why: String, effect: Effect },
+    Final(Result<T, Failure>),
+    Retry { base_ms: u64, retry_after_ms: Option<u64>, why: String, effect: Effect },
 }
 
 impl Client {
     /// Creates a client of the cluster with these seeds. It does not connect yet.
     pub fn new(config: Config, clock: Arc<dyn Clock>) -> Result<Self, BuildError> {
-        let Config { seeds, way, retry_policy, chance, token, transport } = config;
+        let Config { seeds, routing: way, retry_policy, rng_seed: random, token, transport } =
+            config;
         let carrier = HttpTransport::new(transport, token)?;
         let regions = RegionSelector::new(seeds, way);
         let calls = AtomicU64::new(0);
         let budget = Mutex::default();
-        Ok(Self(Arc::new(Parts { carrier, regions, retry_policy, clock, chance, calls, budget })))
+        Ok(Self(Arc::new(Inner {
+            transport: carrier,
+            regions,
+            retry_policy,
+            clock,
+            rng_seed: random,
+            calls,
+            budget,
+        })))
     }
 
     /// Replaces the token, also for clones of this client, open streams and calls in progress. Call
     /// this before the old token expires.
     pub fn set_token(&self, token: Token) {
-        self.0.carrier.set_token(token);
+        self.0.transport.set_token(token);
     }
 
     /// Reads a path of this node, such as `/metrics` or `/readyz`. Returns status and text. Tries
     /// only once.
     pub async fn text_of(&self, node: &str, path: &str) -> Result<(u16, String), NoResponse> {
         let request = Request::read(path);
-        let within = Duration::from_millis(self.0.retry_policy.try_ms);
-        let sent = tokio::time::timeout(within, self.0.carrier.send(node, &request)).await;
+        let within = Duration::from_millis(self.0.retry_policy.attempt_timeout_ms);
+        let sent = tokio::time::timeout(within, self.0.transport.send(node, &request)).await;
         let HttpResponse { status, body, .. } = sent.unwrap_or(Err(NoResponse::Timeout))?;
         let body = body.ok_or(NoResponse::TooLong)?;
         Ok((status, String::from_utf8_lossy(&body).into_owned()))
@@ -258,73 +267,73 @@ impl Client {
     fn new_key(&self) -> Key {
         let n = self.0.calls.fetch_add(1, Ordering::Relaxed);
         let half = |which: u8| {
-            let parts = [&self.0.chance.to_be_bytes()[..], &n.to_be_bytes(), &[which]];
+            let parts = [&self.0.rng_seed.to_be_bytes()[..], &n.to_be_bytes(), &[which]];
             u128::from(frozen_hash(&parts.concat()))
         };
         Key(half(0) << 64 | half(1))
     }
 
     /// Tries until the response is definite or the timeout of the client has passed.
-    async fn settle<T: DeserializeOwned>(
+    async fn send_with_retries<T: DeserializeOwned>(
         &self,
         request: &Request,
         watch: &mut dyn CallObserver,
     ) -> Result<T, Failure> {
-        self.persist(request, watch, |response| read(response)).await
+        self.retry_loop(request, watch, |response| read(response)).await
     }
 
-    /// Works like [`Self::settle`], but `read` converts the response.
-    async fn persist<T>(
+    /// Works like [`Self::send_with_retries`], but `read` converts the response.
+    async fn retry_loop<T>(
         &self,
         request: &Request,
         watch: &mut dyn CallObserver,
         read: impl Fn(&mut HttpResponse) -> (Problem, Verdict<T>),
     ) -> Result<T, Failure> {
-        let Parts { regions, clock, retry_policy, .. } = &*self.0;
+        let Inner { regions, clock, retry_policy, .. } = &*self.0;
         let began = clock.mono();
-        let within_ms = request.within_ms.unwrap_or(retry_policy.within_ms);
+        let within_ms = request.within_ms.unwrap_or(retry_policy.timeout_ms);
         // The bounds of a call with its own timeout are that timeout and the pauses, which grow to
         // a second.
         let tries_max = if request.within_ms.is_some() { u32::MAX } else { retry_policy.tries };
         self.0.budget.lock().call(began);
         let mut last: Option<Arc<Node>> = None;
-        let mut turn = Turn::of(request);
+        let mut turn = FailoverState::of(request);
         let mut tries: u32 = 0;
         let mut refused = None;
         let mut may_have_run = false;
         loop {
             let now = clock.mono();
             let fleet = regions.place(&mut turn);
-            if fleet.learn(tries > 0, now) {
+            if fleet.begin_refresh(tries > 0, now) {
                 let client = self.clone();
                 let fleet = Arc::clone(&fleet);
-                tokio::spawn(async move { client.learn(&fleet).await });
+                tokio::spawn(async move { client.refresh_members(&fleet).await });
             }
-            if regions.learn(now) {
+            if regions.begin_refresh(now) {
                 let client = self.clone();
-                tokio::spawn(async move { client.learn_regions().await });
+                tokio::spawn(async move { client.refresh_regions().await });
             }
             let left_ms = within_ms.saturating_sub(now.since(began));
             let not = last.as_ref().map(|node| node.address.as_str());
-            let node = fleet.choose(request.slot, not, request.key.chance(2 * tries), now);
+            let node = fleet.choose(request.slot, not, request.key.random(2 * tries), now);
             let mut came = match &node {
-                Some(node) => self.once(node, request, left_ms, watch).await,
-                None => Err(NoResponse::Nowhere),
+                Some(node) => self.send_once(node, request, left_ms, watch).await,
+                None => Err(NoResponse::NoAddress),
             };
             tries += 1;
             let now = clock.mono();
             let after_ms = now.since(began);
             let address = node.as_ref().map_or("", |node| node.address.as_str());
             let tell = |came: AttemptResult<'_>| {
-                watch.tried(&CallAttempt { node: address, after_ms, came });
+                watch.on_result(&CallAttempt { node: address, after_ms, result: came });
             };
             let at = node.as_deref();
-            let (verdict, heard) = self.classify(&fleet, request, at, &mut came, &read, tell);
-            let next = regions.tried(&mut turn, heard, now);
-            let (first_ms, sent_ms, why, effect) = match verdict {
+            let (verdict, signal) = self.classify(&fleet, request, at, &mut came, &read, tell);
+            let next = regions.tried(&mut turn, signal, now);
+            let (base_ms, retry_after_ms, why, effect) = match verdict {
                 // A node checks the token before the idempotency key. So this refusal does not say what
                 // an earlier try has done.
-                Verdict::Settled(Err(failure))
+                Verdict::Final(Err(failure))
                     if may_have_run
                         && !request.method.is_safe()
                         && failure.is(Code::Unauthenticated) =>
@@ -338,35 +347,35 @@ impl Client {
                         not_received: false,
                     }));
                 }
-                Verdict::Settled(result) => {
+                Verdict::Final(result) => {
                     if tries > 1 {
                         self.0.budget.lock().settled(now);
                     }
                     return result;
                 }
-                Verdict::Again { first_ms, sent_ms, why, effect } => {
-                    (first_ms, sent_ms, why, effect)
+                Verdict::Retry { base_ms, retry_after_ms, why, effect } => {
+                    (base_ms, retry_after_ms, why, effect)
                 }
             };
-            let (first_ms, sent_ms) = match next {
-                Next::Here => (first_ms, sent_ms),
-                Next::There => (0, None),
-                Next::Later(ms) => (first_ms, Some(ms)),
+            let (base_ms, retry_after_ms) = match next {
+                NextAttempt::SameRegion => (base_ms, retry_after_ms),
+                NextAttempt::OtherRegion => (0, None),
+                NextAttempt::Later(ms) => (base_ms, Some(ms)),
             };
             match effect {
                 Effect::NotReceived => {}
                 Effect::Refused(code) => refused = Some(code),
                 Effect::Unknown => may_have_run = true,
             }
-            let chance = request.key.chance(2 * tries - 1);
-            let pause_ms = backoff::pause_ms(tries, first_ms, sent_ms, chance);
+            let random = request.key.random(2 * tries - 1);
+            let pause_ms = backoff::backoff_ms(tries, base_ms, retry_after_ms, random);
             if tries >= tries_max || !self.may_retry(pause_ms, began, within_ms).await {
                 let key = request.key;
                 let unknown = OutcomeUnknown {
                     key,
                     tries,
                     last: why,
-                    retry_after_ms: sent_ms,
+                    retry_after_ms,
                     refused: refused.filter(|_| !may_have_run),
                     not_received: refused.is_none() && !may_have_run,
                 };
@@ -381,36 +390,37 @@ impl Client {
     async fn may_retry(&self, mut pause_ms: u64, began: MonoMs, within_ms: u64) -> bool {
         loop {
             let after_ms = self.0.clock.mono().since(began);
-            if after_ms.saturating_add(pause_ms).saturating_add(TRY_MIN_MS) >= within_ms {
+            if after_ms.saturating_add(pause_ms).saturating_add(ATTEMPT_TIMEOUT_MIN_MS) >= within_ms
+            {
                 return false;
             }
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             if self.0.budget.lock().retry(self.0.clock.mono()) {
                 return true;
             }
-            pause_ms = pause_ms.max(NO_BUDGET_PAUSE_MS);
+            pause_ms = pause_ms.max(NO_BUDGET_BACKOFF_MS);
         }
     }
 
     /// Tries once. The timeout of the try starts when the request is sent, because a request that
     /// waits here does not load the node.
-    async fn once(
+    async fn send_once(
         &self,
         node: &Node,
         request: &Request,
         left_ms: u64,
         watch: &mut dyn CallObserver,
     ) -> Result<HttpResponse, NoResponse> {
-        let Parts { clock, retry_policy, carrier, .. } = &*self.0;
+        let Inner { clock, retry_policy, transport: carrier, .. } = &*self.0;
         let began = clock.mono();
-        let longest = Duration::from_millis(left_ms.min(retry_policy.try_ms));
+        let longest = Duration::from_millis(left_ms.min(retry_policy.attempt_timeout_ms));
         // The semaphore is never closed, so this returns a permit or the time runs out.
-        let Ok(_room) = tokio::time::timeout(longest, node.room.acquire()).await else {
+        let Ok(_room) = tokio::time::timeout(longest, node.permits.acquire()).await else {
             return Err(NoResponse::NotSent);
         };
         let left_ms = left_ms.saturating_sub(clock.mono().since(began));
-        let within = Duration::from_millis(left_ms.min(retry_policy.try_ms));
-        watch.leaves(&node.address);
+        let within = Duration::from_millis(left_ms.min(retry_policy.attempt_timeout_ms));
+        watch.on_send(&node.address);
         let sent = tokio::time::timeout(within, carrier.send(&node.address, request)).await;
         sent.unwrap_or(Err(NoResponse::Timeout)).inspect(|_| node.responded())
     }
@@ -425,7 +435,7 @@ impl Client {
         came: &mut Result<HttpResponse, NoResponse>,
         read: impl Fn(&mut HttpResponse) -> (Problem, Verdict<T>),
         tell: impl FnOnce(AttemptResult<'_>),
-    ) -> (Verdict<T>, Heard) {
+    ) -> (Verdict<T>, RegionSignal) {
         let failed = |why| {
             if let Some(node) = node {
                 fleet.failed(request.slot, node, why, self.0.clock.mono());
@@ -436,26 +446,27 @@ impl Client {
             Err(why) => {
                 tell(AttemptResult::Nothing(*why));
                 failed(Some(*why));
-                let first_ms = match why {
-                    NoResponse::NoConnection | NoResponse::Lost => PAUSE_NO_RESPONSE_MS,
+                let base_ms = match why {
+                    NoResponse::NoConnection | NoResponse::Lost => NO_RESPONSE_BACKOFF_MS,
                     NoResponse::Timeout
                     | NoResponse::NotSent
-                    | NoResponse::Nowhere
-                    | NoResponse::TooLong => PAUSE_MS,
+                    | NoResponse::NoAddress
+                    | NoResponse::TooLong => BACKOFF_BASE_MS,
                 };
-                let heard = Heard::nothing(*why);
+                let signal = RegionSignal::from_no_response(*why);
                 let effect = Effect::without_response(*why);
                 let why = why.to_string();
-                return (Verdict::Again { first_ms, sent_ms: None, why, effect }, heard);
+                return (Verdict::Retry { base_ms, retry_after_ms: None, why, effect }, signal);
             }
         };
         let (problem, mut verdict) = read(response);
-        let settles = matches!(verdict, Verdict::Settled(_));
-        let heard = Heard::respond(response.status, &problem, settles);
-        if matches!(heard, Heard::Elsewhere(_)) && self.0.regions.follows() {
+        let is_final = matches!(verdict, Verdict::Final(_));
+        let signal = RegionSignal::from_response(response.status, &problem, is_final);
+        if matches!(signal, RegionSignal::Elsewhere(_)) && self.0.regions.follows() {
             let why = format!("{} {}: {}", response.status, problem.code, problem.detail);
             let effect = Effect::of(&problem.code);
-            verdict = Verdict::Again { first_ms: PAUSE_MS, sent_ms: None, why, effect };
+            verdict =
+                Verdict::Retry { base_ms: BACKOFF_BASE_MS, retry_after_ms: None, why, effect };
         }
         tell(AttemptResult::Response {
             status: response.status,
@@ -463,30 +474,30 @@ impl Client {
             detail: &problem.detail,
             served_by: response.served_by,
             hops: response.hops,
-            settles: matches!(verdict, Verdict::Settled(_)),
+            is_final: matches!(verdict, Verdict::Final(_)),
         });
         match &verdict {
-            Verdict::Settled(_) => fleet.settled(request.slot, response.served_by),
-            Verdict::Again { .. } => failed(None),
+            Verdict::Final(_) => fleet.settled(request.slot, response.served_by),
+            Verdict::Retry { .. } => failed(None),
         }
-        (verdict, heard)
+        (verdict, signal)
     }
 
     /// Gets the list of members from some node of a region.
-    async fn learn(&self, fleet: &NodeSelector) {
+    async fn refresh_members(&self, fleet: &NodeSelector) {
         let key = self.new_key();
         let now = self.0.clock.mono();
         let mut cluster = None;
-        if let Some(node) = fleet.choose(None, None, key.chance(0), now) {
+        if let Some(node) = fleet.choose(None, None, key.random(0), now) {
             let request = Request { key, ..Request::read("/v1/cluster") };
-            let mut came = self.once(&node, &request, LEARN_WITHIN_MS, &mut ()).await;
+            let mut came = self.send_once(&node, &request, DISCOVERY_TIMEOUT_MS, &mut ()).await;
             let read = |response: &mut HttpResponse| read(response);
             let (verdict, _) = self.classify(fleet, &request, Some(&node), &mut came, read, |_| {});
-            if let Verdict::Settled(Ok(said)) = verdict {
+            if let Verdict::Final(Ok(said)) = verdict {
                 cluster = Some(said);
             }
         }
-        fleet.learnt(cluster);
+        fleet.finish_refresh(cluster);
     }
 }
 
@@ -501,21 +512,21 @@ fn read<T: DeserializeOwned>(response: &HttpResponse) -> (Problem, Verdict<T>) {
         let read =
             read.and_then(|body| serde_json::from_slice(body).map_err(|error| error.to_string()));
         let result = read.map_err(|detail| Unreadable { status, detail }.into());
-        return (Problem::default(), Verdict::Settled(result));
+        return (Problem::default(), Verdict::Final(result));
     }
     // A response without a problem body, perhaps from a proxy, is classified by its status alone.
     let problem: Problem =
         body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
     let Problem { code, detail, retry_after_ms, .. } = &problem;
     let verdict = if status == 429 || status >= 500 {
-        let sent_ms = retry_after_ms.map(u64::from).or(response.retry_after_ms);
+        let retry_after_ms = retry_after_ms.map(u64::from).or(response.retry_after_ms);
         let why = format!("{status} {code}: {detail}");
         let effect = Effect::of(code);
-        Verdict::Again { first_ms: PAUSE_MS, sent_ms, why, effect }
+        Verdict::Retry { base_ms: BACKOFF_BASE_MS, retry_after_ms, why, effect }
     } else {
         let code = Reason::of(code.clone());
         let detail = detail.clone();
-        Verdict::Settled(Err(Refused { status, code, detail }.into()))
+        Verdict::Final(Err(Refused { status, code, detail }.into()))
     };
     (problem, verdict)
 }

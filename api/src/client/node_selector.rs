@@ -13,16 +13,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Semaphore;
 
-/// The most concurrent requests to one node: an eighth of what a node accepts by default. While the
-/// nodes keep up, no request waits here. When they do not, this bounds the connections. The same
-/// number is kept open when idle, because overloaded nodes have no time to open new ones.
+/// Maximum number of concurrent requests to one node: an eighth of what a node accepts by default.
+/// While the nodes keep up, no request waits here. When they do not, this bounds the connections.
+/// The same number is kept open when idle, because overloaded nodes have no time to open new ones.
 pub(super) const IN_FLIGHT_PER_NODE: usize = 512;
 /// How long a node is avoided after it refused a connection, if there are others. Then one request
 /// tests it, and the others avoid it for this time again, or until it responds.
-const SHUN_MS: u64 = 1_000;
+const EJECTION_MS: u64 = 1_000;
 /// How often the client requests the list of members: after a failure, and otherwise.
-const LEARN_AFTER_MS: u64 = 1_000;
-const LEARN_EVERY_MS: u64 = 30_000;
+const REFRESH_AFTER_FAILURE_MS: u64 = 1_000;
+const REFRESH_INTERVAL_MS: u64 = 30_000;
 
 /// The addresses of some nodes: a fixed list, or one that follows a directory.
 pub trait Seeds: Send + Sync + fmt::Debug {
@@ -54,36 +54,36 @@ pub enum Routing {
 pub(super) struct Node {
     pub(super) address: String,
     /// One permit for each concurrent request.
-    pub(super) room: Semaphore,
+    pub(super) permits: Semaphore,
     /// 0 if the node has responded since it last refused a connection.
-    shunned_until: AtomicU64,
+    ejected_until: AtomicU64,
 }
 
 impl Node {
     fn new(address: &str) -> Self {
         let room = Semaphore::new(IN_FLIGHT_PER_NODE);
-        Self { address: address.to_owned(), room, shunned_until: AtomicU64::new(0) }
+        Self { address: address.to_owned(), permits: room, ejected_until: AtomicU64::new(0) }
     }
 
-    fn is_shunned(&self, now: MonoMs) -> bool {
-        self.shunned_until.load(Ordering::Relaxed) > now.0
+    fn is_ejected(&self, now: MonoMs) -> bool {
+        self.ejected_until.load(Ordering::Relaxed) > now.0
     }
 
-    fn shun(&self, now: MonoMs) {
-        self.shunned_until.store(now.plus_ms(SHUN_MS).0, Ordering::Relaxed);
+    fn eject(&self, now: MonoMs) {
+        self.ejected_until.store(now.plus_ms(EJECTION_MS).0, Ordering::Relaxed);
     }
 
     /// Returns the node for a request. If that request is a test, the others avoid the node.
     fn chosen(self: &Arc<Self>, now: MonoMs) -> Arc<Self> {
-        if self.shunned_until.load(Ordering::Relaxed) > 0 {
-            self.shun(now);
+        if self.ejected_until.load(Ordering::Relaxed) > 0 {
+            self.eject(now);
         }
         Arc::clone(self)
     }
 
     /// Notes that the node has responded.
     pub(super) fn responded(&self) {
-        self.shunned_until.store(0, Ordering::Relaxed);
+        self.ejected_until.store(0, Ordering::Relaxed);
     }
 }
 
@@ -91,7 +91,7 @@ impl Node {
 #[derive(Debug)]
 pub(super) struct NodeSelector {
     seeds: Box<dyn Seeds>,
-    way: Routing,
+    routing: Routing,
     known: Mutex<KnownNodes>,
 }
 
@@ -102,15 +102,15 @@ struct KnownNodes {
     /// The nodes by address. Contains only current seeds and members.
     nodes: BTreeMap<String, Arc<Node>>,
     /// Which node served a slot last. At most 65,536 entries, a megabyte.
-    served: BTreeMap<Slot, NodeId>,
-    learning: bool,
+    last_owners: BTreeMap<Slot, NodeId>,
+    is_refreshing: bool,
     /// When the list of members was last requested.
-    requested: Option<MonoMs>,
+    refreshed_at: Option<MonoMs>,
 }
 
 impl NodeSelector {
-    pub(super) fn new(seeds: Box<dyn Seeds>, way: Routing) -> Self {
-        Self { seeds, way, known: Mutex::default() }
+    pub(super) fn new(seeds: Box<dyn Seeds>, routing: Routing) -> Self {
+        Self { seeds, routing, known: Mutex::default() }
     }
 
     /// Returns the node for a request of this slot: the one that served it last, else a random one.
@@ -120,14 +120,14 @@ impl NodeSelector {
         &self,
         slot: Option<Slot>,
         last: Option<&str>,
-        chance: u64,
+        random: u64,
         now: MonoMs,
     ) -> Option<Arc<Node>> {
         let mut known = self.known.lock();
-        if let Some(straight) = slot.and_then(|slot| known.straight(slot))
+        if let Some(straight) = slot.and_then(|slot| known.last_owner_address(slot))
             && Some(straight) != last
             && let Some(node) = known.nodes.get(straight)
-            && !node.is_shunned(now)
+            && !node.is_ejected(now)
         {
             return Some(node.chosen(now));
         }
@@ -137,21 +137,21 @@ impl NodeSelector {
                 all.push(member.clone());
             }
         }
-        known.know(&all);
+        known.set_addresses(&all);
         let nodes: Vec<&Arc<Node>> = all.iter().filter_map(|a| known.nodes.get(a)).collect();
-        let rank = |node: &Node| (Some(node.address.as_str()) == last, node.is_shunned(now));
+        let rank = |node: &Node| (Some(node.address.as_str()) == last, node.is_ejected(now));
         let best = nodes.iter().map(|node| rank(node)).min()?;
         let equal: Vec<&Arc<Node>> = nodes.into_iter().filter(|node| rank(node) == best).collect();
-        let index = usize::try_from(chance % equal.len() as u64).unwrap_or(0);
+        let index = usize::try_from(random % equal.len() as u64).unwrap_or(0);
         equal.get(index).map(|node| node.chosen(now))
     }
 
     /// Stores which node settled a request of this slot.
     pub(super) fn settled(&self, slot: Option<Slot>, by: Option<NodeId>) {
-        if self.way == Routing::LastOwner
+        if self.routing == Routing::LastOwner
             && let (Some(slot), Some(by)) = (slot, by)
         {
-            self.known.lock().served.insert(slot, by);
+            self.known.lock().last_owners.insert(slot, by);
         }
     }
 
@@ -166,36 +166,36 @@ impl NodeSelector {
     ) {
         let mut known = self.known.lock();
         if let Some(slot) = slot
-            && known.straight(slot) == Some(&node.address)
+            && known.last_owner_address(slot) == Some(&node.address)
         {
-            known.served.remove(&slot);
+            known.last_owners.remove(&slot);
         }
         if why == Some(NoResponse::NoConnection) {
-            node.shun(now);
-            let KnownNodes { members, served, .. } = &mut *known;
+            node.eject(now);
+            let KnownNodes { members, last_owners: served, .. } = &mut *known;
             served.retain(|_, by| members.get(by) != Some(&node.address));
         }
     }
 
     /// Returns true if the caller must now request the list of members. It must then call
-    /// [`Self::learnt`].
-    pub(super) fn learn(&self, failed: bool, now: MonoMs) -> bool {
+    /// [`Self::finish_refresh`].
+    pub(super) fn begin_refresh(&self, failed: bool, now: MonoMs) -> bool {
         let mut known = self.known.lock();
-        let pause_ms = if failed { LEARN_AFTER_MS } else { LEARN_EVERY_MS };
-        let due = known.requested.is_none_or(|requested| now.since(requested) >= pause_ms);
+        let pause_ms = if failed { REFRESH_AFTER_FAILURE_MS } else { REFRESH_INTERVAL_MS };
+        let due = known.refreshed_at.is_none_or(|at| now.since(at) >= pause_ms);
         let proxy = || self.seeds.addresses().iter().any(|seed| seed.starts_with("https://"));
-        let learns = self.way == Routing::LastOwner && due && !known.learning && !proxy();
+        let learns = self.routing == Routing::LastOwner && due && !known.is_refreshing && !proxy();
         if learns {
-            (known.learning, known.requested) = (true, Some(now));
+            (known.is_refreshing, known.refreshed_at) = (true, Some(now));
         }
         learns
     }
 
     /// Stores the list of members, if the request succeeded. Nodes that are not ready are ignored,
     /// because their view is incomplete.
-    pub(super) fn learnt(&self, cluster: Option<Addresses>) {
+    pub(super) fn finish_refresh(&self, cluster: Option<Addresses>) {
         let mut known = self.known.lock();
-        known.learning = false;
+        known.is_refreshing = false;
         if let Some(cluster) = cluster.filter(|cluster| cluster.ready) {
             let members = cluster.members.into_iter();
             known.members = members.map(|member| (member.node, member.http)).collect();
@@ -205,12 +205,12 @@ impl NodeSelector {
 
 impl KnownNodes {
     /// Returns the address of the node that served a slot last.
-    fn straight(&self, slot: Slot) -> Option<&str> {
-        self.members.get(self.served.get(&slot)?).map(String::as_str)
+    fn last_owner_address(&self, slot: Slot) -> Option<&str> {
+        self.members.get(self.last_owners.get(&slot)?).map(String::as_str)
     }
 
     /// Keeps exactly these addresses.
-    fn know(&mut self, all: &[String]) {
+    fn set_addresses(&mut self, all: &[String]) {
         if all.iter().any(|address| !self.nodes.contains_key(address)) {
             self.nodes.retain(|address, _| all.contains(address));
             for address in all {
@@ -234,9 +234,9 @@ mod tests {
     #[test]
     fn a_dead_seed_costs_one_request_a_second_and_the_others_share_its_load() {
         let selector = selector(&["a", "b", "c"]);
-        let choose = |chance, at_ms| selector.choose(None, None, chance, MonoMs(at_ms)).unwrap();
+        let choose = |random, at_ms| selector.choose(None, None, random, MonoMs(at_ms)).unwrap();
         let shares = |at_ms| {
-            let chosen: Vec<Arc<Node>> = (0..600).map(|chance| choose(chance, at_ms)).collect();
+            let chosen: Vec<Arc<Node>> = (0..600).map(|random| choose(random, at_ms)).collect();
             ["a", "b", "c"].map(|name| chosen.iter().filter(|node| node.address == name).count())
         };
         let dead = choose(0, 0);
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn the_nodes_behind_a_proxy_with_tls_get_no_token() {
-        assert!(selector(&["10.0.0.1:8001"]).learn(false, MonoMs(0)));
-        assert!(!selector(&["https://api.example.com"]).learn(true, MonoMs(0)));
+        assert!(selector(&["10.0.0.1:8001"]).begin_refresh(false, MonoMs(0)));
+        assert!(!selector(&["https://api.example.com"]).begin_refresh(true, MonoMs(0)));
     }
 }

@@ -6,16 +6,16 @@ use std::fmt;
 /// Receives a report of every try. It runs in the task of the caller, so it must not block.
 pub trait CallObserver: Send {
     /// Called when a try is sent to a node.
-    fn leaves(&mut self, to: &str) {
+    fn on_send(&mut self, to: &str) {
         let _ = to;
     }
     /// Called with the result of a try.
-    fn tried(&mut self, tried: &CallAttempt<'_>);
+    fn on_result(&mut self, tried: &CallAttempt<'_>);
 }
 
 /// Ignores all reports.
 impl CallObserver for () {
-    fn tried(&mut self, _: &CallAttempt<'_>) {}
+    fn on_result(&mut self, _: &CallAttempt<'_>) {}
 }
 
 /// The result of one try.
@@ -26,7 +26,7 @@ pub struct CallAttempt<'a> {
     /// The time since the call began, in milliseconds.
     pub after_ms: u64,
     /// The response, or why there is none.
-    pub came: AttemptResult<'a>,
+    pub result: AttemptResult<'a>,
 }
 
 /// The response to a try, or why there is none.
@@ -45,7 +45,7 @@ pub enum AttemptResult<'a> {
         /// How often the request was forwarded.
         hops: Option<u8>,
         /// Whether the response settles the call. If not, the call is tried again.
-        settles: bool,
+        is_final: bool,
     },
     /// There was no response. The call is tried again.
     Nothing(NoResponse),
@@ -64,7 +64,7 @@ pub enum NoResponse {
     /// The request was not sent, because the client had too many others in progress to this node.
     NotSent,
     /// No node's address is known.
-    Nowhere,
+    NoAddress,
     /// The response exceeds the size limit. Only [`Client::text_of`](super::Client::text_of)
     /// returns this.
     TooLong,
@@ -78,7 +78,7 @@ impl NoResponse {
             Self::Lost => "connection lost",
             Self::Timeout => "timeout",
             Self::NotSent => "not sent",
-            Self::Nowhere => "no node known",
+            Self::NoAddress => "no node known",
             Self::TooLong => "response too long",
         }
     }

@@ -14,12 +14,12 @@
 use proto::units::MonoMs;
 
 /// Retries for each hundred calls.
-const SHARE_PCT: u64 = 50;
+const RETRY_RATIO_PCT: u64 = 50;
 /// Retries per second that are always allowed. A phone with a single call needs its eight tries.
-const ALWAYS_PER_SECOND: u64 = 10;
+const MIN_RETRIES_PER_SECOND: u64 = 10;
 /// How many seconds are counted. A failed leader is replaced in about one second. Ten seconds cover
 /// the retries of all calls during that gap.
-const SECONDS: usize = 10;
+const WINDOW_SECONDS: usize = 10;
 
 /// The counts of one second.
 #[derive(Debug, Clone, Copy, Default)]
@@ -35,7 +35,7 @@ struct Second {
 /// Counts the calls and retries of the last ten seconds.
 #[derive(Debug, Default)]
 pub(super) struct RetryBudget {
-    seconds: [Second; SECONDS],
+    seconds: [Second; WINDOW_SECONDS],
 }
 
 impl RetryBudget {
@@ -46,14 +46,16 @@ impl RetryBudget {
 
     /// Returns true if a retry may be sent now, and counts it.
     pub(super) fn retry(&mut self, now: MonoMs) -> bool {
-        let oldest = (now.0 / 1_000).saturating_sub(SECONDS as u64 - 1);
+        let oldest = (now.0 / 1_000).saturating_sub(WINDOW_SECONDS as u64 - 1);
         let recent = self.seconds.iter().filter(|second| second.number >= oldest);
         let (calls, retries, settled) = recent.fold((0, 0, 0), |(calls, retries, settled), it| {
             (calls + it.calls, retries + it.retries, settled + it.settled)
         });
-        let allowed = calls * SHARE_PCT / 100 + ALWAYS_PER_SECOND * SECONDS as u64 + settled;
+        let allowed = calls * RETRY_RATIO_PCT / 100
+            + MIN_RETRIES_PER_SECOND * WINDOW_SECONDS as u64
+            + settled;
         let second = self.second(now);
-        let may = retries < allowed || second.retries < ALWAYS_PER_SECOND + second.settled;
+        let may = retries < allowed || second.retries < MIN_RETRIES_PER_SECOND + second.settled;
         if may {
             second.retries += 1;
         }
@@ -67,7 +69,7 @@ impl RetryBudget {
 
     fn second(&mut self, now: MonoMs) -> &mut Second {
         let number = now.0 / 1_000;
-        let second = &mut self.seconds[usize::try_from(number).unwrap_or(0) % SECONDS];
+        let second = &mut self.seconds[usize::try_from(number).unwrap_or(0) % WINDOW_SECONDS];
         if second.number != number {
             *second = Second { number, ..Second::default() };
         }

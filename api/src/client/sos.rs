@@ -23,32 +23,32 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// The most entries of a request, one minute at two positions a second.
+/// Maximum number of entries of a request, one minute at two positions a second.
 const ENTRIES_MAX: usize = 120;
-/// The most bytes of a request. A node reads 64 KiB.
+/// Maximum number of bytes of a request. A node reads 64 KiB.
 const BYTES_MAX: usize = 60 << 10;
 /// After this time without a response, the next listener is tried too. It is three times the target
 /// for a response.
-const NEXT_AFTER_MS: u64 = 300;
+const HEDGE_DELAY_MS: u64 = 300;
 /// The pause after all listeners were tried without a response is the time without one, divided by
 /// this. It grows slowly, because a node that returns must soon get the tap. The invariant in
 /// `sim/harness` allows 2 s, and the outages there take less than 10 s.
-const PAUSE_DIVISOR: u64 = 20;
+const BACKOFF_DIVISOR: u64 = 20;
 /// The bounds of that pause. The upper one is also the longest that a listener can ask for.
-const PAUSE_MIN_MS: u64 = 500;
-const PAUSE_MAX_MS: u64 = 4_000;
+const BACKOFF_MIN_MS: u64 = 500;
+const BACKOFF_MAX_MS: u64 = 4_000;
 /// How long the phone waits before it looks for a second copy, if there is nothing to send.
 const SECOND_COPY_MS: u64 = 1_000;
 /// How often the phone requests the state, if there is nothing to send.
-const LOOK_MS: u64 = 5_000;
-/// The most requests without a response.
+const POLL_INTERVAL_MS: u64 = 5_000;
+/// Maximum number of requests in flight.
 const IN_FLIGHT_MAX: u32 = 8;
 /// How often the phone records its position in the first hour, and then. The second saves battery.
-const POSITION_MS: u64 = 500;
-const POSITION_LATER_MS: u64 = 5_000;
-const LATER_AFTER_MS: u64 = 3_600_000;
+const POSITION_INTERVAL_MS: u64 = 500;
+const SLOW_POSITION_INTERVAL_MS: u64 = 5_000;
+const SLOW_POSITIONS_AFTER_MS: u64 = 3_600_000;
 /// How long a request waits for its response.
-const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// A request to send now.
 #[derive(Debug, Clone, PartialEq)]
@@ -77,7 +77,7 @@ pub struct SosLog {
     /// When the first of them was sent.
     silent_since: Option<MonoMs>,
     /// The shortest pause that a refusal of this round has asked for. 0 if one asked for none.
-    sent_ms: Option<u64>,
+    retry_after_ms: Option<u64>,
     receipt: Option<SosReceipt>,
     first_tap: Option<MonoMs>,
 }
@@ -97,7 +97,7 @@ impl SosLog {
             sent_at: None,
             tries: 0,
             silent_since: None,
-            sent_ms: None,
+            retry_after_ms: None,
             receipt: None,
             first_tap: None,
         }
@@ -174,9 +174,9 @@ impl SosLog {
     }
 
     /// Returns the interval between two positions now, in milliseconds.
-    pub fn position_every_ms(&self, now: MonoMs) -> u64 {
-        let later = self.first_tap.is_some_and(|first| now.since(first) >= LATER_AFTER_MS);
-        if later { POSITION_LATER_MS } else { POSITION_MS }
+    pub fn position_interval_ms(&self, now: MonoMs) -> u64 {
+        let later = self.first_tap.is_some_and(|first| now.since(first) >= SLOW_POSITIONS_AFTER_MS);
+        if later { SLOW_POSITION_INTERVAL_MS } else { POSITION_INTERVAL_MS }
     }
 
     /// Returns after how many milliseconds [`Self::send`] has a request. `None` if there is nothing
@@ -186,19 +186,19 @@ impl SosLog {
             return None;
         }
         if self.in_flight >= IN_FLIGHT_MAX {
-            return Some(NEXT_AFTER_MS);
+            return Some(HEDGE_DELAY_MS);
         }
         let Some(sent_at) = self.sent_at else { return Some(0) };
         let pause_ms = if self.tries > 0 && self.tries.is_multiple_of(self.listeners) {
             self.round_pause_ms(sent_at)
         } else if self.in_flight > 0 {
-            NEXT_AFTER_MS
+            HEDGE_DELAY_MS
         } else if self.tries > 0 || !self.unsent.is_empty() {
             0
         } else if self.copies() < 2 {
             SECOND_COPY_MS
         } else {
-            LOOK_MS
+            POLL_INTERVAL_MS
         };
         Some(pause_ms.saturating_sub(now.since(sent_at)))
     }
@@ -208,13 +208,13 @@ impl SosLog {
     /// together.
     fn round_pause_ms(&self, sent_at: MonoMs) -> u64 {
         let silent_ms = self.silent_since.map_or(0, |since| sent_at.since(since));
-        let half = (silent_ms / PAUSE_DIVISOR).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS) / 2;
+        let half = (silent_ms / BACKOFF_DIVISOR).clamp(BACKOFF_MIN_MS, BACKOFF_MAX_MS) / 2;
         // A listener that is silent has not asked for a pause.
-        let sent_ms = self.sent_ms.filter(|_| self.in_flight == 0).unwrap_or(0);
+        let retry_after_ms = self.retry_after_ms.filter(|_| self.in_flight == 0).unwrap_or(0);
         // The id of the incident is random.
         let seed = self.incident.to_raw() ^ u128::from(sent_at.0);
         let random = frozen_hash(&seed.to_be_bytes());
-        sent_ms.min(PAUSE_MAX_MS).max(half) + random % (half + 1)
+        retry_after_ms.min(BACKOFF_MAX_MS).max(half) + random % (half + 1)
     }
 
     /// Returns a request if one is due now.
@@ -223,7 +223,7 @@ impl SosLog {
             return None;
         }
         if self.tries.is_multiple_of(self.listeners) {
-            self.sent_ms = None;
+            self.retry_after_ms = None;
         }
         self.tries += 1;
         self.silent_since.get_or_insert(now);
@@ -279,10 +279,11 @@ impl SosLog {
     /// Notes that a request was refused or got no response. `asked_ms` is the pause that the
     /// refusal asks for, in milliseconds. The phone waits as long as all listeners ask, at most 4
     /// s.
-    pub fn failed(&mut self, sent_ms: Option<u64>) {
+    pub fn failed(&mut self, retry_after_ms: Option<u64>) {
         self.in_flight = self.in_flight.saturating_sub(1);
-        let sent_ms = sent_ms.unwrap_or(0);
-        self.sent_ms = Some(self.sent_ms.map_or(sent_ms, |least| least.min(sent_ms)));
+        let retry_after_ms = retry_after_ms.unwrap_or(0);
+        self.retry_after_ms =
+            Some(self.retry_after_ms.map_or(retry_after_ms, |least| least.min(retry_after_ms)));
     }
 }
 
@@ -291,7 +292,7 @@ impl SosLog {
 struct Failed {
     why: String,
     /// The pause that the response asks for, in milliseconds.
-    sent_ms: Option<u64>,
+    retry_after_ms: Option<u64>,
 }
 
 /// Sends the entries of incidents to the listeners of the emergency service.
@@ -301,7 +302,7 @@ pub struct SosSender {
     listeners: Vec<String>,
     party: Option<Party>,
     responses: JoinSet<(SosRequest, Result<SosReceipt, Failed>)>,
-    trouble: String,
+    last_error: String,
 }
 
 impl SosSender {
@@ -322,13 +323,13 @@ impl SosSender {
             listeners: listeners.iter().map(plain).collect(),
             party,
             responses: JoinSet::new(),
-            trouble: String::new(),
+            last_error: String::new(),
         })
     }
 
     /// Returns why the last request without a response has failed; empty if none has.
-    pub fn trouble(&self) -> &str {
-        &self.trouble
+    pub fn last_error(&self) -> &str {
+        &self.last_error
     }
 
     /// Sends what is due and takes responses, until `for_ms` milliseconds have passed.
@@ -347,9 +348,9 @@ impl SosSender {
             tokio::select! {
                 Some(ended) = self.responses.join_next() => match ended {
                     Ok((request, Ok(receipt))) => log.responded(&request, receipt),
-                    Ok((_, Err(Failed { why, sent_ms }))) => {
-                        self.trouble = why;
-                        log.failed(sent_ms);
+                    Ok((_, Err(Failed { why, retry_after_ms }))) => {
+                        self.last_error = why;
+                        log.failed(retry_after_ms);
                     }
                     Err(_) => {} // nobody aborts these tasks, and they do not panic
                 },
@@ -364,12 +365,13 @@ impl SosSender {
         let call = Request { party: self.party, ..call };
         let http = Arc::clone(&self.http);
         self.responses.spawn(async move {
-            let failed = |why: String, sent_ms: Option<u64>| Err(Failed { why, sent_ms });
-            let response = match timeout(RESPONSE_WITHIN, http.send(&to, &call)).await {
+            let failed =
+                |why: String, retry_after_ms: Option<u64>| Err(Failed { why, retry_after_ms });
+            let response = match timeout(RESPONSE_TIMEOUT, http.send(&to, &call)).await {
                 Ok(Ok(response)) => match read::<SosReceipt>(&response).1 {
-                    Verdict::Settled(Ok(receipt)) => Ok(receipt),
-                    Verdict::Settled(Err(failure)) => failed(failure.to_string(), None),
-                    Verdict::Again { why, sent_ms, .. } => failed(why, sent_ms),
+                    Verdict::Final(Ok(receipt)) => Ok(receipt),
+                    Verdict::Final(Err(failure)) => failed(failure.to_string(), None),
+                    Verdict::Retry { why, retry_after_ms, .. } => failed(why, retry_after_ms),
                 },
                 Ok(Err(why)) => failed(why.to_string(), None),
                 Err(_) => failed("no response in time".to_owned(), None),
@@ -480,11 +482,11 @@ mod tests {
 
     #[test]
     fn the_phone_waits_as_long_as_all_listeners_ask_within_a_bound() {
-        let pause_ms = |requested: [Option<u64>; 2]| {
+        let pause_ms = |delays: [Option<u64>; 2]| {
             let mut log = raised(2);
-            for sent_ms in requested {
+            for retry_after_ms in delays {
                 assert!(log.send(MonoMs(0)).is_some());
-                log.failed(sent_ms);
+                log.failed(retry_after_ms);
             }
             log.wait_ms(MonoMs(0)).unwrap()
         };
@@ -536,7 +538,7 @@ mod tests {
     #[test]
     fn positions_are_rarer_after_an_hour() {
         let log = raised(1);
-        assert_eq!(log.position_every_ms(MonoMs(3_599_999)), 500);
-        assert_eq!(log.position_every_ms(MonoMs(3_600_000)), 5_000);
+        assert_eq!(log.position_interval_ms(MonoMs(3_599_999)), 500);
+        assert_eq!(log.position_interval_ms(MonoMs(3_600_000)), 5_000);
     }
 }

@@ -39,7 +39,7 @@ impl Stopped {
 
 /// A request that a node received.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Heard {
+struct RegionSignal {
     node: usize,
     what: String,
     key: String,
@@ -52,7 +52,7 @@ type Responses = dyn Fn(usize, &str) -> Response + Send + Sync;
 /// Fake nodes, numbered from 1, whose responses come from one function.
 struct Nodes {
     addresses: Vec<String>,
-    heard: Mutex<Vec<Heard>>,
+    heard: Mutex<Vec<RegionSignal>>,
     responses: Box<Responses>,
 }
 
@@ -79,7 +79,7 @@ impl Nodes {
     }
 
     /// Returns the received requests, except those for the list of members.
-    fn heard(&self) -> Vec<Heard> {
+    fn heard(&self) -> Vec<RegionSignal> {
         let heard = self.heard.lock();
         heard.iter().filter(|heard| heard.what != "GET /v1/cluster").cloned().collect()
     }
@@ -105,7 +105,7 @@ async fn take(State((nodes, node)): State<(Shared, usize)>, got: Got) -> Respons
     let key = header("idempotency-key");
     let token = header("authorization");
     let rider = header("x-user-id");
-    nodes.heard.lock().push(Heard { node, what: what.clone(), key, token, rider });
+    nodes.heard.lock().push(RegionSignal { node, what: what.clone(), key, token, rider });
     if what == "GET /v1/cluster" { nodes.members() } else { (nodes.responses)(node, &what) }
 }
 
@@ -150,7 +150,7 @@ async fn a_dead_node_is_routed_around_and_left_alone() {
     let mut refused = 0;
     for _ in 0..20 {
         let mut tries = Tries::default();
-        client.register_rider("ada").watched(&mut tries).await.unwrap();
+        client.register_rider("ada").send_observed(&mut tries).await.unwrap();
         refused += tries.0.iter().filter(|(node, _)| *node == dead).count();
     }
     assert_eq!(refused, 1, "the client retried a node that had refused a connection");
@@ -166,8 +166,8 @@ async fn a_dead_node_is_routed_around_and_left_alone() {
 struct Tries(Vec<(String, String)>);
 
 impl CallObserver for Tries {
-    fn tried(&mut self, tried: &CallAttempt<'_>) {
-        let came = match tried.came {
+    fn on_result(&mut self, tried: &CallAttempt<'_>) {
+        let came = match tried.result {
             AttemptResult::Response { status, code, .. } => format!("{status} {code}"),
             AttemptResult::Nothing(none) => none.to_string(),
         };
@@ -277,7 +277,8 @@ async fn a_call_that_overloaded_nodes_refused_is_not_in_doubt() {
         .await;
         let retry_policy = RetryPolicy { tries: 2, ..RetryPolicy::default() };
         let way = Routing::AnySeed;
-        let config = Config { retry_policy, way, ..Config::new(nodes.addresses.clone(), 7) };
+        let config =
+            Config { retry_policy, routing: way, ..Config::new(nodes.addresses.clone(), 7) };
         let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
         match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
@@ -303,7 +304,7 @@ async fn no_try_begins_without_time_for_its_response() {
     })
     .await;
     let way = Routing::AnySeed;
-    let config = Config { way, ..Config::new(nodes.addresses.clone(), 7) };
+    let config = Config { routing: way, ..Config::new(nodes.addresses.clone(), 7) };
     let client = Client::new(config, clock).unwrap();
     client.register_rider("ada").within_ms(1_000).send().await.unwrap_err();
     assert_eq!(nodes.heard().len(), 1);
@@ -340,15 +341,15 @@ async fn a_client_whose_calls_all_fail_does_not_double_them() {
 async fn a_request_that_waits_here_was_not_sent() {
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string()];
-    let retry_policy = RetryPolicy { tries: 1, try_ms: 500, ..RetryPolicy::default() };
+    let retry_policy = RetryPolicy { tries: 1, attempt_timeout_ms: 500, ..RetryPolicy::default() };
     let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
     let client = Client::new(Config { retry_policy, ..Config::new(seeds, 7) }, clock).unwrap();
-    let fleet = client.0.regions.place(&mut Turn::default());
+    let fleet = client.0.regions.place(&mut FailoverState::default());
     let node = fleet.choose(None, None, 0, MonoMs(0)).unwrap();
     let all = u32::try_from(node_selector::IN_FLIGHT_PER_NODE).unwrap();
-    let _under_way = node.room.acquire_many(all).await.unwrap();
+    let _under_way = node.permits.acquire_many(all).await.unwrap();
     let mut tries = Tries::default();
-    client.register_rider("ada").watched(&mut tries).await.unwrap_err();
+    client.register_rider("ada").send_observed(&mut tries).await.unwrap_err();
     assert_eq!(tries.0[0].1, "not sent");
 }
 
@@ -357,14 +358,15 @@ async fn a_node_that_does_not_respond_costs_one_try() {
     let nodes = Nodes::start(2, |_, _| ok(rider("ada"))).await;
     let hangs = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let seeds = vec![hangs.local_addr().unwrap().to_string(), nodes.addresses[0].clone()];
-    let retry_policy = RetryPolicy { try_ms: 200, ..RetryPolicy::default() };
+    let retry_policy = RetryPolicy { attempt_timeout_ms: 200, ..RetryPolicy::default() };
     let clock: Arc<dyn Clock> = Arc::new(Stopped::default());
-    let config = Config { retry_policy, way: Routing::AnySeed, ..Config::new(seeds.clone(), 7) };
+    let config =
+        Config { retry_policy, routing: Routing::AnySeed, ..Config::new(seeds.clone(), 7) };
     let client = Client::new(config, clock).unwrap();
     let until_it_happens = async {
         loop {
             let mut tries = Tries::default();
-            client.register_rider("ada").watched(&mut tries).await.unwrap();
+            client.register_rider("ada").send_observed(&mut tries).await.unwrap();
             if let [(first, came), (second, _)] = &tries.0[..] {
                 assert_eq!((first, came.as_str(), second), (&seeds[0], "timeout", &seeds[1]));
                 return;
@@ -403,19 +405,19 @@ async fn the_node_that_served_a_rider_is_called_directly_until_it_fails_or_anoth
     .await;
     // There is one seed; the client gets the other addresses from the cluster.
     let client = client_of(nodes.addresses[..1].to_vec(), &clock);
-    let straight = |requested: &[usize], node| requested.iter().all(|requested| *requested == node);
+    let straight = |contacted: &[usize], node| contacted.iter().all(|contacted| *contacted == node);
     for _ in 0..500 {
         if straight(&asked_for(&client, &nodes, "ada", 3).await, 3) {
             break;
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let requested = asked_for(&client, &nodes, "ada", 20).await;
-    assert!(straight(&requested, 3), "{requested:?}");
+    let contacted = asked_for(&client, &nodes, "ada", 20).await;
+    assert!(straight(&contacted, 3), "{contacted:?}");
     // Another rider has another slot, so the client does not know which node serves them.
     assert_ne!(RiderId::of_name("ada").slot(), RiderId::of_name("bob").slot());
-    let requested = asked_for(&client, &nodes, "bob", 1).await;
-    assert!(straight(&asked_for(&client, &nodes, "bob", 5).await, 3), "{requested:?}");
+    let contacted = asked_for(&client, &nodes, "bob", 1).await;
+    assert!(straight(&asked_for(&client, &nodes, "bob", 5).await, 3), "{contacted:?}");
 
     // The leader changes, and the next response names the new one.
     leader.store(2, Ordering::Relaxed);
@@ -425,15 +427,15 @@ async fn the_node_that_served_a_rider_is_called_directly_until_it_fails_or_anoth
     // The leader can't respond. The call goes to another node, and so does the next one.
     broken.store(3, Ordering::Relaxed);
     leader.store(2, Ordering::Relaxed);
-    let requested = asked_for(&client, &nodes, "ada", 2).await;
-    assert!(requested[0] == 3 && requested[1] != 3 && requested[2] == 2, "{requested:?}");
+    let contacted = asked_for(&client, &nodes, "ada", 2).await;
+    assert!(contacted[0] == 3 && contacted[1] != 3 && contacted[2] == 2, "{contacted:?}");
     // The client drops the old leader even if the responses do not name a new one.
     assert_eq!(asked_for(&client, &nodes, "ada", 1).await, [2]);
     broken.store(2, Ordering::Relaxed);
     leader.store(0, Ordering::Relaxed);
     assert_eq!(asked_for(&client, &nodes, "ada", 1).await[0], 2);
-    let requested = asked_for(&client, &nodes, "ada", 10).await;
-    assert!(requested.iter().filter(|node| **node == 2).count() < 10, "{requested:?}");
+    let contacted = asked_for(&client, &nodes, "ada", 10).await;
+    assert!(contacted.iter().filter(|node| **node == 2).count() < 10, "{contacted:?}");
 }
 
 #[tokio::test]
@@ -503,7 +505,7 @@ async fn a_call_has_changed_nothing_only_if_no_node_received_any_try() {
     let given_up = async |seeds: &[String]| {
         let retry_policy = RetryPolicy { tries: 2, ..RetryPolicy::default() };
         let way = Routing::AnySeed;
-        let config = Config { retry_policy, way, ..Config::new(seeds.to_vec(), 7) };
+        let config = Config { retry_policy, routing: way, ..Config::new(seeds.to_vec(), 7) };
         let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
         match client.register_rider("ada").send().await {
             Err(Failure::OutcomeUnknown(unknown)) => unknown,
@@ -527,7 +529,8 @@ async fn a_token_that_expires_between_two_tries_leaves_the_outcome_unknown() {
             _ => problem(401, json!({ "code": "UNAUTHENTICATED" })),
         })
         .await;
-        let config = Config { way: Routing::AnySeed, ..Config::new(nodes.addresses.clone(), 7) };
+        let config =
+            Config { routing: Routing::AnySeed, ..Config::new(nodes.addresses.clone(), 7) };
         let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
         let failure = client.register_rider("ada").await.unwrap_err();
         assert_eq!(failure.is(Code::Unauthenticated), is_refused, "{failure}");
@@ -548,7 +551,7 @@ async fn a_token_goes_with_every_try_and_is_shown_nowhere() {
     let client = Client::new(config, Arc::new(Stopped::default())).unwrap();
     let call = client.register_rider("ada");
     let refused = call.send().await.unwrap_err();
-    shown += &format!("{client:?} {call:?} {refused:?} {refused} {:?}", client.0.carrier);
+    shown += &format!("{client:?} {call:?} {refused:?} {refused} {:?}", client.0.transport);
     assert!(!shown.contains("secret"), "{shown}");
     for _ in 0..500 {
         // These are two tries and the request for the list of members.
@@ -565,6 +568,6 @@ async fn a_token_goes_with_every_try_and_is_shown_nowhere() {
 #[test]
 fn what_can_be_no_token_is_refused_without_being_repeated() {
     for text in ["", "two words", "line\n", "grün"] {
-        assert_eq!(Token::new(text).unwrap_err(), NoToken, "{text:?}");
+        assert_eq!(Token::new(text).unwrap_err(), InvalidToken, "{text:?}");
     }
 }

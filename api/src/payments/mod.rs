@@ -286,7 +286,7 @@ pub struct NewAdjustment {
     /// True records a `PAYOUT` that is more than the balance, such as an advance.
     #[serde(default)]
     pub force: bool,
-    /// Why. The list of adjustments shows it, also to the driver.
+    /// The reason. The list of adjustments shows it, also to the driver.
     #[serde(default)]
     pub reason: String,
 }

@@ -174,7 +174,8 @@ pub struct NewVehicle {
     /// The vehicle type.
     #[serde(rename = "type", with = "text")]
     pub kind: VehicleType,
-    /// Seats for riders. Those of its class in `GET /v1/vehicles` are the default, and the most.
+    /// Seats for riders. The default and the maximum are the seats of its class in `GET
+    /// /v1/vehicles`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 64)]
     pub seats: Option<u8>,

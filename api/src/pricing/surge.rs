@@ -59,7 +59,7 @@ pub struct SurgeArea {
     pub vehicle_type: VehicleType,
     /// Riders who booked there in the last five minutes, each once.
     pub asked: u32,
-    /// Those of them who got a driver.
+    /// Number of these riders who got a driver.
     pub found: u32,
     /// Free drivers, and drivers who went off duty there in the last five minutes.
     pub free: u32,

@@ -296,7 +296,7 @@ pub struct Incident {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AnonymousClosing {
-    /// Why. Each of the incidents gets it.
+    /// The reason. Each of the incidents gets it.
     pub reason: String,
     /// Only those that this node has known for so many seconds, so that none is closed unseen; 10 by
     /// default.

@@ -21,12 +21,12 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 /// How long the client repeats a request. Otherwise it would repeat it for ever.
-const WITHIN: Duration = Duration::from_secs(8);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(8);
 /// The longest time of a delivery. The sender gives up a little later. Before that, the client must
 /// be replaced: it waits for ever for a broker that no longer responds. And if all brokers have
 /// moved, it never queries the configured addresses again.
-const DELIVER_WITHIN: Duration = Duration::from_secs(9);
-/// The most records of one delivery.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(9);
+/// Maximum number of records of one delivery.
 const BATCH_MAX: usize = 256;
 
 /// How a client proves to the brokers who it is.
@@ -82,7 +82,7 @@ impl Kafka {
     }
 
     async fn connect(&self) -> Result<Connected, SinkError> {
-        let backoff = BackoffConfig { deadline: Some(WITHIN), ..BackoffConfig::default() };
+        let backoff = BackoffConfig { deadline: Some(RETRY_TIMEOUT), ..BackoffConfig::default() };
         let builder = ClientBuilder::new(self.brokers.clone()).client_id("hansom");
         let builder = builder.backoff_config(backoff);
         let builder = match &self.tls {
@@ -170,7 +170,7 @@ impl Sink for Kafka {
 
     fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>> {
         Box::pin(async move {
-            let produced = timeout(DELIVER_WITHIN, self.produce(messages)).await;
+            let produced = timeout(DELIVERY_TIMEOUT, self.produce(messages)).await;
             let produced = produced.unwrap_or_else(|_| Err(failed("no response within 9 s")));
             if produced.is_err() {
                 // The next delivery requests brokers and topics again.
@@ -202,7 +202,7 @@ mod tests {
             city_id: Some(1),
             content: BTreeMap::new(),
         };
-        let delivered = timeout(kafka.deliver_within(), kafka.deliver(&[event])).await;
+        let delivered = timeout(kafka.delivery_timeout(), kafka.deliver(&[event])).await;
         assert_eq!(delivered, Ok(Err(failed("no response within 9 s"))));
         assert!(kafka.connected.lock().await.is_none());
     }

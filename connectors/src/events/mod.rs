@@ -17,18 +17,18 @@ use std::time::Duration;
 pub const MAIL: &str = "mail";
 
 /// The topics that only consumers get who name them. They are large, and one has positions of people.
-pub const ON_REQUEST: [&str; 2] = ["supply.snapshot", "trip.location_updated"];
+pub const OPT_IN_TOPICS: [&str; 2] = ["supply.snapshot", "trip.location_updated"];
 
 /// Stores messages outside the cluster.
 pub trait Sink: Send + Sync + 'static {
     /// Returns the most messages of one delivery.
     fn batch_max(&self) -> usize;
     /// Returns the longest pause after errors, in milliseconds.
-    fn pause_max_ms(&self) -> u64 {
+    fn backoff_max_ms(&self) -> u64 {
         5_000
     }
     /// Returns the longest time of a delivery. After it, the messages are sent again.
-    fn deliver_within(&self) -> Duration {
+    fn delivery_timeout(&self) -> Duration {
         Duration::from_secs(10)
     }
     /// Stores messages of one partition in their order. Returns once all are stored. After an
@@ -67,7 +67,7 @@ pub enum Start {
 pub struct Target {
     /// The name. The cursors are stored under it.
     pub name: String,
-    /// The topics. Empty for all but those of [`ON_REQUEST`].
+    /// The topics. Empty for all but those of [`OPT_IN_TOPICS`].
     pub topics: BTreeSet<String>,
     /// From where on it gets events.
     pub start: Start,
@@ -85,6 +85,6 @@ impl fmt::Debug for Target {
 impl Target {
     /// Returns true if the sink gets messages of a topic.
     pub fn wants(&self, topic: &str) -> bool {
-        self.topics.is_empty() && !ON_REQUEST.contains(&topic) || self.topics.contains(topic)
+        self.topics.is_empty() && !OPT_IN_TOPICS.contains(&topic) || self.topics.contains(topic)
     }
 }

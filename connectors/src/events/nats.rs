@@ -30,7 +30,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// An idle connection is closed after this time, in milliseconds. The server checks it every two
 /// minutes, and nobody would respond.
-const IDLE_MAX_MS: u64 = 60_000;
+const IDLE_TIMEOUT_MS: u64 = 60_000;
 
 /// Where the servers of a NATS cluster are, and how to connect.
 pub struct Servers {
@@ -61,7 +61,7 @@ impl Nats {
     fn take_idle(&self) -> Option<Connection> {
         let now = self.clock.mono();
         let mut idle = self.idle.lock();
-        idle.retain(|(_, used)| now.since(*used) < IDLE_MAX_MS);
+        idle.retain(|(_, used)| now.since(*used) < IDLE_TIMEOUT_MS);
         idle.pop().map(|(connection, _)| connection)
     }
 

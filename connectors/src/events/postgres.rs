@@ -24,12 +24,12 @@ use tokio::task::JoinSet;
 use tokio_postgres::types::{Json, Type};
 use tokio_postgres::{Client, Config};
 
-/// The most rows of one transaction.
+/// Maximum number of rows of one transaction.
 const BATCH_MAX: usize = 256;
-/// The most connections of a node. By default, a server accepts 100 in all.
+/// Maximum number of connections of a node. By default, a server accepts 100 in all.
 const CONNECTIONS_MAX: usize = 4;
 /// An idle connection is closed after this time, in milliseconds. A firewall may have forgotten it.
-const IDLE_MAX_MS: u64 = 60_000;
+const IDLE_TIMEOUT_MS: u64 = 60_000;
 
 /// Creates tables and views.
 const TABLES: &str = include_str!("postgres/tables.sql");
@@ -49,7 +49,7 @@ const INSERT: &str = "INSERT INTO hansom_events \
      (message ->> 'city_id')::integer, message \
      FROM unnest($2) AS message, string_to_array(message ->> 'event_id', '_') AS id \
      ON CONFLICT DO NOTHING";
-const MOVE: &str = "UPDATE hansom_cursors SET event_id = $2, happened_at = $3::timestamptz \
+const UPDATE_CURSOR: &str = "UPDATE hansom_cursors SET event_id = $2, happened_at = $3::timestamptz \
      WHERE partition = $1";
 
 /// A database. Its tables are `hansom_events` and `hansom_cursors`.
@@ -57,7 +57,7 @@ pub struct Postgres {
     config: Config,
     tls: Arc<ClientConfig>,
     clock: Arc<dyn Clock>,
-    room: Semaphore,
+    permits: Semaphore,
     /// Connections that are not in use, with the time of their last use.
     idle: Mutex<Vec<(Connection, MonoMs)>>,
 }
@@ -117,7 +117,7 @@ impl Connection {
             let id = last.event_id.to_string();
             client
                 .execute_typed(
-                    MOVE,
+                    UPDATE_CURSOR,
                     &[(&partition, Type::INT4), (&id, Type::TEXT), (&last.timestamp, Type::TEXT)],
                 )
                 .await?;
@@ -146,20 +146,20 @@ fn advances(
 impl Postgres {
     pub fn new(config: Config, tls: Arc<ClientConfig>, clock: Arc<dyn Clock>) -> Self {
         let room = Semaphore::new(CONNECTIONS_MAX);
-        Self { config, tls, clock, room, idle: Mutex::new(Vec::new()) }
+        Self { config, tls, clock, permits: room, idle: Mutex::new(Vec::new()) }
     }
 
     fn take_idle(&self) -> Option<Connection> {
         let now = self.clock.mono();
         let mut idle = self.idle.lock();
         idle.retain(|(connection, used)| {
-            now.since(*used) < IDLE_MAX_MS && !connection.client.is_closed()
+            now.since(*used) < IDLE_TIMEOUT_MS && !connection.client.is_closed()
         });
         idle.pop().map(|(connection, _)| connection)
     }
 
     async fn store(&self, messages: &[Event]) -> Result<(), SinkError> {
-        let _room = self.room.acquire().await.map_err(failed)?;
+        let _room = self.permits.acquire().await.map_err(failed)?;
         let connection = match self.take_idle() {
             Some(connection) => connection,
             None => Connection::open(&self.config, &self.tls).await?,

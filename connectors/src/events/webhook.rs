@@ -15,15 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a receiver may take. The sender gives up a little later.
-const WITHIN: Duration = Duration::from_secs(9);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// The longest pause after `Retry-After`.
-const PAUSE_MAX: Duration = Duration::from_mins(10);
+const RETRY_AFTER_MAX: Duration = Duration::from_mins(10);
 /// The longest body of a response that is read, in bytes.
 const BODY_MAX: usize = 64 << 10;
 /// The statuses with which a receiver refuses one message: it is malformed, too large, or can't be
 /// processed.
-const ABOUT_THE_MESSAGE: [u16; 3] = [400, 413, 422];
+const REJECTION_STATUSES: [u16; 3] = [400, 413, 422];
 
 /// A receiver of webhooks.
 pub struct Webhook {
@@ -43,8 +43,8 @@ pub fn key(secret: &Secret) -> Option<Vec<u8>> {
 
 impl Webhook {
     pub fn new(url: Url, keys: Vec<Vec<u8>>, clock: Arc<dyn Clock>) -> reqwest::Result<Self> {
-        let caller = Caller::new(BODY_MAX, PAUSE_MAX);
-        Ok(Self { client: builder(&url, WITHIN).build()?, caller, url, keys, clock })
+        let caller = Caller::new(BODY_MAX, RETRY_AFTER_MAX);
+        Ok(Self { client: builder(&url, REQUEST_TIMEOUT).build()?, caller, url, keys, clock })
     }
 
     async fn post(&self, message: &Event) -> Result<(), SinkError> {
@@ -70,7 +70,7 @@ impl Sink for Webhook {
         1
     }
 
-    fn pause_max_ms(&self) -> u64 {
+    fn backoff_max_ms(&self) -> u64 {
         60_000
     }
 
@@ -89,7 +89,7 @@ impl Sink for Webhook {
 /// secret. If they counted as refusals, all messages of that time would be lost.
 fn classify(response: &Response) -> Result<(), SinkError> {
     let is_own =
-        |it: &Response| it.status < 300 || !it.is_page && ABOUT_THE_MESSAGE.contains(&it.status);
+        |it: &Response| it.status < 300 || !it.is_html && REJECTION_STATUSES.contains(&it.status);
     match response.verdict(is_own) {
         Verdict::Success => Ok(()),
         Verdict::Refused => Err(SinkError::Rejected(response.status)),

@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 const URL: &str = "https://api.push.apple.com";
 /// How long a node uses one token, in milliseconds. Apple accepts new ones every 20 minutes, and
 /// none that are older than an hour.
-const TOKEN_MS: u64 = 40 * 60 * 1_000;
+const TOKEN_TTL_MS: u64 = 40 * 60 * 1_000;
 
 /// The push service with the key of a team.
 pub(super) struct Apns {
@@ -43,7 +43,7 @@ impl Apns {
     /// Returns a token that the service accepts now.
     fn token(&self, now: WallMs) -> Result<String, Failed> {
         let mut current = self.token.lock();
-        if let Some((_, token)) = current.as_ref().filter(|(at, _)| now.since(*at) < TOKEN_MS) {
+        if let Some((_, token)) = current.as_ref().filter(|(at, _)| now.since(*at) < TOKEN_TTL_MS) {
             return Ok(token.clone());
         }
         let claims = json!({ "iss": self.team_id, "iat": now.0 / 1_000 });
@@ -78,7 +78,7 @@ impl Apns {
         }
         let response = http::caller().call(request).await?;
         match response.status {
-            _ if http::is_taken(&response) => Ok(Delivered::Sent),
+            _ if http::is_accepted(&response) => Ok(Delivered::Sent),
             410 if response.json["reason"].is_string() => Err(Failed::UnknownDevice),
             _ => Err(self.failure(&response)),
         }

@@ -3,7 +3,7 @@
 use super::apns::Apns;
 use super::fcm::Fcm;
 use super::inbound::{Form, InboundSms};
-use super::mail::{Mail, Untaken};
+use super::mail::{Mail, SmtpError};
 use super::settings::{BadChannels, ChannelSettings};
 use super::sms::Sms;
 use super::web_push::WebPush;
@@ -237,11 +237,11 @@ impl Channels {
     }
 
     /// Sends a receipt once. Repeats with the same key have the same `Message-ID`.
-    pub async fn receipt(&self, key: &str, notification: &Notification) -> Result<(), Untaken> {
+    pub async fn receipt(&self, key: &str, notification: &Notification) -> Result<(), SmtpError> {
         let adapters = self.adapters.load_full();
         let own = adapters.of(notification.tenant.as_deref(), Service::Mail);
-        let Some(mail) = &own.mail else { return Err(Untaken(None)) };
-        let Recipient::Mail(to) = &notification.recipient else { return Err(Untaken(None)) };
+        let Some(mail) = &own.mail else { return Err(SmtpError(None)) };
+        let Recipient::Mail(to) = &notification.recipient else { return Err(SmtpError(None)) };
         mail.receipt(key, to, notification, self.clock.wall()).await
     }
 

@@ -14,13 +14,13 @@ const URL: &str = "https://fcm.googleapis.com";
 /// What the node may do with its access token.
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 /// How long an assertion is valid, in seconds: the most that Google accepts.
-const ASSERTION_S: u64 = 3_600;
+const ASSERTION_TTL_S: u64 = 3_600;
 /// The error if the project has no valid key for the push service of a device.
-const FOREIGN_KEY: &str = "THIRD_PARTY_AUTH_ERROR";
+const THIRD_PARTY_AUTH_ERROR: &str = "THIRD_PARTY_AUTH_ERROR";
 /// Firebase's message for a device token that it has never issued.
 const INVALID_TOKEN: &str = "The registration token is not a valid FCM registration token";
 /// An access token is replaced this long before its end, in milliseconds.
-const RENEW_MS: u64 = 60_000;
+const RENEW_MARGIN_MS: u64 = 60_000;
 
 /// The push service with the account of a project.
 pub(super) struct Fcm {
@@ -68,7 +68,7 @@ impl Fcm {
             "scope": SCOPE,
             "aud": self.token_uri.as_str(),
             "iat": now_s,
-            "exp": now_s + ASSERTION_S,
+            "exp": now_s + ASSERTION_TTL_S,
         });
         let form = [
             ("grant_type", "urn:ietf:params:oauth:grant-type:jwt-bearer".to_owned()),
@@ -82,13 +82,13 @@ impl Fcm {
         let body = &response.json;
         let Some(token) = body["access_token"].as_str().filter(|_| response.status == 200) else {
             let why = http::failure(&response, body["error"].as_str().unwrap_or_default());
-            return Err(match why.may_repeat() {
+            return Err(match why.is_retryable() {
                 true => unsent(&why.to_string()),
                 false => why,
             });
         };
         let valid_ms = body["expires_in"].as_u64().unwrap_or_default().saturating_mul(1_000);
-        let until = now.plus_ms(valid_ms.saturating_sub(RENEW_MS));
+        let until = now.plus_ms(valid_ms.saturating_sub(RENEW_MARGIN_MS));
         *current = Some((until, token.to_owned()));
         Ok(token.to_owned())
     }
@@ -104,15 +104,17 @@ impl Fcm {
         let base = self.url.as_str().trim_end_matches('/');
         let url = format!("{base}/v1/projects/{}/messages:send", self.project_id);
         let message = json!({ "message": message(device, notification, clock.wall()) });
-        let request = self.client.post(url).bearer_auth(&token).header(http::KEY, key);
+        let request = self.client.post(url).bearer_auth(&token).header(http::KEY_HEADER, key);
         let response = http::caller().call(request.json(&message)).await?;
         let error = &response.json["error"];
         let details = error["details"].as_array().map_or(&[][..], Vec::as_slice);
         let says = |code: &str| details.iter().any(|detail| detail["errorCode"] == code);
         match response.status {
-            _ if http::is_taken(&response) => Ok(Delivered::Sent),
+            _ if http::is_accepted(&response) => Ok(Delivered::Sent),
             // Google's key for Apple or for a browser is not valid. The access token is.
-            401 if says(FOREIGN_KEY) => Err(http::failure(&response, FOREIGN_KEY)),
+            401 if says(THIRD_PARTY_AUTH_ERROR) => {
+                Err(http::failure(&response, THIRD_PARTY_AUTH_ERROR))
+            }
             // The token was revoked, or the clock of this machine was wrong.
             401 => {
                 let mut current = self.token.lock().await;

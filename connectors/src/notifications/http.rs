@@ -1,30 +1,30 @@
 //! What the services with an HTTP API have in common.
 
 use super::{Failed, Notification};
-use crate::http_client::{self, Caller, IsOwn, NoResponse, Response, Verdict};
+use crate::http_client::{self, Caller, IsServiceBody, NoResponse, Response, Verdict};
 use proto::WallMs;
 use reqwest::{Client, ClientBuilder, Url};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// How long a request waits for its response. A notification about an offer is of no use later.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long it waits for a connection. If there is none, the request can be repeated.
-const CONNECT_WITHIN: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The header with the key of a notification. A gateway before the service can drop repeats with
 /// it.
-pub(super) const KEY: &str = "idempotency-key";
+pub(super) const KEY_HEADER: &str = "idempotency-key";
 /// The longest response that is read, in bytes.
 pub const RESPONSE_MAX: usize = 16 << 10;
 /// After a longer `Retry-After`, a push is not repeated.
-const REPEAT_WITHIN: Duration = Duration::from_secs(1);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(1);
 
 /// Returns a client for a service.
 pub(super) fn client(
     url: &Url,
     also: impl FnOnce(ClientBuilder) -> ClientBuilder,
 ) -> Result<Client, &'static str> {
-    let client = http_client::builder(url, RESPONSE_WITHIN).connect_timeout(CONNECT_WITHIN);
+    let client = http_client::builder(url, RESPONSE_TIMEOUT).connect_timeout(CONNECT_TIMEOUT);
     also(client).build().map_err(|_| "cannot load the certificates of this machine")
 }
 
@@ -37,11 +37,11 @@ pub(super) fn caller() -> Caller {
 /// the recipient. It is empty if the response has none, and may then be a proxy's.
 pub fn failure(response: &Response, code: &str) -> Failed {
     let why = format!("status {} {code}", response.status).trim_end().to_owned();
-    let is_own: IsOwn = if code.is_empty() { |_| false } else { |_| true };
+    let is_own: IsServiceBody = if code.is_empty() { |_| false } else { |_| true };
     match response.verdict(is_own) {
         Verdict::Refused => Failed::Refused(why),
         // A notification is repeated within seconds, which would be too early.
-        Verdict::NotExecuted if response.retry_after > Some(REPEAT_WITHIN) => {
+        Verdict::NotExecuted if response.retry_after > Some(RETRY_AFTER_MAX) => {
             Failed::NoResponse(why)
         }
         Verdict::NotExecuted => Failed::NotSent(why),
@@ -50,7 +50,7 @@ pub fn failure(response: &Response, code: &str) -> Failed {
 }
 
 /// Returns true if a service has taken a notification.
-pub fn is_taken(response: &Response) -> bool {
+pub fn is_accepted(response: &Response) -> bool {
     response.verdict(|_| false) == Verdict::Success
 }
 

@@ -14,23 +14,23 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// How long each step of a connection may take.
-const STEP_WITHIN: Duration = Duration::from_secs(10);
-/// The most connections at once. Mail servers accept few from one client.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of connections at once. Mail servers accept few from one client.
 const CONNECTIONS_MAX: usize = 8;
-/// The most connections for receipts. Emergencies need the others.
+/// Maximum number of connections for receipts. Emergencies need the others.
 const RECEIPTS_MAX: usize = 6;
 /// How long the server may take for a receipt (RFC 5321, section 4.5.3.2.6). A mail that is given
 /// up too early comes twice.
-const RECEIPT_WITHIN: Duration = Duration::from_secs(600);
+const RECEIPT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The status of a mail whose address is not valid (RFC 5321). No server gets it.
-const INVALID: Untaken = Untaken(Some(553));
+const INVALID_ADDRESS_STATUS: SmtpError = SmtpError(Some(553));
 
-/// Why the server has not taken a mail: its status, or `None` if there was no response. The text of
-/// the server is missing, because it may repeat the address.
+/// Why the SMTP server did not accept a mail: its status, or `None` if there was no response. The
+/// text of the server is missing, because it may repeat the address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Untaken(pub Option<u16>);
+pub struct SmtpError(pub Option<u16>);
 
-impl fmt::Display for Untaken {
+impl fmt::Display for SmtpError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(status) => write!(f, "status {status}"),
@@ -59,7 +59,7 @@ impl Mail {
         let server = AsyncSmtpTransport::<Tokio1Executor>::from_url(&url);
         let server = server.map_err(|_| "url must be as in smtps://user:password@host")?;
         let from = from.parse().map_err(|_| "from must be a mail address")?;
-        let server = server.timeout(Some(STEP_WITHIN)).build();
+        let server = server.timeout(Some(COMMAND_TIMEOUT)).build();
         let connections = Semaphore::new(CONNECTIONS_MAX);
         Ok(Self { server, from, connections, receipts: Semaphore::new(RECEIPTS_MAX) })
     }
@@ -73,7 +73,7 @@ impl Mail {
     ) -> Result<Delivered, Failed> {
         match self.submit(key, to, notification, now).await {
             Ok(()) => Ok(Delivered::Sent),
-            Err(untaken @ Untaken(Some(500..))) => Err(Failed::Refused(untaken.to_string())),
+            Err(untaken @ SmtpError(Some(500..))) => Err(Failed::Refused(untaken.to_string())),
             Err(untaken) => Err(Failed::NoResponse(untaken.to_string())),
         }
     }
@@ -86,11 +86,11 @@ impl Mail {
         to: &Private,
         notification: &Notification,
         now: WallMs,
-    ) -> Result<(), Untaken> {
+    ) -> Result<(), SmtpError> {
         // The semaphore is never closed.
         let _place = self.receipts.acquire().await;
-        let sent = timeout(RECEIPT_WITHIN, self.submit(key, to, notification, now)).await;
-        sent.unwrap_or(Err(Untaken(None)))
+        let sent = timeout(RECEIPT_TIMEOUT, self.submit(key, to, notification, now)).await;
+        sent.unwrap_or(Err(SmtpError(None)))
     }
 
     async fn submit(
@@ -99,15 +99,15 @@ impl Mail {
         to: &Private,
         notification: &Notification,
         now: WallMs,
-    ) -> Result<(), Untaken> {
-        let message = self.message(key, to, notification, now).ok_or(INVALID)?;
+    ) -> Result<(), SmtpError> {
+        let message = self.message(key, to, notification, now).ok_or(INVALID_ADDRESS_STATUS)?;
         // The semaphore is never closed.
         let _connection = self.connections.acquire().await;
         let sent = self.server.send(message).await;
         sent.map(drop).map_err(|error| match error.status() {
             // The server takes no address with such letters.
-            None if error.is_client() && !to.0.is_ascii() => INVALID,
-            status => Untaken(status.map(u16::from)),
+            None if error.is_client() && !to.0.is_ascii() => INVALID_ADDRESS_STATUS,
+            status => SmtpError(status.map(u16::from)),
         })
     }
 

@@ -22,7 +22,7 @@ mod web_push;
 pub use channels::{Channels, Service};
 pub use device::{BadDevice, checked_device};
 pub use inbound::InboundSms;
-pub use mail::Untaken;
+pub use mail::SmtpError;
 pub use settings::{BadChannels, ChannelSettings};
 
 use futures_util::future::BoxFuture;
@@ -79,7 +79,7 @@ pub enum Failed {
 
 impl Failed {
     /// Returns true if a repeat can succeed.
-    pub const fn may_repeat(&self) -> bool {
+    pub const fn is_retryable(&self) -> bool {
         match self {
             Self::NotSent(_) | Self::NoResponse(_) => true,
             Self::Refused(_) | Self::UnknownDevice => false,
@@ -122,7 +122,7 @@ pub struct Notification {
     pub language: String,
     /// The heading of a push, or the subject of a mail. An SMS has none.
     pub title: String,
-    /// The text. That of a push or SMS has at most [`TEXT_MAX`] bytes.
+    /// The text. For a push or SMS, at most [`TEXT_MAX`] bytes.
     pub text: String,
     /// The end of its validity. A service does not deliver it later, if it can avoid that.
     pub valid_until: WallMs,

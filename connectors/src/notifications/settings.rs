@@ -82,10 +82,11 @@ pub(super) struct SmsSettings {
     /// The calling codes that get SMS. `None` for all countries, without satellite and
     /// international networks.
     pub(super) countries: Option<Vec<String>>,
-    /// The most SMS about rides that one node sends in an hour, to one rider or driver and to all.
+    /// Maximum number of SMS about rides that one node sends in an hour, to one rider or driver and
+    /// to all.
     pub(super) per_party_hour: Option<NonZeroU32>,
     pub(super) per_hour: Option<NonZeroU32>,
-    /// The most SMS to emergency contacts that this node sends in an hour.
+    /// Maximum number of SMS to emergency contacts that this node sends in an hour.
     pub(super) contacts_per_hour: Option<NonZeroU32>,
     /// `None` if riders cannot book by SMS.
     pub(super) bookings: Option<SmsBookings>,

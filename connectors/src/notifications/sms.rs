@@ -31,7 +31,7 @@ const PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("it is not zero");
 /// The default budget of a node for emergency contacts in an hour: 120 callers with five each.
 const CONTACTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(600).expect("it is not zero");
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
 /// The service with the account of an operator.
 pub(super) struct Sms {
@@ -41,12 +41,12 @@ pub(super) struct Sms {
     account: String,
     auth_token: Secret,
     from: String,
-    home: Option<u16>,
+    default_calling_code: Option<u16>,
     countries: Option<Vec<u16>>,
-    of_parties: Limiter<Party>,
-    of_passengers: Limiter<String>,
-    of_node: Limiter<()>,
-    of_contacts: Limiter<()>,
+    party_limiter: Limiter<Party>,
+    passenger_limiter: Limiter<String>,
+    node_limiter: Limiter<()>,
+    contact_limiter: Limiter<()>,
     /// The URL of the webhook, and the centre of the city, if riders can book by SMS.
     bookings: Option<(String, Point)>,
 }
@@ -71,22 +71,25 @@ impl Sms {
             bookings: bookings.transpose()?,
             client: http::client(&url, |client| client)?,
             url,
-            caller: Caller::new(http::RESPONSE_MAX, PAUSE_MAX),
+            caller: Caller::new(http::RESPONSE_MAX, RETRY_AFTER_MAX),
             account,
             auth_token: Secret::new(auth_token),
             from,
-            home: country_code.as_ref().map(code).transpose()?,
+            default_calling_code: country_code.as_ref().map(code).transpose()?,
             countries: countries.map(|all| all.iter().map(code).collect()).transpose()?,
-            of_parties: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
-            of_passengers: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
-            of_node: Limiter::new(budget(settings.per_hour, PER_HOUR), clock),
-            of_contacts: Limiter::new(budget(settings.contacts_per_hour, CONTACTS_PER_HOUR), clock),
+            party_limiter: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
+            passenger_limiter: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
+            node_limiter: Limiter::new(budget(settings.per_hour, PER_HOUR), clock),
+            contact_limiter: Limiter::new(
+                budget(settings.contacts_per_hour, CONTACTS_PER_HOUR),
+                clock,
+            ),
         })
     }
 
     /// Returns the number to send to, and counts the SMS. The error says why none is sent.
     fn admit(&self, phone: &Phone, budget: Budget) -> Result<International, String> {
-        let to = International::parse(&phone.0, self.home);
+        let to = International::parse(&phone.0, self.default_calling_code);
         let to = to.ok_or("the number is not valid, or has no country code")?;
         let is_allowed = match &self.countries {
             Some(countries) => countries.contains(&to.code),
@@ -100,15 +103,15 @@ impl Sms {
         }
         match budget {
             Budget::Rides(party) => self
-                .of_parties
+                .party_limiter
                 .admit_one(&party, "the recipient has used up per_party_hour")
-                .and_then(|()| self.of_node.admit_one(&(), "this node has used up per_hour")),
+                .and_then(|()| self.node_limiter.admit_one(&(), "this node has used up per_hour")),
             Budget::Passengers => self
-                .of_passengers
+                .passenger_limiter
                 .admit_one(&to.to_string(), "the passenger has used up per_party_hour")
-                .and_then(|()| self.of_node.admit_one(&(), "this node has used up per_hour")),
+                .and_then(|()| self.node_limiter.admit_one(&(), "this node has used up per_hour")),
             Budget::Contacts => {
-                self.of_contacts.admit_one(&(), "this node has used up contacts_per_hour")
+                self.contact_limiter.admit_one(&(), "this node has used up contacts_per_hour")
             }
             Budget::Unlimited => Ok(()),
         }
@@ -127,7 +130,7 @@ impl Sms {
             id: form.get("MessageSid").to_owned(),
             text: form.get("Body").to_owned(),
             near: *near,
-            home: self.home,
+            home: self.default_calling_code,
             may_reply: self.admit(&Phone(from.clone()), Budget::Passengers).is_ok(),
             from,
         })
@@ -152,9 +155,10 @@ impl Sms {
         let base = self.url.as_str().trim_end_matches('/');
         let request =
             self.client.post(format!("{base}/2010-04-01/Accounts/{account}/Messages.json"));
-        let request = request.basic_auth(account, Some(&auth_token.0)).header(http::KEY, key);
+        let request =
+            request.basic_auth(account, Some(&auth_token.0)).header(http::KEY_HEADER, key);
         let response = self.caller.call(request.form(&form)).await?;
-        if http::is_taken(&response) {
+        if http::is_accepted(&response) {
             return Ok(Delivered::Sent);
         }
         // The message of the service repeats the phone number, but the code does not.

@@ -1,7 +1,7 @@
 //! The adapters with services that respond as the real ones do.
 
 use super::*;
-use crate::notifications::mail::Untaken;
+use crate::notifications::mail::SmtpError;
 use axum::http::{HeaderMap, StatusCode, Version};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -62,7 +62,7 @@ struct Services {
     channels: Channels,
     at: SocketAddr,
     responses: Arc<Mutex<VecDeque<(u16, Value)>>>,
-    requested: Arc<Mutex<Vec<Received>>>,
+    received: Arc<Mutex<Vec<Received>>>,
 }
 
 impl Services {
@@ -70,17 +70,17 @@ impl Services {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
         let responses: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
-        let requested: Arc<Mutex<Vec<Received>>> = Arc::default();
+        let received: Arc<Mutex<Vec<Received>>> = Arc::default();
         let next = Arc::clone(&responses);
-        let noted = Arc::clone(&requested);
+        let noted = Arc::clone(&received);
         let respond = async move |request: axum::extract::Request| {
             let (parts, body) = request.into_parts();
             let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
             // Encrypted bodies are no text.
             let body = String::from_utf8_lossy(&body).into_owned();
             let line = format!("{} {}", parts.method, parts.uri.path());
-            let requested = Received { version: parts.version, line, headers: parts.headers, body };
-            noted.lock().push(requested);
+            let received = Received { version: parts.version, line, headers: parts.headers, body };
+            noted.lock().push(received);
             let (status, response) = next.lock().pop_front().unwrap();
             (StatusCode::from_u16(status).unwrap(), response.to_string())
         };
@@ -90,7 +90,7 @@ impl Services {
             channels: open(&settings(&format!("http://{at}"))).unwrap(),
             at,
             responses,
-            requested,
+            received,
         }
     }
 
@@ -104,7 +104,7 @@ impl Services {
         self.responses.lock().extend(responses.iter().cloned());
         let result = self.channels.deliver("evt_1_2_0/key", &notification(to)).await;
         assert_eq!(self.responses.lock().len(), 0, "some responses were not requested");
-        (result, std::mem::take(&mut *self.requested.lock()))
+        (result, std::mem::take(&mut *self.received.lock()))
     }
 }
 
@@ -170,7 +170,7 @@ async fn a_tenant_uses_its_own_service_and_else_that_of_the_platform() {
         let to = Recipient::Phone(Phone("+358401230001".to_owned()));
         let sms = Notification { tenant: tenant.map(str::to_owned), ..notification(&to) };
         services.channels.deliver("key", &sms).await.unwrap();
-        let line = services.requested.lock().pop().unwrap().line;
+        let line = services.received.lock().pop().unwrap().line;
         assert!(line.contains(account), "{tenant:?}: {line}");
     }
 }
@@ -181,8 +181,8 @@ async fn apple_gets_http_2_with_one_token_for_many_notifications() {
     let to = device(DeviceKind::Apns, "ab01");
     let (sent, first) = services.send(&to, &[(200, Value::Null)]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    let requested = &first[0];
-    assert_eq!((requested.version, &*requested.line), (Version::HTTP_2, "POST /3/device/ab01"));
+    let received = &first[0];
+    assert_eq!((received.version, &*received.line), (Version::HTTP_2, "POST /3/device/ab01"));
     for (name, value) in [
         ("apns-topic", "com.example.rides"),
         ("apns-push-type", "alert"),
@@ -190,18 +190,18 @@ async fn apple_gets_http_2_with_one_token_for_many_notifications() {
         ("apns-expiration", "1766000060"),
         ("apns-collapse-id", "bkg_1"),
     ] {
-        assert_eq!(requested.header(name), value, "{name}");
+        assert_eq!(received.header(name), value, "{name}");
     }
-    assert_eq!(requested.header("apns-id").len(), 36);
+    assert_eq!(received.header("apns-id").len(), 36);
     let alert = json!({ "title": "Your driver is here", "body": "Look for KA 1" });
     let body = json!({ "aps": { "alert": alert, "sound": "default" }, "booking_id": "bkg_1" });
-    assert_eq!(requested.json(), body);
+    assert_eq!(received.json(), body);
 
     let says = |reason: &str| json!({ "reason": reason });
     let (expired, again) = services.send(&to, &[(403, says("ExpiredProviderToken"))]).await;
     assert!(matches!(expired, Err(Failed::NotSent(_))), "{expired:?}");
-    assert_eq!(again[0].header("authorization"), requested.header("authorization"));
-    assert_eq!(again[0].header("apns-id"), requested.header("apns-id"), "a repeat has the same id");
+    assert_eq!(again[0].header("authorization"), received.header("authorization"));
+    assert_eq!(again[0].header("apns-id"), received.header("apns-id"), "a repeat has the same id");
 
     let (wrong, _) = services.send(&to, &[(400, says("BadDeviceToken"))]).await;
     assert_eq!(wrong, Err(Failed::Refused("status 400 BadDeviceToken".into())));
@@ -214,15 +214,15 @@ async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
     let services = Services::start().await;
     let to = device(DeviceKind::Fcm, "token-1");
     let access = (200, json!({ "access_token": "ya29", "expires_in": 3_599 }));
-    let (sent, requested) = services.send(&to, &[access.clone(), (200, json!({}))]).await;
+    let (sent, received) = services.send(&to, &[access.clone(), (200, json!({}))]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    assert_eq!(requested[0].line, "POST /token");
+    assert_eq!(received[0].line, "POST /token");
     let grant = "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=ey";
-    assert!(requested[0].body.starts_with(grant), "{}", requested[0].body);
-    assert_eq!(requested[1].line, "POST /v1/projects/test-rides/messages:send");
-    assert_eq!(requested[1].header("authorization"), "Bearer ya29");
-    assert_eq!(requested[1].header("idempotency-key"), "evt_1_2_0/key");
-    let message = &requested[1].json()["message"];
+    assert!(received[0].body.starts_with(grant), "{}", received[0].body);
+    assert_eq!(received[1].line, "POST /v1/projects/test-rides/messages:send");
+    assert_eq!(received[1].header("authorization"), "Bearer ya29");
+    assert_eq!(received[1].header("idempotency-key"), "evt_1_2_0/key");
+    let message = &received[1].json()["message"];
     assert_eq!(message["token"], "token-1");
     assert_eq!(message["notification"]["title"], "Your driver is here");
     assert_eq!(message["data"], json!({ "booking_id": "bkg_1" }));
@@ -238,8 +238,8 @@ async fn google_gets_an_access_token_that_lasts_until_it_is_refused() {
     assert!(matches!(revoked, Err(Failed::NotSent(_))), "{revoked:?}");
     let details = json!([{ "errorCode": "UNREGISTERED" }]);
     let unknown = json!({ "error": { "status": "NOT_FOUND", "details": details } });
-    let (dead, requested) = services.send(&to, &[access, (404, unknown)]).await;
-    assert_eq!((dead, requested.len()), (Err(Failed::UnknownDevice), 2));
+    let (dead, received) = services.send(&to, &[access, (404, unknown)]).await;
+    assert_eq!((dead, received.len()), (Err(Failed::UnknownDevice), 2));
     let invalid = |why| (400, json!({ "error": { "status": "INVALID_ARGUMENT", "message": why } }));
     let token = invalid("The registration token is not a valid FCM registration token");
     assert_eq!(services.send(&to, &[token]).await.0, Err(Failed::UnknownDevice));
@@ -255,34 +255,34 @@ async fn a_browser_gets_an_encrypted_push_from_a_known_service_only() {
         device(DeviceKind::Web, &json!({ "endpoint": endpoint, "keys": keys }).to_string())
     };
     let to = subscription(format!("http://{}/push/1", services.at));
-    let (sent, requested) = services.send(&to, &[(201, Value::Null)]).await;
-    assert_eq!((sent, &*requested[0].line), (Ok(Delivered::Sent), "POST /push/1"));
-    assert!(!requested[0].body.contains("KA 1"));
-    assert!(requested[0].header("authorization").starts_with("vapid t=ey"));
+    let (sent, received) = services.send(&to, &[(201, Value::Null)]).await;
+    assert_eq!((sent, &*received[0].line), (Ok(Delivered::Sent), "POST /push/1"));
+    assert!(!received[0].body.contains("KA 1"));
+    assert!(received[0].header("authorization").starts_with("vapid t=ey"));
     for (name, value) in [("ttl", "60"), ("topic", "bkg_1"), ("content-encoding", "aes128gcm")] {
-        assert_eq!(requested[0].header(name), value, "{name}");
+        assert_eq!(received[0].header(name), value, "{name}");
     }
     let (dead, _) = services.send(&to, &[(410, Value::Null)]).await;
     assert_eq!(dead, Err(Failed::UnknownDevice));
     let foreign = subscription(format!("http://localhost:{}/push/1", services.at.port()));
-    let (refused, requested) = services.send(&foreign, &[]).await;
-    assert!(matches!(refused, Err(Failed::Refused(_))) && requested.is_empty(), "{refused:?}");
+    let (refused, received) = services.send(&foreign, &[]).await;
+    assert!(matches!(refused, Err(Failed::Refused(_))) && received.is_empty(), "{refused:?}");
 }
 
 #[tokio::test]
 async fn an_sms_has_an_end_and_no_error_repeats_the_number() {
     let services = Services::start().await;
     let to = Recipient::Phone(Phone("98765 43210".into()));
-    let (sent, requested) = services.send(&to, &[(201, json!({ "sid": "SM1" }))]).await;
+    let (sent, received) = services.send(&to, &[(201, json!({ "sid": "SM1" }))]).await;
     assert_eq!(sent, Ok(Delivered::Sent));
-    assert_eq!(requested[0].line, "POST /2010-04-01/Accounts/AC1/Messages.json");
+    assert_eq!(received[0].line, "POST /2010-04-01/Accounts/AC1/Messages.json");
     assert_eq!(
-        requested[0].body,
+        received[0].body,
         "To=%2B919876543210&From=%2B15550100&Body=Look+for+KA+1&ValidityPeriod=60"
     );
     let basic = format!("Basic {}", STANDARD.encode("AC1:secret"));
-    assert_eq!(requested[0].header("authorization"), basic);
-    assert_eq!(requested[0].header("idempotency-key"), "evt_1_2_0/key");
+    assert_eq!(received[0].header("authorization"), basic);
+    assert_eq!(received[0].header("idempotency-key"), "evt_1_2_0/key");
     let error = json!({ "code": 21_211, "message": "+919876543210 is not valid" });
     let (refused, _) = services.send(&to, &[(400, error)]).await;
     assert_eq!(refused, Err(Failed::Refused("status 400 code 21211".into())));
@@ -379,11 +379,11 @@ async fn a_mail_that_is_not_taken_has_the_status_of_the_server() {
     let to = |address: &str| notification(&Recipient::Mail(Private(address.into())));
     let server = tokio::spawn(mail_server(listener, false));
     let refused = channels.receipt("key", &to("ada@example.com")).await;
-    assert_eq!(refused, Err(Untaken(Some(550))));
+    assert_eq!(refused, Err(SmtpError(Some(550))));
     server.await.unwrap();
     let down = channels.receipt("key", &to("ada@example.com")).await;
-    assert_eq!(down, Err(Untaken(None)));
-    assert_eq!(channels.receipt("key", &to("ada")).await, Err(Untaken(Some(553))));
+    assert_eq!(down, Err(SmtpError(None)));
+    assert_eq!(channels.receipt("key", &to("ada")).await, Err(SmtpError(Some(553))));
 }
 
 #[test]

@@ -22,7 +22,7 @@ use sha2::Sha256;
 const HOSTS: [&str; 4] =
     ["fcm.googleapis.com", "push.services.mozilla.com", "push.apple.com", "notify.windows.com"];
 /// How long a signed token is valid, in seconds. Push services accept at most a day.
-const TOKEN_S: u64 = 3_600;
+const TOKEN_TTL_S: u64 = 3_600;
 /// The size of the only record, in bytes. No push is larger.
 const RECORD_BYTES: u32 = 4_096;
 
@@ -128,7 +128,7 @@ impl WebPush {
         let sealed = sealed.ok_or_else(|| refused("the subscription has no valid key"))?;
         let claims = json!({
             "aud": browser.endpoint.origin().ascii_serialization(),
-            "exp": now.0 / 1_000 + TOKEN_S,
+            "exp": now.0 / 1_000 + TOKEN_TTL_S,
             "sub": self.contact,
         });
         let token = token::es256(&self.key, None, &claims)?;
@@ -146,9 +146,9 @@ impl WebPush {
         }
         let response = http::caller().call(request).await?;
         match response.status {
-            _ if http::is_taken(&response) => Ok(Delivered::Sent),
+            _ if http::is_accepted(&response) => Ok(Delivered::Sent),
             // The push services of browsers share no format of errors, but none sends a web page.
-            _ if response.is_page => Err(http::failure(&response, "")),
+            _ if response.is_html => Err(http::failure(&response, "")),
             404 | 410 => Err(Failed::UnknownDevice),
             _ => Err(http::failure(&response, "of the push service")),
         }

@@ -13,7 +13,7 @@ mod stripe;
 pub use settings::{BadSettings, ProviderEntry};
 
 use arc_swap::ArcSwap;
-use breaker::Breaker;
+use breaker::CircuitBreaker;
 use domain::payments::provider::{
     Checkout, Intent, IntentRef, NewIntent, NewRefund, Payer, Provider, ProviderError, Setup,
     StatementPage, StatementQuery,
@@ -35,7 +35,7 @@ pub struct Providers {
     /// In the order of the table. New cards use the first one of the rider's tenant.
     services: ArcSwap<Vec<Stripe>>,
     /// By name of the service.
-    breakers: Mutex<BTreeMap<String, Breaker>>,
+    breakers: Mutex<BTreeMap<String, CircuitBreaker>>,
     /// Empty until the node has documents.
     tenants: OnceLock<Arc<ArcSwap<Tenants>>>,
     clock: Arc<dyn Clock>,
@@ -107,28 +107,28 @@ impl Providers {
 
     /// Returns true if calls to a service are stopped, because it fails.
     pub fn is_stopped(&self) -> bool {
-        self.breakers.lock().values().any(Breaker::is_open)
+        self.breakers.lock().values().any(CircuitBreaker::is_open)
     }
 
     /// Calls a service, unless its circuit breaker is open.
     async fn call<T, F>(
         &self,
-        meant: Meant<'_>,
+        meant: ProviderSelector<'_>,
         request: impl FnOnce(Stripe) -> F,
     ) -> Result<T, ProviderError>
     where
         F: Future<Output = Result<T, ProviderError>>,
     {
         let is_meant = |service: &&Stripe| match meant {
-            Meant::Named(name) => service.settings.name == name,
-            Meant::Charging(name, slot) => {
+            ProviderSelector::Named(name) => service.settings.name == name,
+            ProviderSelector::Charging(name, slot) => {
                 service.settings.name == name && self.is_for(service, slot)
             }
-            Meant::First(slot) => !service.settings.closed && self.is_for(service, slot),
+            ProviderSelector::First(slot) => !service.settings.closed && self.is_for(service, slot),
         };
         let name = match meant {
-            Meant::Named(name) | Meant::Charging(name, _) => Some(name),
-            Meant::First(_) => None,
+            ProviderSelector::Named(name) | ProviderSelector::Charging(name, _) => Some(name),
+            ProviderSelector::First(_) => None,
         };
         let service = self.services.load().iter().find(is_meant).cloned();
         let known = service.as_ref().map(|service| service.settings.name.clone());
@@ -160,10 +160,14 @@ impl Providers {
             ) => Some(error),
         };
         let now = self.clock.mono();
-        let opened =
-            self.breakers.lock().entry(name.clone()).or_default().ended(now, failed.is_none());
+        let opened = self
+            .breakers
+            .lock()
+            .entry(name.clone())
+            .or_default()
+            .record_result(now, failed.is_none());
         if let Some(error) = failed.filter(|_| opened) {
-            tracing::error!(provider = name, %error, "calls to a payment provider are stopped");
+            tracing::error!(provider = name, %error, "payment provider keeps failing, circuit breaker opened");
         }
         result
     }
@@ -171,9 +175,9 @@ impl Providers {
 
 /// The service that a call is for.
 #[derive(Clone, Copy)]
-enum Meant<'a> {
+enum ProviderSelector<'a> {
     Named(&'a str),
-    /// The same, if it belongs to the tenant of the payment with this slot.
+    /// The service with this name, if it belongs to the tenant of the payment with this slot.
     Charging(&'a str, Slot),
     /// The first one that is not closed, of the tenant of the rider with this slot.
     First(Slot),
@@ -185,7 +189,7 @@ impl Provider for Providers {
     fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
         Box::pin(async move {
             let name = new.card.provider.clone();
-            let meant = Meant::Charging(&name, new.payment.slot());
+            let meant = ProviderSelector::Charging(&name, new.payment.slot());
             self.call(meant, |stripe| async move { stripe.create(&new).await }).await
         })
     }
@@ -193,7 +197,11 @@ impl Provider for Providers {
     fn find(&self, new: NewIntent) -> Reply<'_, Option<Intent>> {
         Box::pin(async move {
             let name = new.card.provider.clone();
-            self.call(Meant::Named(&name), |stripe| async move { stripe.find(&new).await }).await
+            self.call(
+                ProviderSelector::Named(&name),
+                |stripe| async move { stripe.find(&new).await },
+            )
+            .await
         })
     }
 
@@ -201,7 +209,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let set = |stripe: Stripe| async move { stripe.set_card(&intent, &card).await };
-            self.call(Meant::Named(&provider), set).await
+            self.call(ProviderSelector::Named(&provider), set).await
         })
     }
 
@@ -209,7 +217,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let confirm = |stripe: Stripe| async move { stripe.confirm(&intent, payer).await };
-            self.call(Meant::Named(&provider), confirm).await
+            self.call(ProviderSelector::Named(&provider), confirm).await
         })
     }
 
@@ -217,7 +225,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let look = |stripe: Stripe| async move { stripe.look_up(&intent).await };
-            self.call(Meant::Named(&provider), look).await
+            self.call(ProviderSelector::Named(&provider), look).await
         })
     }
 
@@ -225,14 +233,18 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let cancel = |stripe: Stripe| async move { stripe.cancel(&intent).await };
-            self.call(Meant::Named(&provider), cancel).await
+            self.call(ProviderSelector::Named(&provider), cancel).await
         })
     }
 
     fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
         Box::pin(async move {
             let name = new.intent.provider.clone();
-            self.call(Meant::Named(&name), |stripe| async move { stripe.refund(&new).await }).await
+            self.call(
+                ProviderSelector::Named(&name),
+                |stripe| async move { stripe.refund(&new).await },
+            )
+            .await
         })
     }
 
@@ -247,7 +259,7 @@ impl Provider for Providers {
             let look = |stripe: Stripe| async move {
                 stripe.look_up_refund(&intent, payment, number).await
             };
-            self.call(Meant::Named(&provider), look).await
+            self.call(ProviderSelector::Named(&provider), look).await
         })
     }
 
@@ -255,7 +267,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.returned(&intent).await };
-            self.call(Meant::Named(&provider), read).await
+            self.call(ProviderSelector::Named(&provider), read).await
         })
     }
 
@@ -263,7 +275,7 @@ impl Provider for Providers {
         Box::pin(async move {
             let IntentRef { provider, intent } = intent;
             let read = |stripe: Stripe| async move { stripe.payment_of(&intent).await };
-            self.call(Meant::Named(&provider), read).await
+            self.call(ProviderSelector::Named(&provider), read).await
         })
     }
 
@@ -273,7 +285,7 @@ impl Provider for Providers {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
                 stripe.start_setup(rider, own.map(|card| card.customer)).await
             };
-            self.call(Meant::First(rider.slot()), start).await
+            self.call(ProviderSelector::First(rider.slot()), start).await
         })
     }
 
@@ -288,22 +300,24 @@ impl Provider for Providers {
                 let own = card.filter(|card| card.provider == stripe.settings.name);
                 stripe.start_checkout(rider, own.map(|card| card.customer), return_url).await
             };
-            self.call(Meant::First(rider.slot()), start).await
+            self.call(ProviderSelector::First(rider.slot()), start).await
         })
     }
 
     fn finish_setup(&self, rider: RiderId, setup: String) -> Reply<'_, Option<Card>> {
         Box::pin(async move {
             let finish = |stripe: Stripe| async move { stripe.finish_setup(rider, &setup).await };
-            self.call(Meant::First(rider.slot()), finish).await
+            self.call(ProviderSelector::First(rider.slot()), finish).await
         })
     }
 
     fn statement(&self, wanted: StatementQuery) -> Reply<'_, StatementPage> {
         Box::pin(async move {
             let name = wanted.provider.clone();
-            self.call(Meant::Named(&name), |stripe| async move { stripe.statement(&wanted).await })
-                .await
+            self.call(ProviderSelector::Named(&name), |stripe| async move {
+                stripe.statement(&wanted).await
+            })
+            .await
         })
     }
 }

@@ -5,7 +5,7 @@ use reqwest::Url;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
-/// The most services of a cluster without tenants, or of one tenant.
+/// Maximum number of services of a cluster without tenants, or of one tenant.
 const PROVIDERS_MAX: usize = 8;
 /// The longest name, in bytes.
 const NAME_MAX: usize = 32;

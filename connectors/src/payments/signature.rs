@@ -22,11 +22,14 @@ pub(super) fn is_valid(header: &str, body: &[u8], secret: &Secret, now: WallMs) 
         mac.is_ok_and(|mac| mac.chain_update(&signed).verify_slice(&tag).is_ok())
     };
     is_fresh
-        && parts().filter(|(name, _)| *name == "v1").filter_map(|(_, tag)| bytes(tag)).any(matches)
+        && parts()
+            .filter(|(name, _)| *name == "v1")
+            .filter_map(|(_, tag)| decode_hex(tag))
+            .any(matches)
 }
 
 /// Reads hexadecimal digits.
-fn bytes(hex: &str) -> Option<Vec<u8>> {
+fn decode_hex(hex: &str) -> Option<Vec<u8>> {
     let digits = hex.as_bytes();
     let value =
         |digit: u8| char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok());

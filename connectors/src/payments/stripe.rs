@@ -28,11 +28,11 @@ use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// How long a request waits for its response.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest response, in bytes. A page of a statement has less than 1 MB.
 const RESPONSE_MAX: usize = 4 << 20;
 /// The longest pause after `Retry-After`.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// The longest reason from the service that is logged, in characters.
 const REASON_MAX: usize = 200;
 /// The version of the API that the bodies below describe. Without it, the account's default decides.
@@ -41,12 +41,12 @@ const API_VERSION: &str = "2024-06-20";
 const ERROR_TYPES: [&str; 4] =
     ["api_error", "card_error", "idempotency_error", "invalid_request_error"];
 /// Number of objects in a page, the most that Stripe allows.
-const PAGE: &str = "100";
+const PAGE_SIZE: &str = "100";
 /// The statuses of a dispute whose amount has left the merchant's account. The others are inquiries,
 /// or the merchant has won (<https://docs.stripe.com/api/disputes/object>).
-const WITHDRAWN: [&str; 3] = ["needs_response", "under_review", "lost"];
+const WITHDRAWN_STATUSES: [&str; 3] = ["needs_response", "under_review", "lost"];
 /// Stripe counts these currencies in hundredths, although they have none any more.
-const HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
+const CURRENCIES_IN_HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 
 /// A payment service.
 #[derive(Debug, Clone)]
@@ -57,7 +57,7 @@ pub(super) struct Stripe {
 }
 
 /// Why a request failed.
-struct Denied {
+struct StripeError {
     error: ProviderError,
     /// The status of the response. `None` if the service itself has not responded.
     status: Option<StatusCode>,
@@ -67,14 +67,14 @@ struct Denied {
     key_reused: bool,
 }
 
-impl From<ProviderError> for Denied {
+impl From<ProviderError> for StripeError {
     fn from(error: ProviderError) -> Self {
         Self { error, status: None, intent: None, key_reused: false }
     }
 }
 
-impl From<Denied> for ProviderError {
-    fn from(denied: Denied) -> Self {
+impl From<StripeError> for ProviderError {
+    fn from(denied: StripeError) -> Self {
         denied.error
     }
 }
@@ -99,7 +99,7 @@ struct ErrorBody {
 }
 
 #[derive(Default, Deserialize)]
-struct DeniedBody {
+struct ErrorResponse {
     error: ErrorBody,
 }
 
@@ -194,7 +194,7 @@ fn unreadable() -> ProviderError {
 }
 
 /// Returns true if a response has an error of the service.
-fn is_own(response: &Response) -> bool {
+fn is_stripe_error(response: &Response) -> bool {
     response.json["error"]["type"].as_str().is_some_and(|kind| ERROR_TYPES.contains(&kind))
 }
 
@@ -207,13 +207,13 @@ pub fn classify(response: &Response) -> Result<(), ProviderError> {
     let reason = error["message"].as_str().or(error["code"].as_str()).unwrap_or_default();
     let reason: String = reason.chars().take(REASON_MAX).collect();
     let why = format!("status {}: {reason}", response.status);
-    Err(match (response.verdict(is_own), response.status) {
+    Err(match (response.verdict(is_stripe_error), response.status) {
         (Verdict::Success, _) => return Ok(()),
         (Verdict::NotExecuted, _) => ProviderError::Limited(why),
         (Verdict::Refused | Verdict::Unknown, 401 | 403) => ProviderError::Unavailable(why),
         (Verdict::Refused, _) if error["code"] == "amount_too_small" => ProviderError::TooSmall,
         (Verdict::Refused, _) => ProviderError::Refused(why),
-        (Verdict::Unknown, 500..) if is_own(response) => ProviderError::Failed(why),
+        (Verdict::Unknown, 500..) if is_stripe_error(response) => ProviderError::Failed(why),
         (Verdict::Unknown, _) => ProviderError::Lost(why),
     })
 }
@@ -225,11 +225,11 @@ fn reference(text: String) -> Result<String, ProviderError> {
 
 /// Converts an amount to the unit in which Stripe counts it.
 fn to_stripe(minor: u64, currency: &str) -> u64 {
-    if HUNDREDTHS.contains(&currency) { minor.saturating_mul(100) } else { minor }
+    if CURRENCIES_IN_HUNDREDTHS.contains(&currency) { minor.saturating_mul(100) } else { minor }
 }
 
 fn from_stripe(amount: u64, currency: &str) -> u64 {
-    if HUNDREDTHS.contains(&currency) { amount / 100 } else { amount }
+    if CURRENCIES_IN_HUNDREDTHS.contains(&currency) { amount / 100 } else { amount }
 }
 
 /// Reads a payment intent.
@@ -267,15 +267,15 @@ fn refund_state(status: Option<&str>) -> RefundState {
 }
 
 /// Returns true if this state explains why an intent cannot be changed.
-const fn is_fixed(state: &IntentState) -> bool {
+const fn is_immutable(state: &IntentState) -> bool {
     matches!(state, IntentState::Succeeded | IntentState::Processing | IntentState::Cancelled)
 }
 
 impl Stripe {
     /// Creates the client of a service.
     pub(super) fn new(settings: Settings) -> reqwest::Result<Self> {
-        let client = http_client::builder(&settings.url, RESPONSE_WITHIN).build()?;
-        Ok(Self { settings, client, caller: Caller::new(RESPONSE_MAX, PAUSE_MAX) })
+        let client = http_client::builder(&settings.url, RESPONSE_TIMEOUT).build()?;
+        Ok(Self { settings, client, caller: Caller::new(RESPONSE_MAX, RETRY_AFTER_MAX) })
     }
 
     fn at(&self, path: &str) -> String {
@@ -291,10 +291,10 @@ impl Stripe {
     }
 
     /// Sends a request and reads its response.
-    async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Denied> {
+    async fn send<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, StripeError> {
         if self.settings.closed {
             let error = ProviderError::Refused("the account is closed".to_owned());
-            return Err(Denied { status: Some(StatusCode::NOT_FOUND), ..error.into() });
+            return Err(StripeError { status: Some(StatusCode::NOT_FOUND), ..error.into() });
         }
         let request = request.header("Stripe-Version", API_VERSION);
         let response = self.caller.call(request.bearer_auth(&self.settings.api_key.0)).await;
@@ -306,12 +306,12 @@ impl Stripe {
         let Err(error) = classify(&response) else {
             return Ok(T::deserialize(&response.json).map_err(|_| unreadable())?);
         };
-        let DeniedBody { error: body } =
-            DeniedBody::deserialize(&response.json).unwrap_or_default();
-        let is_refused = response.verdict(is_own) == Verdict::Refused;
+        let ErrorResponse { error: body } =
+            ErrorResponse::deserialize(&response.json).unwrap_or_default();
+        let is_refused = response.verdict(is_stripe_error) == Verdict::Refused;
         let status = StatusCode::from_u16(response.status).ok().filter(|_| is_refused);
         let key_reused = body.kind.as_deref() == Some("idempotency_error");
-        Err(Denied { error, status, intent: body.payment_intent, key_reused })
+        Err(StripeError { error, status, intent: body.payment_intent, key_reused })
     }
 
     /// Sends a change of an intent, and returns its state. After a refusal, the response may have
@@ -320,12 +320,12 @@ impl Stripe {
         &self,
         request: RequestBuilder,
         explains: impl Fn(&IntentState) -> bool,
-    ) -> Result<Intent, Denied> {
+    ) -> Result<Intent, StripeError> {
         match self.send(request).await {
             Ok(body) => Ok(intent(body)?),
-            Err(Denied { intent: Some(body), error, status, key_reused }) => {
+            Err(StripeError { intent: Some(body), error, status, key_reused }) => {
                 let intent = intent(*body)?;
-                let refused = Denied { error, status, intent: None, key_reused };
+                let refused = StripeError { error, status, intent: None, key_reused };
                 if explains(&intent.state) { Ok(intent) } else { Err(refused) }
             }
             Err(denied) => Err(denied),
@@ -347,14 +347,14 @@ impl Stripe {
             Ok(body) => intent(body),
             // Another region has ended the trip before, with another amount. Its intent counts,
             // because a second one would charge the rider again.
-            Err(Denied { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
+            Err(StripeError { key_reused: true, error, .. }) => self.find(new).await?.ok_or(error),
             Err(denied) => Err(denied.into()),
         }
     }
 
     /// Returns the newest payment intent of a payment, if it is among the customer's last hundred.
     pub(super) async fn find(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
-        let query = [("customer", new.card.customer.clone()), ("limit", PAGE.to_owned())];
+        let query = [("customer", new.card.customer.clone()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<IntentBody> = self.send(self.get("payment_intents", &query)).await?;
         let name = Some(new.payment.to_string());
         let found = all.data.into_iter().find(|intent| intent.metadata.payment == name);
@@ -362,7 +362,7 @@ impl Stripe {
             tracing::warn!(
                 payment = %new.payment,
                 amount,
-                "another region, or this one before a restore, has begun to charge this payment"
+                "found an existing payment intent from another region or from before a restore"
             );
         }
         found.map(intent).transpose()
@@ -371,7 +371,7 @@ impl Stripe {
     pub(super) async fn set_card(&self, id: &str, card: &Card) -> Result<Intent, ProviderError> {
         let form = [("payment_method", card.method.clone())];
         let request = self.post(&format!("payment_intents/{id}"), &form);
-        Ok(self.change(request, is_fixed).await?)
+        Ok(self.change(request, is_immutable).await?)
     }
 
     pub(super) async fn confirm(&self, id: &str, payer: Payer) -> Result<Intent, ProviderError> {
@@ -381,7 +381,7 @@ impl Stripe {
         match self.change(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
             // Not every service adds the intent to the response.
-            Err(Denied { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
+            Err(StripeError { status: Some(StatusCode::PAYMENT_REQUIRED), .. }) => {
                 self.look_up(id).await
             }
             Err(denied) => Err(denied.into()),
@@ -397,10 +397,10 @@ impl Stripe {
 
     pub(super) async fn cancel(&self, id: &str) -> Result<Intent, ProviderError> {
         let request = self.post(&format!("payment_intents/{id}/cancel"), &[]);
-        match self.change(request, is_fixed).await {
+        match self.change(request, is_immutable).await {
             Ok(intent) => Ok(intent),
             // An intent that does not exist can't be charged.
-            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => {
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => {
                 Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled })
             }
             Err(denied) => Err(denied.into()),
@@ -425,7 +425,7 @@ impl Stripe {
         payment: PaymentId,
         number: u16,
     ) -> Result<Option<RefundState>, ProviderError> {
-        let query = [("payment_intent", id.to_owned()), ("limit", PAGE.to_owned())];
+        let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
         // The newest ones come first, and the wanted one is among them.
         let refunds: ListBody<MovementBody> = self.send(self.get("refunds", &query)).await?;
         let names = (Some(payment.to_string()), Some(number.to_string()));
@@ -438,20 +438,22 @@ impl Stripe {
 
     pub(super) async fn returned(&self, id: &str) -> Result<Returned, ProviderError> {
         let refunded_minor = self.sum("refunds", id, &["succeeded"]).await?;
-        let disputed_minor = match self.sum("disputes", id, &WITHDRAWN).await {
+        let disputed_minor = match self.sum("disputes", id, &WITHDRAWN_STATUSES).await {
             // Not every service with this API has disputes.
-            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => 0,
             sum => sum?,
         };
         Ok(Returned { refunded_minor, disputed_minor })
     }
 
     /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
-    async fn sum(&self, list: &str, id: &str, statuses: &[&str]) -> Result<u64, Denied> {
-        let query = [("payment_intent", id.to_owned()), ("limit", PAGE.to_owned())];
+    async fn sum(&self, list: &str, id: &str, statuses: &[&str]) -> Result<u64, StripeError> {
+        let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         if all.has_more {
-            return Err(ProviderError::Refused(format!("it has more than {PAGE} {list}")).into());
+            return Err(
+                ProviderError::Refused(format!("it has more than {PAGE_SIZE} {list}")).into()
+            );
         }
         let counted = all.data.into_iter().filter(|movement| movement.is_any_of(statuses));
         Ok(counted.map(|movement| line(movement).minor).fold(0, u64::saturating_add))
@@ -460,7 +462,7 @@ impl Stripe {
     pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
         match self.send::<IntentBody>(self.get(&format!("payment_intents/{id}"), &[])).await {
             Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
-            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
             Err(denied) => Err(denied.into()),
         }
     }
@@ -517,7 +519,7 @@ impl Stripe {
         let request = self.get(&format!("checkout/sessions/{reference}"), &[]);
         match self.send::<SessionBody>(request).await {
             Ok(session) => Ok(session.setup_intent.filter(|id| is_reference(id))),
-            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
             Err(denied) => Err(denied.into()),
         }
     }
@@ -553,12 +555,12 @@ impl Stripe {
         let request = self.get(&format!("setup_intents/{setup}"), &query);
         let body: serde_json::Value = match self.send(request).await {
             Ok(body) => body,
-            Err(Denied { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),
+            Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),
             Err(denied) => return Err(denied.into()),
         };
         let known = SetupBody::deserialize(&body).map_err(|_| unreadable())?;
-        let is_own = known.metadata.rider == Some(rider.to_string());
-        if !is_own || known.status != "succeeded" {
+        let is_stripe_error = known.metadata.rider == Some(rider.to_string());
+        if !is_stripe_error || known.status != "succeeded" {
             return Ok(None);
         }
         let SavedBody { payment_method } =
@@ -579,7 +581,7 @@ impl Stripe {
         let mut query = vec![
             ("created[gte]", seconds(wanted.from).to_string()),
             ("created[lt]", seconds(wanted.to).to_string()),
-            ("limit", PAGE.to_owned()),
+            ("limit", PAGE_SIZE.to_owned()),
         ];
         query.extend(wanted.after.iter().map(|after| ("starting_after", after.clone())));
         query.push(("expand[]", "data.payment_intent".to_owned()));

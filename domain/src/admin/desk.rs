@@ -2,7 +2,7 @@
 //! its own most urgent ones, and the node of the desk merges them in the same order.
 
 use super::listing::{READ_MAX, booking_since, within};
-use crate::rides::history::STAY_MS;
+use crate::rides::history::ARCHIVE_AFTER_MS;
 use proto::codec::{self, CodecError};
 use proto::record::admin::desk::{DeskJob, JobPage, JobQuery};
 use proto::record::{Booking, BookingState, Key, OfferState, Payment, Rider, Trip, TripState};
@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use std::cmp::Reverse;
 
 /// A booking for later is a job from this time before its pickup, in milliseconds: a day.
-const AHEAD_MS: u64 = 24 * 60 * 60 * 1_000;
+const LOOKAHEAD_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A page ends after this many bytes of records, so that it fits into one response between nodes.
 /// A job has one or two kilobytes.
 const PAGE_BYTES: usize = 512 << 10;
@@ -102,9 +102,9 @@ pub fn page<'a>(
 /// Returns true if the desk shows a booking. One that was replaced goes on in its replacement.
 fn is_job(booking: &Booking, now: WallMs) -> bool {
     if booking.state.is_over() {
-        return booking.replaced_by.is_none() && now.since(booking.updated_at) < STAY_MS;
+        return booking.replaced_by.is_none() && now.since(booking.updated_at) < ARCHIVE_AFTER_MS;
     }
-    let is_near = |pickup_at: WallMs| pickup_at <= now.plus_ms(AHEAD_MS);
+    let is_near = |pickup_at: WallMs| pickup_at <= now.plus_ms(LOOKAHEAD_MS);
     booking.state != BookingState::Scheduled || booking.pickup_at().is_none_or(is_near)
 }
 

@@ -4,7 +4,7 @@
 
 use proto::codec::{self, CodecError};
 use proto::record::admin::list::{
-    BookingPhase, BookingRow, DriverRow, HoldsRow, ListPage, ListQuery, ListRow, Listed, TripRow,
+    BookingPhase, BookingRow, DriverRow, HoldsRow, ListKind, ListPage, ListQuery, ListRow, TripRow,
 };
 use proto::record::{
     Booking, BookingState, CityId, Driver, DriverStatus, Key, OfferState, Payment, Rider, Trip,
@@ -20,10 +20,10 @@ pub const READ_MAX: usize = 4_096;
 /// Returns the first key of a page.
 pub fn first_key(query: &ListQuery) -> Key {
     match query.of {
-        Listed::Bookings(_) => Key::Booking(BookingId::from_raw(query.from)),
-        Listed::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
-        Listed::Payments => Key::Payment(PaymentId::from_raw(query.from)),
-        Listed::Drivers(_) | Listed::Holds => {
+        ListKind::Bookings(_) => Key::Booking(BookingId::from_raw(query.from)),
+        ListKind::Trips(_) => Key::Trip(TripId::from_raw(query.from)),
+        ListKind::Payments => Key::Payment(PaymentId::from_raw(query.from)),
+        ListKind::Drivers(_) | ListKind::Holds => {
             Key::Driver(DriverId::from_raw(u64::try_from(query.from).unwrap_or(u64::MAX)))
         }
     }
@@ -42,19 +42,19 @@ pub fn page<'a>(
     for (read, record) in (1..).zip(within(query.scope, first_key(query), records)) {
         let (key, value) = record?;
         let (row, next) = match (&query.of, key) {
-            (Listed::Bookings(phases), Key::Booking(id)) => {
+            (ListKind::Bookings(phases), Key::Booking(id)) => {
                 (reader.booking(value, phases)?, id.to_raw().checked_add(1))
             }
-            (Listed::Trips(states), Key::Trip(id)) => {
+            (ListKind::Trips(states), Key::Trip(id)) => {
                 (reader.trip(value, states)?, id.to_raw().checked_add(1))
             }
-            (Listed::Drivers(statuses), Key::Driver(id)) => {
+            (ListKind::Drivers(statuses), Key::Driver(id)) => {
                 (reader.driver(value, statuses)?, id.to_raw().checked_add(1).map(u128::from))
             }
-            (Listed::Holds, Key::Driver(id)) => {
+            (ListKind::Holds, Key::Driver(id)) => {
                 (reader.holds(value)?, id.to_raw().checked_add(1).map(u128::from))
             }
-            (Listed::Payments, Key::Payment(id)) => {
+            (ListKind::Payments, Key::Payment(id)) => {
                 let payment: Payment = codec::decode(value)?;
                 let is_old = reader.is_old(Some(payment.opened_at));
                 (is_old.then_some(ListRow::Payment(payment)), id.to_raw().checked_add(1))
@@ -70,8 +70,8 @@ pub fn page<'a>(
     Ok(page)
 }
 
-/// Returns the records of a scope that are of the kind of `first`; keys are ordered by kind. Those of
-/// other tenants are passed by their keys. They count against no limit, so no cursor has their ids.
+/// Returns the records of a scope that are of the kind of `first`; keys are ordered by kind. Other
+/// tenants' records are skipped by key. They count against no limit, so no cursor has their ids.
 pub(crate) fn within<'a>(
     scope: Scope,
     first: Key,

@@ -18,7 +18,7 @@
 //! command can't read.
 
 use super::{Effects, Machine};
-use crate::backup::{self, Which};
+use crate::backup::{self, Winner};
 use crate::people::erasure;
 use crate::rides::booking::{self, restore};
 use crate::rides::trip::{self, Stamp};
@@ -56,7 +56,7 @@ impl Machine {
             place.insert(backup::driver_copy(copy));
             effects.changed(Key::Driver(id), vec![EventKind::Registered]);
         }
-        self.on_driver(at, id, effects, |driver, events| {
+        self.update_driver(at, id, effects, |driver, events| {
             driver::readmit(driver, offer, trip, events)
         })
     }
@@ -70,7 +70,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let copy = backup::ride_copy(copy.rider, copy.booking, copy.trip);
-        if !backup::is_whole(&copy) {
+        if !backup::is_consistent(&copy) {
             return Err(Code::BadRequest);
         }
         let RideCopy { rider, mut booking, mut trip } = copy;
@@ -100,7 +100,7 @@ impl Machine {
         if is_refused {
             self.refuse(stamp, booking, trip, effects)
         } else {
-            self.take_back(stamp, booking, trip, effects)
+            self.store_restored_trip(stamp, booking, trip, effects)
         }
     }
 
@@ -112,7 +112,7 @@ impl Machine {
         let from = ours.state;
         let seeded = seeded_bugs.has(SeededBug::PhoneWins)
             || (seeded_bugs.has(SeededBug::RestoreRevives) && from.is_over());
-        if backup::join(ours, &theirs) == Which::Ours && !seeded {
+        if backup::join(ours, &theirs) == Winner::Ours && !seeded {
             return Ok(Entity::Trip(Box::new(ours.clone())));
         }
         let to = theirs.state;
@@ -129,7 +129,7 @@ impl Machine {
         effects.changed(Key::Trip(trip.id), (from != to).then_some(moved).into_iter().collect());
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
         if is_rerouted || self.bookings.get(&trip.booking).is_some_and(has_pending) {
-            self.on_booking(at, trip.booking, effects, |booking, events| {
+            self.update_booking(at, trip.booking, effects, |booking, events| {
                 booking::follow(booking, to, by, "", events);
                 booking::follow_route(booking, &trip);
                 Ok(())
@@ -174,7 +174,7 @@ impl Machine {
             self.add_booking(copy.clone(), effects);
         }
         self.add_trip(trip.clone(), effects);
-        self.on_booking(stamp.at, copy.id, effects, |booking, events| {
+        self.update_booking(stamp.at, copy.id, effects, |booking, events| {
             if is_new {
                 booking::follow(booking, trip.state, Initiator::System, trip::OUTDATED, events);
             } else {
@@ -186,7 +186,7 @@ impl Machine {
     }
 
     /// Stores a trip under way. Its rider leaves what they have instead.
-    fn take_back(
+    fn store_restored_trip(
         &mut self,
         stamp: Stamp,
         mut copy: Booking,
@@ -206,7 +206,7 @@ impl Machine {
             self.add_booking(copy.clone(), effects);
         }
         if let Some(rider) = self.riders.get_mut(&trip.rider) {
-            rider::go_on(rider, &copy);
+            rider::add_unchecked(rider, &copy);
             effects.changed(Key::Rider(trip.rider), Vec::new());
         }
         self.add_trip(trip.clone(), effects);
@@ -228,7 +228,7 @@ impl Machine {
         effects: &mut Effects,
     ) -> Result<(), Code> {
         let mut former = None;
-        self.on_booking(stamp.at, copy.id, effects, |booking, events| {
+        self.update_booking(stamp.at, copy.id, effects, |booking, events| {
             former = restore::take_over(booking, copy, trip, events)?;
             Ok(())
         })?;
@@ -254,7 +254,7 @@ impl Machine {
             trip::close(trip, TripState::Cancelled, reason, stamp, &mut events);
             effects.changed(Key::Trip(trip.id), events);
         }
-        self.on_booking(stamp.at, id, effects, |booking, events| match trip {
+        self.update_booking(stamp.at, id, effects, |booking, events| match trip {
             Some(_) => {
                 booking::follow(booking, TripState::Cancelled, Initiator::System, reason, events);
                 Ok(())
@@ -284,7 +284,7 @@ impl Machine {
         trip::close(trip, state, trip::SETTLED, Stamp { at, region }, &mut events);
         effects.changed(Key::Trip(id), events);
         let trip = trip.clone();
-        self.on_booking(at, trip.booking, effects, |booking, events| {
+        self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::follow(booking, state, Initiator::System, trip::SETTLED, events);
             Ok(())
         })?;
@@ -292,7 +292,7 @@ impl Machine {
     }
 
     /// Applies a restoration to an empty partition, and forgets the result.
-    pub(super) fn rehearse(&self, at: WallMs, command: Command) -> Outcome {
+    pub(super) fn dry_run_restore(&self, at: WallMs, command: Command) -> Outcome {
         if !matches!(command, Command::Readmit { .. } | Command::Restore { .. }) {
             return Err(Code::BadRequest);
         }

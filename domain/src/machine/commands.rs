@@ -22,11 +22,11 @@ impl Machine {
         command: Command,
         effects: &mut Effects,
     ) -> Outcome {
-        self.stays_in_tenant(&command)?;
+        self.check_same_tenant(&command)?;
         let seeded_bugs = self.seeded_bugs;
         match command {
             Command::RegisterRider { rider: id, external_id, name, profile } => {
-                let new = rider::newcomer(id, external_id, name, profile);
+                let new = rider::new_rider(id, external_id, name, profile);
                 let mut events = Vec::new();
                 let rider = rider::register(self.riders.get(&id), new, &mut events)?;
                 self.riders.insert(id, rider.clone());
@@ -35,23 +35,23 @@ impl Machine {
             }
             Command::CreateBooking { .. } => self.create_booking(at, command, effects),
             Command::OfferStart { offer, attempts } => {
-                self.on_booking(at, offer.booking, effects, |booking, events| {
+                self.update_booking(at, offer.booking, effects, |booking, events| {
                     booking::offer_start(booking, &offer, &attempts, events)
                 })
             }
             Command::OfferEnd { booking, offer, fate } => {
-                self.on_booking(at, booking, effects, |booking, events| {
+                self.update_booking(at, booking, effects, |booking, events| {
                     booking::offer_end(booking, offer, fate, events)
                 })
             }
             Command::ExpireBooking { booking, attempts } => {
-                self.on_booking(at, booking, effects, |booking, events| {
+                self.update_booking(at, booking, effects, |booking, events| {
                     booking::expire(booking, &attempts, events);
                     Ok(())
                 })
             }
             Command::CancelBooking { booking, by, reason, attempts } => {
-                self.on_booking(at, booking, effects, |booking, events| {
+                self.update_booking(at, booking, effects, |booking, events| {
                     booking::cancel(booking, by, &reason, &attempts, events)
                 })
             }
@@ -69,7 +69,7 @@ impl Machine {
                 let booking = self.bookings.get(&id).ok_or(Code::BookingNotFound)?;
                 let trip = booking.trip.and_then(|id| self.trips.get(&id)).cloned();
                 let limits = reassign::Limits { max, rest_ms };
-                self.on_booking(at, id, effects, |booking, events| {
+                self.update_booking(at, id, effects, |booking, events| {
                     reassign::reassign(booking, trip.as_ref(), &offer, limits, at, events)
                 })
             }
@@ -86,8 +86,8 @@ impl Machine {
                 profile,
             } => {
                 let details =
-                    driver::Newcomer { id, external_id, name, city, vehicle, kyc, profile };
-                let new = driver::newcomer(details);
+                    driver::Registration { id, external_id, name, city, vehicle, kyc, profile };
+                let new = driver::new_driver(details);
                 let mut events = Vec::new();
                 let driver = driver::register(self.drivers.get(&id), new, &mut events)?;
                 self.drivers.insert(id, driver.clone());
@@ -95,33 +95,33 @@ impl Machine {
                 Ok(Entity::Driver(Box::new(driver)))
             }
             Command::SetDuty { driver, online } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::set_duty(driver, online, at, events)
                 })
             }
             Command::Hold { offer } => {
-                self.on_driver(at, offer.driver, effects, |driver, events| {
+                self.update_driver(at, offer.driver, effects, |driver, events| {
                     driver::hold(driver, &offer, at, seeded_bugs, events)
                 })
             }
             Command::ExpireHold { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::expire_hold(driver, offer, seeded_bugs, events);
                     Ok(())
                 })
             }
             Command::Decline { driver, offer } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::decline(driver, offer, events)
                 })
             }
             Command::Accept { driver, offer, key } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::accept(driver, offer, key, events)
                 })
             }
             Command::Confirm { driver, offer, trip } => {
-                self.on_driver(at, driver, effects, |driver, _| {
+                self.update_driver(at, driver, effects, |driver, _| {
                     driver::confirm(driver, offer, trip);
                     Ok(())
                 })
@@ -130,8 +130,8 @@ impl Machine {
                 self.release(at, driver, offer, ended, with_strike, effects)
             }
             Command::TrailBatch { pieces } => self.trail_batch(at, pieces, effects),
-            Command::Sighted { seen } => self.sighted(at, seen, effects),
-            Command::BanRider { rider, ban } => self.on_rider(rider, effects, |rider| {
+            Command::Sighted { seen } => self.add_live_position(at, seen, effects),
+            Command::BanRider { rider, ban } => self.update_rider(rider, effects, |rider| {
                 rider.ban = ban;
                 Ok(())
             }),
@@ -140,7 +140,7 @@ impl Machine {
                 let phone = changes.phone.as_ref();
                 let known = self.drivers.get(&driver);
                 let moves = known.is_some_and(|it| profile::has_other_phone(phone, &it.profile));
-                let changed = self.on_driver(at, driver, effects, |driver, events| {
+                let changed = self.update_driver(at, driver, effects, |driver, events| {
                     profile::change_driver(driver, changes, by, at, events)
                 })?;
                 if moves {
@@ -149,13 +149,13 @@ impl Machine {
                 Ok(changed)
             }
             Command::SetKyc { driver, kyc } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::set_kyc(driver, kyc, at, events);
                     Ok(())
                 })
             }
             Command::BanDriver { driver, ban } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     driver::ban(driver, ban, at, events);
                     Ok(())
                 })
@@ -175,14 +175,16 @@ impl Machine {
             }
             Command::ForgetTravelTimes { id } => self.forget_travel_times(id, effects),
             Command::Rate { rider, trip, by_driver, stars } => {
-                self.on_rider(rider, effects, |rider| rating::rate(rider, trip, by_driver, stars))
+                self.update_rider(rider, effects, |rider| {
+                    rating::rate(rider, trip, by_driver, stars)
+                })
             }
-            Command::RatingSent { rider, trip } => self.on_rider(rider, effects, |rider| {
+            Command::RatingSent { rider, trip } => self.update_rider(rider, effects, |rider| {
                 rating::sent(rider, trip);
                 Ok(())
             }),
             Command::AddRating { rating } => {
-                self.on_driver(at, rating.driver, effects, |driver, _| {
+                self.update_driver(at, rating.driver, effects, |driver, _| {
                     rating::receive(driver, rating);
                     Ok(())
                 })
@@ -192,34 +194,34 @@ impl Machine {
                 self.penalise(at, party, Penalty { strikes_max, until }, effects)
             }
             Command::EndSilentDuty { driver } => {
-                self.on_driver(at, driver, effects, |driver, events| {
+                self.update_driver(at, driver, effects, |driver, events| {
                     strikes::end_silent_duty(driver, at, events)
                 })
             }
-            Command::SetCard { rider, card } => self.on_rider(rider, effects, |rider| {
+            Command::SetCard { rider, card } => self.update_rider(rider, effects, |rider| {
                 rider.card = card;
                 Ok(())
             }),
             Command::SetIntent { payment, intent, replaces } => {
-                self.on_payment(payment, effects, |payment, _| {
+                self.update_payment(payment, effects, |payment, _| {
                     payment::set_intent(payment, intent, replaces.as_deref());
                     Ok(())
                 })
             }
             Command::SettlePayment { payment, result } => {
-                self.on_payment(payment, effects, |payment, _| {
+                self.update_payment(payment, effects, |payment, _| {
                     payment::settle(payment, result, at);
                     Ok(())
                 })
             }
             Command::PayAgain { payment, cancelled } => {
-                self.on_payment(payment, effects, |payment, rider| {
+                self.update_payment(payment, effects, |payment, rider| {
                     let card = rider.and_then(|rider| rider.card.as_ref());
                     payment::pay_again(payment, card, cancelled.as_deref(), at)
                 })
             }
             Command::WriteOff { payment, intent } => {
-                self.on_payment(payment, effects, |payment, _| {
+                self.update_payment(payment, effects, |payment, _| {
                     payment::write_off(payment, intent.as_deref(), at)
                 })
             }
@@ -236,12 +238,12 @@ impl Machine {
                 self.change_balance(at, driver, change, Some(signature), effects)
             }
             Command::Collected { driver, trip } => self.collected(at, driver, trip, effects),
-            Command::CollectedSent { rider, trip } => self.on_rider(rider, effects, |rider| {
+            Command::CollectedSent { rider, trip } => self.update_rider(rider, effects, |rider| {
                 rider.collected.retain(|(paid, _)| *paid != trip);
                 Ok(())
             }),
             Command::FundWallet { rider, change, currency, key, signature } => {
-                self.on_wallet(at, rider, effects, |rider| {
+                self.update_wallet(at, rider, effects, |rider| {
                     wallet::fund(rider, (change, currency), key, signature)
                 })
             }
@@ -250,10 +252,10 @@ impl Machine {
             }
             Command::PayShare { share } => self.pay_share(at, share, effects),
             Command::CreditShare { share } => {
-                self.on_wallet(at, share.booker, effects, |booker| split::credit(booker, share))
+                self.update_wallet(at, share.booker, effects, |booker| split::credit(booker, share))
             }
             Command::ShareSent { share, is_credited } => {
-                self.on_wallet(at, share.friend, effects, |friend| {
+                self.update_wallet(at, share.friend, effects, |friend| {
                     Ok(split::sent(friend, share, is_credited))
                 })
             }
@@ -271,7 +273,7 @@ impl Machine {
             }
             Command::Restore { copy, region } => self.restore_ride(at, *copy, region, effects),
             Command::Settle { ended, region } => self.settle_trip(at, ended, region, effects),
-            Command::Rehearse { command } => self.rehearse(at, *command),
+            Command::Rehearse { command } => self.dry_run_restore(at, *command),
             Command::Erase { party, repeats } => self.erase(at, party, repeats, effects),
             Command::MergePerson { copy } => self.merge_person(at, *copy, effects),
             Command::SetCopyCursor { slot, region, cursor } => {

@@ -43,7 +43,9 @@ fn correct_trip(trip: &mut Trip, correction: Correction) {
             correction.apply(&mut trip.spec.dropoff_by);
         }
     }
-    for Meter { anchor, settled_at, waiting, astray, .. } in [&mut trip.meter, &mut trip.live] {
+    for Meter { anchor, settled_at, waiting, outliers: astray, .. } in
+        [&mut trip.meter, &mut trip.live]
+    {
         if anchor.is_some() {
             correction.apply(settled_at);
         }

@@ -11,7 +11,7 @@ use proto::{BookingId, Code, TripId, WallMs, codec};
 
 impl Effects {
     /// Appends a row to the daybook.
-    pub(super) fn enter(&mut self, at: WallMs, row: &Row) {
+    pub(super) fn append_daybook_row(&mut self, at: WallMs, row: &Row) {
         self.archive(
             None,
             (Key::Daybook(at, row.ride.booking, self.time.position), codec::encode(row)),
@@ -28,12 +28,12 @@ impl Machine {
     }
 
     /// Writes the row of a booking if it is final now. The caller has seen that it was not before.
-    pub(super) fn enter_ride(&self, at: WallMs, id: BookingId, effects: &mut Effects) {
+    pub(super) fn append_ride_row(&self, at: WallMs, id: BookingId, effects: &mut Effects) {
         if self.seeded_bugs.has(SeededBug::DaybookDropsRow) && id.to_raw().is_multiple_of(4) {
             return;
         }
         if let Some((booking, trip)) = self.final_ride(id) {
-            effects.enter(at, &daybook::of_booking(booking, trip));
+            effects.append_daybook_row(at, &daybook::booking_row(booking, trip));
         }
     }
 
@@ -46,7 +46,7 @@ impl Machine {
         let trip = trip.clone();
         effects.changed(Key::Trip(id), Vec::new());
         if !was_final {
-            self.enter_ride(at, booking, effects);
+            self.append_ride_row(at, booking, effects);
         }
         Ok(Entity::Trip(Box::new(trip)))
     }

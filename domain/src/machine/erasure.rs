@@ -19,7 +19,7 @@ use proto::{BookingId, Code, DriverId, RiderId, WallMs};
 impl Machine {
     /// Gives a new person their secret, and the ban that they had before an erasure. One who was
     /// copied from another region has got that ban there, and it may have been lifted since.
-    pub(super) fn welcome(
+    pub(super) fn init_person(
         &mut self,
         at: WallMs,
         party: Party,
@@ -75,7 +75,7 @@ impl Machine {
         let erased_at = known.map_or(at, |known| at.max(known.erased_at.plus_ms(1)));
         match repeats {
             Some(repeated) if known == Some(&repeated) => return Ok(Entity::Nothing),
-            Some(_) => self.wind_up(at, party, effects)?,
+            Some(_) => self.clear_erasure_obstacles(at, party, effects)?,
             None if known.is_some() && !self.exists(party) => return Ok(Entity::Nothing),
             None => self.may_erase(party)?,
         }
@@ -126,7 +126,12 @@ impl Machine {
     }
 
     /// Removes all obstacles: cancels the rides of a rider, and posts debts and balances to the losses.
-    fn wind_up(&mut self, at: WallMs, party: Party, effects: &mut Effects) -> Result<(), Code> {
+    fn clear_erasure_obstacles(
+        &mut self,
+        at: WallMs,
+        party: Party,
+        effects: &mut Effects,
+    ) -> Result<(), Code> {
         let rider = match party {
             Party::Driver(id) => {
                 self.write_off_balances(id, effects);
@@ -140,7 +145,7 @@ impl Machine {
         }
         self.write_off_wallet(&rider, effects);
         for unpaid in rider.unpaid {
-            self.on_payment(unpaid.payment, effects, |payment, _| {
+            self.update_payment(unpaid.payment, effects, |payment, _| {
                 payment::write_off(payment, payment.intent.clone().as_deref(), at)
             })?;
         }

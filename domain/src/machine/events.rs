@@ -14,7 +14,7 @@ impl Machine {
         moves: Vec<CursorMove>,
         effects: &mut Effects,
     ) -> Outcome {
-        self.on_cursors(slot, effects, |cursors| {
+        self.update_cursors(slot, effects, |cursors| {
             moves.into_iter().for_each(|step| events::step(cursors, step));
         })
     }
@@ -25,11 +25,11 @@ impl Machine {
         sink: &str,
         effects: &mut Effects,
     ) -> Outcome {
-        self.on_cursors(slot, effects, |cursors| drop(cursors.sinks.remove(sink)))
+        self.update_cursors(slot, effects, |cursors| drop(cursors.sinks.remove(sink)))
     }
 
     /// Changes the cursors of a partition. A partition without cursors has no record of them.
-    fn on_cursors(
+    fn update_cursors(
         &mut self,
         slot: Slot,
         effects: &mut Effects,

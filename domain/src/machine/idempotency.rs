@@ -11,7 +11,7 @@
 //! response has left the table since, the command is refused with `RETRY`.
 
 use proto::record::Key;
-use proto::record::command::{Idempotency, Outcome, StoredResponse, is_drivers};
+use proto::record::command::{Idempotency, Outcome, StoredResponse, is_driver_key};
 use proto::record::people::party::Party;
 use proto::time::{Correction, LogTime};
 use proto::{Code, WallMs, codec};
@@ -61,8 +61,12 @@ pub struct IdempotencyTable {
 
 /// Returns what a stored response means for a request with its key: the first outcome, or an error if
 /// the key was used with another body. `None` if the response is too old to count.
-pub fn repeated(response: &StoredResponse, requested: Idempotency, now: WallMs) -> Option<Outcome> {
-    (now.since(response.at) <= RETENTION_MS).then(|| match response.body == requested.body {
+pub fn repeated(
+    response: &StoredResponse,
+    idempotency: Idempotency,
+    now: WallMs,
+) -> Option<Outcome> {
+    (now.since(response.at) <= RETENTION_MS).then(|| match response.body == idempotency.body {
         true => response.outcome.clone(),
         false => Err(Code::KeyReused),
     })
@@ -80,8 +84,8 @@ pub struct Evicted {
 
 impl IdempotencyTable {
     /// Returns the outcome of a repeated request; see [`repeated`]. `None` if the key is new.
-    pub fn known(&self, party: Party, requested: Idempotency, now: WallMs) -> Option<Outcome> {
-        repeated(self.get(party, requested.key)?, requested, now)
+    pub fn known(&self, party: Party, idempotency: Idempotency, now: WallMs) -> Option<Outcome> {
+        repeated(self.get(party, idempotency.key)?, idempotency, now)
     }
 
     /// Returns true if a response from after this position may have moved to the archive.
@@ -95,16 +99,16 @@ impl IdempotencyTable {
     pub fn keep(
         &mut self,
         party: Party,
-        requested: Idempotency,
+        idempotency: Idempotency,
         LogTime { position, at, .. }: LogTime,
         outcome: &Outcome,
     ) -> Vec<Key> {
-        let Idempotency { key, body } = requested;
+        let Idempotency { key, body } = idempotency;
         self.remove(party, key); // it may be used again after its retention time
         self.by_age.insert((position, party, key));
         self.by_key
             .insert((party, key), StoredResponse { body, at, position, outcome: outcome.clone() });
-        let keys = self.order.entry((party, is_drivers(key))).or_default();
+        let keys = self.order.entry((party, is_driver_key(key))).or_default();
         keys.push_back(key);
         let surplus = keys.front().copied().filter(|_| keys.len() > KEYS_MAX);
         if let Some(oldest) = surplus {
@@ -116,7 +120,7 @@ impl IdempotencyTable {
     fn remove(&mut self, party: Party, key: u64) -> Option<StoredResponse> {
         let response = self.by_key.remove(&(party, key))?;
         self.by_age.remove(&(response.position, party, key));
-        if let Entry::Occupied(mut keys) = self.order.entry((party, is_drivers(key))) {
+        if let Entry::Occupied(mut keys) = self.order.entry((party, is_driver_key(key))) {
             keys.get_mut().retain(|known| *known != key);
             if keys.get().is_empty() {
                 keys.remove();
@@ -168,7 +172,7 @@ impl IdempotencyTable {
         let position = response.position;
         by_age.insert((position, party, key));
         by_key.insert((party, key), response);
-        let keys = order.entry((party, is_drivers(key))).or_default();
+        let keys = order.entry((party, is_driver_key(key))).or_default();
         let place = keys.partition_point(|known| {
             by_key
                 .get(&(party, *known))
@@ -185,20 +189,23 @@ mod tests {
 
     const PARTY: Party = Party::Rider(RiderId::from_raw(1));
 
-    fn requested(key: u64, body: u64) -> Idempotency {
+    fn idempotency(key: u64, body: u64) -> Idempotency {
         Idempotency { key, body }
     }
 
     #[test]
     fn a_driver_who_uses_many_keys_leaves_the_riders_alone() {
         let mut responses = IdempotencyTable::default();
-        responses.keep(PARTY, requested(1, 1), WallMs(1).into(), &Err(Code::RiderBusy));
+        responses.keep(PARTY, idempotency(1, 1), WallMs(1).into(), &Err(Code::RiderBusy));
         for key in 0..=KEYS_MAX as u64 {
-            let drivers = requested(key | proto::record::command::DRIVERS, 1);
+            let drivers = idempotency(key | proto::record::command::DRIVER_KEY_BIT, 1);
             responses.keep(PARTY, drivers, WallMs(2).into(), &Err(Code::TripNotStarted));
         }
-        assert_eq!(responses.known(PARTY, requested(1, 1), WallMs(3)), Some(Err(Code::RiderBusy)));
-        let first = requested(proto::record::command::DRIVERS, 1);
+        assert_eq!(
+            responses.known(PARTY, idempotency(1, 1), WallMs(3)),
+            Some(Err(Code::RiderBusy))
+        );
+        let first = idempotency(proto::record::command::DRIVER_KEY_BIT, 1);
         assert_eq!(
             responses.known(PARTY, first, WallMs(3)),
             None,
@@ -209,29 +216,35 @@ mod tests {
     #[test]
     fn the_first_response_is_given_again_and_another_body_is_refused() {
         let mut responses = IdempotencyTable::default();
-        responses.keep(PARTY, requested(7, 1), WallMs(10).into(), &Err(Code::RiderBusy));
-        assert_eq!(responses.known(PARTY, requested(7, 1), WallMs(11)), Some(Err(Code::RiderBusy)));
-        assert_eq!(responses.known(PARTY, requested(7, 2), WallMs(11)), Some(Err(Code::KeyReused)));
-        assert_eq!(responses.known(PARTY, requested(8, 1), WallMs(11)), None);
+        responses.keep(PARTY, idempotency(7, 1), WallMs(10).into(), &Err(Code::RiderBusy));
+        assert_eq!(
+            responses.known(PARTY, idempotency(7, 1), WallMs(11)),
+            Some(Err(Code::RiderBusy))
+        );
+        assert_eq!(
+            responses.known(PARTY, idempotency(7, 2), WallMs(11)),
+            Some(Err(Code::KeyReused))
+        );
+        assert_eq!(responses.known(PARTY, idempotency(8, 1), WallMs(11)), None);
     }
 
     #[test]
     fn the_last_64_keys_of_a_day_are_remembered() {
         let mut responses = IdempotencyTable::default();
         for key in 0..=KEYS_MAX as u64 {
-            responses.keep(PARTY, requested(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
+            responses.keep(PARTY, idempotency(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
         }
-        assert_eq!(responses.known(PARTY, requested(0, 1), WallMs(99)), None);
-        assert!(responses.known(PARTY, requested(1, 1), WallMs(99)).is_some());
+        assert_eq!(responses.known(PARTY, idempotency(0, 1), WallMs(99)), None);
+        assert!(responses.known(PARTY, idempotency(1, 1), WallMs(99)).is_some());
         let late = WallMs(RETENTION_MS + 2);
-        assert_eq!(responses.known(PARTY, requested(1, 1), late), None);
+        assert_eq!(responses.known(PARTY, idempotency(1, 1), late), None);
     }
 
     #[test]
     fn a_party_without_new_requests_is_forgotten_too() {
         let mut responses = IdempotencyTable::default();
         for key in 0..5 {
-            responses.keep(PARTY, requested(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
+            responses.keep(PARTY, idempotency(key, 1), WallMs(key).into(), &Err(Code::RiderBusy));
         }
         assert_eq!(responses.evict(WallMs(RETENTION_MS)), None);
         let mut gone = |now| std::iter::from_fn(|| responses.evict(now)).collect::<Vec<_>>();
@@ -246,11 +259,11 @@ mod tests {
         let mut responses = IdempotencyTable::default();
         let party = |n| Party::Rider(RiderId::from_raw(n));
         for n in 1..=RESPONSES_MAX as u64 {
-            responses.keep(party(n), requested(7, 1), WallMs(n).into(), &Err(Code::RiderBusy));
+            responses.keep(party(n), idempotency(7, 1), WallMs(n).into(), &Err(Code::RiderBusy));
         }
         let now = WallMs(9_000);
         assert_eq!(responses.evict(now), None);
-        responses.keep(PARTY, requested(8, 1), now.into(), &Err(Code::RiderBusy));
+        responses.keep(PARTY, idempotency(8, 1), now.into(), &Err(Code::RiderBusy));
         let first =
             StoredResponse { body: 1, at: WallMs(1), position: 1, outcome: Err(Code::RiderBusy) };
         let archived = Some((PARTY.old_key(7), codec::encode(&first)));
@@ -267,7 +280,7 @@ mod tests {
         let mut first = IdempotencyTable::default();
         for (position, key) in (1..).zip([5, 3, 9, 1]) {
             let time = LogTime { position, ..WallMs(100 - key).into() };
-            first.keep(PARTY, requested(key, 1), time, &Err(Code::RiderBusy));
+            first.keep(PARTY, idempotency(key, 1), time, &Err(Code::RiderBusy));
         }
         let mut second = IdempotencyTable::default();
         for key in [9, 5, 1, 3] {

@@ -153,9 +153,9 @@ impl Machine {
     fn propose(&mut self, proposal: Proposal, effects: &mut Effects) -> Outcome {
         let time @ LogTime { at, trusted, .. } = effects.time;
         let Proposal { idempotency, command, searched_until, secret } = proposal;
-        let requested = idempotency.zip(self.party(&command));
-        if let Some((requested, party)) = requested
-            && let Some(outcome) = self.responses.known(party, requested, trusted)
+        let keyed = idempotency.zip(self.party(&command));
+        if let Some((keyed, party)) = keyed
+            && let Some(outcome) = self.responses.known(party, keyed, trusted)
         {
             let again = matches!(command, Command::Accept { .. });
             if again && self.seeded_bugs.has(SeededBug::AcceptAgainRefused) {
@@ -171,7 +171,7 @@ impl Machine {
         let before = self.before(&command);
         let outcome = self.command(at, command, effects);
         if let Some(party) = newcomer.filter(|party| self.exists(*party)) {
-            self.welcome(at, party, secret, effects);
+            self.init_person(at, party, secret, effects);
         }
         if let Some(before) = before {
             self.stamp(at, before, effects);
@@ -185,17 +185,17 @@ impl Machine {
             matches!(outcome, Err(Code::Retry | Code::CityClosed | Code::UpdateRequired));
         let is_final = !stranger && !is_temporary;
         let keeps = |party: Party| self.exists(party) && is_final;
-        if let Some((requested, party)) = requested.filter(|(_, party)| keeps(*party)) {
-            effects.changed.extend(self.responses.keep(party, requested, time, &outcome));
+        if let Some((keyed, party)) = keyed.filter(|(_, party)| keeps(*party)) {
+            effects.changed.extend(self.responses.keep(party, keyed, time, &outcome));
         }
-        self.settle(trusted, history::LEAVE_AT_ONCE, effects);
+        self.settle(trusted, history::ARCHIVE_BATCH_MAX, effects);
         outcome
     }
 
     /// Updates what follows from the changed entities, and archives at most `max` old ones of each kind.
     fn settle(&mut self, at: WallMs, max: usize, effects: &mut Effects) {
         let changed: Vec<Key> = effects.changed.iter().copied().collect();
-        changed.into_iter().for_each(|key| self.note(key));
+        changed.into_iter().for_each(|key| self.update_indexes(key));
         self.archive_expired(at, max, effects);
     }
 
@@ -241,7 +241,7 @@ impl Machine {
     }
 
     /// Changes a rider. If `change` fails, nothing changes.
-    fn on_rider(
+    fn update_rider(
         &mut self,
         id: RiderId,
         effects: &mut Effects,
@@ -254,7 +254,7 @@ impl Machine {
     }
 
     /// Changes a driver. If `change` fails, nothing changes.
-    fn on_driver(
+    fn update_driver(
         &mut self,
         at: WallMs,
         id: DriverId,
@@ -264,14 +264,14 @@ impl Machine {
         let driver = self.drivers.get_mut(&id).ok_or(Code::DriverNotFound)?;
         let mut events = Vec::new();
         let refused = driver.refused;
-        driver::noting_idle(driver, at, |driver| change(driver, &mut events))?;
+        driver::with_idle_tracking(driver, at, |driver| change(driver, &mut events))?;
         strikes::count_refusal(driver, refused, at);
         effects.changed(Key::Driver(id), events);
         Ok(Entity::Driver(Box::new(driver.clone())))
     }
 
     /// Changes a booking, and frees its rider if it has ended. If `change` fails, nothing changes.
-    fn on_booking(
+    fn update_booking(
         &mut self,
         at: WallMs,
         id: BookingId,
@@ -292,14 +292,14 @@ impl Machine {
         // The booking may have ended long ago. `ended` is ordered by the time of the last change.
         self.ended.remove(&(before, id));
         effects.changed(Key::Booking(id), events);
-        self.let_rider_go(&booking, effects);
+        self.release_rider(&booking, effects);
         if !was_final {
-            self.enter_ride(at, id, effects);
+            self.append_ride_row(at, id, effects);
         }
         Ok(Entity::Booking(Box::new(booking)))
     }
 
-    fn let_rider_go(&mut self, booking: &Booking, effects: &mut Effects) {
+    fn release_rider(&mut self, booking: &Booking, effects: &mut Effects) {
         let trip = booking.trip.and_then(|id| self.trips.get(&id));
         if let Some(rider) = self.riders.get_mut(&booking.rider)
             && booking.state.is_over()
@@ -363,7 +363,7 @@ impl Machine {
     /// Updates what follows from an entity: `open`, `refunds_by_age`, and `due` and `ended` for its
     /// booking.
     #[expect(clippy::wildcard_enum_match_arm, reason = "only bookings and trips end")]
-    fn note(&mut self, key: Key) {
+    fn update_indexes(&mut self, key: Key) {
         match self.is_open(key) {
             true => self.open.insert(key),
             false => self.open.remove(&key),
@@ -393,7 +393,7 @@ impl Machine {
     fn archive_expired(&mut self, now: WallMs, max: usize, effects: &mut Effects) {
         for _ in 0..max {
             let Some((at, id)) = self.ended.first().copied() else { break };
-            if self.ended.len() <= history::ENDED_MAX && now.since(at) < history::STAY_MS {
+            if self.ended.len() <= history::ENDED_MAX && now.since(at) < history::ARCHIVE_AFTER_MS {
                 break;
             }
             self.ended.pop_first();

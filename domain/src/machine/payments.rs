@@ -47,7 +47,7 @@ impl Machine {
         } else if payer != Account::Transfers {
             self.note_debt(&payment, effects);
         }
-        for posting in trip.bill.iter().flat_map(|bill| accounts::of_bill(bill, payer)) {
+        for posting in trip.bill.iter().flat_map(|bill| accounts::bill_postings(bill, payer)) {
             self.post(payment.id.slot(), payment.currency, posting, effects);
         }
         let changed = EventKind::PaymentChanged { state: payment.state };
@@ -61,7 +61,7 @@ impl Machine {
     }
 
     /// Changes an unpaid payment. A payment that is settled by that moves to the archive.
-    pub(super) fn on_payment(
+    pub(super) fn update_payment(
         &mut self,
         id: PaymentId,
         effects: &mut Effects,
@@ -83,7 +83,10 @@ impl Machine {
         }
         if let Some(at) = payment.settled_at.filter(|_| state == PaymentState::WrittenOff) {
             let lost_minor = -accounts::signed(payment.total_minor);
-            effects.enter(at, &daybook::later(payment.ride(), RowKind::WriteOff, lost_minor));
+            effects.append_daybook_row(
+                at,
+                &daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor),
+            );
         }
         let paid_from = match state {
             PaymentState::Paid => Some(Account::Provider),
@@ -155,13 +158,16 @@ impl Machine {
         effects.changed(Key::Refunds(id), is_new.then_some(confirmed).into_iter().collect());
         if is_new {
             let Ride { rider, currency, method, .. } = ride;
-            if let Some(posting) = accounts::of_refund(method, minor) {
+            if let Some(posting) = accounts::refund_posting(method, minor) {
                 self.post(id.slot(), currency, posting, effects);
             } else {
                 let (cause, change_minor) = (Cause::Refund(id.trip()), accounts::signed(minor));
                 self.move_money(at, Movement { rider, cause, change_minor, currency }, effects);
             }
-            effects.enter(at, &daybook::later(ride, RowKind::Refund, -accounts::signed(minor)));
+            effects.append_daybook_row(
+                at,
+                &daybook::correction_row(ride, RowKind::Refund, -accounts::signed(minor)),
+            );
         }
         Ok(Entity::Refunds(Box::new(refunds)))
     }
@@ -180,19 +186,26 @@ impl Machine {
         if after != before {
             let Refunds { refunded_minor, disputed_minor, currency, .. } = after;
             for posting in [
-                accounts::of_correction(
+                accounts::correction_posting(
                     Account::Corrections,
                     before.refunded_minor,
                     refunded_minor,
                 ),
-                accounts::of_correction(Account::Losses, before.disputed_minor, disputed_minor),
+                accounts::correction_posting(
+                    Account::Losses,
+                    before.disputed_minor,
+                    disputed_minor,
+                ),
             ] {
                 self.post(id.slot(), currency, posting, effects);
             }
             let gone =
                 |it: Refunds| accounts::signed(it.refunded_minor.saturating_add(it.disputed_minor));
             let change_minor = gone(before) - gone(after);
-            effects.enter(at, &daybook::later(after.ride, RowKind::Correction, change_minor));
+            effects.append_daybook_row(
+                at,
+                &daybook::correction_row(after.ride, RowKind::Correction, change_minor),
+            );
             self.refunds.insert(id, after);
             let corrected = EventKind::PaymentCorrected { refunded_minor, disputed_minor };
             effects.changed(Key::Refunds(id), vec![corrected]);
@@ -212,7 +225,10 @@ impl Machine {
         let Some(driver) = self.drivers.get_mut(&id) else { return };
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
         if driver.holds.len() >= HOLDS_MAX {
-            let ban = Ban { until: at.plus_ms(Kyc::LONG_MS), reason: earnings::BAN_REASON.into() };
+            let ban = Ban {
+                until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS),
+                reason: earnings::BAN_REASON.into(),
+            };
             let mut events = Vec::new();
             driver::ban(driver, Some(ban), at, &mut events);
             effects.changed(Key::Driver(id), events);
@@ -235,7 +251,7 @@ impl Machine {
         if earnings::note_collected(driver, trip) {
             return self.change_balance(at, id, BalanceChange::Release(trip), None, effects);
         }
-        self.on_driver(at, id, effects, |_, _| Ok(()))
+        self.update_driver(at, id, effects, |_, _| Ok(()))
     }
 
     /// Changes a driver's balance. A change with a `signature` is one of staff, and enters the
@@ -265,7 +281,7 @@ impl Machine {
             );
         }
         self.post(id.slot(), adjustment.currency, posting, effects);
-        self.on_driver(at, id, effects, |_, _| Ok(()))
+        self.update_driver(at, id, effects, |_, _| Ok(()))
     }
 
     /// Moves refunds to the archive whose payments are too old for another one.

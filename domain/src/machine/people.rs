@@ -36,7 +36,7 @@ impl Machine {
         // A repeated release finds the driver without the offer, so nothing is posted twice.
         let earns = left.is_some() || seeded_bugs.has(SeededBug::ReleasePostsAgain);
         if left.is_some() && state == Some(TripState::Completed) {
-            strikes::make_up(&mut driver.strikes);
+            strikes::remove_strike(&mut driver.strikes);
         }
         effects.changed(Key::Driver(id), events);
         if let Some(Ended { trip, earned: Some(earned), .. }) = ended.filter(|_| earns) {
@@ -44,7 +44,7 @@ impl Machine {
         }
         let driver = self.drivers.get(&id).ok_or(Code::DriverNotFound)?;
         if let Some((left, ended)) = left.zip(ended) {
-            effects.archive(Party::Driver(id), history::driven(driver, &left, ended, at));
+            effects.archive(Party::Driver(id), history::past_trip_record(driver, &left, ended, at));
         }
         Ok(Entity::Driver(Box::new(driver.clone())))
     }
@@ -58,11 +58,11 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         match party {
-            Party::Rider(id) => self.on_rider(id, effects, |rider| {
+            Party::Rider(id) => self.update_rider(id, effects, |rider| {
                 strikes::penalise_rider(rider, penalty);
                 Ok(())
             }),
-            Party::Driver(id) => self.on_driver(at, id, effects, |driver, events| {
+            Party::Driver(id) => self.update_driver(at, id, effects, |driver, events| {
                 strikes::penalise_driver(driver, penalty, at, events);
                 Ok(())
             }),

@@ -8,7 +8,7 @@ use proto::record::events::event::EventKind;
 use proto::record::pricing::surge::SurgeTable;
 
 /// Every so many minutes, a table goes to the archive when it leaves the state.
-const ARCHIVED_EVERY: u64 = 5;
+const ARCHIVE_INTERVAL_MINUTES: u64 = 5;
 
 impl Machine {
     /// Stores the table of a minute, unless there is one. The table before it stays, because it
@@ -27,14 +27,15 @@ impl Machine {
         for minute in old {
             let key = Key::SurgeTable(city, minute);
             let left = self.surge_tables.remove(&(city, minute));
-            if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVED_EVERY)) {
+            if let Some(left) = left.filter(|_| minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES)) {
                 effects.archive(None, (key, codec::encode(&left)));
             }
             effects.changed(key, Vec::new());
         }
         self.surge_tables.insert((city, minute), surge_table);
         // A message is made from its table, maybe hours later. Only these tables are still there.
-        let counted = minute.is_multiple_of(ARCHIVED_EVERY).then_some(EventKind::SupplyCounted);
+        let counted =
+            minute.is_multiple_of(ARCHIVE_INTERVAL_MINUTES).then_some(EventKind::SupplyCounted);
         effects.changed(Key::SurgeTable(city, minute), counted.into_iter().collect());
         Ok(Entity::Nothing)
     }

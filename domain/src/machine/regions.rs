@@ -20,7 +20,7 @@ use proto::{Code, PaymentId, RegionId, Slot, WallMs};
 use std::iter::{repeat, zip};
 
 /// The subject of a command, before that is applied.
-pub(super) struct Before {
+pub(super) struct PersonBefore {
     person: Person,
     parts: Vec<Part>,
     /// Whether a client asks for the change, and no rule makes it, such as the ban for strikes.
@@ -68,7 +68,7 @@ impl Machine {
 
     /// Returns what [`Self::stamp`] needs after a command. `None` if it has nothing to stamp.
     #[expect(clippy::wildcard_enum_match_arm, reason = "no other record has a part")]
-    pub(super) fn before(&self, command: &Command) -> Option<Before> {
+    pub(super) fn before(&self, command: &Command) -> Option<PersonBefore> {
         let person = match command.subject() {
             _ if matches!(command, Command::MergePerson { .. }) => return None,
             Key::Rider(id) => Person::Party(Party::Rider(id)),
@@ -87,15 +87,15 @@ impl Machine {
                 | Command::ChangeContacts { .. }
                 | Command::ChangeLogins { .. }
         );
-        Some(Before { person, parts: self.parts(person), is_requested })
+        Some(PersonBefore { person, parts: self.parts(person), is_requested })
     }
 
     /// Stamps the parts that a command has changed, each above its previous stamp.
     ///
     /// A registration gets the stamp 0, and a change by a rule the least stamp that is new. So neither
     /// undoes what staff have decided in a region that is cut off, such as a long ban.
-    pub(super) fn stamp(&mut self, at: WallMs, before: Before, effects: &mut Effects) {
-        let Before { person, parts: old, is_requested } = before;
+    pub(super) fn stamp(&mut self, at: WallMs, before: PersonBefore, effects: &mut Effects) {
+        let PersonBefore { person, parts: old, is_requested } = before;
         let new = self.parts(person);
         let known = self.stamps.get(&person);
         let tombstone = match person {
@@ -116,7 +116,7 @@ impl Machine {
             Some(_) | None => stamp,
         });
         let stamps = Stamps { parts: parts.collect(), home, erasure, ..Stamps::default() };
-        self.feed(person, stamps, effects);
+        self.append_to_feed(person, stamps, effects);
         if self.waiting.get(&person).is_some_and(|waiting| waiting.erasure < erasure) {
             self.waiting.remove(&person);
             effects.changed.insert(Key::Waiting(person));
@@ -124,7 +124,7 @@ impl Machine {
     }
 
     /// Stores the stamps of a person, and moves them to the end of the feed.
-    fn feed(&mut self, person: Person, mut stamps: Stamps, effects: &mut Effects) {
+    fn append_to_feed(&mut self, person: Person, mut stamps: Stamps, effects: &mut Effects) {
         let end = self.changes.last().map_or(0, |(last, _)| last.saturating_add(1));
         (stamps.changed_at, stamps.position) = (effects.time.at, effects.time.position.max(end));
         self.forget_stamps(person, effects);
@@ -155,7 +155,7 @@ impl Machine {
         theirs: PersonCopy,
         effects: &mut Effects,
     ) -> Outcome {
-        if !regions::is_whole(&theirs) {
+        if !regions::is_complete(&theirs) {
             return Err(Code::BadRequest);
         }
         let person = theirs.person;
@@ -168,16 +168,16 @@ impl Machine {
             let is_erasure = goal.erasure > ours.as_ref().and_then(|ours| ours.erasure);
             match person {
                 Person::Party(party) if is_erasure && self.exists(party) => {
-                    erased = self.take_erasure(at, party, &goal, effects);
+                    erased = self.apply_erasure(at, party, &goal, effects);
                 }
                 _ if ours.as_ref() == Some(&goal) => {}
                 Person::Party(party) if is_erasure => {
                     self.erase(at, party, goal.erasure, effects)?;
-                    self.take_parts(at, goal.clone(), effects);
+                    self.apply_parts(at, goal.clone(), effects);
                 }
-                Person::Party(_) | Person::Staff(_) => self.take_parts(at, goal.clone(), effects),
+                Person::Party(_) | Person::Staff(_) => self.apply_parts(at, goal.clone(), effects),
             }
-            if regions::is_news(self.copy_of(person).as_ref(), &goal, at) {
+            if regions::has_updates(self.copy_of(person).as_ref(), &goal, at) {
                 self.waiting.insert(person, goal);
                 effects.changed.insert(Key::Waiting(person));
             }
@@ -191,7 +191,7 @@ impl Machine {
     /// get no further one. Returns the last record of a driver.
     ///
     /// A new registration in `goal` waits for the next command, which brings a new secret.
-    fn take_erasure(
+    fn apply_erasure(
         &mut self,
         at: WallMs,
         party: Party,
@@ -201,7 +201,7 @@ impl Machine {
         let last = match party {
             Party::Rider(_) => None,
             Party::Driver(id) => {
-                let unverified = self.on_driver(at, id, effects, |driver, events| {
+                let unverified = self.update_driver(at, id, effects, |driver, events| {
                     driver::set_kyc(driver, None, at, events);
                     Ok(())
                 });
@@ -210,7 +210,7 @@ impl Machine {
         };
         if !self.is_riding(party) && self.erase(at, party, goal.erasure, effects).is_ok() {
             let PersonCopy { person, home, erasure, .. } = *goal;
-            self.feed(person, Stamps { home, erasure, ..Stamps::default() }, effects);
+            self.append_to_feed(person, Stamps { home, erasure, ..Stamps::default() }, effects);
         }
         last
     }
@@ -235,7 +235,7 @@ impl Machine {
     }
 
     /// Registers the person of a copy if they are new, and sets their parts.
-    fn take_parts(&mut self, at: WallMs, goal: PersonCopy, effects: &mut Effects) {
+    fn apply_parts(&mut self, at: WallMs, goal: PersonCopy, effects: &mut Effects) {
         let PersonCopy { person, home, erasure, parts } = goal;
         if let Person::Party(party) = person
             && !self.exists(party)
@@ -255,7 +255,7 @@ impl Machine {
         }
         let stamps = Stamps { parts: stamps, home, erasure, ..known };
         if stamps != known || self.parts(person) != old {
-            self.feed(person, stamps, effects);
+            self.append_to_feed(person, stamps, effects);
         }
     }
 
@@ -264,12 +264,13 @@ impl Machine {
         let (name, profile) = (String::new(), Profile::default());
         match (party, parts) {
             (Party::Rider(id), [_, ..]) => {
-                self.riders.insert(id, rider::newcomer(id, None, name, profile));
+                self.riders.insert(id, rider::new_rider(id, None, name, profile));
             }
             (Party::Driver(id), [_, (_, Part::Vehicle(city, vehicle)), ..]) => {
                 let (external_id, city, vehicle, kyc) = (None, *city, vehicle.clone(), None);
-                let blank = driver::Newcomer { id, external_id, name, city, vehicle, kyc, profile };
-                self.drivers.insert(id, driver::newcomer(blank));
+                let blank =
+                    driver::Registration { id, external_id, name, city, vehicle, kyc, profile };
+                self.drivers.insert(id, driver::new_driver(blank));
             }
             _ => return,
         }
@@ -300,11 +301,11 @@ impl Machine {
             self.end_invitation(party, effects);
         }
         let set = match party {
-            Party::Rider(id) => self.on_rider(id, effects, |rider| {
+            Party::Rider(id) => self.update_rider(id, effects, |rider| {
                 regions::set_in_rider(rider, part);
                 Ok(())
             }),
-            Party::Driver(id) => self.on_driver(at, id, effects, |driver, events| {
+            Party::Driver(id) => self.update_driver(at, id, effects, |driver, events| {
                 regions::set_in_driver(driver, part, at, events)
             }),
         };

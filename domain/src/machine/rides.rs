@@ -9,7 +9,7 @@ use crate::rides::trip::{self, Stamp};
 use crate::rides::{history, rider};
 use crate::seeded_bugs::SeededBug;
 use proto::record::command::{
-    BookingChanges, Command, Entity, Outcome, RiderChanges, TripStep, Whereabouts,
+    BookingChanges, CarLocation, Command, Entity, Outcome, RiderChanges, TripStep,
 };
 use proto::record::events::event::EventKind;
 use proto::record::people::party::Party;
@@ -72,18 +72,18 @@ impl Machine {
         let admission =
             if is_served { rider::can_open(rider, booking, own, at) } else { Err(Code::NotServed) };
         let (card, was_scheduled) = (rider.card.clone(), booking.state == BookingState::Scheduled);
-        let outcome = self.on_booking(at, id, effects, |booking, events| {
+        let outcome = self.update_booking(at, id, effects, |booking, events| {
             if was_scheduled {
                 booking.card = card;
             }
-            schedule::attend(booking, admission, at, events);
+            schedule::process_due(booking, admission, at, events);
             Ok(())
         })?;
         if let Some(booking) =
             self.bookings.get(&id).filter(|it| was_scheduled && it.state.is_searching())
             && let Some(rider) = self.riders.get_mut(&booking.rider)
         {
-            rider::go_on(rider, booking);
+            rider::add_unchecked(rider, booking);
             effects.changed(Key::Rider(rider.id), Vec::new());
         }
         Ok(outcome)
@@ -116,10 +116,12 @@ impl Machine {
         let mut events = Vec::new();
         let was_due = schedule::due(booking);
         match booking::assign(booking, offer, driver, new_id, &mut events)? {
-            booking::Decision::Again(_) if seeded_bugs.has(SeededBug::AssignAgainRefused) => {
+            booking::Decision::AlreadyAssigned(_)
+                if seeded_bugs.has(SeededBug::AssignAgainRefused) =>
+            {
                 Err(Code::OfferTaken)
             }
-            booking::Decision::Again(trip) => {
+            booking::Decision::AlreadyAssigned(trip) => {
                 let trip = self.trips.get(&trip).ok_or(Code::TripNotFound)?;
                 Ok(Entity::Trip(Box::new(trip.clone())))
             }
@@ -171,7 +173,7 @@ impl Machine {
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
         let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
-        let mover = trip::Mover { by, driver, rider, car: Whereabouts { is_clear, ..car } };
+        let mover = trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, ..car } };
         let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try
@@ -199,7 +201,7 @@ impl Machine {
         let rebook =
             rebook.filter(|_| by != Initiator::Rider && trip.state == TripState::Cancelled);
         let mut next = None;
-        self.on_booking(at, trip.booking, effects, |booking, events| {
+        self.update_booking(at, trip.booking, effects, |booking, events| {
             booking::follow(booking, trip.state, by, &why, events);
             booking::follow_route(booking, &trip);
             next = rebook.and_then(|id| booking::replace(booking, id, trip.driver, at, events));
@@ -207,7 +209,7 @@ impl Machine {
         })?;
         let Some(next) = next else { return Ok(Entity::Trip(Box::new(trip))) };
         if let Some(rider) = self.riders.get_mut(&next.rider) {
-            rider::go_on(rider, &next);
+            rider::add_unchecked(rider, &next);
             effects.changed(Key::Rider(next.rider), Vec::new());
         }
         let replaced_by = Some(next.id);
@@ -232,7 +234,7 @@ impl Machine {
         {
             self.end_invitation(Party::Rider(id), effects);
         }
-        let changed = self.on_rider(id, effects, |rider| {
+        let changed = self.update_rider(id, effects, |rider| {
             profile::change_rider(rider, changes);
             Ok(())
         })?;
@@ -258,7 +260,7 @@ impl Machine {
         changes: BookingChanges,
         effects: &mut Effects,
     ) -> Outcome {
-        let changed = self.on_booking(at, id, effects, |booking, _| match by {
+        let changed = self.update_booking(at, id, effects, |booking, _| match by {
             Some(rider) if rider != booking.rider => Err(Code::Unauthorized),
             Some(_) | None => desk::change(booking, changes),
         })?;
@@ -294,10 +296,10 @@ impl Machine {
             rider::begin(rider, &next, rider::terms_of(&next, u64::MAX), at)?;
         } else {
             rider::finish(rider, id);
-            rider::go_on(rider, &next);
+            rider::add_unchecked(rider, &next);
         }
         effects.changed(Key::Rider(next.rider), Vec::new());
-        self.on_booking(at, id, effects, |booking, emitted| {
+        self.update_booking(at, id, effects, |booking, emitted| {
             (*booking, *emitted) = (old, events);
             Ok(())
         })?;
@@ -354,14 +356,15 @@ impl Machine {
         }
     }
 
-    pub(super) fn sighted(
+    pub(super) fn add_live_position(
         &mut self,
         at: WallMs,
         seen: Vec<(TripId, TrailPoint)>,
         effects: &mut Effects,
     ) -> Outcome {
         for (id, point) in seen {
-            if self.trips.get_mut(&id).is_some_and(|trip| trip::sighted(trip, point, at)) {
+            if self.trips.get_mut(&id).is_some_and(|trip| trip::add_live_position(trip, point, at))
+            {
                 effects.changed(Key::Trip(id), Vec::new());
             }
         }

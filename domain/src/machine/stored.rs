@@ -172,7 +172,7 @@ impl StateMachine for Machine {
             | Key::OldDriverResponse(..)
             | Key::Due(..) => None,
         };
-        self.note(key);
+        self.update_indexes(key);
         Ok(())
     }
 

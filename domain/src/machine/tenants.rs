@@ -6,7 +6,7 @@ use proto::record::command::Command;
 use proto::{Code, Tenancy};
 
 impl Machine {
-    /// Returns the same partition, in a cluster with or without tenants.
+    /// Sets whether the cluster has tenants.
     #[must_use]
     pub fn with_tenancy(self, tenancy: Tenancy) -> Self {
         Self { tenancy, ..self }
@@ -15,7 +15,7 @@ impl Machine {
     /// Refuses a command that gives a booking to a driver of another tenant, as if there were no
     /// such driver.
     #[expect(clippy::wildcard_enum_match_arm, reason = "other commands need an offer or a trip")]
-    pub(super) fn stays_in_tenant(&self, command: &Command) -> Result<(), Code> {
+    pub(super) fn check_same_tenant(&self, command: &Command) -> Result<(), Code> {
         let (booking, driver) = match command {
             Command::OfferStart { offer, .. }
             | Command::Reassign { offer, .. }
@@ -61,8 +61,8 @@ mod tests {
         };
         let mut machine = Machine::default().with_tenancy(Tenancy::Multi);
         for (within, across) in commands(own).into_iter().zip(commands(own + 1)) {
-            assert_eq!(machine.stays_in_tenant(&within), Ok(()));
-            assert_eq!(Machine::default().stays_in_tenant(&across), Ok(()), "without tenants");
+            assert_eq!(machine.check_same_tenant(&within), Ok(()));
+            assert_eq!(Machine::default().check_same_tenant(&across), Ok(()), "without tenants");
             let mut effects = Effects::default();
             assert_eq!(machine.command(WallMs(1), across, &mut effects), Err(Code::DriverNotFound));
             assert!(effects.changed.is_empty());

@@ -15,7 +15,7 @@ use proto::{Code, RiderId, WallMs, codec};
 
 impl Machine {
     /// Lets a core decide about a rider's wallet, and moves the money that it returns.
-    pub(super) fn on_wallet(
+    pub(super) fn update_wallet(
         &mut self,
         at: WallMs,
         id: RiderId,
@@ -26,7 +26,7 @@ impl Machine {
         if let Some(movement) = decide(rider)? {
             self.move_money(at, movement, effects);
         }
-        self.on_rider(id, effects, |_| Ok(()))
+        self.update_rider(id, effects, |_| Ok(()))
     }
 
     /// Changes a balance. A command calls this at most once, because its time and position are the key in the statement.
@@ -56,14 +56,14 @@ impl Machine {
         effects: &mut Effects,
     ) -> Outcome {
         let refunds = self.refunds.get(&payment.id).copied();
-        self.on_rider(payment.payer, effects, |rider| {
+        self.update_rider(payment.payer, effects, |rider| {
             split::open(&mut rider.wallet, (payment, refunds.as_ref()), friends, at)
         })
     }
 
     pub(super) fn pay_share(&mut self, at: WallMs, share: Share, effects: &mut Effects) -> Outcome {
         let forgets = self.seeded_bugs.has(SeededBug::SharePaidAgain);
-        self.on_wallet(at, share.friend, effects, |friend| {
+        self.update_wallet(at, share.friend, effects, |friend| {
             if forgets {
                 friend.wallet.shares.clear();
             }

@@ -9,7 +9,7 @@
 //! The driver is reserved for the winner until the offer is held, or the reservation expires.
 //!
 //! A driver whose trip ends soon can be *counted on* by one booking at a time, the one with the
-//! best score. That booking renews its claim every few seconds, before [`COUNTED_MS`] have passed.
+//! best score. That booking renews its claim every few seconds, before [`WAIT_CLAIM_TTL_MS`] have passed.
 //! The claim gives it no right to the driver once they are free. It only keeps other bookings from
 //! waiting for the same car, and this booking from requesting one that is far away.
 //!
@@ -27,7 +27,7 @@ pub const REPEATS_MAX: usize = 4;
 
 /// How long a booking counts on a driver without renewing its claim, in milliseconds. It renews
 /// every two seconds, so one renewal may be lost.
-pub const COUNTED_MS: u64 = 5_000;
+pub const WAIT_CLAIM_TTL_MS: u64 = 5_000;
 
 /// How long a response may take beyond the window, in milliseconds. That leaves 200 ms of the usual
 /// reservation to hold the offer.
@@ -116,13 +116,13 @@ impl Claims {
         {
             return ClaimResponse::Lost(Some(holder));
         }
-        self.counted_on = Some((claim.booking, claim.score_ms, now.plus_ms(COUNTED_MS)));
+        self.counted_on = Some((claim.booking, claim.score_ms, now.plus_ms(WAIT_CLAIM_TTL_MS)));
         ClaimResponse::Granted
     }
 
     /// Removes a booking that counted on the driver. From now on the driver's record shows whether
     /// it has them.
-    pub fn count_on_no_more(&mut self, booking: BookingId) {
+    pub fn stop_counting_on(&mut self, booking: BookingId) {
         self.counted_on = self.counted_on.filter(|(holder, ..)| *holder != booking);
     }
 
@@ -276,10 +276,10 @@ mod tests {
         // A claim with a worse score keeps the driver if it is a renewal. A claim that is not
         // renewed expires.
         assert_eq!(claims.count_on(MonoMs(4), claim(2, 90, true)), Granted);
-        let later = MonoMs(4).plus_ms(COUNTED_MS);
+        let later = MonoMs(4).plus_ms(WAIT_CLAIM_TTL_MS);
         assert_eq!(claims.count_on(later, claim(1, 99, true)), Granted);
         assert_eq!(claims.count_on(later, claim(2, 99, true)), Lost(Some(booking(1))));
-        claims.count_on_no_more(booking(1));
+        claims.stop_counting_on(booking(1));
         assert_eq!(claims.count_on(later, claim(2, 99, true)), Granted, "1 has its offer");
         assert!(claims.is_idle(later), "the driver is not reserved");
     }

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The policy sets how many offers are pending at once, one by default. Their claims, records and
-//! holds do not wait for each other, up to [`UNDER_WAY_MAX`]. The first driver that accepts gets
+//! holds do not wait for each other, up to [`IN_FLIGHT_MAX`]. The first driver that accepts gets
 //! the booking, and the others are released. An operator may offer the booking to further drivers.
 //!
 //! Each effect that is a request gets exactly one event as its response, even after a timeout. So
@@ -26,7 +26,7 @@
 //! is free, any booking can claim them.
 //!
 //! If such a driver would arrive minutes before any free one, they are offered the booking as their next ride
-//! instead, which binds both ([`cost::binds`]).
+//! instead, which binds both ([`cost::is_next_ride`]).
 //!
 //! # Not done
 //! * The fan-out does not adapt to the local acceptance rate.
@@ -34,21 +34,21 @@
 mod asked;
 pub mod cost;
 mod events;
-mod flight;
+mod in_flight;
 mod radius;
 mod responses;
 mod trace;
 
 pub use asked::AskedDrivers;
-pub use events::{Effect, Event, Findings, Origin, Prospect, Ranked, Start};
+pub use events::{Effect, Event, Findings, Origin, Prospect, RankedCandidate, Start};
 pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_M, far_radius_m};
 
 use crate::policy::Policy;
 use cost::BookingFactors;
-use flight::{Flight, Out};
+use in_flight::{InFlight, PendingOffer};
 use proto::record::Offer;
-use proto::record::command::OfferFate;
-use proto::record::matching::explain::{Fate, Searched};
+use proto::record::command::OfferEndCause;
+use proto::record::matching::explain::{CandidateOutcome, SearchRecord};
 use proto::record::positions::cell::Crowd;
 use proto::record::rides::booking::OFFERS_MAX;
 use proto::rpc::OfferNews;
@@ -58,15 +58,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use trace::Trace;
 
 /// First pause between searches of a booking that found no driver, in milliseconds. Later ones last
-/// up to [`REBID_MAX_MS`]. The boards wake the booking when a car becomes free, so a search only
+/// up to [`SEARCH_BACKOFF_MAX_MS`]. The boards wake the booking when a car becomes free, so a search only
 /// renews its post.
-pub const REBID_MS: u64 = 1_000;
+pub const SEARCH_BACKOFF_MS: u64 = 1_000;
 /// The longest pause between searches, in milliseconds. It is below the boards' `POST_TTL_MS`.
 /// Where cars are scarce, hundreds of bookings wait, and one search a second each took both cores.
-pub const REBID_MAX_MS: u64 = 2_000;
+pub const SEARCH_BACKOFF_MAX_MS: u64 = 2_000;
 /// How long after their search candidates are claimed, in milliseconds. Eight rounds of claims take
 /// as long in a healthy cluster, if each claim waits for its window.
-pub const CANDIDATES_LIVE_MS: u64 = 1_200;
+pub const CANDIDATES_TTL_MS: u64 = 1_200;
 /// Number of candidates that one search returns if few offers are pending at once.
 pub const CANDIDATES: u16 = 32;
 /// Maximum number of candidates that one search returns.
@@ -80,7 +80,7 @@ pub const CLAIM_ROUNDS: u32 = 8;
 /// Maximum number of claims, records and holds under way at once. The widest fan-out takes two
 /// rounds of them. That is some 20 ms on an idle node, and half a second if each claim waits for
 /// its window.
-pub const UNDER_WAY_MAX: usize = 32;
+pub const IN_FLIGHT_MAX: usize = 32;
 /// How much longer the booking's own timer runs than the driver's, in milliseconds. So the driver's
 /// response normally arrives first, even a late one.
 pub const OFFER_GRACE_MS: u64 = 2_000;
@@ -99,7 +99,7 @@ pub fn candidates_max(policy: &Policy, radius_m: u32) -> u16 {
 
 /// Returns the driver whom a new booking would claim first, if its search in step `attempt` had this result. `None` if
 /// it would search on. Quotes use this, so that they show only a car that the booking would get.
-pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option<Ranked> {
+pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option<RankedCandidate> {
     let (now, mut effects) = (MonoMs(0), Vec::new());
     let start = Start { attempt, ..Start::default() };
     let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut effects);
@@ -109,8 +109,8 @@ pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option
 
 /// The step that is under way for the whole booking. At most one is at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doing {
-    Nothing,
+enum Phase {
+    Idle,
     Searching { radius_m: u32 },
     Expiring,
     Done,
@@ -128,8 +128,8 @@ pub struct Dispatch {
     origin: Origin,
     expires_at: MonoMs,
     steps: Steps,
-    doing: Doing,
-    candidates: Vec<Ranked>,
+    phase: Phase,
+    candidates: Vec<RankedCandidate>,
     /// When the first of them was found.
     found_at: MonoMs,
     /// True if the last search returned candidates that are not used up.
@@ -156,20 +156,20 @@ pub struct Dispatch {
     awaited: BTreeMap<DriverId, MonoMs>,
     rounds_lost: u32,
     /// Number of searches in a row without an offer that found no driver, or had the widest radius.
-    fruitless: u32,
+    failed_searches: u32,
     /// Whether load shedding has deferred the last search.
     was_deferred: bool,
     next_search_at: MonoMs,
-    flight: Flight,
+    in_flight: InFlight,
     asked: AskedDrivers,
     /// Drivers whose actor did not respond to a claim. Their node is probably down, though the
     /// cells still return them. They are skipped until no other driver is found.
-    silent: BTreeSet<DriverId>,
+    unresponsive: BTreeSet<DriverId>,
     /// Drivers whose bookings got a request to yield them. Cleared when no other such driver is
     /// left.
-    appealed: BTreeSet<DriverId>,
+    yield_requested: BTreeSet<DriverId>,
     /// True if a request to yield a driver is under way.
-    appeals: bool,
+    is_yield_pending: bool,
     /// True until the booking has decided whether it calls an idle car to its area.
     may_advise: bool,
     trace: Trace,
@@ -189,7 +189,7 @@ impl Dispatch {
             origin,
             expires_at: now.plus_ms(left_ms),
             steps: Steps::begin(now, &policy, attempt),
-            doing: Doing::Nothing,
+            phase: Phase::Idle,
             candidates: Vec::new(),
             found_at: now,
             found_some: false,
@@ -203,14 +203,14 @@ impl Dispatch {
             counted_on: None,
             awaited: BTreeMap::new(),
             rounds_lost: 0,
-            fruitless: 0,
+            failed_searches: 0,
             was_deferred: false,
             next_search_at: now,
-            flight: Flight::default(),
+            in_flight: InFlight::default(),
             asked,
-            silent: BTreeSet::new(),
-            appealed: BTreeSet::new(),
-            appeals: false,
+            unresponsive: BTreeSet::new(),
+            yield_requested: BTreeSet::new(),
+            is_yield_pending: false,
             may_advise: attempt == 0 && !origin.is_scheduled,
             trace: Trace::default(),
             policy,
@@ -219,37 +219,37 @@ impl Dispatch {
             dispatch.await_response(now, &offer);
             out.push(Effect::Hold(Box::new(offer)));
         }
-        dispatch.go_on(now, out);
+        dispatch.advance(now, out);
         dispatch
     }
 
     /// Applies an event. Late and repeated events are harmless.
     pub fn step(&mut self, now: MonoMs, event: Event, out: &mut Vec<Effect>) {
-        if self.doing == Doing::Done {
+        if self.phase == Phase::Done {
             return;
         }
         self.forget_old_candidates(now);
         match event {
             Event::Found(findings) => self.found(now, findings, out),
-            Event::Deferred => self.deferred(now),
+            Event::Deferred => self.on_deferred(now),
             Event::Claimed(driver, response) => self.claimed(now, driver, response, out),
-            Event::Taken(driver, with) => self.taken(driver, with),
+            Event::Taken(driver, with) => self.on_taken(driver, with),
             Event::Started(driver, offer) => self.started(now, driver, offer, out),
             Event::Held(offer, response) => self.held(now, offer, response, out),
-            Event::Chosen(offer) => self.chosen(now, offer, out),
+            Event::Chosen(offer) => self.on_chosen(now, offer, out),
             Event::News(offer, news) => {
                 let fate = match news {
-                    OfferNews::Declined => OfferFate::Declined,
-                    OfferNews::Expired => OfferFate::Expired,
+                    OfferNews::Declined => OfferEndCause::Declined,
+                    OfferNews::Expired => OfferEndCause::Expired,
                 };
                 self.end_offer(now, offer, fate, out);
-                self.look_again(now);
+                self.search_again(now);
             }
             Event::Woken(prospect) => self.woken(now, &prospect),
-            Event::YieldRequested(requested) => self.was_appealed(requested),
+            Event::YieldRequested(requested) => self.on_yield_requested(requested),
             Event::Settled(won) => {
-                self.doing = Doing::Done;
-                for (offer, Out { driver, .. }) in self.flight.take_out() {
+                self.phase = Phase::Done;
+                for (offer, PendingOffer { driver, .. }) in self.in_flight.take_offers() {
                     // The winner's driver has the trip, and a release would free them during it.
                     if won != Some(offer) {
                         out.push(Effect::Release(driver, offer));
@@ -261,7 +261,7 @@ impl Dispatch {
             Event::Tick => {}
         }
         let advice = self.decide_advice();
-        self.go_on(now, out);
+        self.advance(now, out);
         out.extend(advice);
     }
 
@@ -305,7 +305,7 @@ impl Dispatch {
     }
 
     /// Returns the searches so far, oldest first, and the number of older ones that were dropped.
-    pub fn searches(&self) -> (Vec<Searched>, u32) {
+    pub fn searches(&self) -> (Vec<SearchRecord>, u32) {
         self.trace.searches()
     }
 
@@ -323,18 +323,18 @@ impl Dispatch {
 
     /// Returns true if the booking has a driver, or has ended.
     pub fn is_done(&self) -> bool {
-        self.doing == Doing::Done
+        self.phase == Phase::Done
     }
 
     /// Starts the next step, unless the booking must wait for one that is under way.
-    fn go_on(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+    fn advance(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         self.expire_offers(now, out);
-        if self.doing != Doing::Nothing {
+        if self.phase != Phase::Idle {
             return self.wake(out);
         }
         let over = now >= self.expires_at || self.asked.drivers().len() >= OFFERS_MAX;
-        if over && self.flight.places() == 0 && self.flight.nothing_out() {
-            self.doing = Doing::Expiring;
+        if over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
+            self.phase = Phase::Expiring;
             out.push(Effect::Expire);
             return;
         }
@@ -343,16 +343,16 @@ impl Dispatch {
             return self.wake(out);
         }
         self.claim_next(now, out);
-        if self.room() == 0 || self.flight.under_way() > 0 {
+        if self.claim_capacity() == 0 || self.in_flight.pending_requests() > 0 {
             return self.wake(out);
         }
-        if self.used_up() && self.steps.widen(now) {
+        if self.take_candidates_exhausted() && self.steps.widen(now) {
             self.next_search_at = now;
         }
         if now >= self.next_search_at {
             self.steps.widen_if_due(now);
             let radius_m = self.begin_far_search(now).unwrap_or(self.radius_m());
-            self.doing = Doing::Searching { radius_m };
+            self.phase = Phase::Searching { radius_m };
             out.push(Effect::Search { radius_m });
         }
         self.wake(out);
@@ -377,26 +377,26 @@ impl Dispatch {
     /// Claims the best candidates, as many as the policy allows at once.
     fn claim_next(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         let contended = self.contended;
-        while self.room() > 0
-            && self.flight.under_way() < UNDER_WAY_MAX
+        while self.claim_capacity() > 0
+            && self.in_flight.pending_requests() < IN_FLIGHT_MAX
             && self.rounds_lost < self.rounds_max()
             && let Some(next) =
-                self.candidates.iter().position(|it| !self.flight.has_request_to(it.driver))
+                self.candidates.iter().position(|it| !self.in_flight.has_request_to(it.driver))
         {
             let candidate = self.candidates.remove(next);
             let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);
-            self.flight.claim(candidate);
-            self.trace.fate(candidate.driver, Fate::Asked);
+            self.in_flight.claim(candidate);
+            self.trace.set_outcome(candidate.driver, CandidateOutcome::Asked);
             out.push(Effect::Claim { candidate, priority_ms, contended });
         }
     }
 
     /// Returns how many more drivers may be claimed now.
-    fn room(&self) -> usize {
+    fn claim_capacity(&self) -> usize {
         let at_once = usize::from(self.policy.max_offers_per_attempt);
-        let left =
-            OFFERS_MAX.saturating_sub(self.asked.drivers().len() + self.flight.not_yet_offers());
-        at_once.saturating_sub(self.flight.places()).min(left)
+        let left = OFFERS_MAX
+            .saturating_sub(self.asked.drivers().len() + self.in_flight.possible_offers());
+        at_once.saturating_sub(self.in_flight.used_slots()).min(left)
     }
 
     fn rounds_max(&self) -> u32 {
@@ -408,39 +408,39 @@ impl Dispatch {
     /// cause a wake-up, because the actor would loop until the response arrives.
     fn wake(&self, out: &mut Vec<Effect>) {
         let idle = self.is_idle();
-        let full = self.room() == 0;
+        let full = self.claim_capacity() == 0;
         // After its end, a booking only waits for its pending offers.
         let search = Some(self.next_search_at).filter(|at| idle && !full && *at < self.expires_at);
-        let end = (idle && self.flight.nothing_out()).then_some(self.expires_at);
-        if let Some(at) = self.flight.deadlines().chain(search).chain(end).min() {
+        let end = (idle && self.in_flight.has_no_offers()).then_some(self.expires_at);
+        if let Some(at) = self.in_flight.deadlines().chain(search).chain(end).min() {
             out.push(Effect::WakeAt(at));
         }
     }
 
     fn is_idle(&self) -> bool {
-        self.doing == Doing::Nothing && self.flight.under_way() == 0
+        self.phase == Phase::Idle && self.in_flight.pending_requests() == 0
     }
 
     /// Returns true, once, if a search returned candidates, none of them is left, and no offer is
     /// pending.
-    fn used_up(&mut self) -> bool {
-        self.flight.nothing_out()
+    fn take_candidates_exhausted(&mut self) -> bool {
+        self.in_flight.has_no_offers()
             && self.rounds_lost < self.rounds_max()
             && std::mem::take(&mut self.found_some)
     }
 
-    /// Drops candidates that are older than [`CANDIDATES_LIVE_MS`]. Where claims take long, many
+    /// Drops candidates that are older than [`CANDIDATES_TTL_MS`]. Where claims take long, many
     /// bookings wait, and drivers found a second ago have an offer by now. At 250 rides a second on
     /// two cores, bookings claimed such drivers 20 times for each ride.
     fn forget_old_candidates(&mut self, now: MonoMs) {
-        if !self.queued && now.since(self.found_at) >= CANDIDATES_LIVE_MS {
+        if !self.queued && now.since(self.found_at) >= CANDIDATES_TTL_MS {
             self.candidates.clear();
             self.found_some = false;
         }
     }
 
     /// Starts a new search, because the candidates are as old as the offer that just ended.
-    fn look_again(&mut self, now: MonoMs) {
+    fn search_again(&mut self, now: MonoMs) {
         if self.is_idle() {
             self.candidates.clear();
             self.found_some = false;
@@ -450,27 +450,33 @@ impl Dispatch {
 
     /// Returns the time of the next search. The pause doubles with each failed search until an
     /// offer is made.
-    fn rebid_at(&self, now: MonoMs, pause_ms: u64) -> MonoMs {
-        let doubled = pause_ms << self.fruitless.saturating_sub(1).min(2);
-        now.plus_ms(doubled.min(REBID_MAX_MS))
+    fn next_search_time(&self, now: MonoMs, pause_ms: u64) -> MonoMs {
+        let doubled = pause_ms << self.failed_searches.saturating_sub(1).min(2);
+        now.plus_ms(doubled.min(SEARCH_BACKOFF_MAX_MS))
     }
 
     fn await_response(&mut self, now: MonoMs, offer: &Offer) {
         self.asked.offer_started(offer.driver);
-        self.flight.out(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
+        self.in_flight.add_offer(offer, now.plus_ms(u64::from(offer.ttl_ms) + OFFER_GRACE_MS));
     }
 
-    fn end_offer(&mut self, now: MonoMs, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
-        if let Some(driver) = self.flight.end(offer) {
+    fn end_offer(
+        &mut self,
+        now: MonoMs,
+        offer: OfferId,
+        fate: OfferEndCause,
+        out: &mut Vec<Effect>,
+    ) {
+        if let Some(driver) = self.in_flight.end(offer) {
             self.asked.offer_ended(now, &self.policy, driver, fate);
             out.push(Effect::EndOffer(offer, fate));
         }
     }
 
     fn expire_offers(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        for offer in self.flight.late(now) {
-            self.end_offer(now, offer, OfferFate::Expired, out);
-            self.look_again(now);
+        for offer in self.in_flight.overdue_offers(now) {
+            self.end_offer(now, offer, OfferEndCause::Expired, out);
+            self.search_again(now);
         }
     }
 }

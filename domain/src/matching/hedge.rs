@@ -6,15 +6,15 @@
 //! If they fail too, the cluster is overloaded, and the limit applies.
 
 /// The estimate before anything was measured, in microseconds.
-const FIRST_US: u64 = 5_000;
+const INITIAL_DELAY_US: u64 = 5_000;
 /// The bounds of the estimate, in microseconds. A response faster than the lower one is not worth a
 /// second request.
-const LEAST_US: u64 = 500;
-const MOST_US: u64 = 30_000;
-/// Number of requests that allow one second request.
-const EARN: u32 = 20;
-/// Number of second requests that can be saved up.
-const SAVED_MAX: u32 = 10;
+const DELAY_MIN_US: u64 = 500;
+const DELAY_MAX_US: u64 = 30_000;
+/// Number of requests that earn the budget for one hedged request.
+const REQUESTS_PER_HEDGE: u32 = 20;
+/// Maximum number of hedged requests in a burst.
+const BURST_MAX: u32 = 10;
 /// After this many failures of replicas, less their responses, failed owners use the budget too.
 const TRUST_MAX: u32 = 10;
 
@@ -31,7 +31,7 @@ pub struct Hedge {
 
 impl Default for Hedge {
     fn default() -> Self {
-        Self { p95_us: FIRST_US, earned: 0, trust: TRUST_MAX }
+        Self { p95_us: INITIAL_DELAY_US, earned: 0, trust: TRUST_MAX }
     }
 }
 
@@ -39,7 +39,7 @@ impl Hedge {
     /// Counts a request. Returns how long to wait before sending it to a second owner, in
     /// microseconds.
     pub fn requested(&mut self) -> u64 {
-        self.earned = (self.earned + 1).min(EARN * SAVED_MAX);
+        self.earned = (self.earned + 1).min(REQUESTS_PER_HEDGE * BURST_MAX);
         self.p95_us
     }
 
@@ -52,14 +52,14 @@ impl Hedge {
             true => self.p95_us + 19 * part,
             false => self.p95_us - part,
         };
-        self.p95_us = next.clamp(LEAST_US, MOST_US);
+        self.p95_us = next.clamp(DELAY_MIN_US, DELAY_MAX_US);
     }
 
     /// Returns true if a second request may be sent, and takes it from the budget.
     pub fn spend(&mut self) -> bool {
-        let may = self.earned >= EARN;
+        let may = self.earned >= REQUESTS_PER_HEDGE;
         if may {
-            self.earned -= EARN;
+            self.earned -= REQUESTS_PER_HEDGE;
         }
         may
     }
@@ -158,9 +158,9 @@ mod tests {
     fn the_estimate_stays_within_bounds() {
         let mut hedge = Hedge::default();
         (0..10_000).for_each(|_| hedge.responded(0));
-        assert_eq!(hedge.requested(), LEAST_US);
+        assert_eq!(hedge.requested(), DELAY_MIN_US);
         (0..10_000).for_each(|_| hedge.responded(u64::MAX));
-        assert_eq!(hedge.requested(), MOST_US);
+        assert_eq!(hedge.requested(), DELAY_MAX_US);
         assert_eq!((0..1_000).filter(|_| hedge.spend()).count(), 0, "two requests are too few");
     }
 }

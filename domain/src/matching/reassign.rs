@@ -43,7 +43,7 @@ pub fn is_protected(policy: &Policy, scope: Scope, booking: &Booking, offer: &Of
 /// Returns when to search again for a booking that was assigned or checked just now, in
 /// milliseconds. `None` if it keeps its driver, because they have nearly arrived or the booking has
 /// had as many changes as the policy allows.
-pub fn look_in_ms(policy: &Policy, left_ms: u64, changes: u16) -> Option<u64> {
+pub fn next_check_in_ms(policy: &Policy, left_ms: u64, changes: u16) -> Option<u64> {
     let may = changes < policy.reassign_max
         && left_ms > policy.reassign_left_ms.into()
         && left_ms >= policy.reassign_gain_ms.into();
@@ -52,12 +52,12 @@ pub fn look_in_ms(policy: &Policy, left_ms: u64, changes: u16) -> Option<u64> {
 
 /// Returns the driver to change to, if one gains enough. It has the least cost of the drivers that
 /// are free and within the pickup cap. `left_ms` is the time until the assigned driver arrives.
-pub fn better<'a>(
+pub fn better_driver<'a>(
     policy: &Policy,
     (left_ms, changes): (u64, u16),
     prospects: impl IntoIterator<Item = &'a Prospect>,
 ) -> Option<&'a Prospect> {
-    look_in_ms(policy, left_ms, changes)?;
+    next_check_in_ms(policy, left_ms, changes)?;
     let target_ms = left_ms.saturating_sub(policy.reassign_gain_ms.into());
     let free = prospects.into_iter().filter(|it| it.free_in_ms == 0 && it.eta_ms <= target_ms);
     free.filter(|it| it.eta_ms <= policy.pickup_cap_ms.into())
@@ -67,11 +67,11 @@ pub fn better<'a>(
 /// Maximum number of drivers on the way to other riders that could reach a stranded booking in
 /// time. If there are more, one of them becomes free soon, and no booking gets a request to yield.
 /// In a prototype, this served as many riders with some 40 % of the changes (docs/explanation/matching.md).
-pub const FETCHING_MAX: usize = 16;
+pub const YIELD_CANDIDATES_MAX: usize = 16;
 
 /// Weight of the yielded driver's time to the stranded rider, in percent. The delay of the driver's
 /// own rider counts in full.
-const WAY_PCT: u64 = 25;
+const YIELD_ETA_WEIGHT_PCT: u64 = 25;
 
 /// Returns the cost of yielding a driver to a stranded rider, in milliseconds. `None` if the policy
 /// does not allow it.
@@ -81,13 +81,13 @@ const WAY_PCT: u64 = 25;
 pub fn loss_ms(policy: &Policy, left_ms: u64, instead_ms: u64, way_ms: u64) -> Option<u64> {
     let later_ms = instead_ms.saturating_sub(left_ms);
     let may = left_ms > policy.reassign_left_ms.into() && later_ms <= policy.yield_ms.into();
-    may.then(|| later_ms.saturating_add(way_ms.saturating_mul(WAY_PCT) / 100))
+    may.then(|| later_ms.saturating_add(way_ms.saturating_mul(YIELD_ETA_WEIGHT_PCT) / 100))
 }
 
 /// Returns the driver to change to, so that the assigned one can go to a stranded rider. It is the
 /// free driver that arrives first. `None` if that is too much later, or after the time that the
 /// rider may wait.
-pub fn instead<'a>(
+pub fn substitute_driver<'a>(
     policy: &Policy,
     (left_ms, within_ms, changes): (u64, u64, u16),
     prospects: impl IntoIterator<Item = &'a Prospect>,

@@ -34,13 +34,14 @@ pub const HOURS: u8 = 168;
 const RATIO_BP: (u32, u32) = (2_500, 60_000);
 /// The bounds of a cell's factor.
 const CELL_BP: (u32, u32) = (5_000, 20_000);
-/// The fewest trips whose median is used.
+/// Minimum number of trips whose median is used.
 const TRIPS_MIN: usize = 20;
-/// The median is that of so many trips, and a sum is halved at so many. So old trips fade.
+/// Number of recent trips in the median. A sum is halved when it reaches this count. So old trips
+/// fade.
 const TRIPS_MAX: u32 = 200;
 /// The number of imaginary trips with which a mean begins.
 const PRIOR_TRIPS: u32 = 10;
-/// The most cells of a city. They cover 20,000 square kilometres, and take some 70 KB.
+/// Maximum number of cells of a city. They cover 20,000 square kilometres, and take some 70 KB.
 const CELLS_MAX: usize = 4_096;
 /// A shorter ride says more about getting in and out than about the traffic, in milliseconds.
 const RIDE_MIN_MS: u64 = 120_000;

@@ -37,18 +37,18 @@ use std::collections::BTreeMap;
 
 /// How long a push to a driver about an offer is valid, in milliseconds. Phones show an offer for
 /// not much longer.
-const OFFER_MS: u64 = 10_000;
+const OFFER_TTL_MS: u64 = 10_000;
 /// How long a notification about a driver on the way is valid, in milliseconds.
-const RIDE_MS: u64 = 60_000;
+const RIDE_TTL_MS: u64 = 60_000;
 /// How long a notification about the end of a booking is valid, in milliseconds.
-const END_MS: u64 = 5 * 60_000;
+const END_TTL_MS: u64 = 5 * 60_000;
 /// How long the request for a rating is valid, in milliseconds.
-const RATING_MS: u64 = 60 * 60_000;
+const RATING_TTL_MS: u64 = 60 * 60_000;
 /// How long the request for a payment is valid, in milliseconds: a day. The rider cannot book until
 /// they have paid.
-const PAYMENT_MS: u64 = 24 * 60 * 60_000;
+const PAYMENT_TTL_MS: u64 = 24 * 60 * 60_000;
 /// How long a mail may wait for its server, in milliseconds. The log keeps the events for so long.
-const MAIL_MS: u64 = 72 * 60 * 60_000;
+const MAIL_TTL_MS: u64 = 72 * 60 * 60_000;
 /// The longest address in a notification, in characters.
 const ADDRESS_MAX: usize = 100;
 
@@ -86,11 +86,11 @@ macro_rules! messages {
 }
 
 /// The values of each mail about money. The node adds the date and the seller, which depend on the city.
-const OF_SALE: &[&str] =
+const SALE_VALUES: &[&str] =
     &["rider", "total", "trip", "date", "seller", "seller_address", "seller_tax_number"];
 /// The values of each mail about a completed ride. Those from `fare` on are the lines of its fare, and
 /// are missing if they are 0.
-const OF_RIDE: &[&str] = &[
+const RIDE_VALUES: &[&str] = &[
     "destination",
     "driver",
     "km",
@@ -146,15 +146,15 @@ messages! {
     /// A driver who arrives earlier has taken over.
     TakenOver = "taken_over", ["rider"];
     /// The receipt for a ride that a card has paid.
-    Receipt = "receipt", ["card"], OF_RIDE, OF_SALE;
+    Receipt = "receipt", ["card"], RIDE_VALUES, SALE_VALUES;
     /// The bill of a ride that is paid in another way.
-    Bill = "bill", [], OF_RIDE, OF_SALE;
+    Bill = "bill", [], RIDE_VALUES, SALE_VALUES;
     /// The receipt for a ride that was paid in cash.
-    CashReceipt = "cash_receipt", [], OF_RIDE, OF_SALE;
+    CashReceipt = "cash_receipt", [], RIDE_VALUES, SALE_VALUES;
     /// The fee for a cancellation.
-    Fee = "fee", [], OF_SALE;
+    Fee = "fee", [], SALE_VALUES;
     /// A refund.
-    Refund = "refund", ["amount"], OF_SALE;
+    Refund = "refund", ["amount"], SALE_VALUES;
     /// A rider or driver has pressed the emergency button. Their emergency contacts get it by SMS.
     Emergency = "emergency", ["name", "place", "car"];
     /// The search for the driver of a booking for later has begun.
@@ -285,13 +285,13 @@ impl Draft {
         self.with([
             ("driver", trip.driver_card.name.clone()),
             ("plate", vehicle.plate.clone()),
-            ("vehicle", described(vehicle)),
+            ("vehicle", describe_vehicle(vehicle)),
         ])
     }
 }
 
 /// Returns colour, make and model of a vehicle, or its type if they are not known.
-pub fn described(vehicle: &Vehicle) -> String {
+pub fn describe_vehicle(vehicle: &Vehicle) -> String {
     let words = [&*vehicle.color, &vehicle.make, &vehicle.model];
     let words: Vec<&str> = words.into_iter().filter(|word| !word.is_empty()).collect();
     match words.is_empty() {
@@ -302,7 +302,7 @@ pub fn described(vehicle: &Vehicle) -> String {
 
 /// Returns false for frequent commands that never lead to notifications. Their events need not be
 /// read.
-pub const fn may_follow(command: &Command) -> bool {
+pub const fn may_notify(command: &Command) -> bool {
     !matches!(
         command,
         Command::TrailBatch { .. }
@@ -368,15 +368,17 @@ fn source(event: &Event) -> Option<Source> {
 /// Returns the notifications of an event, with the record that [`sources`] has named.
 pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
     match (event.subject, &event.what, records) {
-        (_, EventKind::OfferPut { offer }, Records::Booking(booking)) => vec![put(offer, booking)],
+        (_, EventKind::OfferPut { offer }, Records::Booking(booking)) => {
+            vec![offer_push(offer, booking)]
+        }
         (Key::Driver(driver), EventKind::OfferEnded { offer, .. }, Records::Nothing) => {
-            vec![taken(driver, *offer)]
+            vec![offer_taken_push(driver, *offer)]
         }
         (_, EventKind::BookingAssigned { .. }, Records::Trip(trip)) => {
-            with_sms(to_rider(trip, Message::Assigned, RIDE_MS).with_driver(trip))
+            with_sms(to_rider(trip, Message::Assigned, RIDE_TTL_MS).with_driver(trip))
         }
         (_, EventKind::BookingReassigned { .. }, Records::Trip(trip)) => {
-            with_sms(to_rider(trip, Message::Reassigned, RIDE_MS).with_driver(trip))
+            with_sms(to_rider(trip, Message::Reassigned, RIDE_TTL_MS).with_driver(trip))
         }
         (_, EventKind::BookingExpired, Records::Booking(booking)) => {
             let draft = about_search(booking, Message::Expired);
@@ -397,10 +399,12 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         {
             with_sms(about_search(booking, Message::Cancelled))
         }
-        (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => moved(trip, *to, *by),
+        (_, EventKind::TripMoved { to, by, .. }, Records::Trip(trip)) => {
+            on_trip_transition(trip, *to, *by)
+        }
         (_, EventKind::SafetyCheck { .. }, Records::Trip(trip)) => {
             let driver = ("driver", trip.driver_card.name.clone());
-            vec![to_rider(trip, Message::SafetyCheck, RIDE_MS).with([driver])]
+            vec![to_rider(trip, Message::SafetyCheck, RIDE_TTL_MS).with([driver])]
         }
         (
             _,
@@ -408,7 +412,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
             Records::Payment(unpaid),
         ) => {
             let (trip, payment) = &**unpaid;
-            due(trip, payment).into_iter().collect()
+            payment_due_push(trip, payment).into_iter().collect()
         }
         (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
@@ -418,7 +422,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
             let (trip, payment) = &**paid;
             let rider = Party::Rider(trip.rider);
             let refund =
-                Draft::new(rider, Medium::Mail, Message::Refund, MAIL_MS).about(trip).with([
+                Draft::new(rider, Medium::Mail, Message::Refund, MAIL_TTL_MS).about(trip).with([
                     ("amount", amount(*minor, payment.currency)),
                     ("rider", trip.rider_card.name.clone()),
                     ("total", amount(payment.total_minor, payment.currency)),
@@ -431,9 +435,9 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
 }
 
 /// Returns the push of an offer. Like the offer in the app, it has distances and no addresses.
-fn put(offer: &Offer, booking: &Booking) -> Draft {
+fn offer_push(offer: &Offer, booking: &Booking) -> Draft {
     let quote = &booking.quote;
-    let valid_ms = OFFER_MS.min(offer.shown_ms.into());
+    let valid_ms = OFFER_TTL_MS.min(offer.shown_ms.into());
     let draft = Draft::new(Party::Driver(offer.driver), Medium::Push, Message::Offer, valid_ms);
     of_offer(draft, offer.id).with([
         ("fare", amount(quote.total_minor, quote.tariff.currency)),
@@ -443,8 +447,11 @@ fn put(offer: &Offer, booking: &Booking) -> Draft {
     ])
 }
 
-fn taken(driver: DriverId, offer: OfferId) -> Draft {
-    of_offer(Draft::new(Party::Driver(driver), Medium::Push, Message::OfferTaken, OFFER_MS), offer)
+fn offer_taken_push(driver: DriverId, offer: OfferId) -> Draft {
+    of_offer(
+        Draft::new(Party::Driver(driver), Medium::Push, Message::OfferTaken, OFFER_TTL_MS),
+        offer,
+    )
 }
 
 fn of_offer(mut draft: Draft, offer: OfferId) -> Draft {
@@ -484,7 +491,7 @@ pub fn to_passenger(draft: &mut Draft, booking: &Booking) -> bool {
 
 /// Returns the push about a booking that has no driver.
 fn about_search(booking: &Booking, message: Message) -> Draft {
-    let mut draft = Draft::new(Party::Rider(booking.rider), Medium::Push, message, END_MS);
+    let mut draft = Draft::new(Party::Rider(booking.rider), Medium::Push, message, END_TTL_MS);
     draft.topic = Some(booking.id.to_string());
     draft.ids.insert("booking_id", booking.id.to_string());
     draft
@@ -496,16 +503,17 @@ fn to_recipient(trip: &Trip) -> Option<Draft> {
     let delivery = &trip.handover.as_ref()?.delivery;
     let ProofRule::Code(code) = delivery.proof else { return None };
     let values = [("code", code.to_string()), ("sender", trip.rider_card.name.clone())];
-    let draft = Draft::new(Party::Rider(trip.rider), Medium::Sms, Message::DeliveryCode, RATING_MS);
+    let draft =
+        Draft::new(Party::Rider(trip.rider), Medium::Sms, Message::DeliveryCode, RATING_TTL_MS);
     Some(Draft { phone: Some(delivery.phone.clone()?), ..draft.with(values) })
 }
 
 fn to_driver(trip: &Trip, message: Message) -> Draft {
-    Draft::new(Party::Driver(trip.driver), Medium::Push, message, END_MS).about(trip)
+    Draft::new(Party::Driver(trip.driver), Medium::Push, message, END_TTL_MS).about(trip)
 }
 
 /// Returns the notifications after a change of a trip's state.
-fn moved(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
+fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
     if last_reason(trip) == trip::SETTLED {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
@@ -514,17 +522,17 @@ fn moved(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
-            let push = to_rider(trip, Message::Arrived, RIDE_MS).with_driver(trip);
+            let push = to_rider(trip, Message::Arrived, RIDE_TTL_MS).with_driver(trip);
             let sms = Draft { medium: Medium::Sms, topic: None, if_away: true, ..push.clone() };
             vec![push, sms]
         }
         TripState::InProgress => match trip.handover {
             Some(_) => to_recipient(trip).into_iter().collect(),
-            None => vec![to_rider(trip, Message::Started, RIDE_MS).with_driver(trip)],
+            None => vec![to_rider(trip, Message::Started, RIDE_TTL_MS).with_driver(trip)],
         },
         TripState::Completed => {
             let driver = ("driver", trip.driver_card.name.clone());
-            let rating = to_rider(trip, Message::Completed, RATING_MS).with([driver]);
+            let rating = to_rider(trip, Message::Completed, RATING_TTL_MS).with([driver]);
             [trip.handover.is_none().then_some(rating), mail()].into_iter().flatten().collect()
         }
         TripState::Cancelled => cancelled(trip, by).into_iter().chain(mail()).collect(),
@@ -538,20 +546,20 @@ fn cancelled(trip: &Trip, by: Initiator) -> Vec<Draft> {
     match by {
         Initiator::Rider => vec![to_driver(trip, Message::RiderCancelled).with(rider())],
         _ if trip::is_no_show(trip) => {
-            with_sms(to_rider(trip, Message::NoShow, END_MS).with([driver()]))
+            with_sms(to_rider(trip, Message::NoShow, END_TTL_MS).with([driver()]))
         }
         Initiator::Driver => {
             let message = match trip.replaced_by {
                 Some(_) => Message::SearchesAgain,
                 None => Message::DriverCancelled,
             };
-            with_sms(to_rider(trip, message, END_MS).with([driver()]))
+            with_sms(to_rider(trip, message, END_TTL_MS).with([driver()]))
         }
         Initiator::System => match last_reason(trip) {
             trip::REASSIGNED => vec![to_driver(trip, Message::TakenOver).with(rider())],
             trip::DRIVER_DELAYED if trip.replaced_by.is_some() => {
                 let mut all =
-                    with_sms(to_rider(trip, Message::DriverDelayed, END_MS).with([driver()]));
+                    with_sms(to_rider(trip, Message::DriverDelayed, END_TTL_MS).with([driver()]));
                 all.push(to_driver(trip, Message::TakenOver).with(rider()));
                 all
             }
@@ -559,7 +567,7 @@ fn cancelled(trip: &Trip, by: Initiator) -> Vec<Draft> {
             trip::RESTORED => vec![to_driver(trip, Message::Cancelled)],
             _ => {
                 let both = Message::Cancelled;
-                let mut all = with_sms(to_rider(trip, both, END_MS));
+                let mut all = with_sms(to_rider(trip, both, END_TTL_MS));
                 all.push(to_driver(trip, both));
                 all
             }
@@ -573,11 +581,11 @@ fn last_reason(trip: &Trip) -> &str {
 
 /// Returns the push about a payment that has failed. `None` after a further attempt: the rider has
 /// started it in the app, and sees there how it ends.
-fn due(trip: &Trip, payment: &Payment) -> Option<Draft> {
+fn payment_due_push(trip: &Trip, payment: &Payment) -> Option<Draft> {
     let is_due = payment.attempt == 1 && matches!(payment.state, PaymentState::Failed(_));
     let total = ("total", amount(payment.total_minor, payment.currency));
     is_due.then(|| {
-        let push = to_rider(trip, Message::PaymentDue, PAYMENT_MS).with([total]);
+        let push = to_rider(trip, Message::PaymentDue, PAYMENT_TTL_MS).with([total]);
         // The request for a rating is sent at the same time, and must not replace this push.
         Draft { topic: Some(payment.id.to_string()), ..push }
     })
@@ -589,7 +597,7 @@ fn bill(trip: &Trip, card: Option<&Card>) -> Option<Draft> {
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
     let mail = |message| {
         let rider = Party::Rider(trip.rider);
-        Draft::new(rider, Medium::Mail, message, MAIL_MS).about(trip).with([
+        Draft::new(rider, Medium::Mail, message, MAIL_TTL_MS).about(trip).with([
             ("rider", trip.rider_card.name.clone()),
             ("total", amount(bill.total_minor(), currency)),
             ("trip", trip.id.to_string()),

@@ -91,7 +91,7 @@ fn add(accounts: &mut Accounts, account: Account, currency: Currency, minor: i64
 
 /// Returns the postings of a new bill. `payer` is the account that owes its total: `Receivable`,
 /// `Invoiced`, or `Transfers` if the driver has got cash.
-pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
+pub fn bill_postings(bill: &Bill, payer: Account) -> [Posting; 3] {
     let (revenue_minor, tax_minor) = match bill {
         Bill::Ride { fare: Fare { platform_minor, tax_minor, .. }, .. } => {
             (*platform_minor, *tax_minor)
@@ -108,7 +108,7 @@ pub fn of_bill(bill: &Bill, payer: Account) -> [Posting; 3] {
 /// Returns the posting of a driver's release, and the change of the driver's balance. Earnings by
 /// card are held. A driver with cash owes what belongs to others. `None` if others collect the
 /// fare.
-pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
+pub fn release_posting(earned: &Earned) -> Option<(Posting, i64)> {
     let Earned { total_minor, driver_minor, method, .. } = *earned;
     match method {
         Method::External | Method::Cash => None,
@@ -124,7 +124,7 @@ pub fn of_release(earned: &Earned) -> Option<(Posting, i64)> {
 }
 
 /// Returns the posting of an adjustment, and the change of the driver's balance.
-pub fn of_adjustment(adjustment: &Adjustment) -> (Posting, i64) {
+pub fn adjustment_posting(adjustment: &Adjustment) -> (Posting, i64) {
     let minor = adjustment.minor;
     let change = signed(minor);
     match adjustment.kind {
@@ -147,7 +147,7 @@ pub fn of_adjustment(adjustment: &Adjustment) -> (Posting, i64) {
 
 /// Returns the posting of a refund. The money goes back the way that it came. `None` for a wallet,
 /// whose movements are posted with its balance.
-pub const fn of_refund(method: Method, minor: u64) -> Option<Posting> {
+pub const fn refund_posting(method: Method, minor: u64) -> Option<Posting> {
     let source = match method {
         Method::Wallet => return None,
         Method::CashPaid => Account::Payouts,
@@ -158,7 +158,7 @@ pub const fn of_refund(method: Method, minor: u64) -> Option<Posting> {
 }
 
 /// Returns the posting that changes what has gone back to a payer. `account` bears that cost.
-pub fn of_correction(account: Account, before_minor: u64, after_minor: u64) -> Posting {
+pub fn correction_posting(account: Account, before_minor: u64, after_minor: u64) -> Posting {
     let minor = before_minor.abs_diff(after_minor);
     match after_minor > before_minor {
         true => Posting::new(account, Account::Provider, minor),
@@ -190,7 +190,7 @@ mod tests {
             let currency = "EUR".parse().unwrap();
             let earned =
                 Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None };
-            of_release(&earned).map(|(_, change)| change)
+            release_posting(&earned).map(|(_, change)| change)
         };
         assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));
         assert_eq!((change(Method::CashNotPaid), change(Method::External)), (Some(0), None));

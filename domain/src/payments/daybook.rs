@@ -9,7 +9,8 @@ use proto::record::pricing::fare::Bill;
 use proto::record::{Booking, BookingState, Trip, TripState};
 use std::cmp::Reverse;
 
-/// The most rows that a partition reads for one request. They lie in some 20 segments of the archive.
+/// Maximum number of rows that a partition reads for one request. They lie in some 20 segments of
+/// the archive.
 pub const READ_MAX: u16 = 4_096;
 
 /// Returns true if nothing in a booking's row can change any more. `trip` is its last trip. The driver of
@@ -22,7 +23,7 @@ pub fn is_final(booking: &Booking, trip: Option<&Trip>) -> bool {
 }
 
 /// Returns the row of a booking that has ended.
-pub fn of_booking(booking: &Booking, trip: Option<&Trip>) -> Row {
+pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
     let ride = Ride {
         booking: booking.id,
         rider: booking.rider,
@@ -44,8 +45,10 @@ pub fn of_booking(booking: &Booking, trip: Option<&Trip>) -> Row {
         | BookingState::Assigned { .. } => RowKind::Cancelled,
     };
     let bill = trip.and_then(|trip| trip.bill.as_ref());
-    let mut row =
-        Row { wait_s: trip.and_then(|trip| wait_s(booking, trip)), ..later(ride, kind, 0) };
+    let mut row = Row {
+        wait_s: trip.and_then(|trip| wait_s(booking, trip)),
+        ..correction_row(ride, kind, 0)
+    };
     if let Some(bill) = bill {
         row.amounts.total_minor = signed(bill.total_minor());
         row.amounts.driver_minor = signed(bill.driver_minor());
@@ -69,7 +72,7 @@ fn wait_s(booking: &Booking, trip: &Trip) -> Option<u32> {
 }
 
 /// Returns a row that changes what a ride has brought in. `change_minor` is negative for a refund.
-pub fn later(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
+pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
     let amounts = Amounts { total_minor: change_minor, ..Amounts::default() };
     Row { ride, kind, amounts, wait_s: None, distance_m: None }
 }
@@ -165,7 +168,7 @@ mod tests {
     fn line(at: u64) -> Line {
         let (id, terms) = (samples::booking_id(at), samples::terms());
         let booking = Booking::new(id, samples::ada(), samples::details(), terms, WallMs(0));
-        Line { at: WallMs(at), row: of_booking(&booking, None), details: None, payment: None }
+        Line { at: WallMs(at), row: booking_row(&booking, None), details: None, payment: None }
     }
 
     proptest! {

@@ -23,7 +23,7 @@ pub const BAN_REASON: &str = "HOLDS";
 /// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
 /// collect the fare.
 pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Option<Posting> {
-    let (posting, change) = accounts::of_release(&earned)?;
+    let (posting, change) = accounts::release_posting(&earned)?;
     let Earned { currency, doubt, .. } = earned;
     change_balance(driver, currency, change);
     if posting.credit == Account::Held && posting.minor > 0 {
@@ -65,7 +65,7 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
         BalanceChange::Release(trip) => end_hold(driver, trip, AdjustmentKind::Release)?,
         BalanceChange::Withhold(trip) => end_hold(driver, trip, AdjustmentKind::Withhold)?,
     };
-    let (posting, change) = accounts::of_adjustment(&adjustment);
+    let (posting, change) = accounts::adjustment_posting(&adjustment);
     change_balance(driver, adjustment.currency, change);
     Ok((adjustment, posting))
 }

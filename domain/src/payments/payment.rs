@@ -13,7 +13,7 @@
 //! released after the report, so the release can move what they owe.
 
 use crate::payments::wallet;
-use crate::pricing::fare::step_of;
+use crate::pricing::fare::rounding_step;
 use proto::record::payments::{
     Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
     UNPAID_MAX, Unpaid,
@@ -196,7 +196,7 @@ pub fn start_refund(
     if minor == 0 || minor > left_minor {
         return Err(Code::RefundTooLarge);
     }
-    if !minor.is_multiple_of(step_of(payment.currency).into()) {
+    if !minor.is_multiple_of(rounding_step(payment.currency).into()) {
         return Err(Code::AmountNotRound);
     }
     Ok(Refunds {
@@ -223,11 +223,11 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
     }
 }
 
-/// Returns the refunds with the provider's sums. The provider was queried after `asked` was read.
+/// Returns the refunds with the provider's sums. The provider was queried after `at_lookup` was read.
 /// If a refund was under way then or has begun since, its sum may or may not contain that one, so
 /// only the disputes count.
-pub fn corrected(current: Refunds, requested: &Refunds, returned: Returned) -> Refunds {
-    let is_comparable = current == *requested && requested.state != RefundState::Processing;
+pub fn corrected(current: Refunds, at_lookup: &Refunds, returned: Returned) -> Refunds {
+    let is_comparable = current == *at_lookup && at_lookup.state != RefundState::Processing;
     let refunded_minor =
         if is_comparable { returned.refunded_minor } else { current.refunded_minor };
     Refunds { refunded_minor, disputed_minor: returned.disputed_minor, ..current }

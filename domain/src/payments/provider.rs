@@ -57,7 +57,8 @@ pub trait Provider: Send + Sync + 'static {
         rider: RiderId,
         card: Option<Card>,
     ) -> BoxFuture<'_, Result<Setup, ProviderError>>;
-    /// Does the same on a page of the provider, which then sends the browser to `return_url`.
+    /// Lets a rider save a card on a page of the provider, which then sends the browser to
+    /// `return_url`.
     fn start_checkout(
         &self,
         rider: RiderId,

@@ -11,7 +11,7 @@
 
 use crate::payments::accounts::signed;
 use crate::payments::wallet::{self, Movement};
-use crate::pricing::fare::step_of;
+use crate::pricing::fare::rounding_step;
 use proto::record::payments::PaymentState;
 use proto::record::wallet::{Cause, FRIENDS_MAX, SPLITS_MAX, Share, Split, Wallet};
 use proto::record::{Payment, Refunds, Rider};
@@ -25,7 +25,7 @@ const SPLITTABLE_MS: u64 = DAY_MS;
 const PAYABLE_MS: u64 = 3 * DAY_MS;
 /// How much longer the booker keeps a split, in milliseconds. A share that was paid in
 /// time may wait this long for a partition that is down.
-const KEPT_MS: u64 = 14 * DAY_MS;
+const RETENTION_MS: u64 = 14 * DAY_MS;
 
 /// Returns true if these are one to three different riders, without the booker.
 pub fn are_friends(booker: RiderId, friends: &[RiderId]) -> bool {
@@ -50,9 +50,9 @@ pub fn open(
     let (trip, currency) = (payment.id.trip(), payment.currency);
     let gone_minor = refunds.map_or(0, |it| it.refunded_minor.saturating_add(it.disputed_minor));
     let total_minor = payment.total_minor.saturating_sub(gone_minor);
-    let step = u64::from(step_of(currency));
+    let step = u64::from(rounding_step(currency));
     let share_minor = total_minor / (friends.len() as u64 + 1) / step * step;
-    let is_kept = |split: &Split| now.since(split.until) <= KEPT_MS;
+    let is_kept = |split: &Split| now.since(split.until) <= RETENTION_MS;
     if payment.state != PaymentState::Paid
         || now.since(payment.opened_at) > SPLITTABLE_MS
         || share_minor == 0

@@ -14,7 +14,7 @@ use proto::{Code, RiderId};
 
 /// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can push a key
 /// out of the idempotency table, and a gateway's retry would then credit them twice.
-const FUNDED_MAX: usize = 32;
+const FUNDING_KEYS_MAX: usize = 32;
 
 /// A change of a balance, which the caller posts to the accounts and enters in the statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,7 +97,7 @@ pub fn fund(
             (Cause::WriteOff(signature), balance(wallet, currency).min(0).saturating_neg())
         }
     };
-    if wallet.funded.len() >= FUNDED_MAX {
+    if wallet.funded.len() >= FUNDING_KEYS_MAX {
         wallet.funded.pop_front();
     }
     wallet.funded.push_back(key);

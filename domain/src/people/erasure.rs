@@ -3,7 +3,7 @@
 //! Live records are deleted. Archived ones are in segments, which never change, so they are
 //! *crypto-shredded*: each is sealed with a secret of its person, and the erasure deletes the secret.
 
-use crate::rides::history::rough;
+use crate::rides::history::coarsen;
 use proto::cipher::Secret;
 use proto::record::people::party::{Party, SealedRecord, Tombstone};
 use proto::record::rides::trip::{RiderCard, Route};
@@ -11,7 +11,7 @@ use proto::record::{Ban, Booking, BookingState, Driver, Duty, Payment, Place, Ri
 use proto::{Point, WallMs, codec};
 
 /// How long a tombstone stays, in milliseconds: 90 days, the longest life of a backup.
-pub const TOMBSTONE_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
+pub const TOMBSTONE_TTL_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// The reason of a ban that has outlived an erasure. The operator's own words may name the person.
 pub const BAN_REASON: &str = "BANNED_BEFORE_ERASURE";
 /// The reason of a booking or trip that an erasure has cancelled.
@@ -31,7 +31,7 @@ pub fn rider_obstacle(rider: &Rider) -> Option<String> {
     Some(format!("{} is not paid; collect it or write it off", unpaid.payment))
 }
 
-/// Does the same for a driver.
+/// Returns what in a driver's record prevents their erasure, as a sentence for the operator.
 pub fn driver_obstacle(driver: &Driver) -> Option<String> {
     if let Some(job) = driver.jobs.first() {
         return Some(format!("the driver has an offer or a trip of {}; end it", job.offer.booking));
@@ -54,31 +54,31 @@ pub fn ban(tombstone: Tombstone, now: WallMs) -> Option<Ban> {
 
 /// Returns true if a tombstone is no longer needed.
 pub fn has_expired(tombstone: Tombstone, now: WallMs) -> bool {
-    now.since(tombstone.erased_at) > TOMBSTONE_MS && ban(tombstone, now).is_none()
+    now.since(tombstone.erased_at) > TOMBSTONE_TTL_MS && ban(tombstone, now).is_none()
 }
 
-fn nowhere(point: Point) -> Place {
-    Place { point: rough(point), address: String::new() }
+fn anonymous_place(point: Point) -> Place {
+    Place { point: coarsen(point), address: String::new() }
 }
 
 /// Removes the rider's data from a booking that must stay until its driver is released.
 pub fn anonymise_booking(booking: &mut Booking) {
-    booking.pickup = nowhere(booking.pickup.point);
-    booking.destination = nowhere(booking.destination.point);
+    booking.pickup = anonymous_place(booking.pickup.point);
+    booking.destination = anonymous_place(booking.destination.point);
     (booking.stops, booking.delivery, booking.card) = (Vec::new(), None, None);
     booking.desk = None;
     for (offer, _) in &mut booking.offers {
-        (offer.pickup, offer.destination) = (rough(offer.pickup), rough(offer.destination));
+        (offer.pickup, offer.destination) = (coarsen(offer.pickup), coarsen(offer.destination));
     }
     if let BookingState::Cancelled { reason, .. } = &mut booking.state {
         ERASED.clone_into(reason);
     }
 }
 
-/// Does the same for a trip.
+/// Removes the rider's data from a trip that must stay until its driver is released.
 pub fn anonymise_trip(trip: &mut Trip) {
-    trip.pickup = nowhere(trip.pickup.point);
-    trip.destination = nowhere(trip.destination.point);
+    trip.pickup = anonymous_place(trip.pickup.point);
+    trip.destination = anonymous_place(trip.destination.point);
     (trip.rider_card, trip.route) = (RiderCard::default(), Route::default());
     (trip.code, trip.ending, trip.handover) = (None, None, None);
     (trip.meter, trip.live) = Default::default();

@@ -65,7 +65,7 @@ pub fn change_driver(
         }
     }
     if matters {
-        driver::stand(driver, events);
+        driver::emit_availability(driver, events);
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use proto::record::{Driver, Rider, Trip, TripState};
 use proto::{Code, TripId};
 
 /// At this number, sum and number of ratings are halved, so that recent rides count more.
-const HALVED_AT: u32 = 200;
+const DECAY_THRESHOLD: u32 = 200;
 
 /// Lets both sides rate a trip, if it is completed. The rider's trip before it can no longer be
 /// rated.
@@ -66,7 +66,7 @@ pub fn receive(driver: &mut Driver, rating: OwedRating) {
 fn add(rating: &mut Rating, stars: u8) {
     rating.sum += u32::from(stars);
     rating.count += 1;
-    if rating.count >= HALVED_AT {
+    if rating.count >= DECAY_THRESHOLD {
         rating.sum /= 2;
         rating.count /= 2;
     }

@@ -8,18 +8,18 @@ use proto::record::people::party::Party;
 use proto::record::people::search::{FoundPeople, FoundPerson, MatchedField, SearchText};
 use proto::record::{Driver, Key, Phone, Rider};
 
-/// The fewest digits of a phone number that are searched for.
+/// Minimum number of digits of a phone number that are searched for.
 const DIGITS_MIN: usize = 4;
-/// The fewest letters that are searched for as the beginning of a name.
+/// Minimum number of letters that are searched for as the beginning of a name.
 const PREFIX_MIN: usize = 4;
 /// A number with this many digits has all that a caller in the same city needs. A shorter one is
 /// the end of a number.
 const NUMBER_MIN: usize = 7;
 /// Two phone numbers with the same last digits, this many, are the same number. Before them stand
 /// country code and area code, which people write in several ways.
-const SAME_DIGITS: usize = 9;
+const MATCHING_SUFFIX_DIGITS: usize = 9;
 /// After this many records, a scan checks whether it may go on. That is about once a millisecond.
-const CHECK_EVERY: usize = 1_024;
+const RECORDS_PER_CHECK: usize = 1_024;
 
 /// The text of a search, prepared for many comparisons. It has no `Debug`, because the text may be
 /// a phone number.
@@ -39,7 +39,7 @@ impl PersonMatcher {
         Self { digits, plate: plate(text), name: name(text), scope: Scope::All }
     }
 
-    /// Returns the same matcher, whose scans find only the people of a scope.
+    /// Restricts scans to the people of a scope.
     #[must_use]
     pub fn within(self, scope: Scope) -> Self {
         Self { scope, ..self }
@@ -73,7 +73,7 @@ impl PersonMatcher {
         found: &mut FoundPeople,
     ) -> Result<bool, CodecError> {
         for (read, (key, value)) in records.enumerate() {
-            if read.is_multiple_of(CHECK_EVERY) && !goes_on() {
+            if read.is_multiple_of(RECORDS_PER_CHECK) && !goes_on() {
                 return Ok(false);
             }
             let key = Key::from_bytes(key)?;
@@ -107,7 +107,7 @@ impl PersonMatcher {
         let equal = pairs.take_while(|(a, b)| a == b).count();
         let is_complete = self.digits.len() >= NUMBER_MIN && number.len() >= NUMBER_MIN;
         let needed = if is_complete {
-            self.digits.len().min(number.len()).min(SAME_DIGITS)
+            self.digits.len().min(number.len()).min(MATCHING_SUFFIX_DIGITS)
         } else {
             self.digits.len()
         };

@@ -73,7 +73,7 @@ pub fn add(strikes: &mut u8) {
 }
 
 /// Removes a strike, for a completed trip.
-pub fn make_up(strikes: &mut u8) {
+pub fn remove_strike(strikes: &mut u8) {
     *strikes = strikes.saturating_sub(1);
 }
 
@@ -85,7 +85,7 @@ pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
         BookingState::Cancelled { reason, .. } if reason == trip::NO_SHOW => {
             add(&mut rider.strikes)
         }
-        BookingState::Completed | BookingState::Paid => make_up(&mut rider.strikes),
+        BookingState::Completed | BookingState::Paid => remove_strike(&mut rider.strikes),
         BookingState::Cancelled { by: Initiator::Driver | Initiator::System, .. }
         | BookingState::Expired
         | BookingState::Open
@@ -98,7 +98,7 @@ pub fn count_booking(rider: &mut Rider, ended: &BookingState) {
 /// Adds a strike if the driver has refused an offer or let it expire since `refused_before` was
 /// read. An offer that ends because the driver may no longer work is none.
 pub fn count_refusal(driver: &mut Driver, refused_before: u32, now: WallMs) {
-    if driver.refused != refused_before && !driver::is_unfit(driver, now) {
+    if driver.refused != refused_before && !driver::is_ineligible(driver, now) {
         add(&mut driver.strikes);
     }
 }

@@ -1,6 +1,6 @@
 //! Versions of apps, as the header `X-App-Version` and the setting `app_versions_min` name them.
 
-/// The most apps with a lowest version.
+/// Maximum number of apps with a lowest version.
 const APPS_MAX: usize = 32;
 
 /// Returns the app and the numbers of a text such as `rider-ios/4.2`. Missing numbers are 0. What follows

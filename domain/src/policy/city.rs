@@ -29,10 +29,10 @@ pub const CORNERS_MAX: usize = 512;
 /// Maximum number of languages.
 const LANGUAGES_MAX: usize = 8;
 /// Maximum number of other cities where a ride may end.
-const TO_MAX: usize = 32;
+const DESTINATION_CITIES_MAX: usize = 32;
 /// The largest value of `ride_max_km`, and its value where there is no city document. It refuses
 /// coordinates whose parts are swapped.
-const RIDE_MOST_KM: u16 = 500;
+const RIDE_LIMIT_KM: u16 = 500;
 /// Half of the way around the globe, in 1e-7 degrees.
 const HALF_CIRCLE_E7: i32 = 1_800_000_000;
 
@@ -106,12 +106,12 @@ const fn ride_max_km() -> u16 {
 
 /// A checked city.
 #[derive(Debug, Clone)]
-struct Served {
+struct ValidatedCity {
     name: String,
     /// The rings, each with the number of rings that are nested around it. An odd number is a hole.
     rings: Vec<(usize, Vec<Point>)>,
-    /// True if a side crosses 180 degrees. Then the corners in `rings` are [`turned`].
-    is_turned: bool,
+    /// True if a side crosses 180 degrees. Then the corners in `rings` are [`shift_longitude`].
+    is_longitude_shifted: bool,
     south_west: (i32, i32),
     north_east: (i32, i32),
     currency: Currency,
@@ -126,7 +126,7 @@ struct Served {
     rules: Arc<[Rule]>,
 }
 
-impl Served {
+impl ValidatedCity {
     /// Checks a document. The error says what is invalid.
     fn of(city: City, scope: Scope) -> Result<Self, String> {
         let City {
@@ -165,7 +165,7 @@ impl Served {
         let mut rings = rings.iter().map(ring).collect::<Result<Vec<_>, _>>()?;
         let is_turned = rings.iter().any(|ring| crosses_180(ring));
         if is_turned {
-            rings.iter_mut().flatten().for_each(|corner| *corner = turned(*corner));
+            rings.iter_mut().flatten().for_each(|corner| *corner = shift_longitude(*corner));
         }
         let mut south_west = (i32::MAX, i32::MAX);
         let mut north_east = (i32::MIN, i32::MIN);
@@ -176,17 +176,17 @@ impl Served {
         if !(1..=LANGUAGES_MAX).contains(&languages.len()) {
             return Err(format!("languages must be 1 to {LANGUAGES_MAX} tags, such as pt-BR"));
         }
-        if !(1..=RIDE_MOST_KM).contains(&ride_max_km) {
-            return Err(format!("ride_max_km must be 1 to {RIDE_MOST_KM}"));
+        if !(1..=RIDE_LIMIT_KM).contains(&ride_max_km) {
+            return Err(format!("ride_max_km must be 1 to {RIDE_LIMIT_KM}"));
         }
-        if to.len() > TO_MAX {
-            return Err(format!("to must be at most {TO_MAX} cities"));
+        if to.len() > DESTINATION_CITIES_MAX {
+            return Err(format!("to must be at most {DESTINATION_CITIES_MAX} cities"));
         }
         let class = |name: &String| name.parse().map_err(|why| format!("classes: `{name}` {why}"));
         Ok(Self {
             name,
             rings: nested(rings),
-            is_turned,
+            is_longitude_shifted: is_turned,
             south_west,
             north_east,
             currency: self::currency(&currency).map_err(|why| format!("currency: {why}"))?,
@@ -204,7 +204,7 @@ impl Served {
     }
 
     fn contains(&self, point: Point) -> bool {
-        let point = if self.is_turned { turned(point) } else { point };
+        let point = if self.is_longitude_shifted { shift_longitude(point) } else { point };
         let (lat, lng) = point.to_e7();
         let Self { south_west: (south, west), north_east: (north, east), .. } = *self;
         let around = self.rings.iter().filter(|(_, ring)| surrounds([ring.as_slice()], point));
@@ -267,7 +267,7 @@ fn crosses_180(ring: &[Point]) -> bool {
 }
 
 /// Returns the point with a longitude that is half a circle away. So 180 degrees become 0.
-fn turned(point: Point) -> Point {
+fn shift_longitude(point: Point) -> Point {
     let (lat_e7, lng_e7) = point.to_e7();
     let turn_e7 = if lng_e7 > 0 { -HALF_CIRCLE_E7 } else { HALF_CIRCLE_E7 };
     Point::from_e7(lat_e7, lng_e7 + turn_e7).unwrap_or(point) // it is always on the globe
@@ -276,13 +276,13 @@ fn turned(point: Point) -> Point {
 /// All cities of the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Cities {
-    by_id: BTreeMap<CityId, Served>,
+    by_id: BTreeMap<CityId, ValidatedCity>,
     tenants: Arc<Tenants>,
 }
 
 /// What riders and apps need to know about a city.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct About<'a> {
+pub struct CityInfo<'a> {
     pub name: &'a str,
     /// The currency. `None` if there are no city documents: the tariff has one.
     pub currency: Option<Currency>,
@@ -291,7 +291,7 @@ pub struct About<'a> {
 }
 
 impl Cities {
-    /// Returns the same cities, with the tenants that further ones may name.
+    /// Sets the tenants that new cities may name.
     #[must_use]
     pub fn with_tenants(self, tenants: Arc<Tenants>) -> Self {
         Self { tenants, ..self }
@@ -311,7 +311,7 @@ impl Cities {
         if self.by_id.get(&id).is_some_and(|known| known.scope != scope) {
             return Err("tenant cannot change, because the city has its drivers and rides".into());
         }
-        self.by_id.insert(id, Served::of(city, scope)?);
+        self.by_id.insert(id, ValidatedCity::of(city, scope)?);
         Ok(())
     }
 
@@ -325,7 +325,7 @@ impl Cities {
         self.by_id.is_empty() && self.tenancy() == Tenancy::Single
     }
 
-    fn of(&self, scope: Scope) -> impl Iterator<Item = (&CityId, &Served)> {
+    fn of(&self, scope: Scope) -> impl Iterator<Item = (&CityId, &ValidatedCity)> {
         self.by_id.iter().filter(move |(_, city)| scope.covers(city.scope))
     }
 
@@ -396,17 +396,17 @@ impl Cities {
 
     /// Refuses a ride that is longer by road than its city allows.
     pub fn allows(&self, id: CityId, road_m: u32) -> Result<(), Code> {
-        let most_km = self.by_id.get(&id).map_or(RIDE_MOST_KM, |city| city.ride_max_km);
+        let most_km = self.by_id.get(&id).map_or(RIDE_LIMIT_KM, |city| city.ride_max_km);
         if road_m <= u32::from(most_km) * 1_000 { Ok(()) } else { Err(Code::RideTooLong) }
     }
 
     /// Returns what apps show of a city.
-    pub fn about(&self, id: CityId) -> Option<About<'_>> {
+    pub fn about(&self, id: CityId) -> Option<CityInfo<'_>> {
         if self.is_globe() {
-            return Some(About { name: "", currency: None, languages: &[] });
+            return Some(CityInfo { name: "", currency: None, languages: &[] });
         }
-        let Served { name, currency, languages, .. } = self.by_id.get(&id)?;
-        Some(About { name, currency: Some(*currency), languages })
+        let ValidatedCity { name, currency, languages, .. } = self.by_id.get(&id)?;
+        Some(CityInfo { name, currency: Some(*currency), languages })
     }
 
     /// Returns the firm that sells the rides of a city, if its document names one.
@@ -682,10 +682,12 @@ mod tests {
             rules: Vec::new(),
             to: Vec::new(),
         };
-        let served = Served::of(porto("EUR"), Scope::All).unwrap();
+        let served = ValidatedCity::of(porto("EUR"), Scope::All).unwrap();
         let is_served = |lat, lng| served.contains(Point::from_degrees(lat, lng).unwrap());
         assert!(is_served(41.18, -8.67) && is_served(41.25, -8.70) && is_served(41.15, -8.60));
         assert!(!is_served(41.11, -8.57) && !is_served(41.25, -8.60));
-        assert!(Served::of(porto("RMB"), Scope::All).unwrap_err().contains("no currency RMB"));
+        assert!(
+            ValidatedCity::of(porto("RMB"), Scope::All).unwrap_err().contains("no currency RMB")
+        );
     }
 }

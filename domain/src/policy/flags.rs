@@ -12,7 +12,7 @@
 //! Each variant has a fixed start, so a growing share takes people only from the default. With two
 //! variants beside the default, each can reach a half.
 
-use super::rules::{Conditions, Subject, Test, key_and_variant, pickup_cell};
+use super::rules::{Conditions, Predicate, Subject, key_and_variant, pickup_cell};
 use super::zone::QueueZones;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -31,7 +31,7 @@ const VARIANTS_MAX: usize = 8;
 /// Maximum length of a key, in bytes. It is part of the name of the flag's switch.
 const KEY_MAX: usize = 64;
 /// The hash range that the variants share.
-const RANGE: u64 = 1 << 32;
+const HASH_RANGE: u64 = 1 << 32;
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 
 /// A flag, as the document describes it.
@@ -48,7 +48,7 @@ pub struct Flag {
     pub expires: String,
     /// Who gets one variant together.
     #[serde(default)]
-    pub by: By,
+    pub by: BucketBy,
     /// The rules, in order. The last one that matches decides.
     #[serde(default)]
     pub rules: Vec<FlagRule>,
@@ -57,7 +57,7 @@ pub struct Flag {
 /// Who gets one variant together, where a rule gives variants a share.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum By {
+pub enum BucketBy {
     /// Each person for themselves.
     #[default]
     Person,
@@ -124,17 +124,17 @@ enum Choice {
 
 /// A checked flag.
 #[derive(Debug, Clone)]
-struct Checked {
+struct ValidatedFlag {
     variants: BTreeMap<String, Value>,
     default: String,
     until: WallMs,
-    by: By,
-    rules: Vec<(Test, Choice)>,
+    by: BucketBy,
+    rules: Vec<(Predicate, Choice)>,
     /// The hash of the key. Because of it, each flag divides people differently.
     seed: u64,
 }
 
-impl Checked {
+impl ValidatedFlag {
     /// Checks a flag. The error says what is invalid.
     fn of(key: &str, flag: Flag) -> Result<Self, String> {
         let Flag { variants, default, owner, expires, by, rules } = flag;
@@ -167,9 +167,9 @@ impl Checked {
         Ok(Self { variants, default, until, by, rules: checked, seed })
     }
 
-    fn respond(&self, subject: &Subject, person: Option<u64>) -> Result<Evaluation<'_>, Missing> {
+    fn evaluate(&self, subject: &Subject, person: Option<u64>) -> Result<Evaluation<'_>, Missing> {
         let here = pickup_cell(subject);
-        let holds = |test: &Test| test.holds(subject, &here, |_, _| false);
+        let holds = |test: &Predicate| test.holds(subject, &here, |_, _| false);
         let matching = self.rules.iter().rev().find(|(test, _)| holds(test));
         let (variant, reason) = match matching {
             _ if subject.at >= self.until => (&self.default, Reason::Disabled),
@@ -177,27 +177,27 @@ impl Checked {
             None => (&self.default, Reason::Targeted),
             Some((_, Choice::Variant(variant))) => (variant, Reason::Targeted),
             Some((_, Choice::Shares(shares))) => {
-                let place = self.place(subject, person)?;
+                let place = self.bucket(subject, person)?;
                 let won = shares.iter().find(|(_, part)| part.contains(&place));
                 (won.map_or(&self.default, |(variant, _)| variant), Reason::Split)
             }
         };
-        Ok(self.give(variant, reason))
+        Ok(self.evaluation(variant, reason))
     }
 
     /// Returns the place in the hash range of those who get one variant together.
-    fn place(&self, subject: &Subject, person: Option<u64>) -> Result<u64, Missing> {
+    fn bucket(&self, subject: &Subject, person: Option<u64>) -> Result<u64, Missing> {
         let group = match self.by {
-            By::Person => person.ok_or(Missing::Person)?,
-            By::CityHour => {
+            BucketBy::Person => person.ok_or(Missing::Person)?,
+            BucketBy::CityHour => {
                 let city = subject.city.ok_or(Missing::City)?;
                 (u64::from(city.0) << 48) | (subject.at.0 / HOUR_MS)
             }
         };
-        Ok(frozen_hash(&[self.seed, group].map(u64::to_be_bytes).concat()) % RANGE)
+        Ok(frozen_hash(&[self.seed, group].map(u64::to_be_bytes).concat()) % HASH_RANGE)
     }
 
-    fn give<'a>(&'a self, variant: &'a str, reason: Reason) -> Evaluation<'a> {
+    fn evaluation<'a>(&'a self, variant: &'a str, reason: Reason) -> Evaluation<'a> {
         // Default and rules name only variants that exist.
         let value = self.variants.get(variant).unwrap_or(&Value::Null);
         Evaluation { variant, value, reason }
@@ -245,8 +245,8 @@ fn shares(
         if u64::from(pct) > most_pct {
             return Err(format!("share_pct: each of {count} variants can have {most_pct} at most"));
         }
-        let start = place as u64 * RANGE / count;
-        shares.push((name, start..start + RANGE * u64::from(pct) / 100));
+        let start = place as u64 * HASH_RANGE / count;
+        shares.push((name, start..start + HASH_RANGE * u64::from(pct) / 100));
     }
     Ok(Choice::Shares(shares))
 }
@@ -254,7 +254,7 @@ fn shares(
 /// The flags of the cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Flags {
-    all: BTreeMap<String, Checked>,
+    all: BTreeMap<String, ValidatedFlag>,
     off: BTreeSet<String>,
 }
 
@@ -266,7 +266,8 @@ impl Flags {
         }
         let mut all = BTreeMap::new();
         for (key, flag) in flags {
-            let checked = Checked::of(&key, flag).map_err(|error| format!("{key}: {error}"))?;
+            let checked =
+                ValidatedFlag::of(&key, flag).map_err(|error| format!("{key}: {error}"))?;
             all.insert(key, checked);
         }
         Ok(Self { all, off: BTreeSet::new() })
@@ -280,7 +281,7 @@ impl Flags {
 
     /// Returns the value of a flag. `None` if there is no such flag. `person` is the hash of the
     /// person's id.
-    pub fn respond(
+    pub fn evaluate(
         &self,
         key: &str,
         subject: &Subject,
@@ -288,16 +289,16 @@ impl Flags {
     ) -> Option<Result<Evaluation<'_>, Missing>> {
         let flag = self.all.get(key)?;
         if self.off.contains(key) {
-            return Some(Ok(flag.give(&flag.default, Reason::Disabled)));
+            return Some(Ok(flag.evaluation(&flag.default, Reason::Disabled)));
         }
-        Some(flag.respond(subject, person))
+        Some(flag.evaluate(subject, person))
     }
 
     /// Returns the experiments of a booking: the flags that a share decides for it, with their variants.
     /// Of more than eight, these are the first by key.
     pub fn variants(&self, subject: &Subject, person: u64) -> Variants {
         let drawn = |key: &str| {
-            let found = self.respond(key, subject, Some(person))?.ok()?;
+            let found = self.evaluate(key, subject, Some(person))?.ok()?;
             (found.reason == Reason::Split).then(|| (key.to_owned(), found.variant.to_owned()))
         };
         self.keys().filter_map(drawn).take(VARIANTS_MAX).collect()
@@ -310,7 +311,7 @@ impl Flags {
 
     /// Returns true if a flag has this variant for a booking.
     pub(super) fn has(&self, key: &str, variant: &str, subject: &Subject) -> bool {
-        let response = self.respond(key, subject, None);
+        let response = self.evaluate(key, subject, None);
         response.is_some_and(|found| found.is_ok_and(|found| found.variant == variant))
     }
 
@@ -322,8 +323,8 @@ impl Flags {
             return Err(format!("flag: `{key}` has no variant `{variant}`"));
         }
         match flag.by {
-            By::CityHour => Ok(()),
-            By::Person => {
+            BucketBy::CityHour => Ok(()),
+            BucketBy::Person => {
                 Err(format!("flag: `{key}` changes the policy, so it needs by: city-hour"))
             }
         }
@@ -368,7 +369,7 @@ mod tests {
     }
 
     fn variant(flags: &Flags, subject: &Subject, person: u64) -> String {
-        flags.respond("f", subject, Some(person)).unwrap().unwrap().variant.to_owned()
+        flags.evaluate("f", subject, Some(person)).unwrap().unwrap().variant.to_owned()
     }
 
     #[test]
@@ -377,17 +378,17 @@ mod tests {
         let flags = flags("person", rules).unwrap();
         let seven = subject(7, NOW);
         let expected = Evaluation { variant: "new", value: &json!(7), reason: Reason::Targeted };
-        assert_eq!(flags.respond("f", &seven, None), Some(Ok(expected)));
+        assert_eq!(flags.evaluate("f", &seven, None), Some(Ok(expected)));
         assert_eq!(variant(&flags, &subject(8, NOW), 1), "on");
         assert_eq!(variant(&flags, &Subject { city: None, ..seven }, 1), "on");
-        assert_eq!(flags.respond("g", &seven, None), None);
+        assert_eq!(flags.evaluate("g", &seven, None), None);
     }
 
     #[test]
     fn a_flag_that_is_off_or_expired_has_its_default() {
         let on = flags("person", json!([{ "variant": "on" }])).unwrap();
         let reason = |flags: &Flags, at| {
-            let response = flags.respond("f", &subject(7, at), None).unwrap().unwrap();
+            let response = flags.evaluate("f", &subject(7, at), None).unwrap().unwrap();
             (response.variant.to_owned(), response.reason)
         };
         assert_eq!(reason(&on, NOW), ("on".to_owned(), Reason::Targeted));
@@ -405,8 +406,8 @@ mod tests {
         let nowhere = Subject { city: None, ..subject(7, NOW) };
         let [by_person, by_city] =
             ["person", "city-hour"].map(|by| flags(by, rules.clone()).unwrap());
-        assert_eq!(by_person.respond("f", &nowhere, None), Some(Err(Missing::Person)));
-        assert_eq!(by_city.respond("f", &nowhere, Some(1)), Some(Err(Missing::City)));
+        assert_eq!(by_person.evaluate("f", &nowhere, None), Some(Err(Missing::Person)));
+        assert_eq!(by_city.evaluate("f", &nowhere, Some(1)), Some(Err(Missing::City)));
     }
 
     #[test]

@@ -23,33 +23,33 @@ use serde::{Deserialize, Serialize};
 pub const ATTEMPTS: usize = 3;
 
 /// Upper limit of `search_drivers`: as many as one search returns at most.
-const SEARCH_DRIVERS_MOST: u16 = 128;
+const SEARCH_DRIVERS_MAX: u16 = 128;
 
 /// Upper limit of `reassign_max`. Each change needs an offer, and a booking has at most 64.
-const REASSIGN_MOST: u16 = 8;
+const REASSIGN_LIMIT: u16 = 8;
 /// Upper limit of `fairness_max_ms`. A larger credit would change the order instead of breaking
 /// ties.
-const FAIRNESS_MOST_MS: u32 = 600_000;
+const FAIRNESS_LIMIT_MS: u32 = 600_000;
 /// Lower limit of `reassign_every_ms`. Each period costs a search for every booking whose driver is
 /// on the way.
-const REASSIGN_LEAST_MS: u32 = 100;
+const REASSIGN_INTERVAL_MIN_MS: u32 = 100;
 
 /// Upper limit of `last_chance_weight_pct`. At ten times the time, such a booking already comes
 /// before all others.
-const LAST_CHANCE_WEIGHT_MOST: u16 = 1_000;
+const LAST_CHANCE_WEIGHT_MAX: u16 = 1_000;
 /// Upper limit of `yield_ms`.
-const YIELD_MOST_MS: u32 = 3_600_000;
+const YIELD_MAX_MS: u32 = 3_600_000;
 /// Upper limit of `stranded_ms`. With an hour, such a booking already comes before all others.
-const STRANDED_MOST_MS: u32 = 3_600_000;
+const STRANDED_MAX_MS: u32 = 3_600_000;
 
 /// Upper limit of surge, in basis points.
-const SURGE_MOST_BP: u32 = 25_000;
+const SURGE_LIMIT_BP: u32 = 25_000;
 /// Limits of `safety_answer_ms`. Most riders need some seconds to find their phone.
 const SAFETY_ANSWER_MS: std::ops::RangeInclusive<u32> = 1_000..=3_600_000;
 /// Lower limit of `top_speed_kmh`. Below it, honest rides in a city would be cut.
-const TOP_SPEED_LEAST_KMH: u32 = 30;
+const TOP_SPEED_MIN_KMH: u32 = 30;
 /// Upper limit of `strikes_ban_s`: 30 days.
-const BAN_MOST_S: u32 = 30 * 24 * 60 * 60;
+const BAN_MAX_S: u32 = 30 * 24 * 60 * 60;
 
 /// Upper limit of the number of `extras`.
 pub const EXTRAS_MAX: usize = 8;
@@ -67,7 +67,8 @@ pub struct Policy {
     pub offer_shown_ms: u32,
     /// How long a booking searches for a driver before it expires, in milliseconds.
     pub booking_ttl_ms: u32,
-    /// The same for a booking that staff have made, whose caller cannot try again with a tap.
+    /// Like `booking_ttl_ms`, for a booking that staff have made, whose caller cannot try again
+    /// with a tap.
     pub desk_ttl_ms: u32,
     /// How long one radius is searched before the next, wider one, in milliseconds.
     pub attempt_ms: u32,
@@ -82,8 +83,9 @@ pub struct Policy {
     pub claim_reserve_ms: u32,
     /// Maximum driving time of a driver to the pickup, in milliseconds.
     pub pickup_cap_ms: u32,
-    /// The same in a crowded place, where a car that drives far is missing for the other riders. It does
-    /// not apply to a car that has been idle for `attempt_ms`, because no nearer rider wants that one.
+    /// Like `pickup_cap_ms`, in a crowded place, where a car that drives far is missing for the
+    /// other riders. It does not apply to a car that has been idle for `attempt_ms`, because no
+    /// nearer rider wants that one.
     pub crowded_cap_ms: u32,
     /// Maximum time from the booking to the driver's arrival, in milliseconds: how long riders are
     /// assumed to wait. 0 means no limit.
@@ -146,7 +148,7 @@ pub struct Policy {
     pub share_discount_bp: u32,
     /// How long a driver waits for a rider or a recipient before they may give up, in milliseconds.
     pub no_show_ms: u32,
-    /// The same for a shared ride, whose other riders wait too.
+    /// Like `no_show_ms`, for a shared ride, whose other riders wait too.
     pub no_show_shared_ms: u32,
     /// How long before its pickup a booking for later begins to search, in milliseconds.
     pub schedule_lead_ms: u32,
@@ -425,7 +427,7 @@ impl Policy {
         Some((name.to_owned(), PaymentTerms { method, grace_ms, reserve_minor: 0 }))
     }
     /// Returns how a booking is paid that names no method.
-    pub fn usual_payment(&self) -> PaymentTerms {
+    pub fn default_payment(&self) -> PaymentTerms {
         self.payment("").map_or_else(PaymentTerms::default, |(_, terms)| terms)
     }
     /// Returns the quote for a ride in a straight line, without surge.
@@ -442,7 +444,7 @@ impl Policy {
         if self.offer_shown_ms > self.offer_ttl_ms {
             return refuse("offer_shown_ms", "must be at most offer_ttl_ms");
         }
-        if !(1..=SEARCH_DRIVERS_MOST).contains(&self.search_drivers) {
+        if !(1..=SEARCH_DRIVERS_MAX).contains(&self.search_drivers) {
             return refuse("search_drivers", "must be 1 to 128");
         }
         if self.max_offers_per_attempt == 0 || self.max_offers_per_attempt > 64 {
@@ -463,13 +465,13 @@ impl Policy {
         if self.crowded_pct > 100 {
             return refuse("crowded_pct", "must be at most 100");
         }
-        if self.last_chance_weight_pct > LAST_CHANCE_WEIGHT_MOST {
+        if self.last_chance_weight_pct > LAST_CHANCE_WEIGHT_MAX {
             return refuse("last_chance_weight_pct", "must be at most 1000");
         }
-        if self.stranded_ms > STRANDED_MOST_MS {
+        if self.stranded_ms > STRANDED_MAX_MS {
             return refuse("stranded_ms", "must be at most 3600000");
         }
-        if self.fairness_pct > 100 || self.fairness_max_ms > FAIRNESS_MOST_MS {
+        if self.fairness_pct > 100 || self.fairness_max_ms > FAIRNESS_LIMIT_MS {
             return refuse("fairness_pct, fairness_max_ms", "must be at most 100, and 600000");
         }
         if self.speed_cms == 0 || self.detour_pct < 100 {
@@ -487,13 +489,13 @@ impl Policy {
         if self.schedule_lead_ms == 0 {
             return refuse("schedule_lead_ms", "must be above 0");
         }
-        if self.reassign_max > REASSIGN_MOST {
+        if self.reassign_max > REASSIGN_LIMIT {
             return refuse("reassign_max", "must be at most 8");
         }
-        if self.yield_ms > YIELD_MOST_MS {
+        if self.yield_ms > YIELD_MAX_MS {
             return refuse("yield_ms", "must be at most 3600000");
         }
-        if self.reassign_every_ms < REASSIGN_LEAST_MS {
+        if self.reassign_every_ms < REASSIGN_INTERVAL_MIN_MS {
             return refuse("reassign_every_ms", "must be at least 100");
         }
         self.check_prices()?;
@@ -509,7 +511,7 @@ impl Policy {
         if self.tariff.tax_bp > ONE_BP || self.tariff.platform_bp > ONE_BP {
             return refuse("tariff", "must have tax_bp and platform_bp of at most 10000");
         }
-        let surge = ONE_BP..=SURGE_MOST_BP;
+        let surge = ONE_BP..=SURGE_LIMIT_BP;
         if !surge.contains(&self.surge_min_bp)
             || !surge.contains(&self.surge_max_bp)
             || self.surge_min_bp > self.surge_max_bp
@@ -528,7 +530,7 @@ impl Policy {
         if !(1..=64).contains(&self.seats) {
             return refuse("seats", "must be 1 to 64");
         }
-        if self.strikes_max > 0 && !(60..=BAN_MOST_S).contains(&self.strikes_ban_s) {
+        if self.strikes_max > 0 && !(60..=BAN_MAX_S).contains(&self.strikes_ban_s) {
             return refuse("strikes_ban_s", "must be 60 to 2592000");
         }
         if self.safety_answer_ms > 0 && !SAFETY_ANSWER_MS.contains(&self.safety_answer_ms) {
@@ -545,7 +547,7 @@ impl Policy {
         if !methods.iter().all(known) || methods.len() > METHODS.len() {
             return refuse("payment_methods", "must be a list of CASH, CARD, WALLET and EXTERNAL");
         }
-        if (1..TOP_SPEED_LEAST_KMH).contains(&self.top_speed_kmh) {
+        if (1..TOP_SPEED_MIN_KMH).contains(&self.top_speed_kmh) {
             return refuse("top_speed_kmh", "must be 0, or at least 30");
         }
         Ok(())

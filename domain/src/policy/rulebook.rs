@@ -3,7 +3,7 @@
 use super::Policy;
 use super::flags::Flags;
 use super::rules::{
-    CITY_RULES_MAX, OF_CITIES, RULES_MAX, Rule, Subject, Test, changed, pickup_cell,
+    CITY_RULES_MAX, CITY_SETTINGS, Predicate, RULES_MAX, Rule, Subject, changed, pickup_cell,
 };
 use crate::policy::city::Cities;
 use parking_lot::Mutex;
@@ -29,17 +29,17 @@ pub struct Rulebook {
     /// The base values. Settings that turn a mechanism on have their largest value of base and
     /// rules, so that the mechanism runs if any booking needs it.
     common: Policy,
-    rules: Vec<(Test, Map<String, Value>)>,
+    rules: Vec<(Predicate, Map<String, Value>)>,
     /// The conditions of the rules in the documents of cities. `None` if one names a zone that the
     /// policy no longer has, so that it never holds.
-    city_tests: BTreeMap<CityId, Vec<Option<Test>>>,
+    city_predicates: BTreeMap<CityId, Vec<Option<Predicate>>>,
     /// Compiled policies.
-    cache: Mutex<BTreeMap<Matching, Arc<Policy>>>,
+    cache: Mutex<BTreeMap<MatchedRules, Arc<Policy>>>,
 }
 
 /// The rules that match, as bits: the first rule has the lowest one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Matching {
+struct MatchedRules {
     of_policy: u128,
     /// `None` if no rule of the city matches.
     of_city: Option<(CityId, u128)>,
@@ -51,8 +51,8 @@ pub struct Setting {
     /// The name. A part of a setting has a dot, as in `tariff.per_km_minor`.
     pub name: String,
     pub value: Value,
-    /// The number of the last rule that set the value, from 1. `None` if no rule did. Those of the
-    /// city follow those of the policy.
+    /// The number of the last rule that set the value, from 1. `None` if no rule did. The city's
+    /// rules are numbered after the policy's.
     pub rule: Option<u16>,
 }
 
@@ -78,7 +78,7 @@ impl From<Policy> for Rulebook {
         let cache = Mutex::default();
         let flags = Arc::default();
         let (cities, rules, city_tests) = Default::default();
-        Self { cities, flags, base, common: policy, rules, city_tests, cache }
+        Self { cities, flags, base, common: policy, rules, city_predicates: city_tests, cache }
     }
 }
 
@@ -110,7 +110,15 @@ impl Rulebook {
         }
         let cache = Mutex::default();
         let flags = Arc::default();
-        Ok(Self { cities, flags, base: Arc::new(base), common, rules: tests, city_tests, cache })
+        Ok(Self {
+            cities,
+            flags,
+            base: Arc::new(base),
+            common,
+            rules: tests,
+            city_predicates: city_tests,
+            cache,
+        })
     }
 
     /// Checks the rules of a city that belongs to `scope`. The error names the first wrong rule.
@@ -121,8 +129,8 @@ impl Rulebook {
         let zones = self.base.queue_zones.seen_by(scope);
         for (number, Rule { conditions, set }) in (1..).zip(rules) {
             let named = |problem: String| format!("rule {number}: {problem}");
-            if let Some(name) = set.keys().find(|name| !OF_CITIES.contains(&name.as_str())) {
-                let allowed = OF_CITIES.join(", ");
+            if let Some(name) = set.keys().find(|name| !CITY_SETTINGS.contains(&name.as_str())) {
+                let allowed = CITY_SETTINGS.join(", ");
                 return Err(named(format!("set: a city cannot set {name}, only {allowed}")));
             }
             if conditions.flag.is_some() || !conditions.cities.is_empty() {
@@ -158,8 +166,8 @@ impl Rulebook {
 
     /// Returns true if any rule depends on the rider's tier.
     pub fn reads_tiers(&self) -> bool {
-        let of_cities = self.city_tests.values().flatten().flatten();
-        self.rules.iter().map(|(test, _)| test).chain(of_cities).any(Test::reads_tier)
+        let of_cities = self.city_predicates.values().flatten().flatten();
+        self.rules.iter().map(|(test, _)| test).chain(of_cities).any(Predicate::reads_tier)
     }
 
     /// Returns what the conditions of rules test, for a booking that is created at this time.
@@ -187,16 +195,16 @@ impl Rulebook {
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other
     /// conditions do not apply.
     pub fn of_city(&self, city: CityId) -> Arc<Policy> {
-        self.with(self.those(Some(city), |test| test.covers(city)))
+        self.with(self.rules_where(Some(city), |test| test.covers(city)))
     }
 
     /// Returns the policy with all rules that match.
     pub fn for_subject(&self, subject: &Subject) -> Arc<Policy> {
-        self.with(self.holding(subject))
+        self.with(self.matched_rules(subject))
     }
 
     /// Returns the policy with these rules.
-    fn with(&self, matching: Matching) -> Arc<Policy> {
+    fn with(&self, matching: MatchedRules) -> Arc<Policy> {
         if matching.of_policy == 0 && matching.of_city.is_none() {
             return Arc::clone(&self.base);
         }
@@ -221,7 +229,7 @@ impl Rulebook {
     /// Returns all settings of the policy of a booking, by name, with the rules that set them.
     pub fn settings(&self, subject: &Subject) -> Vec<Setting> {
         let mut setters: BTreeMap<String, u16> = BTreeMap::new();
-        for (number, set) in self.changes(self.holding(subject)) {
+        for (number, set) in self.changes(self.matched_rules(subject)) {
             each_value("", &Value::Object(set.clone()), &mut |name, _| {
                 setters.insert(name, number);
             });
@@ -238,26 +246,30 @@ impl Rulebook {
 
     /// Returns the rules of the policy that match, as bits: the first rule has the lowest one.
     pub fn matching(&self, subject: &Subject) -> u128 {
-        self.holding(subject).of_policy
+        self.matched_rules(subject).of_policy
     }
 
-    fn holding(&self, subject: &Subject) -> Matching {
+    fn matched_rules(&self, subject: &Subject) -> MatchedRules {
         let here = pickup_cell(subject);
         let has = |key: &str, variant: &str| self.flags.has(key, variant, subject);
-        self.those(subject.city, |test| test.holds(subject, &here, has))
+        self.rules_where(subject.city, |test| test.holds(subject, &here, has))
     }
 
-    fn those(&self, city: Option<CityId>, which: impl Fn(&Test) -> bool) -> Matching {
+    fn rules_where(
+        &self,
+        city: Option<CityId>,
+        which: impl Fn(&Predicate) -> bool,
+    ) -> MatchedRules {
         let of_city = city.and_then(|city| {
-            let tests = self.city_tests.get(&city)?.iter();
+            let tests = self.city_predicates.get(&city)?.iter();
             let set = bits(tests.map(|test| test.as_ref().is_some_and(&which)));
             (set != 0).then_some((city, set))
         });
-        Matching { of_policy: bits(self.rules.iter().map(|(test, _)| which(test))), of_city }
+        MatchedRules { of_policy: bits(self.rules.iter().map(|(test, _)| which(test))), of_city }
     }
 
     /// Returns what these rules set, in their order, each with its number.
-    fn changes(&self, matching: Matching) -> impl Iterator<Item = (u16, &Map<String, Value>)> {
+    fn changes(&self, matching: MatchedRules) -> impl Iterator<Item = (u16, &Map<String, Value>)> {
         let (own, own_bits) =
             matching.of_city.map_or((&[][..], 0), |(city, set)| (self.cities.rules(city), set));
         let has = |set: u128, bit: u32| set.checked_shr(bit).is_some_and(|rest| rest & 1 == 1);

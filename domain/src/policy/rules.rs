@@ -21,7 +21,7 @@ pub const RULES_MAX: usize = 128;
 const VALUES_MAX: usize = 512;
 
 /// Settings that rules cannot change, because code without a booking reads them.
-const COMMON: &[&str] = &[
+const GLOBAL_SETTINGS: &[&str] = &[
     "fresh_ms",
     "claim_window_ms",
     "claim_reserve_ms",
@@ -34,9 +34,10 @@ const COMMON: &[&str] = &[
 ];
 /// Maximum number of rules in the document of a city.
 pub const CITY_RULES_MAX: usize = 32;
-/// The settings that the rules of a city may change: what its firm sells, and at which price. Those of
-/// the search decide how much work a booking causes for nodes that all tenants share.
-pub(super) const OF_CITIES: &[&str] = &[
+/// The settings that the rules of a city may change: what its firm sells, and at which price.
+/// Search settings are excluded, because they decide how much work a booking causes for nodes that
+/// all tenants share.
+pub(super) const CITY_SETTINGS: &[&str] = &[
     "also_vehicles",
     "app_versions_min",
     "extras",
@@ -53,7 +54,7 @@ pub(super) const OF_CITIES: &[&str] = &[
 ];
 /// Settings that limit each other. A rule sets both or neither. So a check of each rule alone
 /// covers every combination.
-const LINKED: &[(&str, &str)] = &[
+const INTERDEPENDENT_SETTINGS: &[(&str, &str)] = &[
     ("offer_ttl_ms", "offer_shown_ms"),
     ("next_within_ms", "next_patience_ms"),
     ("surge_min_bp", "surge_max_bp"),
@@ -139,7 +140,7 @@ pub struct Subject {
 
 /// Checked conditions.
 #[derive(Debug, Clone)]
-pub(super) struct Test {
+pub(super) struct Predicate {
     cities: Vec<u16>,
     vehicles: Vec<VehicleType>,
     tiers: Vec<u8>,
@@ -154,7 +155,7 @@ pub(super) struct Test {
 
 impl Conditions {
     /// Checks the values. `zones` are those that they may name. The error says what is invalid.
-    pub(super) fn test(&self, zones: &QueueZones) -> Result<Test, String> {
+    pub(super) fn test(&self, zones: &QueueZones) -> Result<Predicate, String> {
         let Self { cities, vehicles, tiers, cells, needs, hours, flag, from, to } = self;
         let lengths =
             [cities.len(), vehicles.len(), tiers.len(), cells.len(), from.len(), to.len()];
@@ -177,7 +178,7 @@ impl Conditions {
             let known = zones.iter().find(|zone| zone.name == *name).cloned();
             known.ok_or_else(|| format!("it names the zone `{name}`, which the policy must have"))
         };
-        Ok(Test {
+        Ok(Predicate {
             cities: cities.clone(),
             vehicles: vehicles.iter().map(kind).collect::<Result<_, _>>()?,
             tiers: tiers.clone(),
@@ -206,7 +207,7 @@ pub(super) fn pickup_cell(subject: &Subject) -> impl Fn() -> Option<CellIndex> +
     move || *cell.get_or_init(|| pickup.map(cell_of))
 }
 
-impl Test {
+impl Predicate {
     /// Returns true if all conditions hold. `here` is the function of [`pickup_cell`]. `has` tells
     /// whether a flag has a variant.
     pub(super) fn holds(
@@ -312,11 +313,12 @@ impl Hours {
 
 /// Returns the policy with these settings changed. The error says what is invalid.
 pub(super) fn changed(base: &Policy, set: &Map<String, Value>) -> Result<Policy, String> {
-    if let Some(common) = COMMON.iter().find(|common| set.contains_key(**common)) {
+    if let Some(common) = GLOBAL_SETTINGS.iter().find(|common| set.contains_key(**common)) {
         return Err(format!("set: {common} is the same for all bookings; change it in `base`"));
     }
-    if let Some((one, other)) =
-        LINKED.iter().find(|(one, other)| set.contains_key(*one) != set.contains_key(*other))
+    if let Some((one, other)) = INTERDEPENDENT_SETTINGS
+        .iter()
+        .find(|(one, other)| set.contains_key(*one) != set.contains_key(*other))
     {
         return Err(format!("set: {one} and {other} limit each other, so set both"));
     }

@@ -87,7 +87,7 @@ impl QueueZone {
         if !ring.iter().all(on_globe) {
             return wrong("has a corner that is not on the globe");
         }
-        let Frame { middle, radius_m, .. } = Frame::of(ring);
+        let Bounds { middle, radius_m, .. } = Bounds::of(ring);
         if *queue && radius_m > RADIUS_MAX_M {
             return wrong(&format!(
                 "reaches {radius_m} m from its middle {middle:?}; {RADIUS_MAX_M} m are allowed, \
@@ -110,14 +110,14 @@ impl QueueZone {
 
 /// The smallest rectangle around a ring, and a circle around both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Frame {
+struct Bounds {
     south_west: (i32, i32),
     north_east: (i32, i32),
     middle: Point,
     radius_m: u32,
 }
 
-impl Frame {
+impl Bounds {
     fn of(ring: &[Point]) -> Self {
         let mut low = (i32::MAX, i32::MAX);
         let mut high = (i32::MIN, i32::MIN);
@@ -149,11 +149,11 @@ fn nowhere() -> Point {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(from = "Vec<QueueZone>", into = "Vec<QueueZone>")]
 pub struct QueueZones {
-    zones: Arc<Vec<(QueueZone, Frame)>>,
+    zones: Arc<Vec<(QueueZone, Bounds)>>,
     /// True if the zones come from a policy. A node that has just started has no zones until it
     /// receives the policy. An empty list from then must not remove waiting drivers from their
     /// queues.
-    said: bool,
+    is_loaded: bool,
 }
 
 /// Two lists of the same zones are equal, even if only one comes from a policy.
@@ -168,10 +168,10 @@ impl Eq for QueueZones {}
 impl From<Vec<QueueZone>> for QueueZones {
     fn from(zones: Vec<QueueZone>) -> Self {
         let framed = zones.into_iter().map(|zone| {
-            let frame = Frame::of(&zone.ring);
+            let frame = Bounds::of(&zone.ring);
             (zone, frame)
         });
-        Self { zones: Arc::new(framed.collect()), said: true }
+        Self { zones: Arc::new(framed.collect()), is_loaded: true }
     }
 }
 
@@ -184,7 +184,7 @@ impl From<QueueZones> for Vec<QueueZone> {
 impl QueueZones {
     /// Returns true if the policy has been received and contains no zone of this id.
     pub fn is_none(&self, id: ZoneId) -> bool {
-        self.said && self.get(id).is_none()
+        self.is_loaded && self.get(id).is_none()
     }
 
     /// Returns all zones, in the order of the policy.

@@ -1,6 +1,6 @@
 //! The demand board of one ring key: bookings that wait for a car nearby.
 //!
-//! A booking posts itself on the boards of its search circle every [`REPOST_MS`]. A post that is
+//! A booking posts itself on the boards of its search circle every [`REPOST_INTERVAL_MS`]. A post that is
 //! not renewed expires after [`POST_TTL_MS`], so a crashed node leaves nothing to clean up.
 //!
 //! When a driver becomes free, the board wakes the few bookings that fit best, and they claim the
@@ -11,15 +11,15 @@
 //!   to [`POST_TTL_MS`]. It may wake a booking that has a driver already, and that booking ignores
 //!   it.
 
-use super::{meets, spare_of};
-use crate::geo::Flat;
+use super::{meets, spare_capabilities};
+use crate::geo::FlatProjection;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
 use proto::{BookingId, MonoMs, Point};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Period at which a waiting booking renews its post, in milliseconds.
-pub const REPOST_MS: u64 = 1_000;
+pub const REPOST_INTERVAL_MS: u64 = 1_000;
 
 /// Lifetime of a post, in milliseconds. Two renewals in a row may be lost.
 pub const POST_TTL_MS: u64 = 3_000;
@@ -50,9 +50,9 @@ struct Post {
 pub struct Board {
     posts: BTreeMap<BookingId, Post>,
     /// The posts in the order in which they expire.
-    dying: BTreeSet<(MonoMs, BookingId)>,
+    by_expiry: BTreeSet<(MonoMs, BookingId)>,
     /// Number of unexpired posts that were removed because the board was full.
-    crowded_out: u64,
+    evicted: u64,
 }
 
 impl Board {
@@ -67,12 +67,12 @@ impl Board {
         self.expire(now);
         let is_new = !self.withdraw(demand.booking);
         if self.posts.len() >= POSTS_MAX
-            && let Some((_, first)) = self.dying.first().copied()
+            && let Some((_, first)) = self.by_expiry.first().copied()
         {
             self.withdraw(first);
-            self.crowded_out += 1;
+            self.evicted += 1;
         }
-        self.dying.insert((now, demand.booking));
+        self.by_expiry.insert((now, demand.booking));
         self.posts.insert(demand.booking, Post { demand, posted_at: now });
         is_new
     }
@@ -80,13 +80,13 @@ impl Board {
     /// Removes a post. Returns false if there was none.
     pub fn withdraw(&mut self, booking: BookingId) -> bool {
         let Some(post) = self.posts.remove(&booking) else { return false };
-        self.dying.remove(&(post.posted_at, booking));
+        self.by_expiry.remove(&(post.posted_at, booking));
         true
     }
 
     /// Removes expired posts. [`Self::post`] does it too, so this call only saves memory.
     pub fn expire(&mut self, now: MonoMs) {
-        while let Some((posted_at, booking)) = self.dying.first().copied()
+        while let Some((posted_at, booking)) = self.by_expiry.first().copied()
             && now.since(posted_at) >= POST_TTL_MS
         {
             self.withdraw(booking);
@@ -103,8 +103,8 @@ impl Board {
         max: usize,
         now: MonoMs,
     ) -> u32 {
-        let flat = Flat::around(center);
-        let others = self.living(now).filter(|post| post.demand.booking != booking);
+        let flat = FlatProjection::around(center);
+        let others = self.unexpired(now).filter(|post| post.demand.booking != booking);
         let near = others
             .filter(|post| flat.distance_within(post.demand.pickup, radius_m).is_some())
             .take(max)
@@ -134,16 +134,16 @@ impl Board {
         if availability.status != DriverStatus::Free {
             return Vec::new();
         }
-        let flat = Flat::around(car.point);
+        let flat = FlatProjection::around(car.point);
         let mut woken: Vec<(i64, BookingId, u32, u8)> = self
-            .living(now)
+            .unexpired(now)
             .filter(|post| meets(availability, &post.demand.need))
             .filter_map(|post| {
                 let Demand { booking, pickup, radius_m, need, priority_ms, .. } = post.demand;
                 let distance_m = flat.distance_within(pickup, radius_m)?;
                 let eta_ms = i64::try_from(eta_ms(distance_m)).unwrap_or(i64::MAX);
                 let cost_ms = eta_ms.saturating_sub(priority_ms);
-                let spare = spare_of(availability, &need);
+                let spare = spare_capabilities(availability, &need);
                 Some((cost_ms, booking, distance_m, spare))
             })
             .collect();
@@ -171,26 +171,29 @@ impl Board {
     }
 
     /// Returns how many unexpired posts a full board has removed so far.
-    pub fn crowded_out(&self) -> u64 {
-        self.crowded_out
+    pub fn evicted(&self) -> u64 {
+        self.evicted
     }
 
     /// Panics if the fields contradict each other. For tests and simulation.
     pub fn check_invariants(&self) {
         assert!(self.posts.len() <= POSTS_MAX, "{} posts", self.posts.len());
-        assert_eq!(self.posts.len(), self.dying.len(), "every post has one expiry");
+        assert_eq!(self.posts.len(), self.by_expiry.len(), "every post has one expiry");
         for (booking, post) in &self.posts {
             assert_eq!(*booking, post.demand.booking, "a post is under its own id");
-            assert!(self.dying.contains(&(post.posted_at, *booking)), "{booking} expires on time");
+            assert!(
+                self.by_expiry.contains(&(post.posted_at, *booking)),
+                "{booking} expires on time"
+            );
         }
     }
 
     /// Returns all waiting bookings.
     pub fn waiting(&self, now: MonoMs) -> impl Iterator<Item = &Demand> {
-        self.living(now).map(|post| &post.demand)
+        self.unexpired(now).map(|post| &post.demand)
     }
 
-    fn living(&self, now: MonoMs) -> impl Iterator<Item = &Post> {
+    fn unexpired(&self, now: MonoMs) -> impl Iterator<Item = &Post> {
         self.posts.values().filter(move |post| now.since(post.posted_at) < POST_TTL_MS)
     }
 }

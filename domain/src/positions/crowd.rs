@@ -14,7 +14,7 @@ use proto::record::positions::cell::{Crowd, Demand};
 
 /// How long a count is used, in milliseconds. A count reads up to 4,096 riders, which takes some
 /// 50 us, and hundreds of bookings may search in one second.
-const COUNT_LIVES_MS: u64 = 500;
+const COUNT_TTL_MS: u64 = 500;
 
 /// The last count of one ring key.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl CrowdCounter {
         now: MonoMs,
     ) -> Crowd {
         let (at, crowd) = match self.counted {
-            Some((at, crowd)) if now.since(at) < COUNT_LIVES_MS => (at, crowd),
+            Some((at, crowd)) if now.since(at) < COUNT_TTL_MS => (at, crowd),
             Some(_) | None => {
                 (now, riders.crowd(within_ms, now, |booking| board.is_waiting(booking, now)))
             }

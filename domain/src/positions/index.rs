@@ -3,7 +3,7 @@
 //! A ping costs one lookup by driver and, nearly always, one multiplication that shows that the
 //! driver is still in the same cell. Then only the position and the time of receipt change. H3 is
 //! called when the point is not certainly inside a cell known here ([`CellShape`]), for about one
-//! ping in thirty. Among positions that arrive within [`ORDERED_MS`], the one with the newest phone
+//! ping in thirty. Among positions that arrive within [`REORDER_WINDOW_MS`], the one with the newest phone
 //! time wins.
 //!
 //! A driver is in exactly one bucket. A driver that has moved to another ring key, or is not
@@ -52,7 +52,7 @@ mod sharing;
 mod view;
 
 pub use areas::{Area, AreaCounts, SEARCH_LOAD};
-pub use availability::{AvailabilityChange, LOOKS_MAX, RETRY_AFTER_MS};
+pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCAN_MAX};
 pub use search::{ENDING_MAX, Hits, Query};
 pub use sharing::{SHARING_MAX, best_first};
 
@@ -65,11 +65,11 @@ use quality::Quality;
 pub const DRIVERS_MAX: usize = 131_072;
 
 /// The bucket number of a ghost.
-const NOWHERE: u16 = u16::MAX;
+const NO_BUCKET: u16 = u16::MAX;
 
 /// A phone's times order its positions if they arrive within this time, in milliseconds. If an
 /// older time arrives later than that, the phone's clock was changed.
-pub const ORDERED_MS: u64 = 3_000;
+pub const REORDER_WINDOW_MS: u64 = 3_000;
 
 /// The result of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -137,7 +137,7 @@ struct Entry {
     request_at: MonoMs,
     known: Option<IndexedAvailability>,
     quality: Quality,
-    /// Index in `buckets`, or [`NOWHERE`].
+    /// Index in `buckets`, or [`NO_BUCKET`].
     bucket: u16,
     /// Index in the bucket's `slots`.
     place: u32,
@@ -166,7 +166,7 @@ pub struct Supply {
     /// Start of each driver's waiting time, in seconds since 1970. It is outside the entries, which
     /// fill their cache line, because few searches read it.
     idle_since_s: Vec<u32>,
-    /// The same, or the time of the driver's last advice if that is later.
+    /// When the driver became idle, or the time of the driver's last advice if that is later.
     rests_since_s: Vec<u32>,
     /// Unused slots of `entries`.
     vacant: Vec<u32>,
@@ -187,7 +187,7 @@ pub struct Supply {
     /// The vehicle types that were seen here, the built-in ones first. A driver's entry has the place of theirs.
     kinds: Vec<VehicleType>,
     /// The slot that [`Supply::unverified`] checks next.
-    hand: usize,
+    verify_cursor: usize,
     /// Number of drivers, without ghosts.
     len: usize,
     counts: Counts,
@@ -211,7 +211,7 @@ impl Supply {
             itineraries: FxHashMap::default(),
             left: Recent::default(),
             kinds: VehicleType::BUILT_IN.to_vec(),
-            hand: 0,
+            verify_cursor: 0,
             len: 0,
             counts: Counts::default(),
         }
@@ -224,11 +224,11 @@ impl Supply {
 
     /// Applies the ping of a driver whose slot has been looked up. `None` if the driver has none.
     fn ping_at(&mut self, slot: Option<u32>, ping: &Ping, now: MonoMs) -> PingOutcome {
-        match self.try_stay(slot, ping, now) {
+        match self.try_update_in_place(slot, ping, now) {
             Some(outcome) => outcome,
             None => {
                 let cell = self.locate(ping.point);
-                self.settle(slot, ping, cell, now)
+                self.move_to_cell(slot, ping, cell, now)
             }
         }
     }
@@ -236,7 +236,7 @@ impl Supply {
     /// Returns the cell of a point. H3 computes it only if no known cell certainly contains the
     /// point.
     fn locate(&mut self, point: Point) -> CellIndex {
-        let known = self.buckets.iter().find(|bucket| bucket.shape.certainly_holds(point));
+        let known = self.buckets.iter().find(|bucket| bucket.shape.certainly_contains(point));
         if let Some(bucket) = known {
             return bucket.cell;
         }
@@ -254,7 +254,7 @@ impl Supply {
             return false;
         }
         entry.at = entry.at.max(at.unwrap_or_default());
-        self.vanish(slot)
+        self.make_ghost(slot)
     }
 
     /// Removes drivers without a ping for more than `older_than_ms`, the longest silent first, and
@@ -275,7 +275,7 @@ impl Supply {
                 continue;
             }
             PeekMut::pop(oldest);
-            if self.vanish(slot) {
+            if self.make_ghost(slot) {
                 self.counts.expired += 1;
                 gone.push(driver);
                 if let Some(known) = known.filter(|known| known.status == DriverStatus::Free) {
@@ -295,7 +295,7 @@ impl Supply {
         let entry = &self.entries[*self.slot_of.get(&driver)? as usize];
         let Entry { point, at, seen, quality, .. } = *entry;
         let accuracy_m = quality.accuracy_m();
-        (entry.bucket != NOWHERE).then_some(Fix { point, at, seen, accuracy_m })
+        (entry.bucket != NO_BUCKET).then_some(Fix { point, at, seen, accuracy_m })
     }
 
     /// Returns the newest positions of drivers with a ping within `fresh_ms`, as pings for another
@@ -330,43 +330,48 @@ impl Supply {
 
     /// Applies a ping that needs no cell lookup: a stale one, or one certainly inside the driver's
     /// cell. Otherwise returns `None`.
-    fn try_stay(&mut self, slot: Option<u32>, ping: &Ping, now: MonoMs) -> Option<PingOutcome> {
+    fn try_update_in_place(
+        &mut self,
+        slot: Option<u32>,
+        ping: &Ping,
+        now: MonoMs,
+    ) -> Option<PingOutcome> {
         let slot = slot?;
         let entry = &self.entries[slot as usize];
-        let here = entry.bucket != NOWHERE;
+        let here = entry.bucket != NO_BUCKET;
         // A ghost's cell may be merged into this ring key before the driver's next ping. Then the
         // old owner returns the driver with the same ping that made the ghost.
         let stale = match here {
             false => ping.at < entry.at,
-            true => ping.at <= entry.at && entry.position_age_ms(now) < ORDERED_MS,
+            true => ping.at <= entry.at && entry.position_age_ms(now) < REORDER_WINDOW_MS,
         };
         if stale {
             self.counts.stale += 1;
             if here {
-                self.hear(slot, now);
+                self.refresh_last_seen(slot, now);
             }
             return Some(PingOutcome::Stale { heard: here });
         }
         let bucket = self.buckets.get(entry.bucket as usize)?; // a ghost has none
-        bucket.shape.certainly_holds(ping.point).then(|| self.stay(slot, ping, now))
+        bucket.shape.certainly_contains(ping.point).then(|| self.update_in_place(slot, ping, now))
     }
 
     /// Refreshes the time of receipt of a driver, and keeps the position.
-    fn hear(&mut self, slot: u32, now: MonoMs) {
+    fn refresh_last_seen(&mut self, slot: u32, now: MonoMs) {
         let entry = &mut self.entries[slot as usize];
         let now = now.max(entry.seen); // callers read the clock before the lock
         let bucket = &mut self.buckets[entry.bucket as usize];
         if let Some(known) = entry.known {
-            self.areas[bucket.area as usize].heard(known, entry.seen, now);
+            self.areas[bucket.area as usize].record_ping(known, entry.seen, now);
         }
-        entry.quality = entry.quality.held(entry.position_age_ms(now));
+        entry.quality = entry.quality.with_age(entry.position_age_ms(now));
         entry.seen = now;
         bucket.load += 1;
     }
 
     /// Applies a newer ping of a driver that stays in the same bucket.
-    fn stay(&mut self, slot: u32, ping: &Ping, now: MonoMs) -> PingOutcome {
-        self.hear(slot, now);
+    fn update_in_place(&mut self, slot: u32, ping: &Ping, now: MonoMs) -> PingOutcome {
+        self.refresh_last_seen(slot, now);
         let entry = &mut self.entries[slot as usize];
         (entry.point, entry.at, entry.quality) = (ping.point, ping.at, Quality::of(ping));
         let now = entry.seen;
@@ -375,28 +380,28 @@ impl Supply {
     }
 
     /// Moves the driver of a ping that is not stale into the bucket of `cell`.
-    fn settle(
+    fn move_to_cell(
         &mut self,
         slot: Option<u32>,
         ping: &Ping,
         cell: CellIndex,
         now: MonoMs,
     ) -> PingOutcome {
-        let Some(slot) = slot.or_else(|| self.admit(ping, now)) else {
+        let Some(slot) = slot.or_else(|| self.allocate_slot(ping, now)) else {
             self.counts.full += 1;
             return PingOutcome::Full;
         };
         let bucket = self.bucket(cell);
         let old_bucket = self.entries[slot as usize].bucket;
         if old_bucket == bucket {
-            return self.stay(slot, ping, now);
+            return self.update_in_place(slot, ping, now);
         }
         self.leave_bucket(slot);
         let entry = &mut self.entries[slot as usize];
         let now = now.max(entry.seen);
         (entry.point, entry.at, entry.seen) = (ping.point, ping.at, now);
         entry.quality = Quality::of(ping);
-        if old_bucket == NOWHERE {
+        if old_bucket == NO_BUCKET {
             entry.request_at = now; // the driver's partition needs the new cell at once
             self.len += 1;
         }
@@ -408,9 +413,9 @@ impl Supply {
     }
 
     /// Returns a slot for a new driver, as a ghost. `None` if there is no room.
-    fn admit(&mut self, ping: &Ping, now: MonoMs) -> Option<u32> {
+    fn allocate_slot(&mut self, ping: &Ping, now: MonoMs) -> Option<u32> {
         let Ping { driver, point, at, .. } = *ping;
-        let bucket = NOWHERE;
+        let bucket = NO_BUCKET;
         let place = 0;
         let known = None;
         let quality = Quality::of(ping);
@@ -433,8 +438,8 @@ impl Supply {
     }
 
     /// Turns the driver in `slot` into a ghost. Returns false if it was one.
-    fn vanish(&mut self, slot: u32) -> bool {
-        if self.entries[slot as usize].bucket == NOWHERE {
+    fn make_ghost(&mut self, slot: u32) -> bool {
+        if self.entries[slot as usize].bucket == NO_BUCKET {
             return false;
         }
         self.leave_bucket(slot);
@@ -461,7 +466,7 @@ impl Supply {
         let entry = &mut self.entries[slot as usize];
         (entry.bucket, entry.place) = (bucket, index(slots.len() - 1));
         if let Some(known) = entry.known {
-            self.areas[*area as usize].came(known, entry.seen);
+            self.areas[*area as usize].add_driver(known, entry.seen);
         }
         self.counts.bucket_writes += 1;
     }
@@ -470,13 +475,13 @@ impl Supply {
         let Entry { bucket, place, known, seen, .. } = self.entries[slot as usize];
         let Some(bucket) = self.buckets.get_mut(bucket as usize) else { return }; // a ghost
         if let Some(known) = known {
-            self.areas[bucket.area as usize].went(known, seen);
+            self.areas[bucket.area as usize].remove_driver(known, seen);
         }
         bucket.slots.swap_remove(place as usize);
         if let Some(filler) = bucket.slots.get(place as usize) {
             self.entries[*filler as usize].place = place;
         }
-        self.entries[slot as usize].bucket = NOWHERE;
+        self.entries[slot as usize].bucket = NO_BUCKET;
         self.counts.bucket_writes += 1;
     }
 }
@@ -484,7 +489,7 @@ impl Supply {
 impl Entry {
     /// Returns the age of the position, in milliseconds.
     fn position_age_ms(&self, now: MonoMs) -> u64 {
-        now.since(self.seen) + self.quality.held_ms()
+        now.since(self.seen) + self.quality.age_ms()
     }
 
     /// Returns true if the availability is missing and a request is due, at most once every

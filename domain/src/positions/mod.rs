@@ -48,7 +48,7 @@ pub fn unmet(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
 
 /// Returns how many of a driver's capabilities a booking does not need. A vehicle of another type
 /// than the requested one counts as one more. So it stays free for its own riders if it can.
-pub fn spare_of(availability: &DriverAvailability, need: &Need) -> u8 {
+pub fn spare_capabilities(availability: &DriverAvailability, need: &Need) -> u8 {
     let spare = (availability.capabilities.0 & !need.capabilities.0).count_ones();
     u8::try_from(spare + u32::from(availability.kind != need.kind)).unwrap_or(u8::MAX)
 }

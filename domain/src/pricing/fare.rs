@@ -38,7 +38,7 @@ use crate::pricing::meter;
 use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::Meter;
-use proto::record::rides::trip::{TRIES_MAX, Transition, Trip};
+use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Transition, Trip};
 use proto::record::{Booking, Initiator, TripState};
 use proto::{Point, WallMs};
 
@@ -52,8 +52,8 @@ const MINUTE_MS: u64 = 60_000;
 /// Tolerance between odometer and trail in metres, on top of a fifth of the trail.
 const ODOMETER_SLACK_M: u64 = 500;
 /// A trail with fewer points does not measure the distance.
-const TRAIL_MIN: u32 = 2;
-/// Nor does a trail that ends before this share of the trip's time, in percent.
+const TRAIL_POINTS_MIN: u32 = 2;
+/// A trail measures the distance only if it covers this share of the trip's time, in percent.
 const COVERED_PCT: u64 = 50;
 /// An upload above this share of the quote, in percent, is not used if the live positions
 /// contradict it. The value is a first guess.
@@ -67,13 +67,13 @@ const CONFIRMED_PCT: u64 = 75;
 /// A way below this share of the quote is doubted, in percent.
 const TOO_SHORT_PCT: u64 = 25;
 /// The bounds of the table above: distances in millimetres, times in milliseconds.
-const DISTANCE_DOUBTED: Margin = Margin { pct: 150, plus: KM_MM };
+const DISTANCE_REVIEW_THRESHOLD: Margin = Margin { pct: 150, plus: KM_MM };
 const DISTANCE_MAX: Margin = Margin { pct: 300, plus: 5 * KM_MM };
-const TIME_DOUBTED: Margin = Margin { pct: 200, plus: 30 * MINUTE_MS };
+const TIME_REVIEW_THRESHOLD: Margin = Margin { pct: 200, plus: 30 * MINUTE_MS };
 const TIME_MAX: Margin = Margin { pct: 300, plus: 120 * MINUTE_MS };
 /// A car within this distance of a pickup or destination is there, in millimetres. Riders set their
 /// pins a block away, and a large station has several entrances.
-const THERE_MM: u64 = 500_000;
+const ARRIVAL_RADIUS_MM: u64 = 500_000;
 
 /// A driver whose phone has sent no position for so long may have forgotten the ride, in
 /// milliseconds.
@@ -95,14 +95,14 @@ impl Margin {
 }
 
 /// Returns the number of minor units of which all amounts in a currency are multiples.
-pub(crate) const fn step_of(currency: Currency) -> u32 {
+pub(crate) const fn rounding_step(currency: Currency) -> u32 {
     if currency.decimals() == 3 { 10 } else { 1 }
 }
 
 /// Returns a tariff whose base, minimum and fixed prices and cancellation fee can be charged. Operators
 /// set prices without a currency, because that comes from the city.
 pub fn chargeable(tariff: Tariff) -> Tariff {
-    let step = step_of(tariff.currency);
+    let step = rounding_step(tariff.currency);
     let rounded = |minor: u32| minor.saturating_add(step / 2) / step * step;
     Tariff {
         base_minor: rounded(tariff.base_minor),
@@ -143,7 +143,7 @@ pub fn quoted(quote: &Quote) -> Fare {
 /// Returns the fare of a fixed, agreed or taximeter price. It always includes the tax.
 fn set_price(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     let lines = Fare { agreed_minor: minor.into(), tax_included: true, ..Fare::default() };
-    summed(tariff, lines, moving_ms)
+    with_totals(tariff, lines, moving_ms)
 }
 
 fn discounted(
@@ -153,7 +153,7 @@ fn discounted(
     moving_ms: u64,
     paused_ms: u64,
 ) -> Fare {
-    let step = u64::from(step_of(tariff.currency));
+    let step = u64::from(rounding_step(tariff.currency));
     let base_minor = u64::from(tariff.base_minor);
     let distance_minor = share(distance_mm, tariff.per_km_minor, KM_MM, step);
     let time_minor = share(moving_ms, tariff.per_minute_minor, MINUTE_MS, step);
@@ -174,12 +174,12 @@ fn discounted(
         tax_included: tariff.tax_included,
         ..Fare::default()
     };
-    summed(tariff, lines, moving_ms)
+    with_totals(tariff, lines, moving_ms)
 }
 
 /// Returns a fare with the subtotal, tax, total and platform's share that follow from its lines.
-fn summed(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
-    let step = u64::from(step_of(tariff.currency));
+fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
+    let step = u64::from(rounding_step(tariff.currency));
     let lines_minor = lines.lines_minor();
     let (subtotal_minor, tax_minor) = if lines.tax_included {
         let with_tax_bp = u64::from(ONE_BP) + u64::from(tariff.tax_bp);
@@ -246,7 +246,7 @@ pub fn is_no_show(trip: &Trip) -> bool {
 
 /// Returns true if the driver has entered too many wrong start codes. The rider then pays no fee.
 fn is_locked(trip: &Trip) -> bool {
-    trip.code.is_some_and(|code| code.wrong >= TRIES_MAX)
+    trip.code.is_some_and(|code| code.wrong >= CODE_ATTEMPTS_MAX)
 }
 
 /// Returns the bill of a completed ride.
@@ -271,12 +271,12 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
     let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
-    let BilledDistance { distance_mm, measure, doubt } = way(Evidence {
+    let BilledDistance { distance_mm, measure, doubt } = billed_distance(Evidence {
         quoted_mm,
         estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
         reach_mm,
         upload_mm: known(&trip.meter),
-        live_mm: if has_moved(trip) { None } else { known(&trip.live) },
+        live_mm: if has_changed_region(trip) { None } else { known(&trip.live) },
     });
 
     let is_checked = trip.top_speed_kmh > 0;
@@ -286,8 +286,11 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let signs = [
         (trip.was_away, Doubt::StartedAway),
         (is_short, Doubt::TooShort),
-        (measure == Measure::Quote && !has_moved(trip), Doubt::Unmeasured),
-        (is_metered && moving_ms + paused_ms > TIME_DOUBTED.over(quoted_ms), Doubt::TooSlow),
+        (measure == Measure::Quote && !has_changed_region(trip), Doubt::Unmeasured),
+        (
+            is_metered && moving_ms + paused_ms > TIME_REVIEW_THRESHOLD.over(quoted_ms),
+            Doubt::TooSlow,
+        ),
     ];
     let sign = signs.into_iter().find_map(|(holds, doubt)| (holds && is_checked).then_some(doubt));
     let odometer_m = trip.ending.as_ref().and_then(|ending| ending.odometer_m);
@@ -309,7 +312,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
         let least = std::cmp::min_by_key(metered(0), quoted(&trip.quote), |fare| fare.total_minor);
         (least, Some(doubt))
     } else if trip.is_returned() {
-        (twice(quoted(&trip.quote)), Some(Doubt::Returned))
+        (round_trip_fare(quoted(&trip.quote)), Some(Doubt::Returned))
     } else {
         (quoted(&trip.quote), None)
     };
@@ -338,7 +341,7 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
     let last = known.into_iter().flatten().max_by_key(|seen| seen.recorded_at);
     let is_too_far = last.is_some_and(|seen| {
         let since_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(seen.recorded_at));
-        meter::distance_mm(seen.point, goal) > THERE_MM.saturating_add(since_mm)
+        meter::distance_mm(seen.point, goal) > ARRIVAL_RADIUS_MM.saturating_add(since_mm)
     });
     is_too_far
         || trip.ending.as_ref().and_then(|ending| ending.dropoff).is_some_and(|at| !is_at(goal, at))
@@ -348,14 +351,14 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
 /// counts only as far as the old quote makes it believable.
 pub fn so_far(trip: &Trip, now: WallMs) -> (u32, u32) {
     let driven_mm = meter::so_far(&trip.meter, trip.top_speed_kmh).max(trip.live.settled_mm);
-    let most_mm = DISTANCE_DOUBTED.over(u64::from(trip.quote.distance_m) * 1_000);
-    let moving_ms =
-        moving_ms(trip, now).min(TIME_DOUBTED.over(u64::from(trip.quote.duration_s) * 1_000));
+    let most_mm = DISTANCE_REVIEW_THRESHOLD.over(u64::from(trip.quote.distance_m) * 1_000);
+    let moving_ms = moving_ms(trip, now)
+        .min(TIME_REVIEW_THRESHOLD.over(u64::from(trip.quote.duration_s) * 1_000));
     (metres(driven_mm.min(most_mm)), u32::try_from(moving_ms / 1_000).unwrap_or(u32::MAX))
 }
 
 /// Returns the fare of a way there and back.
-const fn twice(fare: Fare) -> Fare {
+const fn round_trip_fare(fare: Fare) -> Fare {
     Fare {
         base_minor: 2 * fare.base_minor,
         distance_minor: 2 * fare.distance_minor,
@@ -375,13 +378,13 @@ const fn twice(fare: Fare) -> Fare {
 
 /// Returns true if a car is at a place.
 pub(crate) fn is_at(place: Point, car: Point) -> bool {
-    meter::distance_mm(place, car) <= THERE_MM
+    meter::distance_mm(place, car) <= ARRIVAL_RADIUS_MM
 }
 
 /// Returns true if a car is at the pickup of a trip. `slack_mm` is how far it may be beyond that,
 /// because its position is inexact or was recorded later.
 pub(crate) fn is_at_pickup(trip: &Trip, car: Point, slack_mm: u64) -> bool {
-    meter::distance_mm(trip.pickup.point, car) <= THERE_MM.saturating_add(slack_mm)
+    meter::distance_mm(trip.pickup.point, car) <= ARRIVAL_RADIUS_MM.saturating_add(slack_mm)
 }
 
 /// Returns the part of the quoted distance up to the place where the rider got out, in millimetres.
@@ -390,7 +393,10 @@ fn part_of_quote(trip: &Trip, quoted_mm: u64, dropoff: Point) -> u64 {
     let whole_mm = meter::distance_mm(pickup, destination);
     let part_mm = meter::distance_mm(pickup, dropoff);
     let has_stops = !trip.route.stops.is_empty();
-    if has_stops || part_mm >= whole_mm || meter::distance_mm(dropoff, destination) <= THERE_MM {
+    if has_stops
+        || part_mm >= whole_mm
+        || meter::distance_mm(dropoff, destination) <= ARRIVAL_RADIUS_MM
+    {
         return quoted_mm;
     }
     let scaled = u128::from(quoted_mm) * u128::from(part_mm) / u128::from(whole_mm);
@@ -453,7 +459,7 @@ struct BilledDistance {
 /// it. Both are too short where positions are missing, so the longer one counts. They come from one
 /// phone, so they can contradict each other, but never confirm each other. A trail that is
 /// contradicted or impossible is no evidence, and the estimate takes its place.
-fn way(evidence: Evidence) -> BilledDistance {
+fn billed_distance(evidence: Evidence) -> BilledDistance {
     let Evidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
     let estimate = |doubt: Option<Doubt>| BilledDistance {
         distance_mm: estimated_mm.min(reach_mm),
@@ -471,7 +477,7 @@ fn way(evidence: Evidence) -> BilledDistance {
         Some(trail_mm) => BilledDistance {
             distance_mm: trail_mm.min(DISTANCE_MAX.over(quoted_mm)),
             measure: Measure::Trail,
-            doubt: (trail_mm > DISTANCE_DOUBTED.over(quoted_mm)).then_some(Doubt::TooLong),
+            doubt: (trail_mm > DISTANCE_REVIEW_THRESHOLD.over(quoted_mm)).then_some(Doubt::TooLong),
         },
     }
 }
@@ -482,13 +488,13 @@ fn covers(meter: &Meter, trip: &Trip, ended_at: WallMs) -> bool {
     let Some(started_at) = started_at(trip) else { return false };
     let whole_ms = ended_at.since(started_at);
     let known_ms = meter.anchor.map_or(0, |last| last.recorded_at.since(started_at));
-    meter.taken >= TRAIL_MIN
+    meter.taken >= TRAIL_POINTS_MIN
         && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(COVERED_PCT)
 }
 
 /// Returns true if another region has started the ride than the one that ends it. The latter has no
 /// live positions from before it took the ride back.
-fn has_moved(trip: &Trip) -> bool {
+fn has_changed_region(trip: &Trip) -> bool {
     let started = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
     let both = started.zip(trip.transitions.last());
     both.is_some_and(|(started, ended)| started.region != ended.region)

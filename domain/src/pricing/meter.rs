@@ -2,7 +2,7 @@
 //! arrive late, twice or out of order, and some are wrong. The time of recording counts, not the
 //! time of arrival.
 //!
-//! The newest [`WAITING_MAX`] points wait in order of time. When another one arrives, the oldest of
+//! The newest [`REORDER_BUFFER_MAX`] points wait in order of time. When another one arrives, the oldest of
 //! them is settled. So the distance does not depend on the order of arrival, unless a point arrives
 //! after that many newer ones.
 //!
@@ -10,22 +10,22 @@
 //! integers, so that replicas on different processors agree to the millimetre. Compared with the
 //! great circle, a step of a kilometre is wrong by less than 0.01 % up to 70 degrees of latitude.
 
-use proto::record::rides::trail::{Meter, TrailPoint, WAITING_MAX};
+use proto::record::rides::trail::{Meter, REORDER_BUFFER_MAX, TrailPoint};
 use proto::{Point, WallMs};
 
 /// A point with a worse accuracy than this is not used, in metres.
 pub(crate) const ACCURACY_MAX_M: u16 = 100;
 /// For a moment, a car may be this much faster than the top speed of a whole ride, in percent: 252
 /// km/h for the default of 150. A point that needs more is wrong.
-const PEAK_PCT: u64 = 168;
+const PEAK_SPEED_PCT: u64 = 168;
 /// The top speed for the trails of trips that have none, in km/h.
 pub const TOP_SPEED_KMH: u32 = 150;
 /// Number of successive points that replace the trail so far, if they agree with each other but not
 /// with it.
-const ASTRAY_MAX: usize = 3;
+const OUTLIERS_MAX: usize = 3;
 /// Maximum number of points of one trip: a day with one every two seconds. Further ones count as
 /// late.
-const TAKEN_MAX: u32 = 43_200;
+const POINTS_MAX: u32 = 43_200;
 /// The shortest step that counts, in millimetres, because the position of a parked car drifts. A
 /// step also does not count if the accuracies of both positions explain it.
 const STEP_MIN_MM: u64 = 10_000;
@@ -42,7 +42,7 @@ pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
         meter.doubted = meter.doubted.saturating_add(1);
         return false;
     }
-    if point.recorded_at <= meter.settled_at || meter.taken >= TAKEN_MAX {
+    if point.recorded_at <= meter.settled_at || meter.taken >= POINTS_MAX {
         meter.late = meter.late.saturating_add(1);
         return false;
     }
@@ -56,7 +56,7 @@ pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
             meter.taken += 1;
         }
     }
-    if meter.waiting.len() > WAITING_MAX {
+    if meter.waiting.len() > REORDER_BUFFER_MAX {
         let oldest = meter.waiting.remove(0);
         settle(meter, oldest, top_speed_kmh);
     }
@@ -67,7 +67,7 @@ pub fn add(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
 /// order, so each is settled at once.
 pub fn add_live(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> bool {
     let newer = point.recorded_at > meter.settled_at;
-    if !newer || point.accuracy_m > ACCURACY_MAX_M || meter.taken >= TAKEN_MAX {
+    if !newer || point.accuracy_m > ACCURACY_MAX_M || meter.taken >= POINTS_MAX {
         return false;
     }
     meter.taken += 1;
@@ -101,7 +101,7 @@ pub fn reach_mm(top_speed_kmh: u32, within_ms: u64) -> u64 {
 /// Returns true if no car gets from one point to the other in the time between them.
 fn is_jump(from: &TrailPoint, to: &TrailPoint, top_speed_kmh: u32) -> bool {
     let top_speed_kmh = if top_speed_kmh == 0 { TOP_SPEED_KMH } else { top_speed_kmh };
-    let peak_ms = to.recorded_at.since(from.recorded_at).saturating_mul(PEAK_PCT);
+    let peak_ms = to.recorded_at.since(from.recorded_at).saturating_mul(PEAK_SPEED_PCT);
     distance_mm(from.point, to.point) > reach_mm(top_speed_kmh, peak_ms) / 100
 }
 
@@ -112,11 +112,11 @@ fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
         return;
     };
     if is_jump(&anchor, &point, top_speed_kmh) {
-        doubt(meter, point, top_speed_kmh);
+        skip_outlier(meter, point, top_speed_kmh);
         return;
     }
     let step_mm = distance_mm(anchor.point, point.point);
-    meter.astray.clear();
+    meter.outliers.clear();
     let explained_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(point.accuracy_m));
     if step_mm >= explained_mm.max(STEP_MIN_MM) {
         meter.settled_mm = meter.settled_mm.saturating_add(step_mm);
@@ -129,15 +129,15 @@ fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
 
 /// Skips a point that is too far away. If several in a row agree with each other, the anchor was
 /// wrong, and the trail continues from the last of them.
-fn doubt(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
+fn skip_outlier(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
     meter.doubted = meter.doubted.saturating_add(1);
-    if meter.astray.last().is_some_and(|last| is_jump(last, &point, top_speed_kmh)) {
-        meter.astray.clear();
+    if meter.outliers.last().is_some_and(|last| is_jump(last, &point, top_speed_kmh)) {
+        meter.outliers.clear();
     }
-    meter.astray.push(point);
-    if meter.astray.len() == ASTRAY_MAX {
+    meter.outliers.push(point);
+    if meter.outliers.len() == OUTLIERS_MAX {
         meter.anchor = Some(point);
-        meter.astray.clear();
+        meter.outliers.clear();
     }
 }
 
@@ -177,12 +177,12 @@ fn cos(lat_e7: i128) -> i128 {
 
 /// Returns true if a point belongs to a trip with this start: it is not older, and not from a clock
 /// that is far ahead of `now`.
-pub fn belongs(point: &TrailPoint, started_at: WallMs, now: WallMs) -> bool {
-    point.recorded_at >= started_at && point.recorded_at.since(now) <= AHEAD_MAX_MS
+pub fn is_within_trip(point: &TrailPoint, started_at: WallMs, now: WallMs) -> bool {
+    point.recorded_at >= started_at && point.recorded_at.since(now) <= CLOCK_AHEAD_MAX_MS
 }
 
 /// How far a phone's clock may be ahead of the cluster's, in milliseconds.
-pub const AHEAD_MAX_MS: u64 = 60_000;
+pub const CLOCK_AHEAD_MAX_MS: u64 = 60_000;
 
 #[cfg(test)]
 mod tests;

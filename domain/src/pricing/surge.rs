@@ -29,8 +29,8 @@ pub const MINUTE_MS: u64 = 60_000;
 /// The time in each minute at which riders and cars are counted for the next one, in milliseconds.
 pub const COUNT_AT_MS: u64 = 45_000;
 /// How long the owner of a cell must have counted until its counts are complete, in milliseconds.
-pub const COUNTED_MS: u64 = 300_000;
-/// The most hotspots of one response.
+pub const WARM_UP_MS: u64 = 300_000;
+/// Maximum number of hotspots of one response.
 pub const HOTSPOTS_MAX: usize = 10;
 
 /// A tenth, in basis points: the unit of a shown surge, and the fall in a minute without counts.
@@ -41,12 +41,12 @@ const STEP_MAX_BP: u32 = 2_000;
 const SLOPE_BP: u32 = 3_000;
 /// Number of rings of cells after which the slope has no effect.
 const RINGS: u32 = (SURGE_MAX_BP - ONE_BP) / SLOPE_BP;
-/// Up to here, riders are shown no surge, in basis points.
-const UNSEEN_BP: u32 = 10_200;
+/// Surge up to this value is not shown to riders, in basis points.
+const DISPLAY_THRESHOLD_BP: u32 = 10_200;
 /// Number of neighbours of a cell. A pentagon has one less, which counts as an empty one.
 const NEIGHBOURS: u64 = 6;
 /// The unit of smoothed counts: so many make one rider or car.
-const PARTS: u64 = 2 * NEIGHBOURS;
+const SMOOTHING_SCALE: u64 = 2 * NEIGHBOURS;
 
 /// Riders and cars of one vehicle type in an area. The values are sums, so the counts of several
 /// nodes can be added.
@@ -54,7 +54,7 @@ const PARTS: u64 = 2 * NEIGHBOURS;
 pub struct Count {
     /// Riders who booked here in the last five minutes, each once.
     pub requested: u32,
-    /// Those of them who got a driver.
+    /// Number of these riders who got a driver.
     pub found: u32,
     /// Free drivers, and drivers who went off duty here in the last five minutes.
     pub free: u32,
@@ -65,7 +65,7 @@ pub struct Count {
 pub struct Census {
     /// The counts by vehicle type and r7 cell. A missing pair has no riders and no cars.
     pub counts: BTreeMap<(VehicleType, u64), Count>,
-    /// The r7 cells with an owner who did not respond, or has counted for less than [`COUNTED_MS`].
+    /// The r7 cells with an owner who did not respond, or has counted for less than [`WARM_UP_MS`].
     pub incomplete: BTreeSet<u64>,
 }
 
@@ -209,7 +209,7 @@ pub fn score_bp(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> u32 {
     let Smoothed { requested, free, .. } = smoothed(surge_table, kind, area);
     // Ten minutes bring twice the riders of five.
     let left_over = (2 * requested).saturating_sub(free);
-    share_bp(left_over, 2 * requested + 5 * PARTS)
+    share_bp(left_over, 2 * requested + 5 * SMOOTHING_SCALE)
 }
 
 /// Returns when the riders and cars of a table were counted, at the earliest.
@@ -277,8 +277,8 @@ fn level_bp(row: &SurgeRow, counts: Smoothed, incomplete: &BTreeSet<u64>) -> u32
 /// at night do not raise a price.
 fn ratio_bp(counts: Smoothed) -> u32 {
     let Smoothed { requested, found, free } = counts;
-    let riders = 11 * requested + 30 * PARTS;
-    let cars = 10 * (found + free) + 35 * PARTS;
+    let riders = 11 * requested + 30 * SMOOTHING_SCALE;
+    let cars = 10 * (found + free) + 35 * SMOOTHING_SCALE;
     share_bp(riders, cars).clamp(ONE_BP / 2, 2 * ONE_BP)
 }
 
@@ -296,7 +296,7 @@ fn sloped_bp(surge_table: &SurgeTable, row: &SurgeRow) -> u32 {
 /// Returns a level in tenths. The shown surge stays if the level is less than a tenth away from it.
 fn rounded_bp(shown_bp: u32, level_bp: u32) -> u32 {
     match level_bp {
-        0..=UNSEEN_BP => ONE_BP,
+        0..=DISPLAY_THRESHOLD_BP => ONE_BP,
         _ if level_bp.abs_diff(shown_bp) < TENTH_BP => shown_bp,
         _ => (level_bp + TENTH_BP / 2) / TENTH_BP * TENTH_BP,
     }

@@ -19,8 +19,8 @@ pub mod reassign;
 pub mod restore;
 pub mod schedule;
 
-use proto::record::command::OfferFate;
-use proto::record::events::event::{EventKind, OfferClose};
+use proto::record::command::OfferEndCause;
+use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::record::rides::booking::{Booking, BookingState, OFFERS_MAX, Offer, OfferState};
 use proto::record::{Attempt, Initiator, Trip, TripState};
 use proto::{BookingId, Code, DriverId, OfferId, TripId, WallMs};
@@ -35,7 +35,7 @@ pub enum Decision {
     /// the booking's former trip, which ends.
     Created(TripId, Option<TripId>),
     /// The booking took this driver before. This is the trip.
-    Again(TripId),
+    AlreadyAssigned(TripId),
 }
 
 /// Records the intent to offer. Refused if the booking has ended, the attempt is past, the driver
@@ -46,7 +46,7 @@ pub fn offer_start(
     attempts: &[Attempt],
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
-    searching(booking)?;
+    check_searching(booking)?;
     if booking.offers.iter().any(|(known, _)| known.id == offer.id) {
         return Ok(());
     }
@@ -63,7 +63,7 @@ pub fn offer_start(
     add_offer(booking, offer)?;
     booking.state = BookingState::Offering;
     attempts::note(booking, attempts, events);
-    attempts::offered(booking, offer.attempt);
+    attempts::mark_offered(booking, offer.attempt);
     let Offer { id, driver, attempt, .. } = *offer;
     let row = booking.attempts.iter().rfind(|row| row.number == attempt);
     events.push(EventKind::OfferMade {
@@ -95,13 +95,13 @@ fn add_offer(booking: &mut Booking, offer: &Offer) -> Result<(), Code> {
 pub fn offer_end(
     booking: &mut Booking,
     offer: OfferId,
-    fate: OfferFate,
+    fate: OfferEndCause,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
     let (state, why) = match fate {
-        OfferFate::Declined => (OfferState::Declined, OfferClose::Declined),
-        OfferFate::NotHeld => (OfferState::Cancelled, OfferClose::NotHeld),
-        OfferFate::Expired => (OfferState::Expired, OfferClose::Expired),
+        OfferEndCause::Declined => (OfferState::Declined, OfferCloseReason::Declined),
+        OfferEndCause::NotHeld => (OfferState::Cancelled, OfferCloseReason::NotHeld),
+        OfferEndCause::Expired => (OfferState::Expired, OfferCloseReason::Expired),
     };
     let entry = booking.offers.iter_mut().find(|(known, _)| known.id == offer);
     let (made, known) = entry.ok_or(Code::OfferNotFound)?;
@@ -127,7 +127,7 @@ pub fn assign(
     let won = accepted(booking).map(|offer| offer.id).zip(booking.trip);
     let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
     if let Some((_, created)) = before {
-        return Ok(Decision::Again(created));
+        return Ok(Decision::AlreadyAssigned(created));
     }
     let searches = booking.state.is_searching();
     let has = won.map(|(_, trip)| trip);
@@ -142,7 +142,7 @@ pub fn assign(
         *state = match (*state, has) {
             (OfferState::Pending, _) if known.id == offer => OfferState::Accepted,
             (OfferState::Pending, _) => {
-                events.push(closed(known, OfferClose::Assigned));
+                events.push(closed(known, OfferCloseReason::Assigned));
                 OfferState::Cancelled
             }
             (OfferState::Accepted, Some(trip)) => OfferState::Reassigned { trip },
@@ -151,7 +151,7 @@ pub fn assign(
     }
     events.push(match has {
         None => {
-            attempts::won(booking, attempt);
+            attempts::mark_assigned(booking, attempt);
             EventKind::BookingAssigned { driver, trip }
         }
         Some(_) => EventKind::BookingReassigned { driver, trip },
@@ -181,11 +181,11 @@ pub fn cancel(
         | BookingState::Assigned { .. }
         | BookingState::Expired
         | BookingState::Completed
-        | BookingState::Paid => searching(booking)?,
+        | BookingState::Paid => check_searching(booking)?,
     }
-    end_offers(booking, OfferClose::Cancelled, events);
+    end_offers(booking, OfferCloseReason::Cancelled, events);
     attempts::note(booking, attempts, events);
-    attempts::called_off(booking);
+    attempts::mark_cancelled(booking);
     booking.state = BookingState::Cancelled { by, reason: reason.into() };
     events.push(EventKind::BookingCancelled { by });
     Ok(())
@@ -194,9 +194,9 @@ pub fn cancel(
 /// Ends the search without a driver. A booking that has a driver or has ended does not change.
 pub fn expire(booking: &mut Booking, attempts: &[Attempt], events: &mut Vec<EventKind>) {
     if booking.state.is_searching() {
-        end_offers(booking, OfferClose::Expired, events);
+        end_offers(booking, OfferCloseReason::Expired, events);
         attempts::note(booking, attempts, events);
-        attempts::gave_up(booking);
+        attempts::mark_expired(booking);
         booking.state = BookingState::Expired;
         events.push(EventKind::BookingExpired);
     }
@@ -212,12 +212,12 @@ pub fn follow(
     events: &mut Vec<EventKind>,
 ) {
     let why = match trip {
-        TripState::Cancelled => OfferClose::Cancelled,
+        TripState::Cancelled => OfferCloseReason::Cancelled,
         TripState::Assigned
         | TripState::Arrived
         | TripState::InProgress
         | TripState::Paused
-        | TripState::Completed => OfferClose::Assigned,
+        | TripState::Completed => OfferCloseReason::Assigned,
     };
     end_offers(booking, why, events);
     match trip {
@@ -304,7 +304,7 @@ pub fn touch(booking: &mut Booking, at: WallMs) {
 }
 
 /// Returns why a booking gets no further offers, if its search is over.
-pub fn searching(booking: &Booking) -> Result<(), Code> {
+pub fn check_searching(booking: &Booking) -> Result<(), Code> {
     match booking.state {
         BookingState::Open | BookingState::Offering => Ok(()),
         BookingState::Assigned { .. } => Err(Code::BookingAssigned),
@@ -317,7 +317,7 @@ pub fn searching(booking: &Booking) -> Result<(), Code> {
 }
 
 /// Ends the pending offers of a booking that needs them no more.
-fn end_offers(booking: &mut Booking, why: OfferClose, events: &mut Vec<EventKind>) {
+fn end_offers(booking: &mut Booking, why: OfferCloseReason, events: &mut Vec<EventKind>) {
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Pending {
             *state = OfferState::Cancelled;
@@ -327,6 +327,6 @@ fn end_offers(booking: &mut Booking, why: OfferClose, events: &mut Vec<EventKind
 }
 
 /// Returns the event of an offer that has ended without a trip.
-const fn closed(offer: &Offer, why: OfferClose) -> EventKind {
+const fn closed(offer: &Offer, why: OfferCloseReason) -> EventKind {
     EventKind::OfferClosed { offer: offer.id, driver: offer.driver, why }
 }

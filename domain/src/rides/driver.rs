@@ -21,7 +21,7 @@
 
 mod idle;
 
-pub use idle::noting_idle;
+pub use idle::with_idle_tracking;
 
 use crate::rides::itinerary;
 use crate::seeded_bugs::{SeededBug, SeededBugs};
@@ -36,7 +36,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The details that a driver registers with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Newcomer {
+pub struct Registration {
     /// The new id.
     pub id: DriverId,
     /// The operator's own key for this person.
@@ -52,8 +52,8 @@ pub struct Newcomer {
 }
 
 /// Returns a new driver, off duty.
-pub fn newcomer(details: Newcomer) -> Driver {
-    let Newcomer { id, external_id, name, city, vehicle, kyc, profile } = details;
+pub fn new_driver(details: Registration) -> Driver {
+    let Registration { id, external_id, name, city, vehicle, kyc, profile } = details;
     Driver {
         id,
         external_id,
@@ -103,7 +103,7 @@ pub fn is_verified(driver: &Driver, now: WallMs) -> bool {
 }
 
 /// Returns true if a driver may take no further ride, because they are banned or not verified.
-pub fn is_unfit(driver: &Driver, now: WallMs) -> bool {
+pub fn is_ineligible(driver: &Driver, now: WallMs) -> bool {
     is_banned(driver.ban.as_ref(), now) || !is_verified(driver, now)
 }
 
@@ -127,7 +127,7 @@ pub fn set_duty(
         Duty::Offline => end_offered(driver, OfferEnd::Declined, events),
     }
     driver.duty = wanted;
-    stand(driver, events);
+    emit_availability(driver, events);
     Ok(())
 }
 
@@ -137,19 +137,19 @@ pub fn set_duty(
 /// trips have ended. The driver's actor has a next ride replaced.
 pub fn ban(driver: &mut Driver, ban: Option<Ban>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.ban = ban;
-    leave_if_unfit(driver, now, events);
+    go_offline_if_ineligible(driver, now, events);
 }
 
 /// Verifies a driver, or ends the verification. A driver who is not verified goes off duty as if
 /// they were banned.
 pub fn set_kyc(driver: &mut Driver, kyc: Option<Kyc>, now: WallMs, events: &mut Vec<EventKind>) {
     driver.kyc = kyc;
-    leave_if_unfit(driver, now, events);
+    go_offline_if_ineligible(driver, now, events);
 }
 
 /// Takes a driver off duty who is banned or not verified.
-fn leave_if_unfit(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
-    if is_unfit(driver, now) {
+fn go_offline_if_ineligible(driver: &mut Driver, now: WallMs, events: &mut Vec<EventKind>) {
+    if is_ineligible(driver, now) {
         end_offered(driver, OfferEnd::Declined, events);
         // This is refused during a trip. [`release`] calls it again when the trip ends.
         let _on_a_trip = set_duty(driver, false, now, events);
@@ -199,7 +199,7 @@ pub fn hold(
         return Err(Code::DriverOffline);
     }
     let is_asked = |job: &Job| job.trip().is_none() || job.offer.booking == offer.booking;
-    let is_leaving = !driver.jobs.is_empty() && is_unfit(driver, now);
+    let is_leaving = !driver.jobs.is_empty() && is_ineligible(driver, now);
     let is_too_large = offer.spec.load > driver.vehicle.capacity(offer.spec.company);
     if driver.jobs.iter().any(is_asked) || is_leaving || is_too_large {
         return Err(Code::DriverBusy);
@@ -221,7 +221,7 @@ pub fn hold(
     }
     insertion.apply(&mut driver.order, (offer.id, Action::Pickup), (offer.id, Action::Dropoff));
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
-    stand(driver, events);
+    emit_availability(driver, events);
     Ok(())
 }
 
@@ -284,7 +284,7 @@ pub fn accept(
         JobState::Offered => {
             job.state = JobState::Accepted { key, trip: None };
             events.push(EventKind::OfferAccepted { offer });
-            stand(driver, events);
+            emit_availability(driver, events);
             Ok(())
         }
         JobState::Accepted { key: first, .. } if first == key => Ok(()),
@@ -335,11 +335,11 @@ pub fn readmit(
     // A phone whose socket is open learns from the log which booking it has to follow.
     events.push(EventKind::OfferPut { offer: Box::new(offer.clone()) });
     events.push(EventKind::OfferAccepted { offer: offer.id });
-    stand(driver, events);
+    emit_availability(driver, events);
     Ok(())
 }
 
-/// Returns the stops of all jobs, the most urgent first. Those of a next ride come last.
+/// Returns the stops of all jobs, the most urgent first. The stops of a next ride come last.
 fn by_deadline(driver: &Driver) -> Vec<(OfferId, Action)> {
     let mut stops = Vec::new();
     for job in &driver.jobs {
@@ -377,10 +377,10 @@ pub fn release(
     if ended == Some(TripState::Completed) {
         driver.driven = (day_of(now), trips_today(driver, now) + 1);
     }
-    if ended.is_some() && idle::waits(driver) {
+    if ended.is_some() && idle::is_idle(driver) {
         driver.idle_since = now;
     }
-    leave_if_unfit(driver, now, events);
+    go_offline_if_ineligible(driver, now, events);
     Some(left)
 }
 
@@ -405,7 +405,7 @@ fn end(driver: &mut Driver, offer: OfferId, how: OfferEnd, events: &mut Vec<Even
     }
     remember(driver, offer, how);
     events.push(EventKind::OfferEnded { offer, how });
-    stand(driver, events);
+    emit_availability(driver, events);
 }
 
 fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
@@ -416,7 +416,7 @@ fn remember(driver: &mut Driver, offer: OfferId, how: OfferEnd) {
 }
 
 /// Reports the new availability as an event.
-pub(crate) fn stand(driver: &mut Driver, events: &mut Vec<EventKind>) {
+pub(crate) fn emit_availability(driver: &mut Driver, events: &mut Vec<EventKind>) {
     driver.version += 1;
     events.push(EventKind::Availability(driver.status()));
 }

@@ -16,19 +16,20 @@ use proto::{Point, TripId, WallMs, codec};
 /// Maximum number of ended bookings that a partition keeps: about a megabyte with their trips.
 pub const ENDED_MAX: usize = 256;
 /// How long an ended booking stays in the state, in milliseconds: ten minutes.
-pub const STAY_MS: u64 = 10 * 60 * 1000;
+pub const ARCHIVE_AFTER_MS: u64 = 10 * 60 * 1000;
 /// Maximum number of bookings that one command archives. One command ends at most one booking, so
 /// two are enough to keep up.
-pub const LEAVE_AT_ONCE: usize = 2;
+pub const ARCHIVE_BATCH_MAX: usize = 2;
 /// The points of a trail that collect in the state before they become one record: four minutes at one
 /// point a second. A record for each upload would take more space than its points.
 pub const TRAIL_POINTS: usize = 256;
 /// Rough places are multiples of this many 1e-7 degrees: 0.01 degrees, about a kilometre.
-const ROUGH_E7: i32 = 100_000;
+const COARSE_GRID_E7: i32 = 100_000;
 
 /// Returns a point near this one that identifies no address.
-pub fn rough(point: Point) -> Point {
-    let round = |e7: i32| (e7 + e7.signum() * (ROUGH_E7 / 2)) / ROUGH_E7 * ROUGH_E7;
+pub fn coarsen(point: Point) -> Point {
+    let round =
+        |e7: i32| (e7 + e7.signum() * (COARSE_GRID_E7 / 2)) / COARSE_GRID_E7 * COARSE_GRID_E7;
     let (lat_e7, lng_e7) = point.to_e7();
     Point::from_e7(round(lat_e7), round(lng_e7)).unwrap_or(point)
 }
@@ -42,7 +43,7 @@ pub fn lacks_driver(trip: &Trip) -> bool {
 pub fn archived(mut trip: Trip) -> Trip {
     (trip.driver_card.name, trip.driver_card.phone) = (String::new(), None);
     for meter in [&mut trip.meter, &mut trip.live] {
-        (meter.waiting, meter.astray) = (Vec::new(), Vec::new());
+        (meter.waiting, meter.outliers) = (Vec::new(), Vec::new());
     }
     trip
 }
@@ -67,9 +68,14 @@ pub fn records(booking: &Booking, trips: &[Trip]) -> Vec<(Key, Vec<u8>)> {
 }
 
 /// Returns the archive record of a trip in its driver's partition. `driver` has its earnings already.
-pub fn driven(driver: &Driver, offer: &Offer, ended: Ended, at: WallMs) -> (Key, Vec<u8>) {
+pub fn past_trip_record(
+    driver: &Driver,
+    offer: &Offer,
+    ended: Ended,
+    at: WallMs,
+) -> (Key, Vec<u8>) {
     let Offer { booking, pickup, destination, .. } = *offer;
-    let (pickup, destination) = (rough(pickup), rough(destination));
+    let (pickup, destination) = (coarsen(pickup), coarsen(destination));
     let Ended { trip, state, earned } = ended;
     let owed_minor = earned.map_or(0, |earned| earnings::owed(driver, earned.currency));
     let driven =

@@ -16,7 +16,12 @@ use proto::record::{Booking, BookingState, Profile, Rider};
 use proto::{BookingId, Code, RiderId, WallMs};
 
 /// Returns a new rider.
-pub fn newcomer(id: RiderId, external_id: Option<String>, name: String, profile: Profile) -> Rider {
+pub fn new_rider(
+    id: RiderId,
+    external_id: Option<String>,
+    name: String,
+    profile: Profile,
+) -> Rider {
     Rider {
         id,
         external_id,
@@ -56,13 +61,13 @@ pub fn register(
 }
 
 /// Returns true if a booking of this rider runs beside their others, and is never their active ride.
-pub const fn is_beside(rider: &Rider, booking: &Booking) -> bool {
+pub const fn is_concurrent(rider: &Rider, booking: &Booking) -> bool {
     booking.delivery.is_some() || rider.profile.account
 }
 
 /// Returns true if the rider may have only one such booking under way.
 pub fn is_exclusive(rider: &Rider, booking: &Booking) -> bool {
-    !is_beside(rider, booking) && !booking.is_by_dispatcher()
+    !is_concurrent(rider, booking) && !booking.is_by_dispatcher()
 }
 
 /// Returns an error if the rider may not book a ride for now on these terms.
@@ -111,7 +116,7 @@ pub fn begin(
     now: WallMs,
 ) -> Result<(), Code> {
     let too_many = |is_full: bool| is_full.then_some(Code::TooManyBookings);
-    let full = if booking.state == BookingState::Scheduled && !is_beside(rider, booking) {
+    let full = if booking.state == BookingState::Scheduled && !is_concurrent(rider, booking) {
         too_many(rider.scheduled.len() >= SCHEDULED_MAX)
     } else if is_exclusive(rider, booking) {
         rider.active.map(|_| Code::RiderBusy)
@@ -123,19 +128,19 @@ pub fn begin(
         wallet::covers(&rider.wallet, booking.quote.tariff.currency, terms.reserve_minor)?;
     }
     admit(rider, full, terms, now)?;
-    go_on(rider, booking);
+    add_unchecked(rider, booking);
     Ok(())
 }
 
 /// Adds a booking without a check: one that has opened, was restored, or replaces one that has just
 /// ended. A ban does not apply here, because it does not end a ride.
-pub fn go_on(rider: &mut Rider, booking: &Booking) {
+pub fn add_unchecked(rider: &mut Rider, booking: &Booking) {
     finish(rider, booking.id);
     if booking.method == Method::Wallet {
         let currency = booking.quote.tariff.currency;
         rider.wallet.reserved.push((booking.id, currency, booking.reserve_minor));
     }
-    if is_beside(rider, booking) {
+    if is_concurrent(rider, booking) {
         rider.beside.push(booking.id);
     } else if booking.state == BookingState::Scheduled {
         rider.scheduled.push(booking.id);
@@ -148,11 +153,11 @@ pub fn go_on(rider: &mut Rider, booking: &Booking) {
 
 /// After the end of the active ride, lets the next ride under way take its place.
 pub fn promote<'a>(rider: &mut Rider, find: impl Fn(&BookingId) -> Option<&'a Booking>) {
-    let is_ride = |it: &&Booking| !is_beside(rider, it) && it.state != BookingState::Scheduled;
+    let is_ride = |it: &&Booking| !is_concurrent(rider, it) && it.state != BookingState::Scheduled;
     if rider.active.is_none()
         && let Some(next) = rider.beside.iter().filter_map(find).find(is_ride)
     {
-        go_on(rider, next);
+        add_unchecked(rider, next);
     }
 }
 
@@ -173,7 +178,7 @@ mod tests {
     #[test]
     fn a_debt_prevents_bookings_at_once_or_after_the_grace_period() {
         let ada = RiderId::of_name("ada");
-        let mut rider = newcomer(ada, None, "ada".to_owned(), Profile::default());
+        let mut rider = new_rider(ada, None, "ada".to_owned(), Profile::default());
         let terms = |method| PaymentTerms { method, grace_ms: 1_000, reserve_minor: 0 };
         let may = |rider: &Rider, now| can_book(rider, terms(Method::External), WallMs(now));
         assert_eq!(can_book(&rider, terms(Method::Card), WallMs(0)), Err(Code::CardMissing));

@@ -31,7 +31,7 @@ use crate::payments::payment;
 use crate::pricing::fare::charges::{self, Limit};
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
-use proto::record::command::{CodeRule, TripRules, TripStep, Whereabouts};
+use proto::record::command::{CarLocation, CodeRule, TripRules, TripStep};
 use proto::record::events::event::EventKind;
 use proto::record::payments::Method;
 use proto::record::people::party::Pin;
@@ -39,8 +39,8 @@ use proto::record::rides::booking::{Booking, Offer, OfferState};
 use proto::record::rides::delivery::{Handover, Proof, ProofRule};
 use proto::record::rides::trail::{Meter, TrailPiece, TrailPoint};
 use proto::record::rides::trip::{
-    DriverCard, Earned, Ending, RiderCard, Route, StartCode, StopState, TRIES_MAX, Transition,
-    Trip, TripState,
+    CODE_ATTEMPTS_MAX, DriverCard, Earned, Ending, RiderCard, Route, StartCode, StopState,
+    Transition, Trip, TripState,
 };
 use proto::{Code, DriverId, Point, RegionId, RiderId, TripId, WallMs};
 
@@ -69,7 +69,7 @@ pub const UNDELIVERABLE: &str = "UNDELIVERABLE";
 /// The reason of the end of a delivery that staff have ended without its proof.
 pub const WITHOUT_PROOF: &str = "WITHOUT_PROOF";
 /// The reasons that only the cluster gives. They decide who is informed of the end of a trip.
-pub const OWN_REASONS: [&str; 8] = [
+pub const RESERVED_REASONS: [&str; 8] = [
     super::booking::desk::SEARCH_AGAIN,
     ABANDONED,
     REASSIGNED,
@@ -198,14 +198,14 @@ pub fn next(from: TripState, step: &TripStep) -> Result<TripState, Code> {
 
 /// The party that takes a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Mover {
+pub struct StepInitiator {
     /// The role.
     pub by: Initiator,
     /// The driver's id, if a driver takes the step.
     pub driver: Option<DriverId>,
     /// The rider's id, if a rider takes the step.
     pub rider: Option<RiderId>,
-    pub car: Whereabouts,
+    pub car: CarLocation,
 }
 
 /// When and where a trip moves.
@@ -224,7 +224,7 @@ pub struct Stamp {
 pub fn step(
     trip: &mut Trip,
     step: &TripStep,
-    mover: Mover,
+    mover: StepInitiator,
     stamp: Stamp,
     events: &mut Vec<EventKind>,
 ) -> Result<(), Code> {
@@ -248,7 +248,7 @@ pub fn step(
     if to == TripState::Paused && to != from && !has_room(trip) {
         return Err(Code::TripAlreadyPaused);
     }
-    let reason = take(trip, step, mover, stamp.at)?;
+    let reason = apply_step(trip, step, mover, stamp.at)?;
     trip.state = to;
     trip.release_due = to.is_over();
     note(trip, Some(from), mover.by, reason, stamp, events);
@@ -262,7 +262,7 @@ pub fn step(
     Ok(())
 }
 
-fn authorize(trip: &Trip, step: &TripStep, mover: Mover) -> Result<(), Code> {
+fn authorize(trip: &Trip, step: &TripStep, mover: StepInitiator) -> Result<(), Code> {
     let is_riders = matches!(step, TripStep::Reroute(_));
     match mover.by {
         Initiator::System => Ok(()),
@@ -282,16 +282,16 @@ fn has_room(trip: &Trip) -> bool {
 
 /// Checks the conditions of a step that the state allows, and stores what it brings. Returns the reason
 /// of its transition.
-fn take<'a>(
+fn apply_step<'a>(
     trip: &mut Trip,
     step: &'a TripStep,
-    mover: Mover,
+    mover: StepInitiator,
     at: WallMs,
 ) -> Result<&'a str, Code> {
     match step {
         TripStep::Start { pin } => {
             if mover.by == Initiator::Driver {
-                unlock(trip, *pin)?;
+                check_start_code(trip, *pin)?;
             }
             trip.waited_ms = waiting::charged_ms(trip, mover, at);
         }
@@ -372,13 +372,13 @@ pub fn close(
 }
 
 /// Checks the code that starts the trip.
-fn unlock(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
+fn check_start_code(trip: &mut Trip, given: Option<Pin>) -> Result<(), Code> {
     trip.code.as_mut().map_or(Ok(()), |code| try_code(code.pin, given, &mut code.wrong))
 }
 
 /// Compares a code. A wrong one uses up one try.
 fn try_code(pin: Pin, given: Option<Pin>, wrong: &mut u8) -> Result<(), Code> {
-    if *wrong >= TRIES_MAX {
+    if *wrong >= CODE_ATTEMPTS_MAX {
         return Err(Code::OtpTriesExceeded);
     }
     if given == Some(pin) {
@@ -398,7 +398,7 @@ pub fn trail(trip: &mut Trip, driver: DriverId, piece: &TrailPiece, at: WallMs) 
     let is_first = trip.meter.taken == 0;
     let mut points = piece.points();
     points.retain(|point| {
-        meter::belongs(point, started_at, at)
+        meter::is_within_trip(point, started_at, at)
             && meter::add(&mut trip.meter, *point, trip.top_speed_kmh)
     });
     if let Some(first) = points.iter().min_by_key(|point| point.recorded_at).filter(|_| is_first) {
@@ -417,10 +417,10 @@ fn check_start(trip: &mut Trip, first: &TrailPoint, since_ms: u64) {
 
 /// Adds a live position of the driver to a trip's distance. Returns true if that changed the trip.
 /// Positions from before the start do not count, nor do those for a trip that is over.
-pub fn sighted(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
+pub fn add_live_position(trip: &mut Trip, point: TrailPoint, at: WallMs) -> bool {
     let Some(started_at) = fare::started_at(trip) else { return false };
     let is_added = !trip.state.is_over()
-        && meter::belongs(&point, started_at, at)
+        && meter::is_within_trip(&point, started_at, at)
         && meter::add_live(&mut trip.live, point, trip.top_speed_kmh);
     if is_added && trip.live.taken == 1 {
         check_start(trip, &point, at.since(started_at));
@@ -436,8 +436,8 @@ pub fn cancellation_fee(
     car: Option<Point>,
     stamp: Stamp,
 ) -> Result<u64, Code> {
-    let car = Whereabouts { at: car, ..Whereabouts::default() };
-    let mover = Mover { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
+    let car = CarLocation { at: car, ..CarLocation::default() };
+    let mover = StepInitiator { by: Initiator::Rider, driver: None, rider: Some(trip.rider), car };
     let cancel = TripStep::Cancel { reason: String::new() };
     step(&mut trip, &cancel, mover, stamp, &mut Vec::new())?;
     let bill = trip.bill.filter(|_| !fare::was_driver_late(&trip, booking));

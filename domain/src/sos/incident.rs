@@ -8,7 +8,7 @@ pub mod contacts;
 pub mod escalation;
 pub mod retention;
 
-use proto::record::notifications::{EMERGENCY_MAX, EmergencyContact};
+use proto::record::notifications::{EMERGENCY_CONTACTS_MAX, EmergencyContact};
 use proto::record::sos::incident::{
     Action, Caller, Decision, Delivery, DeliveryOutcome, Entry, EntryKind, Incident, Numbered,
     PHONE, Progress, UNVERIFIED,
@@ -153,7 +153,7 @@ pub fn caller(incident: &Incident) -> Option<Caller> {
     }
     for contact in claimed.contacts {
         let is_new = |known: &[EmergencyContact]| !known.iter().any(|it| is_same(it, &contact));
-        if all.contacts.len() < EMERGENCY_MAX && is_new(&all.contacts) {
+        if all.contacts.len() < EMERGENCY_CONTACTS_MAX && is_new(&all.contacts) {
             all.contacts.push(contact);
         }
     }

@@ -27,15 +27,15 @@ use proto::{MonoMs, Point, WallMs};
 
 /// A driver looks for a parking space in this distance.
 const PARKING_M: u32 = 500;
-/// These prevent false signs on short rides.
+/// Margins for distance and time, which prevent false alarms on short rides.
 const DETOUR_M: u32 = 2_000;
 const LATE_S: u64 = 600;
 /// How far a shared car gets on a detour for others, in metres a second.
 const DETOUR_M_PER_S: u32 = 10;
 /// A car that stays within this distance stands still. Positions between high houses are not exact.
-const STILL_M: u32 = 100;
+const STATIONARY_RADIUS_M: u32 = 100;
 /// How long a car may stand still, in milliseconds. Most traffic jams move sooner.
-const STILL_MS: u64 = 600_000;
+const STATIONARY_TIMEOUT_MS: u64 = 600_000;
 
 /// How long after a ride its rider may still be in the car or beside it, in milliseconds.
 const RIDER_NEAR_MS: u64 = 600_000;
@@ -155,8 +155,8 @@ impl Check {
             return false;
         }
         match self.still {
-            Some((place, since)) if geo::distance_m(car, place) <= STILL_M => {
-                now.since(since) >= STILL_MS
+            Some((place, since)) if geo::distance_m(car, place) <= STATIONARY_RADIUS_M => {
+                now.since(since) >= STATIONARY_TIMEOUT_MS
             }
             Some(_) | None => {
                 self.still = Some((car, now));

@@ -19,7 +19,7 @@ use domain::backup::{driver_copy, ride_copy};
 use domain::seeded_bugs::SeededBugs;
 use exchange::Phone;
 use proto::record::backup::{Backup, RideCopy};
-use proto::record::command::{Command, OfferFate, Outcome, TripStep};
+use proto::record::command::{Command, OfferEndCause, Outcome, TripStep};
 use proto::record::payments::{Method, Payment, PaymentState, Unpaid};
 use proto::record::pricing::fare::{Bill, Measure};
 use proto::record::rides::booking::BookingState;
@@ -185,7 +185,7 @@ impl Model {
             return Ok(());
         }
         if self.one_in(4) || self.commit(place, Command::Hold { offer: offer.clone() })?.is_err() {
-            let end = Command::OfferEnd { booking, offer: id, fate: OfferFate::NotHeld };
+            let end = Command::OfferEnd { booking, offer: id, fate: OfferEndCause::NotHeld };
             let _searching = self.commit(place, end)?;
             return Ok(());
         }

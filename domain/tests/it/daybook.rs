@@ -158,7 +158,7 @@ impl Partition {
     /// Returns debits less credits of an account.
     fn account(&self, wanted: Account) -> i64 {
         let stored = self.machine.scan(None, usize::MAX).into_iter();
-        let all = stored.filter(|(key, _)| key.starts_with(&Key::of_accounts()));
+        let all = stored.filter(|(key, _)| key.starts_with(&Key::accounts_prefix()));
         let sums = all.flat_map(|(_, value)| codec::decode::<Accounts>(&value).unwrap().sums);
         sums.filter(|((account, _), _)| *account == wanted).map(|(_, minor)| minor).sum()
     }
@@ -183,12 +183,12 @@ impl Partition {
         for (key, value) in &self.archive {
             if let Key::DriverTrip(_, at, _) = key {
                 let past: PastTrip = codec::decode(value).unwrap();
-                let posting = accounts::of_release(&past.earned.unwrap());
+                let posting = accounts::release_posting(&past.earned.unwrap());
                 let change = posting.map_or(0, |(posting, _)| earnings::owed_by(posting));
                 entries.insert(at, (change, past.owed_minor));
             } else if let Key::Adjustment(_, at, _) = key {
                 let past: PastAdjustment = codec::decode(value).unwrap();
-                let (posting, _) = accounts::of_adjustment(&past.adjustment);
+                let (posting, _) = accounts::adjustment_posting(&past.adjustment);
                 entries.insert(at, (earnings::owed_by(posting), past.owed_minor));
             }
         }

@@ -3,11 +3,11 @@
 
 use domain::machine::idempotency::RESPONSES_MAX;
 use domain::machine::{Machine, system};
-use domain::rides::history::{ENDED_MAX, STAY_MS};
+use domain::rides::history::{ARCHIVE_AFTER_MS, ENDED_MAX};
 use proto::machine::Class;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
-    Command, Entity, Idempotency, OfferFate, Outcome, Proposal, StoredResponse, TripStep,
+    Command, Entity, Idempotency, OfferEndCause, Outcome, Proposal, StoredResponse, TripStep,
 };
 use proto::record::rides::trip::{Ended, Ending, PastTrip};
 use proto::record::{Booking, BookingState, CityId, Initiator, Key, Offer, Trip, TripState};
@@ -138,7 +138,7 @@ fn a_few_ended_bookings_leave_after_a_while_and_a_running_one_never() {
     partition.create(1);
     partition.cancel(1);
     partition.create(2);
-    partition.now += STAY_MS - 10;
+    partition.now += ARCHIVE_AFTER_MS - 10;
     partition.does(Command::SetDuty { driver: dee(), online: true });
     assert!(partition.holds(1));
     partition.now += 20;
@@ -188,7 +188,7 @@ fn a_key_gets_the_same_response_long_after_what_it_was_about_has_left() {
     let proposal = codec::encode(&Proposal::new(idempotency, command));
     let first = partition.propose(&proposal);
     assert_eq!(partition.propose(&proposal), first);
-    partition.now += STAY_MS + 10;
+    partition.now += ARCHIVE_AFTER_MS + 10;
     partition.create(2);
     assert!(!partition.holds(1));
     // The machine cannot look up the archived booking's rider. The actor can, and reads the stored
@@ -266,7 +266,7 @@ fn nobody_can_tell_from_a_response_whether_a_booking_has_left() {
             },
             Command::ExpireBooking { booking, attempts: Vec::new() },
             samples::start_offer(&offer),
-            Command::OfferEnd { booking, offer: offer.id, fate: OfferFate::Expired },
+            Command::OfferEnd { booking, offer: offer.id, fate: OfferEndCause::Expired },
             assign(&offer, trip_id(9)),
             assign(&Offer { id: nth_offer(77).id, ..offer }, trip),
             step(TripStep::Arrive, driver),

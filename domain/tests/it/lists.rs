@@ -5,7 +5,7 @@ use domain::admin::listing::{READ_MAX, first_key, page};
 use domain::machine::{Machine, system};
 use proto::machine::{Level, StateMachine};
 use proto::record::admin::desk::JobQuery;
-use proto::record::admin::list::{BookingPhase, ListPage, ListQuery, ListRow, Listed};
+use proto::record::admin::list::{BookingPhase, ListKind, ListPage, ListQuery, ListRow};
 use proto::record::command::{Command, Outcome};
 use proto::record::rides::booking::{BookingDetails, Need, Schedule, Terms};
 use proto::record::{CityId, DriverStatus, Key, TripState, VehicleType};
@@ -20,7 +20,7 @@ struct Partition {
     records: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-fn query(of: Listed) -> ListQuery {
+fn query(of: ListKind) -> ListQuery {
     ListQuery {
         slot: SLOT,
         scope: proto::Scope::All,
@@ -109,9 +109,9 @@ fn each_filter_leaves_out_what_it_names() {
     partition.books(20, 2);
     partition.books(30, 1);
     let trip = partition.assigns(30);
-    let all = query(Listed::Bookings(Vec::new()));
+    let all = query(ListKind::Bookings(Vec::new()));
     assert_eq!(partition.bookings(100, &all), [booking_id(10), booking_id(20), booking_id(30)]);
-    let searching = query(Listed::Bookings(vec![BookingPhase::Searching]));
+    let searching = query(ListKind::Bookings(vec![BookingPhase::Searching]));
     assert_eq!(partition.bookings(100, &searching), [booking_id(10), booking_id(20)]);
     let in_two = ListQuery { city: Some(CityId(2)), ..all.clone() };
     assert_eq!(partition.bookings(100, &in_two), [booking_id(20)]);
@@ -127,7 +127,7 @@ fn each_filter_leaves_out_what_it_names() {
     assert_eq!(row.rider_name.as_deref(), Some("rider 20"));
     assert_eq!((row.pickup.address.as_str(), row.driver), ("here", None));
 
-    let on_the_way = query(Listed::Trips(vec![TripState::Assigned]));
+    let on_the_way = query(ListKind::Trips(vec![TripState::Assigned]));
     let page = partition.page(100, &on_the_way);
     let [ListRow::Trip(row)] = &page.rows[..] else { panic!("{page:?}") };
     assert_eq!((row.id, row.booking, row.city), (trip, booking_id(30), CityId(1)));
@@ -146,7 +146,7 @@ fn a_driver_off_duty_has_no_time() {
         [ListRow::Driver(row)] => Some((row.status, row.since, row.offer)),
         _ => None,
     };
-    let all = query(Listed::Drivers(Vec::new()));
+    let all = query(ListKind::Drivers(Vec::new()));
     let old = ListQuery { older_than_ms: 1, ..all.clone() };
     assert_eq!(row(&partition, &all), Some((DriverStatus::Offline, None, None)));
     assert_eq!(row(&partition, &old), None);
@@ -155,7 +155,7 @@ fn a_driver_off_duty_has_no_time() {
     partition.does(8, Command::Hold { offer: nth_offer(8) });
     let held = Some((DriverStatus::Offered, Some(WallMs(7)), Some(nth_offer(8).id)));
     assert_eq!(row(&partition, &old), held);
-    let free = query(Listed::Drivers(vec![DriverStatus::Free]));
+    let free = query(ListKind::Drivers(vec![DriverStatus::Free]));
     assert_eq!(row(&partition, &free), None);
 }
 
@@ -167,7 +167,7 @@ fn pages_have_each_booking_once_while_others_are_created() {
         for n in 1..=40 {
             partition.books(n * 1_000, 1);
         }
-        let mut query = ListQuery { max, ..query(Listed::Bookings(Vec::new())) };
+        let mut query = ListQuery { max, ..query(ListKind::Bookings(Vec::new())) };
         let mut found = Vec::new();
         for turn in 1.. {
             found.extend(partition.bookings(100_000, &query));
@@ -199,7 +199,7 @@ fn a_page_that_finds_nothing_ends_after_a_bounded_number_of_records() {
     for n in 0..=count {
         partition.records.insert(Key::Booking(booking_id(n)).to_bytes(), value.clone());
     }
-    let nowhere = ListQuery { city: Some(CityId(9)), ..query(Listed::Bookings(Vec::new())) };
+    let nowhere = ListQuery { city: Some(CityId(9)), ..query(ListKind::Bookings(Vec::new())) };
     let page = partition.page(100, &nowhere);
     assert_eq!((page.rows.len(), page.next), (0, Some(booking_id(count - 1).to_raw() + 1)));
     let rest = ListQuery { from: page.next.unwrap(), ..nowhere };

@@ -4,7 +4,7 @@
 use domain::geo;
 use domain::matching::claim::{self, Claim, Claims};
 use domain::matching::dispatch::{
-    self, Dispatch, Effect, Event, Findings, Prospect, Ranked, Start, WIDEST_M,
+    self, Dispatch, Effect, Event, Findings, Prospect, RankedCandidate, Start, WIDEST_M,
 };
 use domain::policy::Policy;
 use domain::rides::booking;
@@ -208,7 +208,7 @@ impl Town {
         }
     }
 
-    fn claim(&mut self, n: usize, candidate: Ranked, priority_ms: i64, contended: bool) {
+    fn claim(&mut self, n: usize, candidate: RankedCandidate, priority_ms: i64, contended: bool) {
         self.claimed[n].push(candidate.driver);
         let driver = usize::try_from(candidate.driver.to_raw()).unwrap();
         let ticket = self.sent + 1_000_000;
@@ -238,10 +238,10 @@ impl Town {
     }
 }
 
-fn offer(n: usize, candidate: Ranked, attempt: u16) -> Offer {
+fn offer(n: usize, candidate: RankedCandidate, attempt: u16) -> Offer {
     let id = OfferId::generate(Slot(0), WallMs(n as u64), candidate.driver.to_raw());
     let booking = BookingId::generate(Slot(0), WallMs(0), n as u64);
-    let Ranked { driver, rank, distance_m, eta_s, cost_ms, .. } = candidate;
+    let RankedCandidate { driver, rank, distance_m, eta_s, cost_ms, .. } = candidate;
     let offer = samples::offer(id, booking, driver);
     Offer { attempt, rank, distance_m, eta_s, cost_ms, created_at: WallMs(0), ..offer }
 }

@@ -4,7 +4,7 @@
 //! the driver must have what their past trips earned.
 
 use domain::machine::{Machine, system};
-use domain::payments::accounts::{merge, of_release};
+use domain::payments::accounts::{merge, release_posting};
 use domain::payments::payment::awaits_cash;
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
@@ -70,7 +70,7 @@ impl Model {
             }
             if let Ok(Key::DriverTrip(..)) = Key::from_bytes(&key) {
                 let past: PastTrip = codec::decode(&value).unwrap();
-                if let Some((posting, change)) = past.earned.as_ref().and_then(of_release) {
+                if let Some((posting, change)) = past.earned.as_ref().and_then(release_posting) {
                     let held = if posting.credit == Account::Held { posting.minor } else { 0 };
                     self.earned_minor += change + held.cast_signed();
                 }

@@ -2,8 +2,8 @@
 //! arrive, they end with the same people.
 
 use domain::machine::{Machine, system};
-use domain::people::erasure::TOMBSTONE_MS;
-use domain::regions::is_news;
+use domain::people::erasure::TOMBSTONE_TTL_MS;
+use domain::regions::has_updates;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::machine::{Level, StateMachine};
@@ -164,7 +164,7 @@ proptest! {
         // Nothing is news any more, so the regions stop sending.
         for copy in &sent {
             let ours = empty.copies().into_iter().find(|ours| ours.person == copy.person);
-            prop_assert!(!is_news(ours.as_ref(), copy, WallMs(empty.now)));
+            prop_assert!(!has_updates(ours.as_ref(), copy, WallMs(empty.now)));
         }
     }
 }
@@ -207,7 +207,7 @@ fn an_erasure_wins_over_later_changes_but_not_over_a_new_registration() {
 fn an_expired_tombstone_of_another_region_erases_no_new_registration() {
     let mut one = Region::registered(0);
     one.does(erase(Party::Rider(ada())));
-    let mut two = Region::registered(TOMBSTONE_MS + 100);
+    let mut two = Region::registered(TOMBSTONE_TTL_MS + 100);
     two.merge(one.copies());
     assert!(two.rider().is_some());
     one.now = two.now;

@@ -89,7 +89,7 @@ impl World {
     fn account(&self, account: Account) -> i64 {
         let mut all = Accounts::default();
         for (key, value) in self.machine.scan(None, usize::MAX) {
-            if key.starts_with(&Key::of_accounts()) {
+            if key.starts_with(&Key::accounts_prefix()) {
                 accounts::merge(&mut all, &codec::decode(&value).unwrap());
             }
         }

@@ -33,7 +33,7 @@ use crate::replicated::ledger_impl::unreadable;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::state::snapshot::Header;
-use crate::replicated::state::values::{Piece, Position, SegmentId, listed};
+use crate::replicated::state::values::{Piece, Position, SegmentId, segment_references};
 use crate::replicated::{CLUSTER_GROUP, Replicated, SeededBug};
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -44,12 +44,12 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// A leader holds proposals back for at most this long, in milliseconds.
-const HOLD_MS: u64 = 250;
+const HOLD_TIMEOUT_MS: u64 = 250;
 /// How often a waiting proposal, or a leader that waits for proposals in flight, looks again.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
-const TRIES: usize = 5;
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+const ATTEMPTS_MAX: usize = 5;
 /// The pause between two tries, in which the waiting proposals pass.
-const RETRY_AFTER: Duration = Duration::from_millis(2 * HOLD_MS);
+const RETRY_DELAY: Duration = Duration::from_millis(2 * HOLD_TIMEOUT_MS);
 /// Approximate size of a chunk, in bytes. The ids of the segments that it lists must fit the frame too.
 const CHUNK_BYTES: usize = 192 << 10;
 
@@ -67,7 +67,7 @@ pub struct Cut {
 pub enum CutError {
     #[error("{0} has no leader that responds")]
     NoLeader(GroupId),
-    #[error("{0} changed during each of {TRIES} tries; the cluster may be overloaded")]
+    #[error("{0} changed during each of {ATTEMPTS_MAX} tries; the cluster may be overloaded")]
     Changed(GroupId),
 }
 
@@ -83,9 +83,9 @@ impl Replicated {
     /// Has the leaders of all groups keep images of one moment. Works on every node. `id` must be random.
     pub async fn cut(&self, id: u64) -> Result<Cut, CutError> {
         let mut cut = self.try_cut(id).await;
-        for _ in 1..TRIES {
+        for _ in 1..ATTEMPTS_MAX {
             if cut.is_err() {
-                sleep(RETRY_AFTER).await;
+                sleep(RETRY_DELAY).await;
                 cut = self.try_cut(id).await;
             }
         }
@@ -141,24 +141,24 @@ impl Replicated {
             && here.held_until.load(Ordering::Relaxed) == until
             && self.0.clock.mono() < MonoMs(until)
         {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// The first round at the leader of a group. Returns the index of the image's last command.
     pub(super) async fn hold(&self, cut: u64, group: GroupId) -> Result<u64, Refused> {
-        let here = self.led(group)?;
+        let here = self.leader_replica(group)?;
         let store = here.replica.store();
         if !self.0.settings.seeded_bugs.has(SeededBug::CutInOneRound) {
-            let until = self.0.clock.mono().plus_ms(HOLD_MS);
+            let until = self.0.clock.mono().plus_ms(HOLD_TIMEOUT_MS);
             here.held_until.store(until.0, Ordering::Relaxed);
             // The first pause lets proposals reach the log that have just passed the hold.
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             while store.size().0 < here.log.last() && self.0.clock.mono() < until {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
-        let image = store.held().state.snapshot();
+        let image = store.lock().state.snapshot();
         let index = image.progress.index;
         self.0.deps.images.keep(cut, group, image, self.0.clock.mono());
         Ok(index)
@@ -167,8 +167,8 @@ impl Replicated {
     /// The second round at the leader of a group. Returns the index of its last committed command.
     pub(super) async fn release(&self, group: GroupId) -> Result<u64, Refused> {
         let here = self.local_replica(group)?;
-        let confirmed = self.confirmed(group).await;
-        let index = here.replica.store().held().state.lazy().progress.index;
+        let confirmed = self.confirmed_leader_replica(group).await;
+        let index = here.replica.store().lock().state.without_write_back().progress.index;
         here.held_until.store(0, Ordering::Relaxed);
         confirmed.map(|_| index)
     }
@@ -182,7 +182,7 @@ impl Replicated {
         }
     }
 
-    pub(super) async fn object_here(&self, id: &ObjectId) -> Result<Option<Object>, Refused> {
+    pub(super) async fn local_object(&self, id: &ObjectId) -> Result<Option<Object>, Refused> {
         let ObjectId { cut, node, group, ref part } = *id;
         let Some(image) = self.0.deps.images.get(cut, group, self.0.clock.mono()) else {
             return Ok(None);
@@ -195,7 +195,9 @@ impl Replicated {
                 let next = last.filter(|last| image.chunks_after(last, 1).next().is_some());
                 more.extend(next.map(|last| Part::Chunk(number.saturating_add(1), last)));
                 more.extend(
-                    listed(&pieces).iter().map(|(id, segment)| Part::Segment(*id, *segment)),
+                    segment_references(&pieces)
+                        .iter()
+                        .map(|(id, segment)| Part::Segment(*id, *segment)),
                 );
                 Content::Chunk(group, (*number == 0).then(|| Box::new(image.header())), pieces)
             }
@@ -217,6 +219,6 @@ impl Replicated {
 
     /// Records in group 0 that a backup of the state at this time is complete. Works on every node.
     pub async fn backed_up(&self, at: WallMs) -> Result<(), Refused> {
-        self.have_changed(Change::BackedUp(at.min(self.0.clock.wall()))).await.map(drop)
+        self.submit_change(Change::BackedUp(at.min(self.0.clock.wall()))).await.map(drop)
     }
 }

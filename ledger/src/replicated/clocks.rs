@@ -35,7 +35,7 @@ const START_GAP_MS: i64 = 2 * 60 * 60 * 1_000;
 /// A smaller difference is not corrected, in milliseconds, so that the time does not jitter.
 const STEP_MIN_MS: u64 = 1_000;
 /// How often the machine's clock is read for one sample.
-const READS: usize = 3;
+const READS_PER_SAMPLE: usize = 3;
 
 /// Returns how far a wall clock is ahead of this node's monotonic clock, in milliseconds. So clocks
 /// can be compared that were read at different moments.
@@ -62,7 +62,7 @@ fn sample(machine: &dyn Clock) -> i64 {
         let mono = machine.mono();
         offset(machine.wall(), mono)
     };
-    (0..READS).map(read).min().unwrap_or(0)
+    (0..READS_PER_SAMPLE).map(read).min().unwrap_or(0)
 }
 
 /// A [`Reading`], in [`offset`]s.

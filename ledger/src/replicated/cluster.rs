@@ -26,8 +26,8 @@ pub const CLUSTER_GROUP: GroupId = GroupId(0);
 pub(crate) const CLUSTER_KEY: &[u8] = b"cluster";
 /// The key of [`Splits`], present once they have been set.
 pub(crate) const SPLITS_KEY: &[u8] = b"splits";
-/// The most nodes that a cluster lists, with the dead ones that nobody has removed. A machine that
-/// loses its disk at every start would otherwise add nodes for ever.
+/// Maximum number of nodes that a cluster lists, with the dead ones that nobody has removed. A
+/// machine that loses its disk at every start would otherwise add nodes for ever.
 const NODES_MAX: usize = 256;
 
 /// The status of a node in the cluster.
@@ -191,13 +191,13 @@ impl Cluster {
 
     /// Returns the highest level that every node that is not dead supports. `None` if the cluster
     /// already has it.
-    pub(in crate::replicated) fn raisable(&self) -> Option<Level> {
+    pub(in crate::replicated) fn highest_common_level(&self) -> Option<Level> {
         let there = self.nodes.values().filter(|node| node.status != NodeStatus::Dead);
         there.map(|node| node.level).min().filter(|level| *level > self.level)
     }
 
     /// Checks that a build that supports `level` can apply the commands already in the logs.
-    fn carried_out_by(&self, level: Level) -> Result<(), ChangeRejected> {
+    fn check_level_supported(&self, level: Level) -> Result<(), ChangeRejected> {
         if level >= self.level {
             Ok(())
         } else {
@@ -238,7 +238,7 @@ impl Cluster {
             // `ClusterMachine` stores these beside the cluster.
             Change::SetSplits(..) | Change::SetDocument(_) => return Ok(()),
             Change::Join(Join { disk, zone, level }) => {
-                self.carried_out_by(level)?;
+                self.check_level_supported(level)?;
                 if self.node_of(disk).is_some() {
                     return Ok(());
                 }
@@ -281,7 +281,7 @@ impl Cluster {
             }
             Change::Know(node, level) => {
                 let known = self.nodes.get(&node).ok_or(ChangeRejected::Unknown)?.level;
-                self.carried_out_by(level)?;
+                self.check_level_supported(level)?;
                 if known == level {
                     return Ok(());
                 }
@@ -291,7 +291,7 @@ impl Cluster {
                 if level <= self.level {
                     return Ok(());
                 }
-                if self.raisable() < Some(level) {
+                if self.highest_common_level() < Some(level) {
                     return Err(ChangeRejected::NotEverybody);
                 }
                 self.level = level;

@@ -9,7 +9,7 @@ use crate::replicated::cluster::splits::SplitCell;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change};
 use crate::replicated::ledger_impl::unreadable;
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::PROPOSE_WITHIN;
+use crate::replicated::settings::PROPOSE_TIMEOUT;
 use proto::codec;
 
 impl Replicated {
@@ -19,12 +19,12 @@ impl Replicated {
         &self,
         new: NewDocument,
     ) -> Result<Result<StoredVersion, ChangeRejected>, Refused> {
-        let hint = match self.set_document_here(new.clone()).await {
+        let hint = match self.set_document_as_leader(new.clone()).await {
             Err(Refused::NotLeader { hint: Some(hint) }) => hint,
             other => return other,
         };
         let body = Body::SetDocument(new);
-        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_WITHIN, body).await {
+        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_TIMEOUT, body).await {
             Ok(Reply::DocumentSet(set)) => Ok(set),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
             Err(_) => Err(Refused::Unknown),
@@ -32,7 +32,7 @@ impl Replicated {
     }
 
     /// Sets a document if this node leads group 0.
-    pub(super) async fn set_document_here(
+    pub(super) async fn set_document_as_leader(
         &self,
         new: NewDocument,
     ) -> Result<Result<StoredVersion, ChangeRejected>, Refused> {
@@ -58,8 +58,12 @@ impl Replicated {
         max: usize,
     ) -> Result<Vec<Document>, Refused> {
         let here = self.local_replica(CLUSTER_GROUP)?;
-        let before = before.map(|version| documents::past_version(name, version));
-        let found = here.replica.store().scan_back(&documents::past(name), before.as_deref(), max);
+        let before = before.map(|version| documents::archived_key(name, version));
+        let found = here.replica.store().scan_back(
+            &documents::archived_prefix(name),
+            before.as_deref(),
+            max,
+        );
         let found = found.map_err(|error| unreadable(CLUSTER_GROUP, &error))?;
         let versions = found.into_iter().map(|(_, value)| codec::decode(&value));
         versions.collect::<Result<_, _>>().map_err(|_| Refused::Unknown)

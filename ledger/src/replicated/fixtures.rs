@@ -6,15 +6,15 @@ use super::bootstrap::{EmptyNode, InitialSet, Layout, MemberRecord, Objection, S
 use super::cluster::{Change, ClusterId};
 use super::images::{self, Object, ObjectId};
 use super::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
-use super::rollback::{Stamp, Synced, Witnessed};
+use super::rollback::{PeerSyncCounts, Stamp, SyncCount};
 use super::state::snapshot::{Header, Progress};
-use super::state::sweep::{Sweep, Swept};
+use super::state::sweep::{Sweep, SweepState};
 use super::state::timeline::Timeline;
 use super::state::values::{Piece, Position, Segment, SegmentId, Track};
-use super::state::{Stamped, Upkeep, archive, snapshot_files};
+use super::state::{StampedCommand, Upkeep, archive, snapshot_files};
 use super::{
-    ChangeRejected, Cluster, Document, Join, Keep, LastAddresses, NewDocument, NodeEntry,
-    NodeStatus, Origin, Recovery, SplitCell, Splits, StoredVersion, Strength,
+    ChangeRejected, Cluster, Document, HistoryRetention, Join, LastAddresses, NewDocument,
+    NodeEntry, NodeStatus, Origin, Recovery, Redundancy, SplitCell, Splits, StoredVersion,
 };
 use crate::store::{DiskId, KeyId, KeysInUse};
 use bytes::Bytes;
@@ -38,9 +38,9 @@ const CELL: SplitCell = SplitCell { cell: 0x0862_8308_2fff_ffff, load: 900, limi
 const LAYOUT: Layout = Layout { partitions: 64, replicas: 3, tenancy: Tenancy::Single };
 const SEGMENT_ID: SegmentId = SegmentId { track: Track::Records(Class::Ride), number: 7 };
 const SEGMENT: Segment = Segment { bytes: 300, digest: 1 << 60, upto: (400, 1), at: AT };
-const SYNCED: Synced = Synced { run: 70_000, writes: 500 };
+const SYNCED: SyncCount = SyncCount { run: 70_000, writes: 500 };
 const STAMP: Stamp =
-    Stamp { sender: SYNCED, sender_began: 450, receiver: Synced { run: 9, writes: 20 } };
+    Stamp { sender: SYNCED, sender_began: 450, receiver: SyncCount { run: 9, writes: 20 } };
 
 fn cluster() -> Cluster {
     let entry = NodeEntry { disk: DISK, zone: "a".into(), status: NodeStatus::Dead, level: LEVEL };
@@ -71,8 +71,8 @@ fn new_document() -> NewDocument {
 }
 
 fn header() -> Header {
-    let swept = Swept {
-        born: WallMs(1),
+    let swept = SweepState {
+        created_at: WallMs(1),
         at: WallMs(2),
         trusted: WallMs(3),
         limits: [WallMs(4), WallMs(5)],
@@ -157,7 +157,7 @@ fn what_a_node_knows_of_itself_keeps_its_bytes() {
     let addresses = vec![Address::Ip(socket), name.clone()];
     check("ledger/address.hex", each_variant(addresses.clone()));
     check_one("ledger/last_addresses.hex", LastAddresses::from([(NODE, (name.clone(), socket))]));
-    check_one("ledger/witnessed.hex", Witnessed::from([(NODE, SYNCED)]));
+    check_one("ledger/witnessed.hex", PeerSyncCounts::from([(NODE, SYNCED)]));
     check_one("ledger/keys_in_use.hex", KeysInUse::from([None, Some(KeyId(70_000))]));
 
     let initial = InitialSet { disks: vec![DISK], layout: LAYOUT };
@@ -182,12 +182,12 @@ fn what_a_node_knows_of_itself_keeps_its_bytes() {
 
 #[test]
 fn snapshots_segments_and_backups_keep_their_bytes() {
-    let keep = Keep { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
+    let keep = HistoryRetention { trails_ms: 30_000, rides_ms: 400_000, confirmed: AT };
     let upkeeps = vec![Upkeep::Sweep(Sweep { keep, fingerprint: (6, 7) }), Upkeep::Recovery];
     let stamped = |(name, upkeep)| {
         (
             name,
-            Stamped {
+            StampedCommand {
                 at: AT,
                 is_in_doubt: false,
                 level: LEVEL,
@@ -230,7 +230,7 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
 fn frames_between_ledgers_keep_their_bytes() {
     let kinds = vec![Kind::Append, Kind::Vote, Kind::PreVote, Kind::HandOver];
     check("ledger/raft_kind.hex", each_variant(kinds));
-    let strengths = vec![Strength::NoQuorum, Strength::Quorum, Strength::Whole];
+    let strengths = vec![Redundancy::NoQuorum, Redundancy::Quorum, Redundancy::Whole];
     check("ledger/strength.hex", each_variant(strengths));
     let parts = vec![
         Part::Begin { transfer: 1, vote: "vote".into(), meta: "meta".into(), header: header() },
@@ -267,7 +267,7 @@ fn frames_between_ledgers_keep_their_bytes() {
         Reply::DocumentSet(Ok(StoredVersion { version: 4, at: AT, stamp: AT })),
         Reply::Time(Some(Reading { machine: AT, trust: Trust::Confirmed, agreed: Some(AT) })),
         Reply::Segment(BYTES),
-        Reply::Leads(Strength::Quorum),
+        Reply::Leads(Redundancy::Quorum),
         Reply::LastCommand(300),
         Reply::Object(Some(Object { bytes: BYTES, more: vec![object_id()] })),
     ];

@@ -7,7 +7,7 @@ use proto::{GroupId, MonoMs, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A hand-over that takes longer has failed: the group kept its leader and changed it much later.
-const FAILED_MS: u64 = 10_000;
+const HANDOVER_TIMEOUT_MS: u64 = 10_000;
 /// Gaps kept until they are read. Enough for 64 groups that are handed over several times each.
 const GAPS_MAX: usize = 1_024;
 
@@ -27,7 +27,7 @@ impl HandOvers {
     pub(super) fn begin(&self, group: GroupId, now: MonoMs) {
         let mut inner = self.0.lock();
         let begun = inner.begun.entry(group).or_insert(now);
-        if now.since(*begun) > FAILED_MS {
+        if now.since(*begun) > HANDOVER_TIMEOUT_MS {
             *begun = now;
         }
     }
@@ -37,7 +37,7 @@ impl HandOvers {
     fn end(&self, group: GroupId, now: MonoMs) -> Option<u64> {
         let mut inner = self.0.lock();
         let gap = now.since(inner.begun.remove(&group)?);
-        if gap > FAILED_MS {
+        if gap > HANDOVER_TIMEOUT_MS {
             return None;
         }
         if inner.gaps.len() == GAPS_MAX {
@@ -50,12 +50,12 @@ impl HandOvers {
 
 impl Replicated {
     /// Called when a replica on this node has a new leader.
-    pub(super) fn led_by(&self, group: GroupId, leader: NodeId) {
+    pub(super) fn on_new_leader(&self, group: GroupId, leader: NodeId) {
         if leader == self.0.me() {
             return;
         }
         if let Some(gap_ms) = self.0.hand_overs.end(group, self.0.clock.mono()) {
-            tracing::info!(%group, %leader, gap_ms, "leadership handed over");
+            tracing::info!(%group, %leader, gap_ms, "transferred Raft leadership");
         }
     }
 
@@ -80,10 +80,14 @@ mod tests {
         assert_eq!(hand_overs.end(group, MonoMs(17)), Some(7));
         assert_eq!(hand_overs.end(group, MonoMs(20)), None, "once");
         hand_overs.begin(group, MonoMs(30));
-        assert_eq!(hand_overs.end(group, MonoMs(31 + FAILED_MS)), None, "it had failed");
+        assert_eq!(hand_overs.end(group, MonoMs(31 + HANDOVER_TIMEOUT_MS)), None, "it had failed");
         hand_overs.begin(group, MonoMs(50));
-        hand_overs.begin(group, MonoMs(60 + FAILED_MS));
-        assert_eq!(hand_overs.end(group, MonoMs(63 + FAILED_MS)), Some(3), "the first had failed");
+        hand_overs.begin(group, MonoMs(60 + HANDOVER_TIMEOUT_MS));
+        assert_eq!(
+            hand_overs.end(group, MonoMs(63 + HANDOVER_TIMEOUT_MS)),
+            Some(3),
+            "the first had failed"
+        );
         assert_eq!(hand_overs.0.lock().gaps, [7, 3]);
     }
 }

@@ -10,8 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A node keeps the images of a cut for this long after the last read, in milliseconds.
-const KEPT_MS: u64 = 10 * 60 * 1_000;
-/// The most cuts of which a node keeps images. Each may come to cost a copy of the live state.
+const IMAGE_TTL_MS: u64 = 10 * 60 * 1_000;
+/// Maximum number of cuts of which a node keeps images. Each may come to cost a copy of the live
+/// state.
 const CUTS_MAX: usize = 2;
 
 /// Says where an object of a backup is.
@@ -54,11 +55,11 @@ pub struct Object {
 }
 
 /// The images of one cut, with the time of their last use.
-type OfCut = (MonoMs, BTreeMap<GroupId, StateSnapshot>);
+type CutImages = (MonoMs, BTreeMap<GroupId, StateSnapshot>);
 
 /// The images on this node, by the id of their cut. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct Images(Arc<Mutex<BTreeMap<u64, OfCut>>>);
+pub(crate) struct Images(Arc<Mutex<BTreeMap<u64, CutImages>>>);
 
 impl Images {
     pub(super) fn keep(&self, cut: u64, group: GroupId, image: StateSnapshot, now: MonoMs) {
@@ -82,7 +83,7 @@ impl Images {
 
     /// Drops the images that nobody reads any more.
     pub(crate) fn expire(&self, now: MonoMs) {
-        self.0.lock().retain(|_, (used_at, _)| now.since(*used_at) < KEPT_MS);
+        self.0.lock().retain(|_, (used_at, _)| now.since(*used_at) < IMAGE_TTL_MS);
     }
 
     /// Returns the segments of a group that must stay on the disk for images.

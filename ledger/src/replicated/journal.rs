@@ -20,12 +20,12 @@ use tokio::time::sleep;
 /// queue is full, a group that writes has to wait, without delaying other groups.
 const QUEUE_MAX: usize = 1_024;
 /// Writes in one batch.
-const ROUND_MAX: usize = 1_024;
+const BATCH_MAX: usize = 1_024;
 /// The writer waits for further writes for the pace divided by this.
-const LINGER_PART: u32 = 4;
+const LINGER_DIVISOR: u32 = 4;
 
 /// Called once a write is durable, or has failed for good.
-pub(crate) type Done = Box<dyn FnOnce(Result<(), JournalFailed>) + Send>;
+pub(crate) type WriteCallback = Box<dyn FnOnce(Result<(), JournalFailed>) + Send>;
 
 /// The log could not be written. There is no retry, because the content of the disk is unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +36,7 @@ enum Job {
     /// Without `done` the write is lazy: it causes no sync, and reaches the disk with the next one.
     Write {
         batch: Batch,
-        done: Option<Done>,
+        done: Option<WriteCallback>,
     },
     /// Acknowledged after everything queued before it is written.
     Read(Read),
@@ -68,9 +68,9 @@ pub struct Journal {
 
 /// Reports that the log has failed, also if the writer panics. The database panics over some
 /// damage, and when one of its own threads has panicked.
-struct Failure(watch::Sender<bool>);
+struct FailureGuard(watch::Sender<bool>);
 
-impl Drop for Failure {
+impl Drop for FailureGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.send_replace(true);
@@ -80,11 +80,11 @@ impl Drop for Failure {
 
 struct Writer<S> {
     store: S,
-    failed: Failure,
+    failed: FailureGuard,
     counts: Arc<Counts>,
     /// Added to each sync: the duration of a simulated sync, or the delay of a slow disk in a
     /// benchmark.
-    sync_takes: Duration,
+    sync_delay: Duration,
     seeded_bugs: SeededBugs,
 }
 
@@ -118,9 +118,14 @@ impl Journal {
         let (queue, jobs) = mpsc::channel(QUEUE_MAX);
         let (sender, failed) = watch::channel(false);
         let counts = Arc::new(Counts::default());
-        let failure = Failure(sender);
-        let writer =
-            Writer { store, failed: failure, counts: Arc::clone(&counts), sync_takes, seeded_bugs };
+        let failure = FailureGuard(sender);
+        let writer = Writer {
+            store,
+            failed: failure,
+            counts: Arc::clone(&counts),
+            sync_delay: sync_takes,
+            seeded_bugs,
+        };
         (Self { queue, failed, counts }, writer, jobs)
     }
 
@@ -130,7 +135,7 @@ impl Journal {
     }
 
     /// Queues a write and returns. Calls `done` once the write is durable or has failed.
-    pub async fn write(&self, batch: Batch, done: Done) {
+    pub async fn write(&self, batch: Batch, done: WriteCallback) {
         let job = Job::Write { batch, done: Some(done) };
         if let Err(mpsc::error::SendError(Job::Write { done: Some(done), .. })) =
             self.queue.send(job).await
@@ -212,7 +217,7 @@ impl Journal {
 
 impl<S: Store> Writer<S> {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
-        let mut round = Vec::with_capacity(ROUND_MAX);
+        let mut round = Vec::with_capacity(BATCH_MAX);
         let mut stops = Vec::new();
         let mut pace = Pace::default();
         let mut maintenance = pin!(sleep(Duration::ZERO));
@@ -221,15 +226,15 @@ impl<S: Store> Writer<S> {
             let is_due = tokio::select! {
                 biased;
                 () = &mut maintenance, if is_maintained => true,
-                received = jobs.recv_many(&mut round, ROUND_MAX) => match received {
+                received = jobs.recv_many(&mut round, BATCH_MAX) => match received {
                     0 => break,
                     _ => false,
                 },
             };
-            let linger = pace.interval() / LINGER_PART;
+            let linger = pace.interval() / LINGER_DIVISOR;
             if !linger.is_zero() && !is_due {
                 sleep(linger).await;
-                let room = ROUND_MAX - round.len();
+                let room = BATCH_MAX - round.len();
                 round.extend(std::iter::from_fn(|| jobs.try_recv().ok()).take(room));
             }
             let mut batch = Batch::default();
@@ -250,7 +255,7 @@ impl<S: Store> Writer<S> {
                 }
             }
             if self.seeded_bugs.has(SeededBug::VoteOvertakes) {
-                let (votes, others) = overtaken(batch);
+                let (votes, others) = split_off_votes(batch);
                 batch = others;
                 if !votes.is_empty() && self.commit(votes, waiting.len()).await.is_ok() {
                     waiting.drain(..).for_each(|done| done(Ok(())));
@@ -273,7 +278,7 @@ impl<S: Store> Writer<S> {
             }
             if let Err(error) = &written {
                 let error: &dyn std::error::Error = error;
-                tracing::error!(error, "the write-ahead log cannot be written, this node stops");
+                tracing::error!(error, "failed to write to the write-ahead log, stopping the node");
                 self.failed.0.send_replace(true);
                 jobs.close();
             }
@@ -304,7 +309,7 @@ impl<S: Store> Writer<S> {
         if waiting == 0 {
             return Ok(());
         }
-        sync(&mut self.store, self.sync_takes).await?;
+        sync(&mut self.store, self.sync_delay).await?;
         self.counts.writes.fetch_add(waiting as u64, Ordering::Relaxed);
         self.counts.syncs.fetch_add(1, Ordering::Relaxed);
         self.counts.durable.store(self.store.writes(), Ordering::SeqCst);
@@ -316,7 +321,7 @@ impl<S: Store> Writer<S> {
 pub(super) async fn sync(store: &mut dyn Store, takes: Duration) -> Result<(), StoreError> {
     let mut waited = Duration::ZERO;
     loop {
-        let longer = takes.saturating_sub(waited).max(store.makes_wait(waited));
+        let longer = takes.saturating_sub(waited).max(store.remaining_sync_delay(waited));
         if longer.is_zero() {
             return store.sync();
         }
@@ -326,7 +331,7 @@ pub(super) async fn sync(store: &mut dyn Store, takes: Duration) -> Result<(), S
 }
 
 /// The bug of [`SeededBug::VoteOvertakes`]: splits a batch into its votes and everything else.
-fn overtaken(batch: Batch) -> (Batch, Batch) {
+fn split_off_votes(batch: Batch) -> (Batch, Batch) {
     let mut votes = Batch::default();
     let mut others = Batch::default();
     for (key, value) in batch.into_changes() {

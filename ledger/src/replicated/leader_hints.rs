@@ -12,17 +12,17 @@ impl Replicated {
         if self.0.leadership.borrow().contains_key(&group) {
             return Some(me);
         }
-        let heard = self.0.heard().get(&group).copied().filter(|leader| *leader != me);
+        let heard = self.0.leader_hints().get(&group).copied().filter(|leader| *leader != me);
         let known = self.0.known();
         if self.has_voters(group) {
             let wanted = known.plan.get(&group).is_some_and(|it| it.contains(&me));
-            if let Some(word) =
-                replicas_word(heard, wanted, |node| (self.0.living)().contains(&node))
-            {
+            if let Some(word) = leader_from_local_replica(heard, wanted, |node| {
+                (self.0.live_nodes)().contains(&node)
+            }) {
                 return word;
             }
         }
-        let living = (self.0.living)();
+        let living = (self.0.live_nodes)();
         let planned = known.plan.get(&group).into_iter().flatten().copied();
         heard.into_iter().chain(planned).find(|node| *node != me && living.contains(node))
     }
@@ -31,7 +31,7 @@ impl Replicated {
     /// voters.
     pub(super) fn set_leader_hint(&self, group: GroupId, leader: Option<NodeId>) {
         if !self.has_voters(group) {
-            let mut heard = self.0.heard();
+            let mut heard = self.0.leader_hints();
             match leader {
                 Some(leader) => heard.insert(group, leader),
                 None => heard.remove(&group),
@@ -41,14 +41,14 @@ impl Replicated {
 
     /// Returns true if this node has a replica of the group that has received the list of voters.
     fn has_voters(&self, group: GroupId) -> bool {
-        self.here(group).is_some_and(|here| here.replica.has_voters())
+        self.find_replica(group).is_some_and(|here| here.replica.has_voters())
     }
 }
 
 /// Returns the leader that the local replica reports, or `None` if other sources should be used. A
 /// planned replica is always right: while it has no leader, there is nothing to guess. A replica
 /// that was removed from its group receives no more updates, so its last leader may be dead.
-fn replicas_word(
+fn leader_from_local_replica(
     heard: Option<NodeId>,
     wanted: bool,
     lives: impl FnOnce(NodeId) -> bool,
@@ -66,10 +66,14 @@ mod tests {
         let nobody = None;
         let lives = |_| true;
         let dead = |_| false;
-        assert_eq!(replicas_word(led, true, dead), Some(led), "the replica soon has a new leader");
-        assert_eq!(replicas_word(nobody, true, dead), Some(nobody));
-        assert_eq!(replicas_word(led, false, lives), Some(led));
-        assert_eq!(replicas_word(led, false, dead), None);
-        assert_eq!(replicas_word(nobody, false, lives), None);
+        assert_eq!(
+            leader_from_local_replica(led, true, dead),
+            Some(led),
+            "the replica soon has a new leader"
+        );
+        assert_eq!(leader_from_local_replica(nobody, true, dead), Some(nobody));
+        assert_eq!(leader_from_local_replica(led, false, lives), Some(led));
+        assert_eq!(leader_from_local_replica(led, false, dead), None);
+        assert_eq!(leader_from_local_replica(nobody, false, lives), None);
     }
 }

@@ -14,7 +14,7 @@ const EVENTS_RESPONSE_MAX: usize = 1_024;
 
 /// Logs the error and returns `Unknown`, so that an unreadable value is not reported as absent.
 pub(super) fn unreadable(group: GroupId, error: &SegmentError) -> Refused {
-    tracing::error!(%group, %error, "history cannot be read");
+    tracing::error!(%group, %error, "failed to read archived data");
     Refused::Unknown
 }
 
@@ -33,7 +33,7 @@ impl Ledger for Replicated {
         key: Vec<u8>,
     ) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
         Box::pin(async move {
-            let here = self.confirmed(group).await?;
+            let here = self.confirmed_leader_replica(group).await?;
             let value = here.replica.store().read(&key);
             value.map_err(|error| unreadable(group, &error))
         })
@@ -56,7 +56,7 @@ impl Ledger for Replicated {
         max: usize,
     ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>> {
         Box::pin(async move {
-            let here = self.confirmed(group).await?;
+            let here = self.confirmed_leader_replica(group).await?;
             let page = here.replica.store().scan_back(&prefix, before.as_deref(), max);
             page.map_err(|error| unreadable(group, &error))
         })
@@ -64,14 +64,14 @@ impl Ledger for Replicated {
 
     fn live(&self, group: GroupId) -> BoxFuture<'_, Result<LiveRecords, Refused>> {
         Box::pin(async move {
-            let here = self.confirmed(group).await?;
+            let here = self.confirmed_leader_replica(group).await?;
             Ok(here.replica.store().live())
         })
     }
 
     fn open_work(&self, group: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {
         Box::pin(async move {
-            let here = self.confirmed(group).await?;
+            let here = self.confirmed_leader_replica(group).await?;
             Ok(here.replica.store().open_work())
         })
     }
@@ -101,7 +101,8 @@ impl Ledger for Replicated {
     }
 
     fn applied_until(&self, group: GroupId) -> Result<(u64, WallMs), Refused> {
-        let progress = self.local_replica(group)?.replica.store().held().state.lazy().progress;
+        let progress =
+            self.local_replica(group)?.replica.store().lock().state.without_write_back().progress;
         Ok((progress.index.saturating_add(progress.offset), progress.at))
     }
 
@@ -117,7 +118,7 @@ impl Ledger for Replicated {
         self.probable_leader(group)
     }
 
-    fn heard(&self, group: GroupId, leader: Option<NodeId>) {
+    fn update_leader_hint(&self, group: GroupId, leader: Option<NodeId>) {
         self.set_leader_hint(group, leader);
     }
 }

@@ -1,7 +1,7 @@
 //! The messages between ledgers. Each frame has one reply. A frame contains the encoded messages of
 //! the Raft library, for many groups at once.
 
-use crate::replicated::Strength;
+use crate::replicated::Redundancy;
 use crate::replicated::cluster::documents::{NewDocument, StoredVersion};
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::{Change, Cluster};
@@ -96,7 +96,7 @@ pub(crate) enum Reply {
     DocumentSet(Result<StoredVersion, ChangeRejected>),
     Time(Option<Reading>),
     Segment(Bytes),
-    Leads(Strength),
+    Leads(Redundancy),
     /// The log index of the last command that a group has applied.
     LastCommand(u64),
     /// `None` if the node no longer keeps the image.

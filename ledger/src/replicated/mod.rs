@@ -13,7 +13,7 @@
 //! | `ledger_impl` | the `Ledger` trait, for the actors |
 //! | `cluster_changes` | requests to group 0: documents, split cells |
 //! | `leader_hints` | the probable leader of a group |
-//! | `strength` | whether each group has a quorum, or all its voters |
+//! | `redundancy` | whether each group has a quorum, or all its voters |
 //! | `shared` | what the modules above share |
 //! | `raft` | all code that names openraft |
 //! | `messages` | messages between ledgers |
@@ -25,14 +25,13 @@
 //! | `cluster` | the state of group 0: nodes, and the plan for replicas |
 //! | `clocks` | the agreed clock of a node |
 //! | `handover` | how long a group has no leader during a hand-over |
-//! | `figures` | the progress of replicas, and groups taken over after a failure |
+//! | `stats` | the progress of replicas, and groups taken over after a failure |
 
 pub mod backup;
 pub mod bootstrap;
 mod clocks;
 pub(crate) mod cluster;
 mod cluster_changes;
-mod figures;
 #[cfg(test)]
 mod fixtures;
 #[cfg(test)]
@@ -48,12 +47,13 @@ mod open;
 mod origin;
 mod peer_requests;
 mod raft;
+mod redundancy;
 pub(crate) mod rollback;
 mod seeded_bugs;
 mod settings;
 mod shared;
 mod state;
-mod strength;
+mod stats;
 mod tasks;
 
 pub use crate::replicated::cluster::splits::{SplitCell, Splits};
@@ -61,17 +61,17 @@ pub use clocks::AgreedClock;
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
 pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan, Recovery};
-pub use figures::{Health, ReplicaProgress, Takeover};
 pub use journal::{Journal, JournalFailed};
 pub use origin::{LastAddresses, Origin, last_addresses};
+pub use redundancy::Redundancy;
 pub use seeded_bugs::{SeededBug, SeededBugs};
 pub use settings::{
-    Keep, LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts, Retention,
-    RolledBack, Settings, Timers, TooOld,
+    HistoryRetention, LedgerFailure, OpenReplicatedError, Parts, ReplicaStatus, ReplicatedCounts,
+    Retention, RolledBack, Settings, Timers, TooOld,
 };
 pub use shared::ClusterInfo;
 pub use state::archive::Extent;
-pub use strength::Strength;
+pub use stats::{Health, ReplicaProgress, Takeover};
 
 use crate::contract::{Committed, Leadership, Ledger, Refused};
 use crate::partitions::Partitions;
@@ -84,8 +84,8 @@ use bytes::Bytes;
 use cluster::Change;
 use messages::{Body, Reply};
 use proto::{GroupId, NodeId, codec};
-use settings::PROPOSE_WITHIN;
-use state::{Stamped, Upkeep};
+use settings::PROPOSE_TIMEOUT;
+use state::{StampedCommand, Upkeep};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -97,12 +97,12 @@ use tokio::sync::watch;
 pub struct Replicated(Arc<Shared>);
 
 impl Replicated {
-    fn here(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
-        self.0.here.read().get(&group).cloned()
+    fn find_replica(&self, group: GroupId) -> Option<Arc<LocalReplica>> {
+        self.0.replicas.read().get(&group).cloned()
     }
 
     fn local_replicas(&self) -> Vec<Arc<LocalReplica>> {
-        self.0.here.read().values().cloned().collect()
+        self.0.replicas.read().values().cloned().collect()
     }
 
     /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this
@@ -125,7 +125,7 @@ impl Replicated {
     /// group 0 has a leader, these are the voters of group 0 in this node's log.
     pub fn active_nodes(&self) -> BTreeSet<NodeId> {
         let known = self.0.known();
-        let logged = self.here(CLUSTER_GROUP).map(|here| here.replica.members().voters);
+        let logged = self.find_replica(CLUSTER_GROUP).map(|here| here.replica.members().voters);
         logged
             .filter(|voters| !known.agreed && !voters.is_empty())
             .unwrap_or_else(|| known.cluster.active().collect())
@@ -133,14 +133,14 @@ impl Replicated {
 
     /// Returns the live node that has this disk.
     pub fn live_node_with(&self, disk: DiskId) -> Option<NodeId> {
-        self.0.known().cluster.node_of(disk).filter(|node| (self.0.living)().contains(node))
+        self.0.known().cluster.node_of(disk).filter(|node| (self.0.live_nodes)().contains(node))
     }
 
     /// Gives an empty node an id, and returns the record that it must store before it starts. A
     /// disk that retries gets the same id. Works on every node.
     pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
         let disk = join.disk;
-        Ok(self.have_changed(Change::Join(join)).await?.and_then(|cluster| {
+        Ok(self.submit_change(Change::Join(join)).await?.and_then(|cluster| {
             let node = cluster.node_of(disk).ok_or(ChangeRejected::Unknown)?;
             Ok(MemberRecord { node, cluster, ..self.0.member.clone() })
         }))
@@ -149,26 +149,26 @@ impl Replicated {
     /// Deletes a node from group 0. It can never return with its disk, so the caller must have
     /// checked that no group counts on its vote. Works on every node.
     pub async fn remove(&self, node: NodeId) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.have_changed(Change::Remove(node)).await
+        self.submit_change(Change::Remove(node)).await
     }
 
     /// Sets [`Cluster::lossy`] to 0. Works on every node.
     pub async fn acknowledge_loss(&self) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.have_changed(Change::AcknowledgeLoss).await
+        self.submit_change(Change::AcknowledgeLoss).await
     }
 
     /// Changes the status of a node in group 0. Works on every node: the change is forwarded to the
     /// leader.
-    pub async fn stand(
+    pub async fn set_node_status(
         &self,
         node: NodeId,
         status: NodeStatus,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
-        self.have_changed(Change::Stand(node, status)).await
+        self.submit_change(Change::Stand(node, status)).await
     }
 
     /// Has the leader of group 0 apply a change, and learns the result.
-    async fn have_changed(
+    async fn submit_change(
         &self,
         change: Change,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
@@ -184,7 +184,7 @@ impl Replicated {
             Err(Refused::NotLeader { hint: Some(hint) }) => hint,
             other => return other,
         };
-        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_WITHIN, Body::Change(change)).await
+        match self.0.sender.call(hint, Lane::Consensus, PROPOSE_TIMEOUT, Body::Change(change)).await
         {
             Ok(Reply::Changed(changed)) => Ok(changed),
             Ok(_) => Err(Refused::NotLeader { hint: None }),
@@ -211,7 +211,7 @@ impl Replicated {
         command: Bytes,
         upkeep: Option<Upkeep>,
     ) -> Result<Committed, Refused> {
-        let here = self.led(group)?;
+        let here = self.leader_replica(group)?;
         let Ok(_room) = self.0.proposals.try_acquire() else { return Err(Refused::Overloaded) };
         self.wait_while_held(&here).await;
         // In this order, because the time may step when the doubt ends.
@@ -222,8 +222,8 @@ impl Replicated {
             at = machine.max(self.applied_until(group)?.1);
         }
         let level = self.0.level();
-        let stamped = Stamped { at, is_in_doubt, level, command, upkeep };
-        let proposed = tokio::time::timeout(PROPOSE_WITHIN, here.replica.propose(stamped)).await;
+        let stamped = StampedCommand { at, is_in_doubt, level, command, upkeep };
+        let proposed = tokio::time::timeout(PROPOSE_TIMEOUT, here.replica.propose(stamped)).await;
         let proposed = proposed.unwrap_or(Err(Refused::Unknown));
         if proposed.is_ok() {
             self.0.commands.fetch_add(1, Ordering::Relaxed);
@@ -232,8 +232,8 @@ impl Replicated {
     }
 
     /// Returns this node's replica of a group, once a quorum has confirmed that it leads.
-    async fn confirmed(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
-        let here = self.led(group)?;
+    async fn confirmed_leader_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
+        let here = self.leader_replica(group)?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
         if !self.0.settings.seeded_bugs.has(SeededBug::ReadWithoutBarrier) {
             here.reader.confirm().await?;
@@ -242,7 +242,7 @@ impl Replicated {
     }
 
     /// Returns this node's replica of a group, or an error if this node does not lead the group.
-    fn led(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
+    fn leader_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
         if !self.0.leadership.borrow().contains_key(&group) {
             return Err(self.not_leader(group));
         }
@@ -251,7 +251,7 @@ impl Replicated {
 
     /// Returns this node's replica of a group, or an error if there is none.
     fn local_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, Refused> {
-        self.here(group).ok_or_else(|| self.not_leader(group))
+        self.find_replica(group).ok_or_else(|| self.not_leader(group))
     }
 
     fn not_leader(&self, group: GroupId) -> Refused {
@@ -282,7 +282,7 @@ impl Replicated {
                 group,
                 leads: self.0.leadership.borrow().contains_key(&group),
                 term: here.replica.role().term,
-                may_stand: here.may_stand(self.0.me()),
+                can_campaign: here.can_campaign(self.0.me()),
                 last: here.log.last_of_term(),
                 quorums: members.quorums,
                 voters: members.voters,

@@ -6,9 +6,9 @@ use super::cluster::{CLUSTER_GROUP, Change, ClusterMachine, Recovery};
 use super::origin::{Origin, ROLLED_BACK_KEY};
 use super::settings::Retention;
 use super::state::State;
-use crate::replicated::raft::log::{self, Facts};
+use crate::replicated::raft::log::{self, LogSummary};
 use crate::replicated::settings::TooOld;
-use crate::replicated::state::{Stamped, Upkeep, segment_files, snapshot_files};
+use crate::replicated::state::{StampedCommand, Upkeep, segment_files, snapshot_files};
 use crate::store::{Batch, DirectoryError, DiskId, Encrypted, LogStore, StorageKeys, Store};
 use proto::machine::{Level, StateMachine};
 use proto::{GroupId, NodeId, Tenancy, WallMs, codec};
@@ -96,18 +96,18 @@ fn failed<E: Into<DirectoryError>>(store: &'static str) -> impl Fn(E) -> Offline
     }
 }
 
-struct Open {
+struct OpenStores {
     disk: DiskId,
     log: Encrypted<LogStore>,
     snapshots: Encrypted<LogStore>,
 }
 
-fn open(data_dir: &Path, keys: &StorageKeys) -> Result<Open, OfflineError> {
+fn open(data_dir: &Path, keys: &StorageKeys) -> Result<OpenStores, OfflineError> {
     let empty = || OfflineError::Empty(data_dir.display().to_string());
     let disk = DiskId::of(&data_dir.join(LOG)).map_err(failed(LOG))?.ok_or_else(empty)?;
     let open =
         |name| Encrypted::open_directory(&data_dir.join(name), disk, keys).map_err(failed(name));
-    Ok(Open { log: open(LOG)?, snapshots: open(SNAPSHOTS)?, disk })
+    Ok(OpenStores { log: open(LOG)?, snapshots: open(SNAPSHOTS)?, disk })
 }
 
 /// Reads a directory, checks all checksums, sequence numbers and digests, and replays the logs.
@@ -116,7 +116,7 @@ pub fn inspect(
     keys: &StorageKeys,
     new_machine: impl Fn(Tenancy) -> Box<dyn StateMachine>,
 ) -> Result<OnDisk, OfflineError> {
-    let Open { disk, log, snapshots: shelf } = open(data_dir, keys)?;
+    let OpenStores { disk, log, snapshots: shelf } = open(data_dir, keys)?;
     let member = Origin::load(&log).map_err(failed(LOG))?.and_then(|origin| origin.member);
     let tenancy = member.as_ref().map_or(Tenancy::Single, |(_, member)| member.cluster.tenancy);
     let machine = |group: GroupId| -> Box<dyn StateMachine> {
@@ -129,7 +129,7 @@ pub fn inspect(
     let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS, why };
     let (mut kept, _) = snapshot_files::load(&shelf).map_err(|error| damaged(error.to_string()))?;
     let mut tails = log::load(&log).map_err(failed(LOG))?;
-    log::all_known(&tails, &kept, Level::KNOWN)?;
+    log::check_levels_supported(&tails, &kept, Level::KNOWN)?;
     for group in kept.keys() {
         tails.entry(*group).or_default();
     }
@@ -146,7 +146,7 @@ pub fn inspect(
             installed.map_err(|error| damaged(format!("{group}: {error}")))?;
         }
         tail.replay(kept.as_ref(), &mut state);
-        let Facts { vote, purged, entries, last, voters } = tail.facts();
+        let LogSummary { vote, purged, entries, last, voters } = tail.summary();
         let voters = voters.or_else(|| log::voters_in(kept.as_ref()?));
         let snapshot = kept.as_ref().map(|kept| kept.index);
         if purged > snapshot {
@@ -176,22 +176,22 @@ pub fn inspect(
 /// Entries that a majority had committed and this node had not received are lost. Refused if the
 /// node has no replica of some partition. The cluster gets the id `new_id`, which must be random,
 /// so that an old node that returns is a stranger to it. Returns the number of groups.
-pub fn go_on_alone(
+pub fn force_single_voter(
     data_dir: &Path,
     keys: &StorageKeys,
     new_id: ClusterId,
     now: WallMs,
 ) -> Result<usize, OfflineError> {
-    let Open { mut log, snapshots: _held, .. } = open(data_dir, keys)?;
-    let (batch, groups) = alone(&log, new_id, now)?;
+    let OpenStores { mut log, snapshots: _held, .. } = open(data_dir, keys)?;
+    let (batch, groups) = single_voter_writes(&log, new_id, now)?;
     log.write(batch).and_then(|()| log.sync()).map_err(failed(LOG))?;
     Ok(groups)
 }
 
 /// Returns the entry with which a group continues after a recovery. `change` is for group 0.
-pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> Stamped {
+pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> StampedCommand {
     let command = if group == CLUSTER_GROUP { codec::encode(change) } else { Vec::new() };
-    Stamped {
+    StampedCommand {
         at,
         is_in_doubt: false,
         level: Level::FIRST,
@@ -200,8 +200,8 @@ pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> Sta
     }
 }
 
-/// Returns the writes for that, and the number of groups.
-pub(crate) fn alone<S: Store>(
+/// Returns the writes that make this node the only voter, and the number of groups.
+pub(crate) fn single_voter_writes<S: Store>(
     log: &S,
     new_id: ClusterId,
     now: WallMs,
@@ -216,14 +216,18 @@ pub(crate) fn alone<S: Store>(
     let mut batch = origin.batch();
     batch.delete(ROLLED_BACK_KEY.to_vec());
     // What remains of a removed replica is only its vote. Other nodes have the group.
-    tails.retain(|_, tail| !tail.is_left());
+    tails.retain(|_, tail| !tail.is_tombstone());
     // The other nodes must start with empty disks, also those with the only replica of a partition.
     let missing = (1..=partitions).filter(|group| !tails.contains_key(&GroupId(*group))).count();
     if missing > 0 {
         return Err(OfflineError::Incomplete { missing, partitions });
     }
     for (group, tail) in &tails {
-        batch.append(tail.take_alone(*group, me, vec![recovery_entry(*group, &change, now)]));
+        batch.append(tail.single_voter_writes(
+            *group,
+            me,
+            vec![recovery_entry(*group, &change, now)],
+        ));
     }
     Ok((batch, tails.len()))
 }

@@ -1,14 +1,14 @@
 //! Starts the replicas from what is on disk.
 
 use super::cluster::{CLUSTER_GROUP, ClusterMachine};
-use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
 use super::images::Images;
 use super::journal::Journal;
 use super::origin::{self, Origin};
-use super::rollback::{RollbackDetector, Witnessed};
+use super::rollback::{PeerSyncCounts, RollbackDetector};
 use super::seeded_bugs::{SeededBug, SeededBugs};
 use super::settings::RolledBack;
+use super::stats::{OldLeader, Takeovers};
 use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
@@ -34,26 +34,30 @@ use tokio::time::timeout;
 
 /// How long a message for a group without a replica here waits while another replica is started or
 /// removed. A small part of a frame's time limit.
-const TURN_WITHIN: Duration = Duration::from_millis(100);
+const REPLICA_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Proposals in progress. Each is a few kilobytes. At 10,000 per second this is half a second of
 /// work; further proposals are refused at once.
 const PROPOSALS_MAX: usize = 4_096;
 
 /// What was found on the disk, before anything runs.
-struct Found {
+struct StoredState {
     origin: Option<Origin>,
     has_begun: bool,
-    tails: BTreeMap<GroupId, StoredLog>,
-    kept: BTreeMap<GroupId, LoadedSnapshot>,
-    shelf: SnapshotIndex,
+    logs: BTreeMap<GroupId, StoredLog>,
+    loaded_snapshots: BTreeMap<GroupId, LoadedSnapshot>,
+    snapshot_index: SnapshotIndex,
     files: SegmentFiles,
     /// The writes in the store of the log.
     writes: u64,
-    witnessed: Witnessed,
+    witnessed: PeerSyncCounts,
 }
 
-fn find<S: Store>(log: &S, shelf: &S, pages: Arc<dyn Pages>) -> Result<Found, OpenReplicatedError> {
+fn find<S: Store>(
+    log: &S,
+    shelf: &S,
+    pages: Arc<dyn Pages>,
+) -> Result<StoredState, OpenReplicatedError> {
     if let Some(witness) = origin::rolled_back(log)? {
         return Err(RolledBack(witness).into());
     }
@@ -64,13 +68,13 @@ fn find<S: Store>(log: &S, shelf: &S, pages: Arc<dyn Pages>) -> Result<Found, Op
         all.iter().flat_map(|one| &one.segments).map(|(id, segment)| ((*group, *id), *segment))
     });
     let files = SegmentFiles::open(shelf.reader(), pages, on_disk.collect());
-    Ok(Found {
+    Ok(StoredState {
         files: files.map_err(|error| OpenReplicatedError::Index(error.to_string()))?,
         origin: Origin::load(log)?,
-        has_begun: origin::has_begun(log)?,
-        tails: log::load(log)?,
-        kept,
-        shelf: on_shelf,
+        has_begun: origin::has_started_groups(log)?,
+        logs: log::load(log)?,
+        loaded_snapshots: kept,
+        snapshot_index: on_shelf,
         writes: log.writes(),
         witnessed: origin::witnessed(log)?,
     })
@@ -83,7 +87,7 @@ async fn read_stores<S: Store>(
     pages: Arc<dyn Pages>,
     simulated: Option<Duration>,
     settings: &Settings,
-) -> Result<(Found, Journal, Journal), OpenReplicatedError> {
+) -> Result<(StoredState, Journal, Journal), OpenReplicatedError> {
     Ok(match simulated {
         Some(sync_takes) => {
             let found = find(&log, &shelf, pages)?;
@@ -117,16 +121,25 @@ impl Replicated {
     ) -> Result<Self, OpenReplicatedError> {
         let Parts { log, snapshots: shelf, pages, simulated, clock, .. } = parts;
         let peers = parts.peers;
-        let living = parts.living;
+        let living = parts.live_nodes;
         let new_machine = parts.new_machine;
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, pages, simulated, &settings).await?;
         journal.follow(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
-        let Found { origin, has_begun, tails, kept, shelf, files, writes, witnessed } = found;
+        let StoredState {
+            origin,
+            has_begun,
+            logs: tails,
+            loaded_snapshots: kept,
+            snapshot_index: shelf,
+            files,
+            writes,
+            witnessed,
+        } = found;
         let Some(Origin { disk, member: Some((_, member)), .. }) = origin else {
             return Err(OpenReplicatedError::NoMember);
         };
-        log::all_known(&tails, &kept, settings.level)?;
+        log::check_levels_supported(&tails, &kept, settings.level)?;
         if let Some(clock) = clock.agreement() {
             let in_snapshot = |group| Some(kept.get(group)?.snapshot.progress.timeline.trusted);
             let last = |group| tails.get(group).and_then(StoredLog::time).or(in_snapshot(group));
@@ -146,7 +159,7 @@ impl Replicated {
             snapshots: Snapshots::new(snapshot_journal.clone(), shelf),
             new_machine: Arc::new(machines),
             retention: settings.retention,
-            knows: settings.level,
+            supported_level: settings.level,
             seeded_bugs: settings.seeded_bugs,
             applied: watch::Sender::new(()),
         };
@@ -162,16 +175,16 @@ impl Replicated {
             settings,
             member,
             clock,
-            has_compared: watch::Sender::new(false),
-            living,
+            has_compared_clocks: watch::Sender::new(false),
+            live_nodes: living,
             broken_links: Mutex::default(),
             journal,
             snapshot_journal,
-            arrivals: IncomingSnapshots::default(),
-            here: RwLock::default(),
-            changing: Arc::default(),
+            incoming_snapshots: IncomingSnapshots::default(),
+            replicas: RwLock::default(),
+            replica_change_lock: Arc::default(),
             leadership: Arc::new(watch::Sender::new(Leadership::new())),
-            heard: Mutex::default(),
+            leader_hints: Mutex::default(),
             cluster: watch::Sender::new(Arc::default()),
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
@@ -181,7 +194,7 @@ impl Replicated {
             reads: AtomicU64::default(),
             hand_overs: HandOvers::default(),
             takeovers: Takeovers::default(),
-            left: Mutex::default(),
+            removed_logs: Mutex::default(),
             tasks: Mutex::default(),
             monitor,
         });
@@ -197,7 +210,7 @@ impl Replicated {
             tasks.spawn(monitor.must_not_panic("first start", ledger.clone().start_groups()));
         }
         tasks.spawn(monitor.must_run("maintenance", ledger.clone().run_maintenance()));
-        tasks.spawn(monitor.must_not_panic("feature level", ledger.clone().keep_level()));
+        tasks.spawn(monitor.must_not_panic("feature level", ledger.clone().run_level_reporter()));
         tasks.spawn(monitor.must_run("clocks", ledger.clone().compare_clocks()));
         tasks.spawn(monitor.must_run("healing", ledger.clone().heal()));
         tasks.spawn(monitor.must_run("sweeps", ledger.clone().sweep()));
@@ -218,17 +231,17 @@ impl Replicated {
             let tail = tails.remove(&group).unwrap_or_default();
             let mut kept = kept.remove(&group);
             let snapshots = &self.0.deps.snapshots;
-            if snapshots.newest(group).is_some_and(|index| tail.outlived(index)) {
-                tracing::info!(%group, "finishing the removal of a replica after a restart");
+            if snapshots.newest(group).is_some_and(|index| tail.is_orphaned_snapshot(index)) {
+                tracing::info!(%group, "resuming interrupted replica removal");
                 let forgotten = snapshots.forget(group).await;
                 forgotten.map_err(|_| OpenReplicatedError::Journal)?;
                 kept = None;
             }
-            if kept.is_none() && tail.is_left() {
-                self.0.left().insert(group, tail);
+            if kept.is_none() && tail.is_tombstone() {
+                self.0.removed_logs().insert(group, tail);
                 continue;
             }
-            if tail.facts().purged > kept.as_ref().map(|kept| kept.index) {
+            if tail.summary().purged > kept.as_ref().map(|kept| kept.index) {
                 return Err(OpenReplicatedError::Gap(group));
             }
             let started = self.start_replica(group, tail, kept).await;
@@ -261,15 +274,15 @@ impl Replicated {
             replica,
             log,
             began_at,
-            look: Notify::new(),
+            role_check: Notify::new(),
             heard_at: AtomicU64::new(now),
             led_at: AtomicU64::new(now),
             old_leader: OldLeader::default(),
-            given: AtomicU64::new(0),
+            received_count: AtomicU64::new(0),
             first_commit: OnceLock::new(),
             held_until: AtomicU64::new(0),
         });
-        core.here.write().insert(group, Arc::clone(&here));
+        core.replicas.write().insert(group, Arc::clone(&here));
         let watching = self.clone().watch_role(Arc::clone(&here));
         core.tasks().spawn(core.monitor.must_not_panic("roles of replicas", watching));
         Ok(here)
@@ -278,35 +291,41 @@ impl Replicated {
     /// Returns the replica of a group that is sent entries or a snapshot, and counts that. The
     /// counter changes under the lock of the list of replicas, so a replica that has just received
     /// data is not removed.
-    pub(super) async fn giving(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
+    pub(super) async fn replica_for_data(
+        &self,
+        group: GroupId,
+    ) -> Result<Arc<LocalReplica>, String> {
         loop {
-            if let Some(here) = self.0.here.read().get(&group) {
-                here.given.fetch_add(1, Ordering::Relaxed);
+            if let Some(here) = self.0.replicas.read().get(&group) {
+                here.received_count.fetch_add(1, Ordering::Relaxed);
                 return Ok(Arc::clone(here));
             }
-            self.replica_soon(group).await?;
+            self.replica_with_timeout(group).await?;
         }
     }
 
     /// Returns the replica of a group for a message that shares its frame with others. Fails if
-    /// another replica is being started or removed for longer than [`TURN_WITHIN`].
-    pub(super) async fn replica_soon(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
-        let turn = timeout(TURN_WITHIN, self.0.changing.lock()).await;
+    /// another replica is being started or removed for longer than [`REPLICA_LOCK_TIMEOUT`].
+    pub(super) async fn replica_with_timeout(
+        &self,
+        group: GroupId,
+    ) -> Result<Arc<LocalReplica>, String> {
+        let turn = timeout(REPLICA_LOCK_TIMEOUT, self.0.replica_change_lock.lock()).await;
         let _turn = turn.map_err(|_| "another replica is being started or removed")?;
         self.replica(group).await
     }
 
     /// Returns the replica of a group. Starts a blank one if there is none.
     pub(super) async fn ensure_replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
-        let _turn = self.0.changing.lock().await;
+        let _turn = self.0.replica_change_lock.lock().await;
         self.replica(group).await
     }
 
     async fn replica(&self, group: GroupId) -> Result<Arc<LocalReplica>, String> {
-        match self.here(group) {
+        match self.find_replica(group) {
             Some(here) => Ok(here),
             None => {
-                let left = self.0.left().remove(&group);
+                let left = self.0.removed_logs().remove(&group);
                 self.start_replica(group, left.unwrap_or_default(), None).await
             }
         }

@@ -4,7 +4,7 @@
 use super::Replicated;
 use super::bootstrap::{InitialSet, MemberRecord};
 use super::journal::{Journal, JournalFailed};
-use super::rollback::Witnessed;
+use super::rollback::PeerSyncCounts;
 use crate::store::{Batch, DiskId, MemoryDisk, Store, StoreError};
 use membership::Address;
 use proto::{NodeId, codec};
@@ -18,7 +18,7 @@ const ORIGIN_KEY: &[u8] = b"iorigin";
 const ADDRESSES_KEY: &[u8] = b"iaddresses";
 /// Present once an initial node has started its groups. They may have moved to other nodes since,
 /// so a blank replica here must never be initialised again.
-const BEGUN_KEY: &[u8] = b"ibegun";
+const GROUPS_STARTED_KEY: &[u8] = b"ibegun";
 const WITNESSED_KEY: &[u8] = b"iwitnessed";
 /// Present once this disk has turned out to have gone back in time, with the node that knew.
 pub(super) const ROLLED_BACK_KEY: &[u8] = b"irolledback";
@@ -39,7 +39,7 @@ pub type LastAddresses = BTreeMap<NodeId, (Address, SocketAddr)>;
 
 fn read<T: DeserializeOwned>(store: &dyn Store, key: &[u8]) -> Result<Option<T>, StoreError> {
     let value = store.get(key)?.map(|bytes| codec::decode(&bytes)).transpose();
-    value.map_err(|error| StoreError::undecoded("the origin of the disk", key, error))
+    value.map_err(|error| StoreError::from_codec("the origin of the disk", key, error))
 }
 
 impl Origin {
@@ -76,26 +76,26 @@ pub(crate) fn rolled_back(log: &dyn Store) -> Result<Option<NodeId>, StoreError>
     read(log, ROLLED_BACK_KEY)
 }
 
-pub(crate) fn witnessed(log: &dyn Store) -> Result<Witnessed, StoreError> {
+pub(crate) fn witnessed(log: &dyn Store) -> Result<PeerSyncCounts, StoreError> {
     Ok(read(log, WITNESSED_KEY)?.unwrap_or_default())
 }
 
 /// Stores what is known of the other disks. It becomes durable with the next sync.
-pub(crate) async fn note_witnessed(
+pub(crate) async fn save_witnessed(
     journal: &Journal,
-    all: &Witnessed,
+    all: &PeerSyncCounts,
 ) -> Result<(), JournalFailed> {
     let mut batch = Batch::default();
     batch.put(WITNESSED_KEY.to_vec(), codec::encode(all));
     journal.write_lazily(batch).await
 }
 
-pub(crate) fn has_begun(log: &dyn Store) -> Result<bool, StoreError> {
-    Ok(log.get(BEGUN_KEY)?.is_some())
+pub(crate) fn has_started_groups(log: &dyn Store) -> Result<bool, StoreError> {
+    Ok(log.get(GROUPS_STARTED_KEY)?.is_some())
 }
 
-pub(crate) async fn note_begun(journal: &Journal) -> Result<(), JournalFailed> {
-    journal.put(BEGUN_KEY.to_vec(), codec::encode(&())).await
+pub(crate) async fn mark_groups_started(journal: &Journal) -> Result<(), JournalFailed> {
+    journal.put(GROUPS_STARTED_KEY.to_vec(), codec::encode(&())).await
 }
 
 impl Replicated {

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Time limit for a reply that needs a confirmation by a quorum, or a read from the disk.
-const REPLY_WITHIN: Duration = Duration::from_secs(2);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Receive for Replicated {
     fn receive(&self, frame: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
@@ -34,7 +34,7 @@ impl Replicated {
         body: Body,
     ) -> Result<Reply, String> {
         if to != self.0.me() {
-            return self.0.sender.call(to, lane, REPLY_WITHIN, body).await;
+            return self.0.sender.call(to, lane, REPLY_TIMEOUT, body).await;
         }
         Ok(self.serve(to, body).await)
     }
@@ -56,26 +56,26 @@ impl Replicated {
         let core = &self.0;
         match body {
             Body::Change(change) => self.change(change).await.map_or(Reply::Busy, Reply::Changed),
-            Body::SetDocument(new) => match self.set_document_here(new).await {
+            Body::SetDocument(new) => match self.set_document_as_leader(new).await {
                 Ok(set) => Reply::DocumentSet(set),
                 Err(_) => Reply::Busy,
             },
             Body::RaftRequest(requests) => {
                 let responses = requests.iter().map(|request| async {
-                    let here = match (request.kind, self.here(request.group)) {
-                        (Kind::Append, _) => self.giving(request.group).await?,
+                    let here = match (request.kind, self.find_replica(request.group)) {
+                        (Kind::Append, _) => self.replica_for_data(request.group).await?,
                         (_, Some(here)) => here,
-                        (_, None) => self.replica_soon(request.group).await?,
+                        (_, None) => self.replica_with_timeout(request.group).await?,
                     };
                     if request.kind == Kind::HandOver {
-                        here.old_leader.hands_over(core.clock.mono());
+                        here.old_leader.record_handover(core.clock.mono());
                     }
                     let (response, heard) =
                         receive::respond(&here.replica, &here.log, &here.first_commit, request)
                             .await?;
                     match (heard, request.kind) {
                         (false, _) => {}
-                        (true, Kind::Append) => here.hears(core.clock.mono()),
+                        (true, Kind::Append) => here.record_leader_contact(core.clock.mono()),
                         (true, _) => here.heard_at.store(core.clock.mono().0, Ordering::Relaxed),
                     }
                     Ok(response)
@@ -87,20 +87,22 @@ impl Replicated {
                 let bytes = core.deps.segments.load(address, segment).await;
                 bytes.map_or(Reply::Busy, |bytes| Reply::Segment(bytes.into()))
             }
-            Body::Leads(group) => self.strength_of(group).await.map_or(Reply::Busy, Reply::Leads),
+            Body::Leads(group) => self.redundancy_of(group).await.map_or(Reply::Busy, Reply::Leads),
             Body::Hold(cut, group) => {
                 self.hold(cut, group).await.map_or(Reply::Busy, Reply::LastCommand)
             }
             Body::Release(group) => {
                 self.release(group).await.map_or(Reply::Busy, Reply::LastCommand)
             }
-            Body::GetObject(id) => self.object_here(&id).await.map_or(Reply::Busy, Reply::Object),
+            Body::GetObject(id) => self.local_object(&id).await.map_or(Reply::Busy, Reply::Object),
             Body::IsMember(group) => match self.is_member(group, from).await {
                 Ok(counted) => Reply::IsMember(counted),
                 Err(_) => Reply::Busy,
             },
-            Body::Snapshot(group, part) => match self.giving(group).await {
-                Ok(here) => Reply::Snapshot(core.arrivals.take(from, &here.replica, part).await),
+            Body::Snapshot(group, part) => match self.replica_for_data(group).await {
+                Ok(here) => {
+                    Reply::Snapshot(core.incoming_snapshots.take(from, &here.replica, part).await)
+                }
                 Err(why) => Reply::Snapshot(Err(why)),
             },
         }

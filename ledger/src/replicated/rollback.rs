@@ -23,47 +23,53 @@ use tokio::sync::watch;
 
 /// The number of writes that a node has synced, and the run in which it said so.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Synced {
+pub(crate) struct SyncCount {
     pub(super) run: u32,
     pub(super) writes: u64,
 }
 
 /// What is known of each other node.
-pub(crate) type Witnessed = BTreeMap<NodeId, Synced>;
+pub(crate) type PeerSyncCounts = BTreeMap<NodeId, SyncCount>;
 
 /// The part of a message that reveals a rollback.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub(crate) struct Stamp {
-    pub(super) sender: Synced,
+    pub(super) sender: SyncCount,
     /// The writes on the sender's disk at its start.
     pub(super) sender_began: u64,
-    pub(super) receiver: Synced,
+    pub(super) receiver: SyncCount,
 }
 
 /// One node's part of the protocol.
 pub(crate) struct RollbackDetector {
     run: u32,
     /// The writes on this disk at the start.
-    began: u64,
+    writes_at_start: u64,
     journal: Journal,
-    others: Mutex<Witnessed>,
+    others: Mutex<PeerSyncCounts>,
     /// The node that knew more of this disk than the disk itself.
     witness: watch::Sender<Option<NodeId>>,
 }
 
 impl RollbackDetector {
-    pub(crate) fn new(run: u32, began: u64, journal: Journal, others: Witnessed) -> Self {
-        Self { run, began, journal, others: Mutex::new(others), witness: watch::Sender::new(None) }
+    pub(crate) fn new(run: u32, began: u64, journal: Journal, others: PeerSyncCounts) -> Self {
+        Self {
+            run,
+            writes_at_start: began,
+            journal,
+            others: Mutex::new(others),
+            witness: watch::Sender::new(None),
+        }
     }
 
-    fn synced(&self) -> Synced {
-        Synced { run: self.run, writes: self.journal.counts().durable.load(Ordering::SeqCst) }
+    fn synced(&self) -> SyncCount {
+        SyncCount { run: self.run, writes: self.journal.counts().durable.load(Ordering::SeqCst) }
     }
 
     /// Returns the stamp of a message to a node.
     pub(crate) fn stamp_for(&self, to: NodeId) -> Stamp {
         let receiver = self.others.lock().get(&to).copied().unwrap_or_default();
-        Stamp { sender: self.synced(), sender_began: self.began, receiver }
+        Stamp { sender: self.synced(), sender_began: self.writes_at_start, receiver }
     }
 
     /// Takes the stamp of a message. Returns false if this node must ignore the message, because its disk
@@ -71,20 +77,20 @@ impl RollbackDetector {
     pub(crate) fn check(&self, from: NodeId, stamp: Stamp) -> bool {
         let Stamp { sender, sender_began, receiver } = stamp;
         let of_this_run = if receiver.run == self.run { self.synced().writes } else { 0 };
-        if receiver.writes > self.began.max(of_this_run) {
+        if receiver.writes > self.writes_at_start.max(of_this_run) {
             self.witness.send_replace(Some(from));
         }
         let mut others = self.others.lock();
         let known = others.entry(from).or_default();
         // A run that began behind what is known is an old one, or one on a disk that went back.
         if sender.run == known.run || sender_began >= known.writes {
-            *known = Synced { run: sender.run, writes: sender.writes.max(known.writes) };
+            *known = SyncCount { run: sender.run, writes: sender.writes.max(known.writes) };
         }
         self.witness.borrow().is_none()
     }
 
     /// Returns what is known of the nodes for which `is_listed` is true, and forgets the others.
-    pub(crate) fn witnessed(&self, is_listed: impl Fn(NodeId) -> bool) -> Witnessed {
+    pub(crate) fn witnessed(&self, is_listed: impl Fn(NodeId) -> bool) -> PeerSyncCounts {
         let mut others = self.others.lock();
         others.retain(|node, _| is_listed(*node));
         others.clone()

@@ -14,10 +14,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Time limit for a proposal, and for a change that is sent to the leader of group 0.
-pub(crate) const PROPOSE_WITHIN: Duration = Duration::from_millis(1_000);
+pub(crate) const PROPOSE_TIMEOUT: Duration = Duration::from_millis(1_000);
 
 /// Time between two rounds of requests.
-pub(in crate::replicated) const RETRY_AFTER: Duration = Duration::from_millis(200);
+pub(in crate::replicated) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The settings of a [`Replicated`](super::Replicated).
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ pub struct Retention {
 
 /// How long history is kept, as the operator has chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Keep {
+pub struct HistoryRetention {
     /// For records of the class "trail", in milliseconds.
     pub trails_ms: u64,
     /// For records of the class "ride", in milliseconds.
@@ -121,7 +121,7 @@ pub struct Parts<S> {
     /// Sends frames to other ledgers.
     pub peers: Arc<dyn Peers>,
     /// Returns the nodes that are alive, including this one.
-    pub living: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
+    pub live_nodes: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
     /// Creates the empty state machine of a group.
     pub new_machine: Arc<dyn Fn(GroupId) -> Box<dyn StateMachine> + Send + Sync>,
 }
@@ -225,7 +225,7 @@ pub struct ReplicaStatus {
     /// The sets of voters that must each have a majority: two during a change of members.
     pub quorums: Vec<BTreeSet<NodeId>>,
     /// True if it may start an election.
-    pub may_stand: bool,
+    pub can_campaign: bool,
     /// Term and index of the last entry in its log. It grants no vote to a candidate with a lower
     /// one.
     pub last: (Term, u64),
@@ -311,6 +311,6 @@ pub struct TooOld {
 }
 
 /// Checks that a build that supports `knows` may apply a command with `level`.
-pub(crate) fn known(level: Level, knows: Level) -> Result<(), TooOld> {
+pub(crate) fn check_level(level: Level, knows: Level) -> Result<(), TooOld> {
     if level <= knows { Ok(()) } else { Err(TooOld { agreed: level, knows }) }
 }

@@ -2,11 +2,11 @@
 
 use super::bootstrap::MemberRecord;
 use super::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Cluster, Plan, SPLITS_KEY};
-use super::figures::{OldLeader, Takeovers};
 use super::handover::HandOvers;
 use super::journal::Journal;
 use super::seeded_bugs::SeededBug;
-use super::settings::{Keep, LedgerFailure, Settings};
+use super::settings::{HistoryRetention, LedgerFailure, Settings};
+use super::stats::{OldLeader, Takeovers};
 use crate::contract::{Leadership, Term};
 use crate::replicated::cluster::documents::{DocumentVersions, VERSIONS_KEY};
 use crate::replicated::cluster::splits::Splits;
@@ -36,7 +36,7 @@ pub(super) struct LocalReplica {
     /// The last index in its log when it was started.
     pub(super) began_at: u64,
     /// Wakes the task that watches the role of this replica.
-    pub(super) look: Notify,
+    pub(super) role_check: Notify,
     /// When this replica last had contact with a leader, or last granted a vote, in milliseconds.
     pub(super) heard_at: AtomicU64,
     /// When this replica last had contact with a leader, or last led with a quorum, in
@@ -45,7 +45,7 @@ pub(super) struct LocalReplica {
     /// The leader that this replica follows, until it leads itself.
     pub(super) old_leader: OldLeader,
     /// Counts the appends and the parts of snapshots that this replica was sent.
-    pub(super) given: AtomicU64,
+    pub(super) received_count: AtomicU64,
     /// The commit index in the first append since its start.
     pub(super) first_commit: OnceLock<u64>,
     /// New proposals wait until this time, in milliseconds, while a backup is cut.
@@ -54,7 +54,7 @@ pub(super) struct LocalReplica {
 
 impl LocalReplica {
     /// Records contact with a leader.
-    pub(super) fn hears(&self, now: MonoMs) {
+    pub(super) fn record_leader_contact(&self, now: MonoMs) {
         self.heard_at.store(now.0, Ordering::Relaxed);
         self.led_at.store(now.0, Ordering::Relaxed);
         self.old_leader.heard(now);
@@ -63,7 +63,7 @@ impl LocalReplica {
     /// Records that this replica leads. If it steps down, its election timeout starts here. Without
     /// quorum `led_at` stays: the members may have replaced this leader without being able to reach
     /// it.
-    pub(super) fn leads_at(&self, now: MonoMs, has_lost_quorum: bool) {
+    pub(super) fn record_leading(&self, now: MonoMs, has_lost_quorum: bool) {
         self.heard_at.store(now.0, Ordering::Relaxed);
         if !has_lost_quorum {
             self.led_at.store(now.0, Ordering::Relaxed);
@@ -71,8 +71,8 @@ impl LocalReplica {
     }
 
     /// Returns true if this node's replica may start an election.
-    pub(super) fn may_stand(&self, me: NodeId) -> bool {
-        self.replica.members().may_stand(me) && !self.log.lacks()
+    pub(super) fn can_campaign(&self, me: NodeId) -> bool {
+        self.replica.members().can_campaign(me) && !self.log.is_behind_removed_log()
     }
 }
 
@@ -81,36 +81,36 @@ pub(super) struct Shared {
     pub(super) member: MemberRecord,
     pub(super) clock: Arc<dyn Clock>,
     /// True once this node has compared its clock with the others', or has given up.
-    pub(super) has_compared: watch::Sender<bool>,
-    pub(super) living: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
+    pub(super) has_compared_clocks: watch::Sender<bool>,
+    pub(super) live_nodes: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
     /// The number of broken links of each live node.
     pub(super) broken_links: Mutex<BTreeMap<NodeId, usize>>,
     pub(super) journal: Journal,
     pub(super) snapshot_journal: Journal,
     pub(super) sender: Arc<PeerSender>,
-    pub(super) arrivals: IncomingSnapshots,
+    pub(super) incoming_snapshots: IncomingSnapshots,
     /// What the state machine stores of all groups share.
     pub(super) deps: StoreDeps,
-    pub(super) here: RwLock<BTreeMap<GroupId, Arc<LocalReplica>>>,
+    pub(super) replicas: RwLock<BTreeMap<GroupId, Arc<LocalReplica>>>,
     /// Held while a replica is started or removed, so that none is started twice.
-    pub(super) changing: Arc<tokio::sync::Mutex<()>>,
+    pub(super) replica_change_lock: Arc<tokio::sync::Mutex<()>>,
     pub(super) leadership: Arc<watch::Sender<Leadership>>,
     /// The leader of each group, from the replicas on this node or from replies of other nodes.
-    pub(super) heard: Mutex<BTreeMap<GroupId, NodeId>>,
+    pub(super) leader_hints: Mutex<BTreeMap<GroupId, NodeId>>,
     /// The cluster, as this node last received it.
     pub(super) cluster: watch::Sender<Arc<ClusterInfo>>,
     /// True once the node is about to stop, and wants to lead nothing.
     pub(super) resigned: AtomicBool,
     pub(super) broken: watch::Sender<Option<LedgerFailure>>,
     /// How long history is kept. There are no sweeps until the node has set it.
-    pub(super) keep: Mutex<Option<Keep>>,
+    pub(super) keep: Mutex<Option<HistoryRetention>>,
     pub(super) proposals: Semaphore,
     pub(super) commands: AtomicU64,
     pub(super) reads: AtomicU64,
     pub(super) hand_overs: HandOvers,
     pub(super) takeovers: Takeovers,
     /// The remaining logs of removed replicas: the last vote and the last index.
-    pub(super) left: Mutex<BTreeMap<GroupId, StoredLog>>,
+    pub(super) removed_logs: Mutex<BTreeMap<GroupId, StoredLog>>,
     pub(super) tasks: Mutex<JoinSet<()>>,
     pub(super) monitor: TaskMonitor,
 }
@@ -139,12 +139,12 @@ impl Shared {
         self.member.node
     }
 
-    pub(super) fn heard(&self) -> MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
-        self.heard.lock()
+    pub(super) fn leader_hints(&self) -> MutexGuard<'_, BTreeMap<GroupId, NodeId>> {
+        self.leader_hints.lock()
     }
 
-    pub(super) fn left(&self) -> MutexGuard<'_, BTreeMap<GroupId, StoredLog>> {
-        self.left.lock()
+    pub(super) fn removed_logs(&self) -> MutexGuard<'_, BTreeMap<GroupId, StoredLog>> {
+        self.removed_logs.lock()
     }
 
     pub(super) fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
@@ -199,7 +199,7 @@ impl Shared {
     /// Updates the cluster, split cells and versions of documents from this node's replica of group
     /// 0.
     pub(super) fn read_cluster(&self) {
-        let here = self.here.read().get(&CLUSTER_GROUP).cloned();
+        let here = self.replicas.read().get(&CLUSTER_GROUP).cloned();
         let Some(here) = here else { return };
         let read = |key| here.replica.store().read(key).ok().flatten();
         // After a start the replica is as old as its snapshot. The cluster and the split cells are

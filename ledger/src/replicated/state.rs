@@ -17,7 +17,9 @@ use super::settings::Retention;
 use crate::contract::{Committed, Cursor, LoggedEvent};
 use crate::replicated::state::snapshot::{SnapshotError, StateSnapshot};
 use crate::replicated::state::sweep::Sweep;
-use crate::replicated::state::values::{Piece, Place, Segment, SegmentId, Track, Values, digest};
+use crate::replicated::state::values::{
+    EventPosition, Piece, Segment, SegmentId, Track, Values, digest,
+};
 use crate::store::scan_back_to;
 use proto::WallMs;
 use proto::machine::{Applied, Class, Level, StateMachine};
@@ -27,8 +29,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
 
-/// The most changes that wait for a write-back. It then takes about 10 ms, in which the thread for
-/// consensus does nothing else.
+/// Maximum number of changes that wait for a write-back. It then takes about 10 ms, in which the
+/// thread for consensus does nothing else.
 const CHANGED_MAX: usize = 8_192;
 
 /// No group appends so many entries in a second. A recovery sets the offset of event positions to the Unix
@@ -48,7 +50,7 @@ pub(crate) struct State {
 
 /// What a key leads to.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum Lookup {
     Value(Vec<u8>),
     /// An archived record, as it is stored; see [`State::open`].
     Record(Vec<u8>),
@@ -57,7 +59,7 @@ pub(crate) enum Found {
 }
 
 /// Where the events after a cursor are.
-pub(crate) enum EventsAt {
+pub(crate) enum EventsLocation {
     /// In memory.
     Here(Vec<LoggedEvent>),
     /// In a segment. The bytes are there if the segment may not be on disk yet.
@@ -76,16 +78,16 @@ impl State {
     }
 
     /// Applies a command. Equal commands at equal indexes give equal states on every replica.
-    pub(crate) fn apply(&mut self, index: u64, stamped: &Stamped) -> Committed {
+    pub(crate) fn apply(&mut self, index: u64, stamped: &StampedCommand) -> Committed {
         self.execute(index, stamped, true)
     }
 
-    /// Does the same where no proposer waits for the outcome.
-    pub(crate) fn replay(&mut self, index: u64, stamped: &Stamped) {
+    /// Applies a command whose outcome no proposer waits for.
+    pub(crate) fn replay(&mut self, index: u64, stamped: &StampedCommand) {
         self.execute(index, stamped, false);
     }
 
-    fn execute(&mut self, index: u64, stamped: &Stamped, wants_outcome: bool) -> Committed {
+    fn execute(&mut self, index: u64, stamped: &StampedCommand, wants_outcome: bool) -> Committed {
         // The digest serves as jitter, so that not all groups write back at the same moment.
         let jitter =
             usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * CHANGED_MAX / 512;
@@ -101,8 +103,8 @@ impl State {
             progress.timeline.trusted = at;
         }
         let level = stamped.level.max(progress.level);
-        if progress.swept.born == WallMs(0) {
-            (progress.swept.born, progress.swept.at) = (at, stamped.at);
+        if progress.swept.created_at == WallMs(0) {
+            (progress.swept.created_at, progress.swept.at) = (at, stamped.at);
         }
         if stamped.upkeep == Some(Upkeep::Recovery) {
             let by_clock = (at.0 / 1_000).saturating_mul(ENTRIES_PER_S_MAX);
@@ -186,7 +188,7 @@ impl State {
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let oldest = WallMs(now.0.saturating_sub(ms));
         let oldest_wanted = WallMs(now.0.saturating_sub(wanted_ms));
-        let is_over = |place: Place, at: WallMs| {
+        let is_over = |place: EventPosition, at: WallMs| {
             let is_wanted = wanted.is_some_and(|wanted| place > wanted) && at >= oldest_wanted;
             at < oldest && !is_wanted
         };
@@ -231,9 +233,9 @@ impl State {
     }
 
     /// Returns a value, or a record that the index does not have yet.
-    pub(crate) fn read(&self, key: &[u8]) -> Option<Found> {
-        let record = || self.snapshot.archive.get(key).cloned().map(Found::Record);
-        self.machine.read(key).map(Found::Value).or_else(record)
+    pub(crate) fn read(&self, key: &[u8]) -> Option<Lookup> {
+        let record = || self.snapshot.archive.get(key).cloned().map(Lookup::Record);
+        self.machine.read(key).map(Lookup::Value).or_else(record)
     }
 
     /// Returns the value of an archived record. `None` if it can no longer be read.
@@ -248,35 +250,35 @@ impl State {
         prefix: &[u8],
         before: Option<&[u8]>,
         max: usize,
-    ) -> BTreeMap<Vec<u8>, Found> {
-        let last = |values: &Values, found: fn(Vec<u8>) -> Found| -> Vec<(Vec<u8>, Found)> {
+    ) -> BTreeMap<Vec<u8>, Lookup> {
+        let last = |values: &Values, found: fn(Vec<u8>) -> Lookup| -> Vec<(Vec<u8>, Lookup)> {
             let range = (Bound::Included(prefix.to_vec()), scan_back_to(prefix, before));
             let pairs = values.range(range).rev().take(max);
             pairs.map(|(key, value)| (key.clone(), found(value.clone()))).collect()
         };
         let StateSnapshot { values, archive, .. } = self.current();
         // Values come last, because they replace a record with the same key.
-        let records = archive.records().flat_map(|records| last(records, Found::Record));
-        records.chain(last(values, Found::Value)).collect()
+        let records = archive.records().flat_map(|records| last(records, Lookup::Record));
+        records.chain(last(values, Lookup::Value)).collect()
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
         self.machine.open_work()
     }
 
-    pub(crate) fn events(&self, after: Cursor, max: usize) -> EventsAt {
+    pub(crate) fn events(&self, after: Cursor, max: usize) -> EventsLocation {
         let StateSnapshot { events, archive, .. } = &self.snapshot;
         if let Some((id, segment)) = archive.events_after(after) {
             let bytes = archive.unsaved_segment(id).map(|sealed| sealed.bytes.clone());
-            return EventsAt::Sealed(id, segment, bytes);
+            return EventsLocation::Sealed(id, segment, bytes);
         }
         let from = (Bound::Excluded((after.index, after.n)), Bound::Unbounded);
-        let event = |(place, logged): (&Place, &(WallMs, Vec<u8>))| LoggedEvent {
+        let event = |(place, logged): (&EventPosition, &(WallMs, Vec<u8>))| LoggedEvent {
             cursor: Cursor { index: place.0, n: place.1 },
             at: logged.0,
             event: logged.1.clone(),
         };
-        EventsAt::Here(events.range(from).take(max).map(event).collect())
+        EventsLocation::Here(events.range(from).take(max).map(event).collect())
     }
 
     /// Returns the position up to which events after a cursor were dropped. `None` if none was.
@@ -307,8 +309,8 @@ impl State {
         &self.snapshot
     }
 
-    /// Returns the same without a write-back. Its values and their digest may be out of date.
-    pub(crate) const fn lazy(&self) -> &StateSnapshot {
+    /// Returns the state without a write-back. Its values and their digest may be out of date.
+    pub(crate) const fn without_write_back(&self) -> &StateSnapshot {
         &self.snapshot
     }
 
@@ -341,7 +343,7 @@ impl State {
 
 /// A command as stored in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Stamped {
+pub(crate) struct StampedCommand {
     /// The proposer's agreed clock.
     pub(crate) at: WallMs,
     /// Nothing grows old by a time that is in doubt.
@@ -361,7 +363,7 @@ pub(crate) enum Upkeep {
     Recovery,
 }
 
-impl fmt::Display for Stamped {
+impl fmt::Display for StampedCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes at {}, level {}", self.command.len(), self.at.0, self.level)
     }
@@ -370,7 +372,7 @@ impl fmt::Display for Stamped {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replicated::settings::Keep;
+    use crate::replicated::settings::HistoryRetention;
     use crate::replicated::state::archive;
     use crate::replicated::state::snapshot::SnapshotAssembler;
     use crate::tests::toy::Toy;
@@ -386,9 +388,15 @@ mod tests {
         sweep_ms: 10_000,
     };
 
-    fn stamped(at: u64, level: u16, command: &str) -> Stamped {
+    fn stamped(at: u64, level: u16, command: &str) -> StampedCommand {
         let command = bytes::Bytes::copy_from_slice(command.as_bytes());
-        Stamped { at: WallMs(at), is_in_doubt: false, level: Level(level), command, upkeep: None }
+        StampedCommand {
+            at: WallMs(at),
+            is_in_doubt: false,
+            level: Level(level),
+            command,
+            upkeep: None,
+        }
     }
 
     /// Each command sets a value and archives a record.
@@ -406,8 +414,8 @@ mod tests {
         loop {
             let after = all.last().map(|event| event.cursor).unwrap_or_default();
             let next = match state.events(after, 7) {
-                EventsAt::Here(events) => events,
-                EventsAt::Sealed(_, segment, bytes) => {
+                EventsLocation::Here(events) => events,
+                EventsLocation::Sealed(_, segment, bytes) => {
                     let bytes = bytes.expect("the segment is still in memory");
                     assert!(segment.is(&bytes));
                     archive::events(&bytes, after).unwrap()
@@ -451,10 +459,16 @@ mod tests {
     }
 
     fn sweep(state: &mut State, at: u64, confirmed: u64, fingerprint: (u64, u64)) {
-        let keep =
-            Keep { trails_ms: 2 * SOME.ms, rides_ms: 3 * SOME.ms, confirmed: WallMs(confirmed) };
+        let keep = HistoryRetention {
+            trails_ms: 2 * SOME.ms,
+            rides_ms: 3 * SOME.ms,
+            confirmed: WallMs(confirmed),
+        };
         let upkeep = Some(Upkeep::Sweep(Sweep { keep, fingerprint }));
-        state.apply(state.lazy().progress.index + 1, &Stamped { upkeep, ..stamped(at, 1, "") });
+        state.apply(
+            state.without_write_back().progress.index + 1,
+            &StampedCommand { upkeep, ..stamped(at, 1, "") },
+        );
     }
 
     #[test]
@@ -476,7 +490,7 @@ mod tests {
         let (mut leader, mut same, mut other) = (state(9), state(9), state(8));
         other.apply(9, &stamped(90, 1, "+k9=wrong"));
         for at in [1_000, 2_000] {
-            let fingerprint = leader.lazy().progress.swept.fingerprint;
+            let fingerprint = leader.without_write_back().progress.swept.fingerprint;
             for state in [&mut leader, &mut same, &mut other] {
                 sweep(state, at, 0, fingerprint);
             }
@@ -516,7 +530,9 @@ mod tests {
             let mut state = state(0);
             for n in 1..=300 {
                 let entry = match n {
-                    101..=200 => Stamped { is_in_doubt, ..stamped(wrong + n * 50, 1, "a=b") },
+                    101..=200 => {
+                        StampedCommand { is_in_doubt, ..stamped(wrong + n * 50, 1, "a=b") }
+                    }
                     _ => stamped(now + n * 50, 1, "a=b"),
                 };
                 assert_eq!(state.apply(n, &entry).at, entry.at);
@@ -598,7 +614,7 @@ mod tests {
         assert!(state.snapshot().archive().len() > 3);
         let page = state.scan_back(b"past/", None, 500);
         assert_eq!(page.len(), 120);
-        assert_eq!(state.read(b"past/00000003"), Some(Found::Record(b"3".into())));
+        assert_eq!(state.read(b"past/00000003"), Some(Lookup::Record(b"3".into())));
         let before: Vec<u8> = b"past/00000100".to_vec();
         let page = state.scan_back(b"past/", Some(&before), 2);
         // Each map returns its own last two. The caller cuts the result.
@@ -615,7 +631,7 @@ mod tests {
             eager.write_back();
             lazy.replay(n, &command);
         }
-        assert_eq!(lazy.read(b"k3"), Some(Found::Value(b"500".into())));
+        assert_eq!(lazy.read(b"k3"), Some(Lookup::Value(b"500".into())));
         assert_eq!(lazy.snapshot().header(), eager.snapshot().header());
     }
 }

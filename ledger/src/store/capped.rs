@@ -14,13 +14,13 @@ use std::collections::BTreeMap;
 const VALUE: u8 = b'v';
 const AGE: u8 = b'a';
 /// A put deletes at most this many values, and two for each that it adds, so that none takes long.
-const DROPPED_AT_ONCE: usize = 16;
+const EVICTIONS_PER_PUT: usize = 16;
 /// Size of a value's entry besides its key and the value itself, in bytes.
 const OVERHEAD_BYTES: u64 = 32;
 
 /// A store for values with a limit on their age and total size; see the module.
 #[derive(Debug)]
-pub struct Capped {
+pub struct CappedStore {
     pages: Box<dyn Pages>,
     bytes_max: u64,
     age_max_ms: u64,
@@ -28,7 +28,7 @@ pub struct Capped {
     bytes: Mutex<u64>,
 }
 
-impl Capped {
+impl CappedStore {
     /// Opens a store with an index of its own, and with limits in bytes and milliseconds. Counts
     /// the values that are already there.
     pub fn open(
@@ -50,14 +50,16 @@ impl Capped {
         for (key, value) in values {
             if let Some(old) = self.pages.get(&value_key(key))? {
                 held = held.saturating_sub(size(key, old.len().saturating_sub(8)));
-                batch.delete(age_key(when(&old), key));
+                batch.delete(age_key(stored_at(&old), key));
             }
             let added = size(key, value.len());
             held += added;
             batch.put(value_key(key), [&now_ms.to_be_bytes()[..], value].concat());
             batch.put(age_key(now_ms, key), added.to_be_bytes().into());
         }
-        for (age, size) in self.pages.scan_back(&[AGE], None, DROPPED_AT_ONCE + 2 * values.len())? {
+        for (age, size) in
+            self.pages.scan_back(&[AGE], None, EVICTIONS_PER_PUT + 2 * values.len())?
+        {
             let Some((put_ms, old)) = split(&age) else { continue };
             let too_old = now_ms.saturating_sub(put_ms) > self.age_max_ms;
             if !too_old && held <= self.bytes_max {
@@ -78,7 +80,7 @@ impl Capped {
     /// that are too old at `now_ms`.
     pub fn with_prefix(&self, prefix: &[u8], now_ms: u64) -> Result<Vec<Vec<u8>>, StoreError> {
         let pairs = self.pages.scan_back(&value_key(prefix), None, usize::MAX)?;
-        let fresh = |value: &Vec<u8>| now_ms.saturating_sub(when(value)) <= self.age_max_ms;
+        let fresh = |value: &Vec<u8>| now_ms.saturating_sub(stored_at(value)) <= self.age_max_ms;
         let values = pairs.into_iter().map(|(_, value)| value).filter(fresh);
         Ok(values.map(|value| value.get(8..).unwrap_or_default().to_vec()).collect())
     }
@@ -113,7 +115,7 @@ fn split(age: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// Returns the time of a stored value.
-fn when(value: &[u8]) -> u64 {
+fn stored_at(value: &[u8]) -> u64 {
     value.first_chunk().map_or(0, |at| u64::from_be_bytes(*at))
 }
 
@@ -126,8 +128,8 @@ mod tests {
     use super::*;
     use crate::store::{MemoryPages, SledPages};
 
-    fn capped(bytes_max: u64, age_max_ms: u64) -> Capped {
-        Capped::open(Box::new(MemoryPages::default()), bytes_max, age_max_ms).unwrap()
+    fn capped(bytes_max: u64, age_max_ms: u64) -> CappedStore {
+        CappedStore::open(Box::new(MemoryPages::default()), bytes_max, age_max_ms).unwrap()
     }
 
     fn one(key: &[u8], value: &[u8]) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -160,7 +162,7 @@ mod tests {
     fn a_value_put_again_is_counted_once_and_found_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("capped");
-        let open = || Capped::open(Box::new(SledPages::open(&path).unwrap()), 1 << 20, 1_000);
+        let open = || CappedStore::open(Box::new(SledPages::open(&path).unwrap()), 1 << 20, 1_000);
         let capped = open().unwrap();
         capped.put(&one(b"key", b"before"), 10).unwrap();
         capped.put(&one(b"key", b"after"), 20).unwrap();

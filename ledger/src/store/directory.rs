@@ -74,7 +74,7 @@ impl DirectoryError {
 
 /// What an opened store contains.
 #[derive(Debug)]
-pub(super) struct Found {
+pub(super) struct StoreSummary {
     /// The identity inside the pages.
     pub(super) mark: Option<Vec<u8>>,
     /// The number of the last write.
@@ -87,7 +87,7 @@ pub(super) struct Directory {
     path: PathBuf,
     identity: String,
     /// True if there is an identity file. Then all other files must be there too.
-    named: bool,
+    has_identity_file: bool,
     _lock: File,
 }
 
@@ -96,14 +96,14 @@ pub(super) fn io(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreErr
 }
 
 /// Makes the names in a directory durable.
-pub(super) fn sync_names(directory: &Path) -> Result<(), StoreError> {
+pub(super) fn sync_directory(directory: &Path) -> Result<(), StoreError> {
     File::open(directory)
         .and_then(|names| names.sync_all())
         .map_err(io("sync the names in the data directory"))
 }
 
 /// Turns a panic of the database into an error. It panics over some damage that it could report.
-pub(super) fn or_damaged<T>(
+pub(super) fn catch_panic<T>(
     open: impl FnOnce() -> Result<T, DirectoryError>,
 ) -> Result<T, DirectoryError> {
     catch_unwind(AssertUnwindSafe(open)).unwrap_or_else(|panic| {
@@ -115,7 +115,7 @@ pub(super) fn or_damaged<T>(
 
 impl Directory {
     /// Creates the directory if necessary, locks it, and refuses that of another owner.
-    pub(super) fn enter(path: &Path, wanted: DiskId) -> Result<Self, DirectoryError> {
+    pub(super) fn lock(path: &Path, wanted: DiskId) -> Result<Self, DirectoryError> {
         fs::create_dir_all(path).map_err(io("create the data directory"))?;
         let lock = File::create(path.join(LOCK)).map_err(io("create the lock file"))?;
         match lock.try_lock() {
@@ -125,13 +125,17 @@ impl Directory {
         }
         let found = identity::read(path)?;
         let named = found.is_some();
-        let entered =
-            Self { path: path.to_owned(), identity: wanted.to_string(), named, _lock: lock };
-        entered.refuse_stranger(found)?;
+        let entered = Self {
+            path: path.to_owned(),
+            identity: wanted.to_string(),
+            has_identity_file: named,
+            _lock: lock,
+        };
+        entered.check_owner(found)?;
         Ok(entered)
     }
 
-    fn refuse_stranger(&self, found: Option<String>) -> Result<(), DirectoryError> {
+    fn check_owner(&self, found: Option<String>) -> Result<(), DirectoryError> {
         match found {
             Some(found) if found != self.identity => {
                 Err(DirectoryError::Foreign { found, wanted: self.identity.clone() })
@@ -144,8 +148,8 @@ impl Directory {
         &self.path
     }
 
-    pub(super) fn is_named(&self) -> bool {
-        self.named
+    pub(super) fn has_identity_file(&self) -> bool {
+        self.has_identity_file
     }
 
     /// Returns the identity for a copy inside the pages, so that neither can be swapped alone.
@@ -156,11 +160,11 @@ impl Directory {
     /// Accepts pages that belong to this directory and have lost nothing. Without an identity file
     /// they may contain only the first write. Then the process crashed while it created them, and
     /// nothing relies on them.
-    pub(super) fn admit(&self, found: Found) -> Result<LastSynced, DirectoryError> {
-        let Found { mark, writes } = found;
+    pub(super) fn admit(&self, found: StoreSummary) -> Result<LastSynced, DirectoryError> {
+        let StoreSummary { mark, writes } = found;
         let marked = mark.is_some();
-        self.refuse_stranger(mark.map(|mark| String::from_utf8_lossy(&mark).into_owned()))?;
-        if !self.named {
+        self.check_owner(mark.map(|mark| String::from_utf8_lossy(&mark).into_owned()))?;
+        if !self.has_identity_file {
             let unused = marked && writes == 1;
             let made = || Ok(LastSynced::create(&self.path)?);
             return if unused { made() } else { Err(DirectoryError::NoIdentity) };
@@ -178,9 +182,9 @@ impl Directory {
     /// Writes the identity file, once the pages are complete and synced. From then on their loss is
     /// noticed.
     pub(super) fn name(&mut self, identity: DiskId) -> Result<(), StoreError> {
-        sync_names(&self.path)?;
+        sync_directory(&self.path)?;
         identity::write(&self.path, identity)?;
-        self.named = true;
+        self.has_identity_file = true;
         Ok(())
     }
 }

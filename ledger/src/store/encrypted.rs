@@ -21,17 +21,17 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-const CLEAR: u8 = 0;
-const SEALED: u8 = 1;
+const PLAINTEXT_TAG: u8 = 0;
+const ENCRYPTED_TAG: u8 = 1;
 /// The row with the [`KeysInUse`]. It sorts before all others.
-const IN_USE: &[u8] = b"\0";
+const KEYS_IN_USE_ROW: &[u8] = b"\0";
 /// One step of a rotation reads about this many bytes, or this many rows. It takes a few milliseconds.
-const STEP_BYTES: usize = 512 << 10;
-const STEP_ROWS: usize = 512;
+const ROTATION_STEP_BYTES: usize = 512 << 10;
+const ROTATION_STEP_ROWS: usize = 512;
 /// The pause between two steps. A rotation thus rewrites at most 25 MB a second.
-const STEP_EVERY: Duration = Duration::from_millis(20);
+const ROTATION_STEP_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a store checks whether another key has become the first.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const KEY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Names a storage key in files and messages. It is a fingerprint of the secret, so two different keys
 /// are never confused, whatever their names in a key file are.
@@ -91,9 +91,9 @@ impl StorageKeys {
             // A random salt would repeat in two copies of a virtual machine.
             Some((id, secret)) => {
                 let sealed = secret.seal_deterministically(about, value);
-                [&[SEALED][..], &id.0.to_be_bytes(), &sealed].concat()
+                [&[ENCRYPTED_TAG][..], &id.0.to_be_bytes(), &sealed].concat()
             }
-            None => [&[CLEAR], value].concat(),
+            None => [&[PLAINTEXT_TAG], value].concat(),
         }
     }
 
@@ -119,8 +119,8 @@ impl StorageKeys {
 /// Returns the id of a value's key, and the rest. `None` if the value has neither layout.
 fn split(sealed: &[u8]) -> Option<(Option<KeyId>, &[u8])> {
     match sealed.split_first()? {
-        (&CLEAR, value) => Some((None, value)),
-        (&SEALED, rest) => {
+        (&PLAINTEXT_TAG, value) => Some((None, value)),
+        (&ENCRYPTED_TAG, rest) => {
             let (id, rest) = rest.split_first_chunk()?;
             Some((Some(KeyId(u32::from_be_bytes(*id))), rest))
         }
@@ -152,8 +152,10 @@ impl Encrypted<LogStore> {
 impl<S: Store> Encrypted<S> {
     /// Wraps a store. Fails with [`StoreError::MissingKey`] if one of its rows may need a missing key.
     pub fn open(store: S, keys: &StorageKeys) -> Result<Self, StoreError> {
-        let used = store.get(IN_USE)?.map(|row| codec::decode::<KeysInUse>(&row)).transpose();
-        let used = used.map_err(|error| StoreError::undecoded("the keys in use", IN_USE, error))?;
+        let used =
+            store.get(KEYS_IN_USE_ROW)?.map(|row| codec::decode::<KeysInUse>(&row)).transpose();
+        let used = used
+            .map_err(|error| StoreError::from_codec("the keys in use", KEYS_IN_USE_ROW, error))?;
         let used = used.unwrap_or_default();
         if let Some(id) = used.iter().flatten().find(|id| !keys.has(**id)) {
             return Err(StoreError::MissingKey(*id));
@@ -173,7 +175,7 @@ impl<S: Store> Encrypted<S> {
         let mut batch = Batch::default();
         let mut after = after.to_vec();
         let mut bytes = 0;
-        for _ in 0..STEP_ROWS {
+        for _ in 0..ROTATION_STEP_ROWS {
             let Some((key, sealed)) = self.store.scan(b"", &after, 1)?.pop() else {
                 return Ok((batch, None));
             };
@@ -182,7 +184,7 @@ impl<S: Store> Encrypted<S> {
             }
             after = key;
             bytes += sealed.len();
-            if bytes >= STEP_BYTES {
+            if bytes >= ROTATION_STEP_BYTES {
                 break;
             }
         }
@@ -196,7 +198,7 @@ impl<S: Store> Store for Encrypted<S> {
     }
 
     fn scan(&self, prefix: &[u8], after: &[u8], max: usize) -> Result<Vec<Pair>, StoreError> {
-        let rows = self.store.scan(prefix, after.max(IN_USE), max)?.into_iter();
+        let rows = self.store.scan(prefix, after.max(KEYS_IN_USE_ROW), max)?.into_iter();
         rows.map(|(key, sealed)| self.keys.open(&key, &sealed).map(|value| (key, value))).collect()
     }
 
@@ -213,7 +215,7 @@ impl<S: Store> Store for Encrypted<S> {
             self.rotation.take_if(|(wanted, _)| *wanted != id);
             let mut used = self.used.lock();
             if used.insert(id) {
-                rows.put(IN_USE.to_vec(), codec::encode(&*used));
+                rows.put(KEYS_IN_USE_ROW.to_vec(), codec::encode(&*used));
             }
             rows.put(key, sealed);
         }
@@ -237,17 +239,17 @@ impl<S: Store> Store for Encrypted<S> {
     fn maintain(&mut self) -> Result<Option<Duration>, StoreError> {
         let first = self.keys.first();
         if self.used.lock().iter().all(|id| *id == first) {
-            return Ok(first.map(|_| LOOK_EVERY));
+            return Ok(first.map(|_| KEY_POLL_INTERVAL));
         }
         let begun = self.rotation.take().filter(|(wanted, _)| *wanted == first);
-        let after = begun.map_or_else(|| IN_USE.to_vec(), |(_, after)| after);
+        let after = begun.map_or_else(|| KEYS_IN_USE_ROW.to_vec(), |(_, after)| after);
         let (stale, last) = match self.stale_rows(first, &after) {
             Ok(found) => found,
             Err(error) => {
                 // A damaged segment is soon replaced. Until then the old key stays in use.
-                tracing::warn!(%error, "cannot encrypt a row again, retrying");
+                tracing::warn!(%error, "failed to re-encrypt a row during key rotation, retrying");
                 self.rotation = Some((first, after));
-                return Ok(Some(10 * LOOK_EVERY));
+                return Ok(Some(10 * KEY_POLL_INTERVAL));
             }
         };
         self.rotation = Some((first, last.clone().unwrap_or(after)));
@@ -257,16 +259,16 @@ impl<S: Store> Store for Encrypted<S> {
         if last.is_none() && self.rotation.take().is_some() {
             let used = KeysInUse::from([first]);
             let mut row = Batch::default();
-            row.put(IN_USE.to_vec(), codec::encode(&used));
+            row.put(KEYS_IN_USE_ROW.to_vec(), codec::encode(&used));
             self.store.write(row)?;
             self.store.sync()?;
             *self.used.lock() = used;
         }
-        Ok(Some(STEP_EVERY))
+        Ok(Some(ROTATION_STEP_INTERVAL))
     }
 
-    fn makes_wait(&self, waited: Duration) -> Duration {
-        self.store.makes_wait(waited)
+    fn remaining_sync_delay(&self, waited: Duration) -> Duration {
+        self.store.remaining_sync_delay(waited)
     }
 }
 
@@ -295,7 +297,7 @@ mod tests {
     }
 
     fn finish_rotation(store: &mut impl Store) {
-        while store.maintain().unwrap() == Some(STEP_EVERY) {}
+        while store.maintain().unwrap() == Some(ROTATION_STEP_INTERVAL) {}
     }
 
     #[test]

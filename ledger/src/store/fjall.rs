@@ -12,13 +12,13 @@
 //! checksum. So each write gets a number that is stored in three places, and a store with a missing
 //! number is refused.
 //! * The last number is in a small file beside the pages. This reveals a missing end.
-//! * For the last [`MARKS`] batches, each number has its own row, written with its batch. This
+//! * For the last [`WRITE_MARKERS`] batches, each number has its own row, written with its batch. This
 //!   reveals a missing middle. Two tables in memory hold everything that is only in journals, and a
 //!   batch with one entry takes over 200 bytes there.
 //! * The last number is also in a row that each batch overwrites. This reveals a batch whose
 //!   damaged sequence number is higher than those of later batches.
 
-use super::directory::{Directory, DirectoryError, Found, io, or_damaged, sync_names};
+use super::directory::{Directory, DirectoryError, StoreSummary, catch_panic, io, sync_directory};
 use super::identity::DiskId;
 use super::{Batch, Pair, Store, StoreError, StoreReader, scan_from};
 use crate::store::last_synced::LastSynced;
@@ -43,29 +43,29 @@ const WORKERS: usize = 2;
 const OPEN_FILES: usize = 64;
 /// Values of this size or larger are stored outside the tables, so that merges do not copy them.
 /// Parts of snapshots are larger, log entries are not.
-const SEPARATE_BYTES: u32 = 16 << 10;
+const BLOB_THRESHOLD_BYTES: u32 = 16 << 10;
 /// Size of a file with such values, in bytes. Files are copied as a whole to free space.
-const SEPARATE_FILE_BYTES: u64 = 16 << 20;
+const BLOB_FILE_BYTES: u64 = 16 << 20;
 
 /// fjall's directory inside the ledger's directory, and its name until it is complete.
-const PAGES: &str = "pages";
-const DRAFT: &str = "pages.draft";
+const PAGES_DIR: &str = "pages";
+const TEMP_DIR: &str = "pages.draft";
 /// The file in it that fjall writes last.
-const MADE: &str = "version";
+const CREATED_MARKER_FILE: &str = "version";
 /// The only keyspace.
-const ROWS: &str = "rows";
+const KEYSPACE: &str = "rows";
 
 /// First byte of this module's own keys, and of the caller's keys.
-const OURS: u8 = 0;
-const CALLERS: u8 = 1;
+const INTERNAL_PREFIX: u8 = 0;
+const USER_PREFIX: u8 = 1;
 /// The identity, also stored inside the pages.
-const OWNER: &[u8] = &[OURS, b'i'];
+const OWNER_KEY: &[u8] = &[INTERNAL_PREFIX, b'i'];
 /// The number of the last write.
-const LAST: &[u8] = &[OURS, b'l'];
+const LAST_WRITE_KEY: &[u8] = &[INTERNAL_PREFIX, b'l'];
 /// Prefix of the rows with the numbers of single writes.
-const MARK: &[u8] = &[OURS, b'm'];
+const WRITE_MARKER_PREFIX: &[u8] = &[INTERNAL_PREFIX, b'm'];
 /// How many writes keep their own row, by the last bits of their number.
-const MARKS: u64 = 1 << 16;
+const WRITE_MARKERS: u64 = 1 << 16;
 
 /// A directory with log pages that belongs to one node.
 ///
@@ -77,7 +77,7 @@ pub struct LogStore {
     pages: Database,
     /// The number of the last write.
     writes: u64,
-    witness: LastSynced,
+    last_synced: LastSynced,
     /// Last, so that the directory is unlocked after the pages are closed.
     directory: Directory,
 }
@@ -100,35 +100,35 @@ impl LogStore {
         identity: DiskId,
         memtable_bytes: u64,
     ) -> Result<Self, DirectoryError> {
-        let mut directory = Directory::enter(directory, identity)?;
-        let path = directory.path().join(PAGES);
-        if !path.exists() && !directory.is_named() {
+        let mut directory = Directory::lock(directory, identity)?;
+        let path = directory.path().join(PAGES_DIR);
+        if !path.exists() && !directory.has_identity_file() {
             make(&directory, memtable_bytes)?;
         }
-        if !path.join(MADE).exists() {
-            let named = directory.is_named();
+        if !path.join(CREATED_MARKER_FILE).exists() {
+            let named = directory.has_identity_file();
             return Err(if named { DirectoryError::NoPages } else { DirectoryError::NoIdentity });
         }
-        let (pages, rows, mark, writes) = or_damaged(|| {
+        let (pages, rows, mark, writes) = catch_panic(|| {
             let (pages, rows) = open_pages(&path, memtable_bytes)?;
-            let mark = rows.get(OWNER).map_err(StoreError::from)?.map(|mark| mark.to_vec());
+            let mark = rows.get(OWNER_KEY).map_err(StoreError::from)?.map(|mark| mark.to_vec());
             let writes = last_write(&rows)?;
             Ok((pages, rows, mark, writes))
         })?;
         // A crash came before the identity file was written, and the next start has drawn another
         // id. Nothing relies on these pages.
-        if !directory.is_named() && writes == 1 && mark != Some(directory.mark()) {
+        if !directory.has_identity_file() && writes == 1 && mark != Some(directory.mark()) {
             drop((rows, pages));
             let at = directory.path().to_owned();
-            fs::rename(&path, at.join(DRAFT)).map_err(io("set unused pages aside"))?;
+            fs::rename(&path, at.join(TEMP_DIR)).map_err(io("set unused pages aside"))?;
             drop(directory);
             return Self::open_sized(&at, identity, memtable_bytes);
         }
-        let witness = directory.admit(Found { mark, writes })?;
-        if !directory.is_named() {
+        let witness = directory.admit(StoreSummary { mark, writes })?;
+        if !directory.has_identity_file() {
             directory.name(identity)?;
         }
-        Ok(Self { rows: Arc::new(rows), pages, writes, witness, directory })
+        Ok(Self { rows: Arc::new(rows), pages, writes, last_synced: witness, directory })
     }
 }
 
@@ -136,19 +136,19 @@ impl LogStore {
 /// The identity file is written later. So a draft that a crash left behind contains nothing of
 /// value.
 fn make(directory: &Directory, memtable_bytes: u64) -> Result<(), DirectoryError> {
-    let draft = directory.path().join(DRAFT);
+    let draft = directory.path().join(TEMP_DIR);
     if draft.exists() {
         fs::remove_dir_all(&draft).map_err(io("remove an unfinished data directory"))?;
     }
     let (pages, rows) = open_pages(&draft, memtable_bytes)?;
     let mut first = BTreeMap::new();
-    first.insert(OWNER.to_vec(), Some(directory.mark()));
+    first.insert(OWNER_KEY.to_vec(), Some(directory.mark()));
     write(&pages, &rows, first, 1)?;
     pages.persist(PersistMode::SyncAll).map_err(StoreError::from)?;
-    sync_names(&draft)?;
+    sync_directory(&draft)?;
     drop((rows, pages)); // the database would keep using the old path
-    fs::rename(&draft, directory.path().join(PAGES)).map_err(io("rename the pages"))?;
-    Ok(sync_names(directory.path())?)
+    fs::rename(&draft, directory.path().join(PAGES_DIR)).map_err(io("rename the pages"))?;
+    Ok(sync_directory(directory.path())?)
 }
 
 fn open_pages(path: &Path, memtable_bytes: u64) -> Result<(Database, Keyspace), StoreError> {
@@ -160,15 +160,15 @@ fn open_pages(path: &Path, memtable_bytes: u64) -> Result<(Database, Keyspace), 
         .manual_journal_persist(true) // the ledger decides when to sync
         .open()?;
     let separate = KvSeparationOptions::default()
-        .separation_threshold(SEPARATE_BYTES)
-        .file_target_size(SEPARATE_FILE_BYTES);
+        .separation_threshold(BLOB_THRESHOLD_BYTES)
+        .file_target_size(BLOB_FILE_BYTES);
     let options = || {
         KeyspaceCreateOptions::default()
             .max_memtable_size(memtable_bytes)
             .filter_policy(fjall::config::FilterPolicy::disabled()) // no lookups of missing keys
             .with_kv_separation(Some(separate))
     };
-    let rows = pages.keyspace(ROWS, options)?;
+    let rows = pages.keyspace(KEYSPACE, options)?;
     Ok((pages, rows))
 }
 
@@ -187,14 +187,14 @@ fn write(
             None => batch.remove(rows, key),
         }
     }
-    batch.insert(rows, LAST, number.to_be_bytes());
+    batch.insert(rows, LAST_WRITE_KEY, number.to_be_bytes());
     batch.insert(rows, mark_key(number), number.to_be_bytes());
     Ok(batch.commit()?)
 }
 
 fn mark_key(number: u64) -> Vec<u8> {
-    let slot = number % MARKS;
-    [MARK, &slot.to_be_bytes()].concat()
+    let slot = number % WRITE_MARKERS;
+    [WRITE_MARKER_PREFIX, &slot.to_be_bytes()].concat()
 }
 
 fn parse_number(key: &[u8], value: &[u8]) -> Result<u64, StoreError> {
@@ -205,7 +205,7 @@ fn parse_number(key: &[u8], value: &[u8]) -> Result<u64, StoreError> {
 /// Returns the number of the last write, or an error if a number before it is missing.
 fn last_write(rows: &Keyspace) -> Result<u64, DirectoryError> {
     let mut numbers = Vec::new();
-    for row in rows.prefix(MARK) {
+    for row in rows.prefix(WRITE_MARKER_PREFIX) {
         let (key, value) = row.into_inner().map_err(StoreError::from)?;
         let number = parse_number(&key, &value)?;
         if *key != *mark_key(number) {
@@ -213,9 +213,9 @@ fn last_write(rows: &Keyspace) -> Result<u64, DirectoryError> {
         }
         numbers.push(number);
     }
-    let last = unbroken(numbers)?;
-    let newest = rows.get(LAST).map_err(StoreError::from)?;
-    let newest = newest.map_or(Ok(0), |value| parse_number(LAST, &value))?;
+    let last = check_contiguous(numbers)?;
+    let newest = rows.get(LAST_WRITE_KEY).map_err(StoreError::from)?;
+    let newest = newest.map_or(Ok(0), |value| parse_number(LAST_WRITE_KEY, &value))?;
     if newest == last {
         Ok(last)
     } else {
@@ -223,39 +223,39 @@ fn last_write(rows: &Keyspace) -> Result<u64, DirectoryError> {
     }
 }
 
-/// Returns the last number, or an error if one of the [`MARKS`] numbers up to it is missing.
-fn unbroken(mut numbers: Vec<u64>) -> Result<u64, DirectoryError> {
+/// Returns the last number, or an error if one of the [`WRITE_MARKERS`] numbers up to it is missing.
+fn check_contiguous(mut numbers: Vec<u64>) -> Result<u64, DirectoryError> {
     numbers.sort_unstable();
     let last = numbers.last().copied().unwrap_or(0);
-    for (next, number) in (last.saturating_sub(MARKS) + 1..).zip(numbers) {
+    for (next, number) in (last.saturating_sub(WRITE_MARKERS) + 1..).zip(numbers) {
         if number != next {
             // A number that is too small is an old one, which its successor in the same row should
             // have replaced.
-            let missing = if number > next { next } else { number + MARKS };
+            let missing = if number > next { next } else { number + WRITE_MARKERS };
             return Err(DirectoryError::LostBetween { missing, last });
         }
     }
     Ok(last)
 }
 
-fn callers(key: &[u8]) -> Vec<u8> {
-    [&[CALLERS], key].concat()
+fn user_key(key: &[u8]) -> Vec<u8> {
+    [&[USER_PREFIX], key].concat()
 }
 
 impl Store for LogStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.rows.get(callers(key))?.map(|value| value.to_vec()))
+        Ok(self.rows.get(user_key(key))?.map(|value| value.to_vec()))
     }
 
     fn scan(&self, prefix: &[u8], after: &[u8], max: usize) -> Result<Vec<Pair>, StoreError> {
-        let from = scan_from(prefix, after).map(callers);
+        let from = scan_from(prefix, after).map(user_key);
         let mut pairs = Vec::new();
         if max == 0 {
             return Ok(pairs);
         }
         for row in self.rows.range::<Vec<u8>, _>((from, Bound::Unbounded)) {
             let (key, value) = row.into_inner()?;
-            let Some(key) = key.strip_prefix(&[CALLERS]).filter(|key| key.starts_with(prefix))
+            let Some(key) = key.strip_prefix(&[USER_PREFIX]).filter(|key| key.starts_with(prefix))
             else {
                 break;
             };
@@ -268,14 +268,14 @@ impl Store for LogStore {
     }
 
     fn write(&mut self, batch: Batch) -> Result<(), StoreError> {
-        let changes = batch.into_changes().map(|(key, value)| (callers(&key), value)).collect();
+        let changes = batch.into_changes().map(|(key, value)| (user_key(&key), value)).collect();
         self.writes += 1;
         write(&self.pages, &self.rows, changes, self.writes)
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
         self.pages.persist(PersistMode::SyncData)?;
-        self.witness.testify(self.writes)
+        self.last_synced.record(self.writes)
     }
 
     fn writes(&self) -> u64 {
@@ -286,7 +286,7 @@ impl Store for LogStore {
         let rows = Arc::downgrade(&self.rows);
         Arc::new(move |key| {
             let rows = rows.upgrade().ok_or(StoreError::Closed)?;
-            Ok(rows.get(callers(key))?.map(|value| value.to_vec()))
+            Ok(rows.get(user_key(key))?.map(|value| value.to_vec()))
         })
     }
 }
@@ -297,20 +297,22 @@ mod tests {
 
     #[test]
     fn a_missing_number_is_noticed_wherever_it_is() {
-        assert_eq!(unbroken(Vec::new()).unwrap(), 0);
-        for last in [1, 2, 9, MARKS - 1, MARKS, MARKS + 1, 5 * MARKS / 2] {
-            let first = last.saturating_sub(MARKS) + 1;
+        assert_eq!(check_contiguous(Vec::new()).unwrap(), 0);
+        for last in
+            [1, 2, 9, WRITE_MARKERS - 1, WRITE_MARKERS, WRITE_MARKERS + 1, 5 * WRITE_MARKERS / 2]
+        {
+            let first = last.saturating_sub(WRITE_MARKERS) + 1;
             let whole: Vec<u64> = (first..=last).rev().collect();
-            assert_eq!(unbroken(whole.clone()).unwrap(), last);
+            assert_eq!(check_contiguous(whole.clone()).unwrap(), last);
             for gone in [first, (first + last) / 2, last - 1] {
                 if gone < first || gone == last {
                     continue;
                 }
                 // Where a row was not overwritten, the number before it remains.
-                let older = gone.checked_sub(MARKS).filter(|older| *older > 0);
+                let older = gone.checked_sub(WRITE_MARKERS).filter(|older| *older > 0);
                 let mut broken: Vec<u64> = whole.iter().copied().filter(|n| *n != gone).collect();
                 broken.extend(older);
-                let refused = unbroken(broken);
+                let refused = check_contiguous(broken);
                 let Err(DirectoryError::LostBetween { missing, .. }) = refused else {
                     panic!("{gone} of {last}: {refused:?}");
                 };

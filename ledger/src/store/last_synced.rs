@@ -47,7 +47,7 @@ impl LastSynced {
 
     /// Stores that `writes` writes are synced. A killed process leaves this number. After a power
     /// cut the file may have an earlier number, which is also correct.
-    pub(super) fn testify(&self, writes: u64) -> Result<(), StoreError> {
+    pub(super) fn record(&self, writes: u64) -> Result<(), StoreError> {
         let number = writes.to_be_bytes();
         let twice = [number, number].concat();
         self.0.write_all_at(&twice, 0).map_err(io("write the number of synced writes"))

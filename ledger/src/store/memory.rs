@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a sync on a hanging disk checks again.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Default)]
-struct Platter {
+struct DiskState {
     synced: BTreeMap<Vec<u8>, Vec<u8>>,
     /// `synced` and every write since.
     seen: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -25,8 +25,8 @@ struct Platter {
     /// write.
     session: u64,
     syncs: u64,
-    slow: Duration,
-    stands_still: bool,
+    sync_delay: Duration,
+    is_stalled: bool,
     fails: bool,
 }
 
@@ -42,28 +42,28 @@ fn apply(batch: Batch, to: &mut BTreeMap<Vec<u8>, Vec<u8>>) {
 /// The disk of one simulated machine. It survives the machine's crashes. Clones share the same
 /// disk.
 #[derive(Debug, Clone, Default)]
-pub struct MemoryDisk(Arc<Mutex<Platter>>);
+pub struct MemoryDisk(Arc<Mutex<DiskState>>);
 
 impl MemoryDisk {
     /// Opens the disk. Only one store can be open, as with a file lock. Here the newest one wins,
     /// and earlier ones fail from then on.
     pub fn open(&self) -> MemoryStore {
-        let mut platter = self.0.lock();
-        platter.session += 1;
-        MemoryStore { disk: self.clone(), session: platter.session }
+        let mut state = self.0.lock();
+        state.session += 1;
+        MemoryStore { disk: self.clone(), session: state.session }
     }
 
     /// Simulates a crash of the machine. Of the writes that were not synced, the first `kept`
     /// survive and the rest are lost. The open store fails from then on.
     pub fn crash(&self, kept: usize) {
-        let platter = &mut *self.0.lock();
-        platter.session += 1;
-        platter.syncing = false;
-        for batch in platter.unsynced.drain(..).take(kept) {
-            apply(batch, &mut platter.synced);
-            platter.writes += 1;
+        let state = &mut *self.0.lock();
+        state.session += 1;
+        state.syncing = false;
+        for batch in state.unsynced.drain(..).take(kept) {
+            apply(batch, &mut state.synced);
+            state.writes += 1;
         }
-        platter.seen = platter.synced.clone();
+        state.seen = state.synced.clone();
     }
 
     /// Returns the value of a key that would survive a crash now.
@@ -73,9 +73,9 @@ impl MemoryDisk {
 
     /// Returns a separate disk with what would survive a crash now.
     pub fn after_crash(&self) -> Self {
-        let Platter { synced, writes, .. } = &*self.0.lock();
+        let DiskState { synced, writes, .. } = &*self.0.lock();
         let (seen, synced, writes) = (synced.clone(), synced.clone(), *writes);
-        Self(Arc::new(Mutex::new(Platter { synced, seen, writes, ..Platter::default() })))
+        Self(Arc::new(Mutex::new(DiskState { synced, seen, writes, ..DiskState::default() })))
     }
 
     /// Returns all rows, without disturbing the open store.
@@ -85,7 +85,7 @@ impl MemoryDisk {
 
     /// Flips a bit in the middle of each value whose key begins with `prefix`. Returns their number.
     pub fn damage(&self, prefix: &[u8]) -> usize {
-        let Platter { synced, seen, .. } = &mut *self.0.lock();
+        let DiskState { synced, seen, .. } = &mut *self.0.lock();
         let flip = |rows: &mut BTreeMap<Vec<u8>, Vec<u8>>| {
             let values = rows.iter_mut().filter(|(key, _)| key.starts_with(prefix));
             let middles = values.filter_map(|(_, value)| {
@@ -116,12 +116,12 @@ impl MemoryDisk {
 
     /// Makes each sync take at least this long. Zero restores full speed.
     pub fn slow_down(&self, sync_takes: Duration) {
-        self.0.lock().slow = sync_takes;
+        self.0.lock().sync_delay = sync_takes;
     }
 
     /// Makes all syncs hang, including those in progress, until this is called with `false`.
-    pub fn stand_still(&self, stands_still: bool) {
-        self.0.lock().stands_still = stands_still;
+    pub fn set_stalled(&self, stands_still: bool) {
+        self.0.lock().is_stalled = stands_still;
     }
 
     /// Makes every sync fail. A failed sync leaves its writes as unsafe as before.
@@ -138,20 +138,20 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    fn platter(&self) -> Result<MutexGuard<'_, Platter>, StoreError> {
-        let platter = self.disk.0.lock();
-        if platter.session == self.session { Ok(platter) } else { Err(StoreError::Crashed) }
+    fn disk_state(&self) -> Result<MutexGuard<'_, DiskState>, StoreError> {
+        let state = self.disk.0.lock();
+        if state.session == self.session { Ok(state) } else { Err(StoreError::Crashed) }
     }
 }
 
 impl Store for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        Ok(self.platter()?.seen.get(key).cloned())
+        Ok(self.disk_state()?.seen.get(key).cloned())
     }
 
     fn scan(&self, prefix: &[u8], after: &[u8], max: usize) -> Result<Vec<Pair>, StoreError> {
-        let platter = self.platter()?;
-        let from = platter.seen.range::<[u8], _>((scan_from(prefix, after), Bound::Unbounded));
+        let state = self.disk_state()?;
+        let from = state.seen.range::<[u8], _>((scan_from(prefix, after), Bound::Unbounded));
         Ok(from
             .take_while(|(key, _)| key.starts_with(prefix))
             .take(max)
@@ -160,30 +160,30 @@ impl Store for MemoryStore {
     }
 
     fn write(&mut self, batch: Batch) -> Result<(), StoreError> {
-        let mut platter = self.platter()?;
-        apply(batch.clone(), &mut platter.seen);
-        platter.unsynced.push(batch);
+        let mut state = self.disk_state()?;
+        apply(batch.clone(), &mut state.seen);
+        state.unsynced.push(batch);
         Ok(())
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
-        let platter = &mut *self.platter()?;
-        platter.syncing = false;
-        if platter.fails {
+        let state = &mut *self.disk_state()?;
+        state.syncing = false;
+        if state.fails {
             let source = std::io::Error::other("simulated: input/output error");
             return Err(StoreError::Io { doing: "sync the disk", source });
         }
-        for batch in platter.unsynced.drain(..) {
-            apply(batch, &mut platter.synced);
-            platter.writes += 1;
+        for batch in state.unsynced.drain(..) {
+            apply(batch, &mut state.synced);
+            state.writes += 1;
         }
-        platter.syncs += 1;
+        state.syncs += 1;
         Ok(())
     }
 
     fn writes(&self) -> u64 {
-        let platter = self.disk.0.lock();
-        platter.writes + platter.unsynced.len() as u64
+        let state = self.disk.0.lock();
+        state.writes + state.unsynced.len() as u64
     }
 
     fn reader(&self) -> StoreReader {
@@ -191,13 +191,13 @@ impl Store for MemoryStore {
         Arc::new(move |key| same.get(key))
     }
 
-    fn makes_wait(&self, waited: Duration) -> Duration {
-        let mut platter = self.disk.0.lock();
+    fn remaining_sync_delay(&self, waited: Duration) -> Duration {
+        let mut state = self.disk.0.lock();
         // A store that has crashed returns its error without a delay.
-        let alive = platter.session == self.session;
-        platter.syncing |= alive;
-        let longer = platter.slow.saturating_sub(waited);
-        if alive && platter.stands_still { longer.max(LOOK_AGAIN) } else { longer }
+        let alive = state.session == self.session;
+        state.syncing |= alive;
+        let longer = state.sync_delay.saturating_sub(waited);
+        if alive && state.is_stalled { longer.max(POLL_INTERVAL) } else { longer }
     }
 }
 
@@ -226,7 +226,7 @@ mod tests {
         }
         assert_eq!(store.scan(b"", b"", 9).unwrap().len(), 4, "reads include unsynced writes");
         assert_eq!((disk.unsynced(), disk.is_syncing()), (3, false));
-        assert!(store.makes_wait(Duration::ZERO).is_zero() && disk.is_syncing());
+        assert!(store.remaining_sync_delay(Duration::ZERO).is_zero() && disk.is_syncing());
 
         disk.crash(1);
         assert!(!disk.is_syncing());
@@ -251,13 +251,16 @@ mod tests {
         let disk = MemoryDisk::default();
         let ms = Duration::from_millis;
         let store = disk.open();
-        assert_eq!(store.makes_wait(ms(0)), ms(0));
+        assert_eq!(store.remaining_sync_delay(ms(0)), ms(0));
         disk.slow_down(ms(30));
-        assert_eq!((store.makes_wait(ms(10)), store.makes_wait(ms(30))), (ms(20), ms(0)));
-        disk.stand_still(true);
-        assert_eq!(store.makes_wait(ms(30)), LOOK_AGAIN);
+        assert_eq!(
+            (store.remaining_sync_delay(ms(10)), store.remaining_sync_delay(ms(30))),
+            (ms(20), ms(0))
+        );
+        disk.set_stalled(true);
+        assert_eq!(store.remaining_sync_delay(ms(30)), POLL_INTERVAL);
         disk.crash(0);
         disk.slow_down(ms(0));
-        assert_eq!(store.makes_wait(ms(0)), ms(0));
+        assert_eq!(store.remaining_sync_delay(ms(0)), ms(0));
     }
 }

@@ -11,7 +11,7 @@ mod memory;
 mod pages;
 
 pub use self::fjall::LogStore;
-pub use capped::Capped;
+pub use capped::CappedStore;
 pub use directory::DirectoryError;
 pub use encrypted::{Encrypted, KeyId, KeysInUse, StorageKeys};
 pub use identity::DiskId;
@@ -109,7 +109,7 @@ impl StoreError {
     }
 
     /// Returns the error for a value that cannot be decoded.
-    pub(crate) fn undecoded(what: &'static str, key: &[u8], error: CodecError) -> Self {
+    pub(crate) fn from_codec(what: &'static str, key: &[u8], error: CodecError) -> Self {
         match error {
             CodecError::Version(version) => Self::Version { what, version },
             CodecError::Empty
@@ -181,7 +181,7 @@ pub trait Store: Send + 'static {
 
     /// Returns how much longer a sync must wait that has already waited for `_waited`. A real disk
     /// takes its time in [`sync`](Store::sync); only a [`MemoryStore`] returns more than zero.
-    fn makes_wait(&self, _waited: Duration) -> Duration {
+    fn remaining_sync_delay(&self, _waited: Duration) -> Duration {
         Duration::ZERO
     }
 }

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 const CACHE_BYTES: u64 = 32 << 20;
 /// How often writes reach the disk, in milliseconds. What a killed process had not written is
 /// indexed again at the next start.
-const FLUSH_MS: u64 = 1_000;
+const FLUSH_INTERVAL_MS: u64 = 1_000;
 
 /// The file that marks an index as damaged.
-const DAMAGED: &str = "damaged";
+const DAMAGED_MARKER_FILE: &str = "damaged";
 
 /// An ordered map of bytes that many threads may read and write at once.
 pub trait Pages: Send + Sync + fmt::Debug + 'static {
@@ -80,16 +80,16 @@ impl SledPages {
     pub fn open_with(directory: &Path, cache_bytes: u64) -> Result<Self, StoreError> {
         let open = || -> Result<sled::Db, StoreError> {
             let config = sled::Config::new().path(directory).cache_capacity(cache_bytes);
-            Ok(config.flush_every_ms(Some(FLUSH_MS)).open()?)
+            Ok(config.flush_every_ms(Some(FLUSH_INTERVAL_MS)).open()?)
         };
         // sled panics over some damage that it could report.
-        let is_sound = !directory.join(DAMAGED).exists();
+        let is_sound = !directory.join(DAMAGED_MARKER_FILE).exists();
         let db = match is_sound.then(|| catch_unwind(AssertUnwindSafe(open))) {
             Some(Ok(Ok(db))) => db,
             Some(Ok(Err(_)) | Err(_)) | None => {
                 tracing::warn!(
                     directory = %directory.display(),
-                    "this index is damaged, rebuilding it"
+                    "index is corrupt, rebuilding it"
                 );
                 std::fs::remove_dir_all(directory)
                     .map_err(|source| StoreError::Io { doing: "remove a damaged index", source })?;
@@ -141,9 +141,9 @@ impl Pages for SledPages {
     }
 
     fn discard(&self) {
-        if let Err(error) = std::fs::write(self.directory.join(DAMAGED), "") {
+        if let Err(error) = std::fs::write(self.directory.join(DAMAGED_MARKER_FILE), "") {
             let directory = self.directory.display();
-            tracing::error!(%directory, %error, "cannot mark this index as damaged; delete it");
+            tracing::error!(%directory, %error, "failed to mark index as corrupt, delete its directory");
         }
     }
 

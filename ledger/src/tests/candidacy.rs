@@ -5,10 +5,10 @@ use crate::replicated::{NodeEntry, NodeStatus};
 use proto::NodeId;
 
 const LEAVES: NodeId = NodeId(2);
-const REQUESTED: NodeId = NodeId(1);
+const STAYS: NodeId = NodeId(1);
 
 fn listed(cluster: &Cluster) -> NodeEntry {
-    cluster.up[&REQUESTED].known().borrow().cluster.nodes[&LEAVES].clone()
+    cluster.up[&STAYS].known().borrow().cluster.nodes[&LEAVES].clone()
 }
 
 /// Initial nodes could not report a zone at bootstrap, and were never queried again.
@@ -30,8 +30,8 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
 async fn a_node_that_was_drained_and_stopped_is_dead_like_any_other() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster.until("group 0 is bootstrapped", |c| c.up[&REQUESTED].known().borrow().agreed).await;
-    cluster.up[&REQUESTED].stand(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.until("group 0 is bootstrapped", |c| c.up[&STAYS].known().borrow().agreed).await;
+    cluster.up[&STAYS].set_node_status(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(LEAVES, 0).await;
     cluster.until("the node counts as dead", |c| listed(c).status == NodeStatus::Dead).await;

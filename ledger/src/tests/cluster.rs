@@ -282,7 +282,7 @@ impl Cluster {
             simulated: Some(Duration::from_millis(1)),
             clock: Arc::new(AgreedClock::new(clock)),
             peers: Arc::new(Line { me: node, board: board.clone() }),
-            living: Arc::new(move || board.living(node)),
+            live_nodes: Arc::new(move || board.living(node)),
             new_machine: Arc::new(machine),
         };
         let ledger = Replicated::open(settings, parts).await?;
@@ -554,7 +554,8 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     cluster.wipe(NodeId(2));
     let survivor = NodeId(3);
     let mut disk = cluster.disks[&survivor].log.open();
-    let (batch, count) = offline::alone(&disk, ClusterId(7), WallMs(1_000_000)).unwrap();
+    let (batch, count) =
+        offline::single_voter_writes(&disk, ClusterId(7), WallMs(1_000_000)).unwrap();
     assert_eq!(count, usize::from(GROUPS) + 1);
     disk.write(batch).unwrap();
     disk.sync().unwrap();
@@ -587,8 +588,12 @@ async fn a_node_without_some_partition_does_not_go_on_alone() {
     let lacks = |node: NodeId| groups().filter(|group| !plan[group].contains(&node)).count();
     let node = (1..=4).map(NodeId).find(|node| lacks(*node) > 0).unwrap();
     cluster.crash(node, 0).await;
-    let refused = offline::alone(&cluster.disks[&node].log.open(), ClusterId(7), WallMs(1_000_000))
-        .unwrap_err();
+    let refused = offline::single_voter_writes(
+        &cluster.disks[&node].log.open(),
+        ClusterId(7),
+        WallMs(1_000_000),
+    )
+    .unwrap_err();
     let missing = lacks(node);
     let expected = offline::OfflineError::Incomplete { missing, partitions: GROUPS };
     assert_eq!(refused.to_string(), expected.to_string());
@@ -596,8 +601,12 @@ async fn a_node_without_some_partition_does_not_go_on_alone() {
 
 #[test]
 fn a_disk_that_is_no_member_does_not_go_on_alone() {
-    let refused =
-        offline::alone(&MemoryDisk::default().open(), ClusterId(7), WallMs(1_000_000)).unwrap_err();
+    let refused = offline::single_voter_writes(
+        &MemoryDisk::default().open(),
+        ClusterId(7),
+        WallMs(1_000_000),
+    )
+    .unwrap_err();
     assert!(matches!(refused, offline::OfflineError::NotJoined), "{refused}");
 }
 

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, Disks};
 use super::history::{GROUP, all, cluster, expected};
-use crate::replicated::{LedgerFailure, SeededBugs, Strength};
+use crate::replicated::{LedgerFailure, Redundancy, SeededBugs};
 use crate::{Ledger, MemoryPages};
 use proto::NodeId;
 use std::sync::Arc;
@@ -106,9 +106,9 @@ async fn a_disk_that_went_back_in_time_is_refused_even_if_the_others_have_restar
 
     assert_eq!(cluster.get(GROUP, "later").await.as_deref(), Some("29"));
     cluster.until_led().await;
-    assert_eq!(cluster.up[&NodeId(1)].strength().await, Strength::Quorum);
+    assert_eq!(cluster.up[&NodeId(1)].redundancy().await, Redundancy::Quorum);
     cluster.crash(NodeId(2), 0).await;
-    assert_eq!(cluster.up[&NodeId(1)].strength().await, Strength::NoQuorum);
+    assert_eq!(cluster.up[&NodeId(1)].redundancy().await, Redundancy::NoQuorum);
 }
 
 #[tokio::test(start_paused = true)]
@@ -116,7 +116,7 @@ async fn a_replica_that_stops_alone_ends_its_node() {
     let cluster = Cluster::of(1).await;
     cluster.until_whole().await;
     let ledger = &cluster.up[&NodeId(1)];
-    assert_eq!(ledger.strength().await, Strength::Whole);
+    assert_eq!(ledger.redundancy().await, Redundancy::Whole);
     // openraft notices the end of the state machine when it has the next entry for it.
     for command in ["panic", "n=1"] {
         assert!(ledger.propose(GROUP, command.into()).await.is_err());

@@ -45,7 +45,7 @@ async fn a_removed_node_that_starts_again_is_told_so() {
     let leaves = NodeId(4);
     cluster.start(leaves).await.unwrap();
     cluster.until_whole().await;
-    cluster.up[&NodeId(1)].stand(leaves, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.up[&NodeId(1)].set_node_status(leaves, NodeStatus::Draining).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(leaves, 0).await;
     cluster.until_led().await;

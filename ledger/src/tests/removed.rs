@@ -81,7 +81,10 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
     cluster.board.isolate(&[node], &all);
     let requested = *all.iter().find(|other| **other != node).unwrap();
     let mut tries = 0..100;
-    while !matches!(cluster.up[&requested].stand(node, NodeStatus::Draining).await, Ok(Ok(_))) {
+    while !matches!(
+        cluster.up[&requested].set_node_status(node, NodeStatus::Draining).await,
+        Ok(Ok(_))
+    ) {
         tries.next().expect("group 0 accepts the change");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -118,7 +121,7 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let led = |c: &Cluster, at: NodeId| {
         c.up[&at].replicas().into_iter().find(|own| own.group == group && own.leads)
     };
-    cluster.up[&node].stand(node, NodeStatus::Draining).await.unwrap().unwrap();
+    cluster.up[&node].set_node_status(node, NodeStatus::Draining).await.unwrap().unwrap();
     let voted_out = |c: &Cluster| led(c, node).is_some_and(|own| !own.voters.contains(&node));
     cluster.until("the node leads without a vote", voted_out).await;
     // Lets all messages arrive first.

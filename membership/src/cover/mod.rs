@@ -18,7 +18,7 @@ pub const RADIUS_MAX_M: u32 = 25_000;
 
 /// A ring key near a place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeyNear {
+pub struct NearbyKey {
     pub ring_key: u64,
     pub owner: NodeId,
     /// A lower bound of the distance to any place of the key, in metres over the globe. 0 if a
@@ -27,19 +27,19 @@ pub struct KeyNear {
 }
 
 /// The mean radius of the earth in metres, as H3 uses it.
-const EARTH_M: f64 = 6_371_007.180_918_475;
+const EARTH_RADIUS_M: f64 = 6_371_007.180_918_475;
 /// The shortest assumed r6 edge, in metres. The mean is 3,725. Of 72,000 cells over the globe, a
 /// sixth of them around pentagons, the shortest was 2,771.
 const EDGE_MIN_M: f64 = 2_700.0;
 /// How far an r8 cell may reach beyond the r6 cell it belongs to, in metres.
-const PROTRUDES_M: f64 = 700.0;
+const CHILD_OVERHANG_M: f64 = 700.0;
 /// Different formulas for the distance to a circle's rim differ by less than one part in this many.
-const RIM_SLACK: f64 = 100.0;
+const DISTANCE_TOLERANCE_DIVISOR: f64 = 100.0;
 /// Cached rings of r6 cells around a cell, enough for circles up to 10 km.
-const KEPT_RINGS: u32 = 3;
-/// The most cached ring keys, each at some 250 bytes. Searches in a city of 40 x 40 km need the
-/// surroundings of 45 cells, 1,665 keys if none is split.
-const KEPT_MAX: usize = 65_536;
+const CACHED_RINGS: u32 = 3;
+/// Maximum number of cached ring keys, each at some 250 bytes. Searches in a city of 40 x 40 km
+/// need the surroundings of 45 cells, 1,665 keys if none is split.
+const CACHED_KEYS_MAX: usize = 65_536;
 
 /// Returns the largest distance of a place from the centre of the r6, r7 or r8 cell that its r8
 /// cell belongs to, in metres. Measured on the same 72,000 cells: 4,220, 1,548 and 585.
@@ -56,7 +56,7 @@ fn reach_m(cell: CellIndex) -> f64 {
 /// The area of a ring key. Its places are within `reach_m` of `at`, and within `part_reach_m` of
 /// one of `parts`. Centres are points of the unit sphere.
 #[derive(Debug, Clone)]
-struct Spot {
+struct KeyArea {
     key: u64,
     owner: NodeId,
     at: [f64; 3],
@@ -65,7 +65,7 @@ struct Spot {
     part_reach_m: f64,
 }
 
-impl Spot {
+impl KeyArea {
     fn new(cell: CellIndex, owner: NodeId) -> Self {
         let finer = cell.resolution().succ().filter(|finer| *finer <= Resolution::Eight);
         let children: Vec<CellIndex> =
@@ -73,10 +73,10 @@ impl Spot {
         Self {
             key: cell.into(),
             owner,
-            at: unit(cell.into()),
+            at: unit_vector(cell.into()),
             reach_m: reach_m(cell),
             part_reach_m: children.first().map_or(0.0, |child| reach_m(*child)),
-            parts: children.into_iter().map(|child| unit(child.into())).collect(),
+            parts: children.into_iter().map(|child| unit_vector(child.into())).collect(),
         }
     }
 
@@ -93,15 +93,15 @@ impl Spot {
 
 /// The cached surroundings of cells, valid for one ring and one split table.
 #[derive(Debug, Default)]
-pub(crate) struct Surroundings(RwLock<Kept>);
+pub(crate) struct CoverCache(RwLock<CacheEntries>);
 
 #[derive(Debug, Default)]
-struct Kept {
-    around: BTreeMap<CellIndex, Arc<[Spot]>>,
+struct CacheEntries {
+    around: BTreeMap<CellIndex, Arc<[KeyArea]>>,
     keys: usize,
 }
 
-impl Surroundings {
+impl CoverCache {
     /// Returns the ring keys that may contain a place within `radius_m` of `center`, nearest first,
     /// then in order of key. `table` and `owner` must be the same in every call.
     pub(crate) fn keys(
@@ -110,23 +110,23 @@ impl Surroundings {
         radius_m: u32,
         table: &SplitTable,
         owner: impl Fn(u64) -> Option<NodeId>,
-    ) -> Vec<KeyNear> {
+    ) -> Vec<NearbyKey> {
         let Ok(center) = LatLng::new(center.lat(), center.lng()) else {
             return Vec::new(); // impossible: a Point is on the globe
         };
         let radius_m = radius_m.min(RADIUS_MAX_M);
         let middle = center.to_cell(Resolution::Six);
         let spots = match rings(radius_m) {
-            0..=KEPT_RINGS => self.around(middle, table, owner),
-            wide => look_around(middle, wide, table, owner),
+            0..=CACHED_RINGS => self.around(middle, table, owner),
+            wide => key_areas_around(middle, wide, table, owner),
         };
-        let from = unit(center);
-        let touches_m = f64::from(radius_m) * (1.0 + 1.0 / RIM_SLACK);
-        let near = |spot: &Spot| {
+        let from = unit_vector(center);
+        let touches_m = f64::from(radius_m) * (1.0 + 1.0 / DISTANCE_TOLERANCE_DIVISOR);
+        let near = |spot: &KeyArea| {
             let nearest_m = whole_m(spot.nearest_m(from, touches_m)?);
-            Some(KeyNear { ring_key: spot.key, owner: spot.owner, nearest_m })
+            Some(NearbyKey { ring_key: spot.key, owner: spot.owner, nearest_m })
         };
-        let mut keys: Vec<KeyNear> = spots.iter().filter_map(near).collect();
+        let mut keys: Vec<NearbyKey> = spots.iter().filter_map(near).collect();
         keys.sort_unstable_by_key(|near| (near.nearest_m, near.ring_key));
         keys
     }
@@ -136,16 +136,16 @@ impl Surroundings {
         middle: CellIndex,
         table: &SplitTable,
         owner: impl Fn(u64) -> Option<NodeId>,
-    ) -> Arc<[Spot]> {
+    ) -> Arc<[KeyArea]> {
         let kept = self.0.read();
         if let Some(spots) = kept.around.get(&middle) {
             return Arc::clone(spots);
         }
         drop(kept);
-        let spots = look_around(middle, KEPT_RINGS, table, owner);
+        let spots = key_areas_around(middle, CACHED_RINGS, table, owner);
         let mut kept = self.0.write();
-        if kept.keys + spots.len() > KEPT_MAX {
-            *kept = Kept::default(); // cells in use are cached again at 30 us each
+        if kept.keys + spots.len() > CACHED_KEYS_MAX {
+            *kept = CacheEntries::default(); // cells in use are cached again at 30 us each
         }
         if kept.around.insert(middle, Arc::clone(&spots)).is_none() {
             kept.keys += spots.len();
@@ -154,15 +154,15 @@ impl Surroundings {
     }
 }
 
-fn look_around(
+fn key_areas_around(
     middle: CellIndex,
     rings: u32,
     table: &SplitTable,
     owner: impl Fn(u64) -> Option<NodeId>,
-) -> Arc<[Spot]> {
+) -> Arc<[KeyArea]> {
     let disk = middle.grid_disk::<Vec<_>>(rings).into_iter();
     let cells = disk.flat_map(|coarse| table.keys_in(coarse));
-    cells.filter_map(|cell| Some(Spot::new(cell, owner(cell.into())?))).collect()
+    cells.filter_map(|cell| Some(KeyArea::new(cell, owner(cell.into())?))).collect()
 }
 
 /// Returns how many rings of r6 cells contain all keys of the circle.
@@ -172,7 +172,8 @@ fn look_around(
 /// outer cells. The circle's centre is at most `e` from the middle cell's centre, so
 /// `radius <= (1.5 k - 0.5) e`. A place may be outside its key's hexagon.
 fn rings(radius_m: u32) -> u32 {
-    let farthest_m = f64::from(radius_m) * (1.0 + 1.0 / RIM_SLACK) + PROTRUDES_M;
+    let farthest_m =
+        f64::from(radius_m) * (1.0 + 1.0 / DISTANCE_TOLERANCE_DIVISOR) + CHILD_OVERHANG_M;
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -182,7 +183,7 @@ fn rings(radius_m: u32) -> u32 {
     rings
 }
 
-fn unit(at: LatLng) -> [f64; 3] {
+fn unit_vector(at: LatLng) -> [f64; 3] {
     let lat = at.lat_radians();
     let lng = at.lng_radians();
     [lat.cos() * lng.cos(), lat.cos() * lng.sin(), lat.sin()]
@@ -194,7 +195,7 @@ fn chord_m([ax, ay, az]: [f64; 3], [bx, by, bz]: [f64; 3]) -> f64 {
     let x = ax - bx;
     let y = ay - by;
     let z = az - bz;
-    (x * x + y * y + z * z).sqrt() * EARTH_M
+    (x * x + y * y + z * z).sqrt() * EARTH_RADIUS_M
 }
 
 #[expect(

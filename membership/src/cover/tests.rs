@@ -7,7 +7,7 @@ use std::f64::consts::TAU;
 fn travel(from: LatLng, distance_m: f64, bearing: f64) -> LatLng {
     let lat = from.lat_radians();
     let lng = from.lng_radians();
-    let angle = distance_m / EARTH_M;
+    let angle = distance_m / EARTH_RADIUS_M;
     let to_lat = (lat.sin() * angle.cos() + lat.cos() * angle.sin() * bearing.cos()).asin();
     let east = bearing.sin() * angle.sin() * lat.cos();
     let to_lng = lng + east.atan2(angle.cos() - lat.sin() * to_lat.sin());
@@ -41,8 +41,8 @@ fn table_around(center: LatLng, depth: u8) -> SplitTable {
     SplitTable::new(coarse.into_iter().chain(fine)).unwrap()
 }
 
-fn keys(center: LatLng, radius_m: u32, table: &SplitTable) -> Vec<KeyNear> {
-    Surroundings::default().keys(point(center), radius_m, table, |_| Some(NodeId(1)))
+fn keys(center: LatLng, radius_m: u32, table: &SplitTable) -> Vec<NearbyKey> {
+    CoverCache::default().keys(point(center), radius_m, table, |_| Some(NodeId(1)))
 }
 
 /// Returns the keys of all r8 cells whose centre is within `radius_m`, found one by one.
@@ -120,7 +120,7 @@ fn few_more_keys_are_named_than_a_walk_over_all_cells_finds() {
 
 #[test]
 fn what_is_kept_says_the_same_as_what_is_looked_up() {
-    let kept = Surroundings::default();
+    let kept = CoverCache::default();
     let center = LatLng::new(40.7580, -73.9855).unwrap();
     let table = table_around(center, 2);
     for bearing in 0..40 {
@@ -135,12 +135,12 @@ fn what_is_kept_says_the_same_as_what_is_looked_up() {
 
 #[test]
 fn what_is_kept_is_bounded() {
-    let kept = Surroundings::default();
+    let kept = CoverCache::default();
     let table = SplitTable::default();
     for cell in CellIndex::base_cells().flat_map(|base| base.children(Resolution::Two)).take(2_500)
     {
         kept.keys(point(cell.into()), 1_000, &table, |_| Some(NodeId(1)));
-        assert!(kept.0.read().keys <= KEPT_MAX);
+        assert!(kept.0.read().keys <= CACHED_KEYS_MAX);
     }
 }
 
@@ -181,7 +181,7 @@ fn no_place_is_farther_from_its_keys_cell_than_the_constants_say() {
 #[test]
 fn the_disk_is_bounded() {
     assert_eq!(rings(RADIUS_MAX_M), 7);
-    assert_eq!(rings(10_000), KEPT_RINGS);
+    assert_eq!(rings(10_000), CACHED_RINGS);
     assert_eq!(rings(5_000), 2);
     assert_eq!(rings(0), 1);
     let center = LatLng::new(40.75, -73.98).unwrap();

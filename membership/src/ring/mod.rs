@@ -27,7 +27,7 @@ pub struct Ring {
     positions: Vec<u64>,
     owners: Vec<u32>,
     /// The number of members and of zones with tokens. A walk may end once it has met all of them.
-    seated: usize,
+    members_with_tokens: usize,
     zones: usize,
     version: u64,
 }
@@ -103,7 +103,14 @@ impl Ring {
         // on every node.
         tokens.sort_unstable();
         let (positions, owners) = tokens.into_iter().map(unpack).unzip();
-        Self { members: listed, positions, owners, seated, zones: zones.len(), version }
+        Self {
+            members: listed,
+            positions,
+            owners,
+            members_with_tokens: seated,
+            zones: zones.len(),
+            version,
+        }
     }
 
     /// Returns the owner of `key`, or `None` if no member has weight.
@@ -120,7 +127,7 @@ impl Ring {
         let mut first_of_zone: Vec<NodeId> = Vec::new();
         for index in self.clockwise(key) {
             let enough = met.len() >= n && zones.len() == self.zones;
-            if enough || first_of_zone.len() >= n || met.len() == self.seated {
+            if enough || first_of_zone.len() >= n || met.len() == self.members_with_tokens {
                 break;
             }
             if met.iter().any(|known| known.id == index.id) {

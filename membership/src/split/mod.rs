@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 pub mod plan;
 
-/// The most cells that may be split. 4,096 r6 cells are 150,000 km2 of dense city.
+/// Maximum number of cells that may be split. 4,096 r6 cells are 150,000 km2 of dense city.
 pub const SPLITS_MAX: usize = 4_096;
 
 /// Why a split table was refused.

@@ -22,15 +22,15 @@ pub struct Rules {
     pub parts: u64,
     /// For how many rounds in a row a cell must carry less than half of the limit before it is
     /// merged.
-    pub calm_rounds: u32,
-    /// The most splits and merges in one round. Each gives some drivers a new owner.
+    pub merge_after_rounds: u32,
+    /// Maximum number of splits and merges in one round. Each gives some drivers a new owner.
     pub changes_max: usize,
 }
 
 impl Default for Rules {
     /// For a round every 5 s, so a merge takes 40 s of low load.
     fn default() -> Self {
-        Self { floor: 10_000, parts: 8, calm_rounds: 8, changes_max: 16 }
+        Self { floor: 10_000, parts: 8, merge_after_rounds: 8, changes_max: 16 }
     }
 }
 
@@ -66,21 +66,21 @@ pub struct Planner {
     /// Cells that an operator has split. They are never merged.
     pinned: SplitTable,
     /// The smoothed load of each cell, in which each round counts half as much as the next one.
-    smooth: Loads,
+    smoothed_loads: Loads,
     /// For how many rounds a split cell has had a low load.
-    calm: BTreeMap<CellIndex, u32>,
+    low_load_rounds: BTreeMap<CellIndex, u32>,
 }
 
 impl Planner {
     /// Creates a planner. The cells of `pinned` are never merged.
     pub const fn new(rules: Rules, pinned: SplitTable) -> Self {
-        Self { rules, pinned, smooth: Loads::new(), calm: BTreeMap::new() }
+        Self { rules, pinned, smoothed_loads: Loads::new(), low_load_rounds: BTreeMap::new() }
     }
 
     /// Forgets all loads, after a time without rounds.
     pub fn forget(&mut self) {
-        self.smooth.clear();
-        self.calm.clear();
+        self.smoothed_loads.clear();
+        self.low_load_rounds.clear();
     }
 
     /// Returns the next table and the steps to it, in order. `None` if the table should not change.
@@ -89,8 +89,8 @@ impl Planner {
         table: &SplitTable,
         seen: Round<'_>,
     ) -> Option<(SplitTable, Vec<Step>)> {
-        self.take_in(seen);
-        let total = self.smooth.values().sum::<u64>();
+        self.smooth_loads(seen);
+        let total = self.smoothed_loads.values().sum::<u64>();
         let keys = (seen.members.max(1) as u64).saturating_mul(self.rules.parts.max(1));
         let limit = (total / keys).max(self.rules.floor);
         let mut next = table.clone();
@@ -102,23 +102,23 @@ impl Planner {
             next = split;
             steps.push(step);
         }
-        self.count_calm(table, limit, seen.complete);
+        self.count_low_load_rounds(table, limit, seen.complete);
         while steps.len() < self.rules.changes_max
-            && let Some(step) = self.calmest(&next, limit)
+            && let Some(step) = self.merge_candidate(&next, limit)
             && let Ok(merged) = SplitTable::new(next.cells().filter(|cell| *cell != step.cell))
         {
-            self.calm.remove(&step.cell);
+            self.low_load_rounds.remove(&step.cell);
             next = merged;
             steps.push(step);
         }
         (!steps.is_empty()).then_some((next, steps))
     }
 
-    fn take_in(&mut self, Round { loads, complete, .. }: Round<'_>) {
+    fn smooth_loads(&mut self, Round { loads, complete, .. }: Round<'_>) {
         for cell in loads.keys() {
-            self.smooth.entry(*cell).or_default();
+            self.smoothed_loads.entry(*cell).or_default();
         }
-        self.smooth.retain(|cell, smooth| {
+        self.smoothed_loads.retain(|cell, smooth| {
             let now = loads.get(cell).copied().unwrap_or(0);
             let mean = smooth.midpoint(now);
             *smooth = if complete { mean } else { mean.max(*smooth) };
@@ -133,7 +133,7 @@ impl Planner {
             return None;
         }
         let mut carried = Loads::new();
-        for (cell, load) in &self.smooth {
+        for (cell, load) in &self.smoothed_loads {
             *carried.entry(table.key_cell(*cell)).or_default() += load;
         }
         carried
@@ -144,31 +144,34 @@ impl Planner {
             .map(|(cell, load)| Step { cell, split: true, load, limit })
     }
 
-    fn count_calm(&mut self, table: &SplitTable, limit: u64, complete: bool) {
-        self.calm.retain(|cell, _| table.splits(*cell));
+    fn count_low_load_rounds(&mut self, table: &SplitTable, limit: u64, complete: bool) {
+        self.low_load_rounds.retain(|cell, _| table.splits(*cell));
         if complete {
             for cell in table.cells().filter(|cell| !self.pinned.splits(*cell)) {
-                let is_calm = self.carried_by(cell) < limit.div_ceil(2);
-                let rounds = self.calm.entry(cell).or_default();
+                let is_calm = self.total_load(cell) < limit.div_ceil(2);
+                let rounds = self.low_load_rounds.entry(cell).or_default();
                 *rounds = if is_calm { rounds.saturating_add(1) } else { 0 };
             }
         }
     }
 
     /// Returns a cell that has had a low load for long enough, and has no split children.
-    fn calmest(&self, table: &SplitTable, limit: u64) -> Option<Step> {
-        let long = self.calm.iter().filter(|(_, rounds)| **rounds >= self.rules.calm_rounds);
+    fn merge_candidate(&self, table: &SplitTable, limit: u64) -> Option<Step> {
+        let long = self
+            .low_load_rounds
+            .iter()
+            .filter(|(_, rounds)| **rounds >= self.rules.merge_after_rounds);
         let whole = |cell: &CellIndex| {
             !cell.children(Resolution::Seven).any(|part| part != *cell && table.splits(part))
         };
         let cell = long.map(|(cell, _)| *cell).find(whole)?;
-        Some(Step { cell, split: false, load: self.carried_by(cell), limit })
+        Some(Step { cell, split: false, load: self.total_load(cell), limit })
     }
 
     /// Returns the load of a whole cell, whether it is split or not.
-    fn carried_by(&self, cell: CellIndex) -> u64 {
+    fn total_load(&self, cell: CellIndex) -> u64 {
         let inside = cell.children(Resolution::Eight);
-        inside.filter_map(|fine| self.smooth.get(&fine)).sum()
+        inside.filter_map(|fine| self.smoothed_loads.get(&fine)).sum()
     }
 }
 

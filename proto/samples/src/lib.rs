@@ -9,7 +9,7 @@
 
 pub mod frozen;
 
-use proto::record::command::{CodeRule, Command, TripRules, TripStep, Whereabouts};
+use proto::record::command::{CarLocation, CodeRule, Command, TripRules, TripStep};
 use proto::record::payments::{Card, Method, PaymentTerms};
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
@@ -340,7 +340,7 @@ pub fn step_trip_with(
         rider: None,
         rebook,
         region,
-        car: Whereabouts::default(),
+        car: CarLocation::default(),
     }
 }
 

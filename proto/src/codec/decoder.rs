@@ -3,7 +3,7 @@
 use super::{CodecError, config, malformed};
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 
-type Read<T> = Result<T, CodecError>;
+type DecodeResult<T> = Result<T, CodecError>;
 
 /// The deepest nesting of enums. A command can contain a command, and each level takes stack.
 const DEPTH_MAX: u8 = 32;
@@ -19,12 +19,12 @@ impl<'de> Decoder<'de> {
     }
 
     /// Returns the number of unread bytes.
-    pub(super) const fn left(&self) -> usize {
+    pub(super) const fn remaining(&self) -> usize {
         self.rest.len()
     }
 
     #[inline]
-    fn take<T: bincode::BorrowDecode<'de, ()>>(&mut self) -> Read<T> {
+    fn take<T: bincode::BorrowDecode<'de, ()>>(&mut self) -> DecodeResult<T> {
         let (value, read) =
             bincode::borrow_decode_from_slice(self.rest, config()).map_err(malformed)?;
         self.rest = &self.rest[read..];
@@ -33,10 +33,10 @@ impl<'de> Decoder<'de> {
 
     /// Reads the length of a sequence or map. Each element takes at least a byte, so a false length
     /// is refused before memory is allocated for it.
-    fn sequence(&mut self) -> Read<Parts<'_, 'de>> {
+    fn sequence(&mut self) -> DecodeResult<Parts<'_, 'de>> {
         let len: usize = self.take()?;
-        if len > self.left() {
-            return Err(malformed(format!("{len} elements in {} bytes", self.left())));
+        if len > self.remaining() {
+            return Err(malformed(format!("{len} elements in {} bytes", self.remaining())));
         }
         Ok(self.parts(len))
     }
@@ -46,7 +46,7 @@ impl<'de> Decoder<'de> {
     }
 
     /// Reads how many fields are stored of a struct that has `known` fields in this build.
-    fn fields(&mut self, name: &'static str, known: usize) -> Read<Parts<'_, 'de>> {
+    fn fields(&mut self, name: &'static str, known: usize) -> DecodeResult<Parts<'_, 'de>> {
         let stored = usize::from(self.take::<u8>()?);
         let omitted = known.checked_sub(stored).ok_or(CodecError::UnknownFields(name))?;
         Ok(Parts { decoder: self, stored, omitted })
@@ -55,7 +55,7 @@ impl<'de> Decoder<'de> {
 
 macro_rules! scalars {
     ($($method:ident: $visit:ident),*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> DecodeResult<V::Value> {
             visitor.$visit(self.take()?)
         }
     )*};
@@ -78,43 +78,61 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     fn is_human_readable(&self) -> bool {
         false
     }
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Read<V::Value> {
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> DecodeResult<V::Value> {
         Err(malformed("the format stores no types"))
     }
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> DecodeResult<V::Value> {
         if self.take()? { visitor.visit_some(self) } else { visitor.visit_none() }
     }
-    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_unit()
     }
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Read<V::Value> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        visitor: V,
+    ) -> DecodeResult<V::Value> {
         visitor.visit_unit()
     }
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Read<V::Value> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        visitor: V,
+    ) -> DecodeResult<V::Value> {
         visitor.visit_newtype_struct(self)
     }
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_seq(self.sequence()?)
     }
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Read<V::Value> {
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_map(self.sequence()?)
     }
-    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Read<V::Value> {
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_seq(self.parts(len))
     }
-    fn deserialize_tuple_struct<V>(self, _: &str, len: usize, visitor: V) -> Read<V::Value>
+    fn deserialize_tuple_struct<V>(self, _: &str, len: usize, visitor: V) -> DecodeResult<V::Value>
     where
         V: Visitor<'de>,
     {
         visitor.visit_seq(self.parts(len))
     }
-    fn deserialize_struct<V>(self, name: &'static str, known: &[&str], visitor: V) -> Read<V::Value>
+    fn deserialize_struct<V>(
+        self,
+        name: &'static str,
+        known: &[&str],
+        visitor: V,
+    ) -> DecodeResult<V::Value>
     where
         V: Visitor<'de>,
     {
         visitor.visit_seq(self.fields(name, known.len())?)
     }
-    fn deserialize_enum<V>(self, name: &'static str, _: &[&str], visitor: V) -> Read<V::Value>
+    fn deserialize_enum<V>(
+        self,
+        name: &'static str,
+        _: &[&str],
+        visitor: V,
+    ) -> DecodeResult<V::Value>
     where
         V: Visitor<'de>,
     {
@@ -139,7 +157,10 @@ struct Parts<'a, 'de> {
 impl<'de> de::SeqAccess<'de> for Parts<'_, 'de> {
     type Error = CodecError;
 
-    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Read<Option<T::Value>> {
+    fn next_element_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> DecodeResult<Option<T::Value>> {
         if self.stored > 0 {
             self.stored -= 1;
             seed.deserialize(&mut *self.decoder).map(Some)
@@ -159,10 +180,13 @@ impl<'de> de::SeqAccess<'de> for Parts<'_, 'de> {
 impl<'de> de::MapAccess<'de> for Parts<'_, 'de> {
     type Error = CodecError;
 
-    fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Read<Option<T::Value>> {
+    fn next_key_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> DecodeResult<Option<T::Value>> {
         de::SeqAccess::next_element_seed(self, seed)
     }
-    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Read<T::Value> {
+    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> DecodeResult<T::Value> {
         seed.deserialize(&mut *self.decoder)
     }
 }
@@ -177,7 +201,7 @@ impl<'de> de::EnumAccess<'de> for Variant<'_, 'de> {
     type Error = CodecError;
     type Variant = Self;
 
-    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Read<(T::Value, Self)> {
+    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> DecodeResult<(T::Value, Self)> {
         let index = de::value::U32Deserializer::<CodecError>::new(self.decoder.take()?);
         Ok((seed.deserialize(index)?, self))
     }
@@ -186,16 +210,16 @@ impl<'de> de::EnumAccess<'de> for Variant<'_, 'de> {
 impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     type Error = CodecError;
 
-    fn unit_variant(self) -> Read<()> {
+    fn unit_variant(self) -> DecodeResult<()> {
         Ok(())
     }
-    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Read<T::Value> {
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> DecodeResult<T::Value> {
         seed.deserialize(self.decoder)
     }
-    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Read<V::Value> {
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_seq(self.decoder.parts(len))
     }
-    fn struct_variant<V: Visitor<'de>>(self, known: &[&str], visitor: V) -> Read<V::Value> {
+    fn struct_variant<V: Visitor<'de>>(self, known: &[&str], visitor: V) -> DecodeResult<V::Value> {
         visitor.visit_seq(self.decoder.fields(self.name, known.len())?)
     }
 }

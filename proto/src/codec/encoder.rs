@@ -3,10 +3,10 @@
 use super::{CodecError, config, malformed};
 use serde::ser::{self, Serialize};
 
-type Written = Result<(), CodecError>;
+type EncodeResult = Result<(), CodecError>;
 
 /// Most commands and records fit into this. A buffer that begins empty would be copied six times.
-const USUAL_BYTES: usize = 512;
+const INITIAL_CAPACITY: usize = 512;
 
 pub(super) struct Encoder {
     bytes: Vec<u8>,
@@ -16,7 +16,7 @@ pub(super) struct Encoder {
 
 impl Encoder {
     pub(super) fn after(version: u8) -> Self {
-        let mut bytes = Vec::with_capacity(USUAL_BYTES);
+        let mut bytes = Vec::with_capacity(INITIAL_CAPACITY);
         bytes.push(version);
         Self { bytes, wrote_none: false }
     }
@@ -26,13 +26,13 @@ impl Encoder {
     }
 
     #[inline]
-    fn put(&mut self, value: impl bincode::Encode) -> Written {
+    fn put(&mut self, value: impl bincode::Encode) -> EncodeResult {
         bincode::encode_into_std_write(value, &mut self.bytes, config()).map_err(malformed)?;
         Ok(())
     }
 
     /// Writes a part of a larger value.
-    fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+    fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> EncodeResult {
         value.serialize(&mut *self)?;
         self.wrote_none = false;
         Ok(())
@@ -53,7 +53,7 @@ impl Encoder {
 macro_rules! scalars {
     ($($method:ident: $type:ty),*) => {$(
         #[inline]
-        fn $method(self, value: $type) -> Written {
+        fn $method(self, value: $type) -> EncodeResult {
             self.put(value)
         }
     )*};
@@ -80,27 +80,27 @@ impl<'a> ser::Serializer for &'a mut Encoder {
     fn is_human_readable(&self) -> bool {
         false
     }
-    fn serialize_none(self) -> Written {
+    fn serialize_none(self) -> EncodeResult {
         self.wrote_none = true;
         self.put(false)
     }
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Written {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> EncodeResult {
         self.put(true)?;
         self.part(value)
     }
-    fn serialize_unit(self) -> Written {
+    fn serialize_unit(self) -> EncodeResult {
         Ok(())
     }
-    fn serialize_unit_struct(self, _: &str) -> Written {
+    fn serialize_unit_struct(self, _: &str) -> EncodeResult {
         Ok(())
     }
-    fn serialize_unit_variant(self, _: &str, index: u32, _: &str) -> Written {
+    fn serialize_unit_variant(self, _: &str, index: u32, _: &str) -> EncodeResult {
         self.put(index)
     }
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Written {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> EncodeResult {
         self.part(value)
     }
-    fn serialize_newtype_variant<T>(self, _: &str, index: u32, _: &str, value: &T) -> Written
+    fn serialize_newtype_variant<T>(self, _: &str, index: u32, _: &str, value: &T) -> EncodeResult
     where
         T: Serialize + ?Sized,
     {
@@ -149,10 +149,10 @@ macro_rules! sequences {
         impl ser::$kind for &mut Encoder {
             type Ok = ();
             type Error = CodecError;
-            $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Written {
+            $(fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> EncodeResult {
                 self.part(value)
             })*
-            fn end(self) -> Written {
+            fn end(self) -> EncodeResult {
                 Ok(())
             }
         }
@@ -193,15 +193,15 @@ macro_rules! structs {
         impl ser::$kind for Fields<'_> {
             type Ok = ();
             type Error = CodecError;
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &str, value: &T) -> Written {
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &str, value: &T) -> EncodeResult {
                 value.serialize(&mut *self.encoder)?;
                 self.note_field();
                 Ok(())
             }
-            fn skip_field(&mut self, name: &str) -> Written {
+            fn skip_field(&mut self, name: &str) -> EncodeResult {
                 Err(malformed(format!("skipping {name} would move the fields after it")))
             }
-            fn end(self) -> Written {
+            fn end(self) -> EncodeResult {
                 self.encoder.bytes.truncate(self.kept_until);
                 Ok(())
             }

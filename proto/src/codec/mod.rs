@@ -96,7 +96,7 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     let mut decoder = Decoder::new(body(VERSION, bytes)?);
     let value = T::deserialize(&mut decoder)?;
-    whole(value, decoder.left())
+    whole(value, decoder.remaining())
 }
 
 /// Returns the bytes after the version byte.

@@ -8,7 +8,7 @@ use crate::ids::{DriverId, NodeId};
 use crate::record::VehicleType;
 use crate::record::people::vehicle::Capabilities;
 use crate::record::positions::cell::PingCounts;
-use crate::record::positions::pings::AT_MAX;
+use crate::record::positions::pings::TIMESTAMP_MAX_MS;
 use crate::record::rides::driver::DriverStatus;
 use crate::units::{Point, WallMs};
 
@@ -19,7 +19,7 @@ pub const HELLO_MAX: usize = 4 + TOKEN_MAX;
 /// The longest detail text of a refusal, in bytes.
 const DETAIL_MAX: usize = 1_024;
 /// The size of one driver in a FOUND body, in bytes.
-const SPOTTED_BYTES: usize = 28;
+const FOUND_DRIVER_BYTES: usize = 28;
 /// The size of a FOUND body without its drivers, in bytes.
 const FOUND_BYTES: usize = 4;
 
@@ -67,9 +67,9 @@ impl<'a> Hello<'a> {
 pub struct Welcome {
     /// The node that responds.
     pub node: NodeId,
-    /// The most pings in a frame.
+    /// Maximum number of pings in a frame.
     pub pings_max: u32,
-    /// The most frames in flight.
+    /// Maximum number of frames in flight.
     pub pending_max: u32,
 }
 
@@ -145,7 +145,7 @@ pub struct Near {
     pub center: Point,
     /// The radius, in metres.
     pub radius_m: u32,
-    /// The most drivers to return.
+    /// Maximum number of drivers to return.
     pub max: u16,
     /// Whether to return only drivers who can be matched now.
     pub free_only: bool,
@@ -214,12 +214,12 @@ pub struct Found {
     /// Whether some owner did not respond in time, so that drivers may be missing.
     pub partial: bool,
     /// The drivers, nearest first.
-    pub drivers: Vec<Spotted>,
+    pub drivers: Vec<FoundDriver>,
 }
 
 /// A driver in a [`Found`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spotted {
+pub struct FoundDriver {
     pub driver: DriverId,
     /// The last known position.
     pub point: Point,
@@ -234,8 +234,8 @@ pub struct Spotted {
 }
 
 impl Found {
-    /// The most drivers that fit in one frame.
-    pub const DRIVERS_MAX: usize = (BODY_MAX - FOUND_BYTES) / SPOTTED_BYTES;
+    /// Maximum number of drivers that fit in one frame.
+    pub const DRIVERS_MAX: usize = (BODY_MAX - FOUND_BYTES) / FOUND_DRIVER_BYTES;
 
     /// Appends a FOUND frame with the nearest [`Self::DRIVERS_MAX`] drivers.
     pub fn put(&self, number: u32, to: &mut Vec<u8>) {
@@ -255,24 +255,24 @@ impl Found {
         let partial = reader.flag()?;
         reader.zeros::<1>()?;
         let count = usize::from(reader.u16()?);
-        if reader.left.len() != count * SPOTTED_BYTES {
+        if reader.left.len() != count * FOUND_DRIVER_BYTES {
             return Err(BadBody::Length(body.len()));
         }
         let mut drivers = Vec::with_capacity(count);
         for _ in 0..count {
-            drivers.push(Spotted::get(&mut reader)?);
+            drivers.push(FoundDriver::get(&mut reader)?);
         }
         Ok(Self { partial, drivers })
     }
 }
 
-impl Spotted {
+impl FoundDriver {
     fn put(&self, to: &mut Vec<u8>) {
         let Self { driver, point, distance_m, at, status, kind } = *self;
         to.extend_from_slice(&driver.to_raw().to_le_bytes());
         put_point(point, to);
         to.extend_from_slice(&distance_m.to_le_bytes());
-        to.extend_from_slice(&at.min(AT_MAX).0.to_le_bytes()[..6]);
+        to.extend_from_slice(&at.min(TIMESTAMP_MAX_MS).0.to_le_bytes()[..6]);
         to.extend_from_slice(&[status_byte(status), vehicle_byte(kind)]);
     }
     fn get(reader: &mut Reader<'_>) -> Result<Self, BadBody> {
@@ -288,7 +288,7 @@ impl Spotted {
 }
 
 /// REFUSED: the frame with this number was not executed. With the number
-/// [`CONNECTION`](super::CONNECTION), the node closes the connection.
+/// [`CONNECTION_FRAME_NUMBER`](super::CONNECTION), the node closes the connection.
 ///
 /// | bytes | contents |
 /// |---|---|

@@ -26,7 +26,7 @@ fn value<T: Copy>(table: &[(u8, T)], byte: u8, field: &'static str) -> Result<T,
 pub(super) fn vehicle(byte: u8) -> Result<Option<VehicleType>, BadBody> {
     match byte {
         0 => Ok(None),
-        kind => VehicleType::of_byte(kind).map(Some).ok_or(BadBody::Value("vehicle kind")),
+        kind => VehicleType::from_byte(kind).map(Some).ok_or(BadBody::Value("vehicle kind")),
     }
 }
 

@@ -12,7 +12,7 @@
 //! | 4 | version, u8: 1 |
 //! | 5 | kind, u8, see below |
 //! | 6..8 | reserved: send 0; receivers ignore it |
-//! | 8..12 | number, u32: chosen by the client, repeated in the response; never [`CONNECTION`] |
+//! | 8..12 | number, u32: chosen by the client, repeated in the response; never [`CONNECTION_FRAME_NUMBER`] |
 //! | 12..16 | CRC-32C of bytes 0..12 and the body, u32 |
 //!
 //! | kind | name | from | response | body |
@@ -43,7 +43,7 @@
 //! if the node has their availability. Drivers who are new to the node are found a moment later,
 //! after their partition has sent their availability.
 //!
-//! REFUSED with the number [`CONNECTION`] concerns the connection. The node closes it afterwards.
+//! REFUSED with the number [`CONNECTION_FRAME_NUMBER`] concerns the connection. The node closes it afterwards.
 //! Possible reasons are a wrong checksum, a frame that is too long or of another version, and an
 //! invalid or expired token. Frames before the refused one were applied. That frame and all after
 //! it were not.
@@ -71,10 +71,10 @@
 
 mod bodies;
 mod fields;
-mod intake;
+mod frame_buffer;
 
-pub use bodies::{Found, HELLO_MAX, Hello, Near, Pinged, Refused, Spotted, Welcome};
-pub use intake::Intake;
+pub use bodies::{Found, FoundDriver, HELLO_MAX, Hello, Near, Pinged, Refused, Welcome};
+pub use frame_buffer::FrameBuffer;
 
 use crate::code::Code;
 use crate::record::positions::cell::Ping;
@@ -87,10 +87,10 @@ pub const VERSION: u8 = 1;
 pub const HEADER_BYTES: usize = 16;
 /// The longest body, in bytes.
 pub const BODY_MAX: usize = 256 << 10;
-/// The most pings in one frame.
+/// Maximum number of pings in one frame.
 pub const PINGS_MAX: usize = 4_096;
 /// The frame number that concerns the connection.
-pub const CONNECTION: u32 = u32::MAX;
+pub const CONNECTION_FRAME_NUMBER: u32 = u32::MAX;
 
 /// The kind of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

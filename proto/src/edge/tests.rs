@@ -33,8 +33,8 @@ fn near() -> Near {
     }
 }
 
-fn spotted() -> Spotted {
-    Spotted {
+fn spotted() -> FoundDriver {
+    FoundDriver {
         driver: DriverId::from_raw(7),
         point: Point::from_e7(2, -2).expect("on the globe"),
         distance_m: 1_234,
@@ -54,7 +54,7 @@ fn one_of_each() -> Vec<u8> {
     near().put(3, &mut bytes);
     Found { partial: true, drivers: vec![spotted(), spotted()] }.put(3, &mut bytes);
     let refusal = crate::code::Refusal::new(Code::Overloaded, "später");
-    Refused::of(&refusal).put(CONNECTION, &mut bytes);
+    Refused::of(&refusal).put(CONNECTION_FRAME_NUMBER, &mut bytes);
     bytes
 }
 
@@ -98,7 +98,7 @@ fn each_kind_comes_back_as_it_went() {
     assert_eq!(Found::get(frames[5].body), Ok(found));
     let refused = Refused::get(frames[6].body).unwrap();
     assert_eq!((refused.code(), refused.detail.as_str()), (Some(Code::Overloaded), "später"));
-    assert_eq!(frames[6].number, CONNECTION);
+    assert_eq!(frames[6].number, CONNECTION_FRAME_NUMBER);
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn before_hello_nothing_is_taken_that_is_longer() {
     for (longer, taken) in [(0, true), (1, false)] {
         let mut bytes = Vec::new();
         put(Kind::Hello, 1, &mut bytes, |to| to.resize(to.len() + HELLO_MAX + longer, b'a'));
-        let mut intake = Intake::up_to(HELLO_MAX);
+        let mut intake = FrameBuffer::up_to(HELLO_MAX);
         let room = intake.room();
         let length = room.len().min(bytes.len());
         room[..length].copy_from_slice(&bytes[..length]);
@@ -221,7 +221,7 @@ proptest! {
         let bytes = one_of_each();
         let mut left = &bytes[..];
         let mut pieces = pieces.into_iter().cycle();
-        let mut intake = Intake::up_to(HELLO_MAX);
+        let mut intake = FrameBuffer::up_to(HELLO_MAX);
         let mut kinds = Vec::new();
         while !left.is_empty() {
             let (piece, rest) = left.split_at(pieces.next().unwrap_or(1).min(left.len()));
@@ -232,7 +232,7 @@ proptest! {
                 kinds.push(frame.kind().unwrap());
             }
             if kinds == [Kind::Hello] {
-                intake.widen();
+                intake.raise_limit();
             }
         }
         prop_assert_eq!(kinds, Kind::ALL);

@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
-/// The most regions in a version. A trip that more regions have moved gets no further backup.
+/// Maximum number of regions in a version. A trip that more regions have moved gets no further
+/// backup.
 pub const VERSION_REGIONS_MAX: usize = 8;
-/// The most keys that a phone sends at once: four for each trip that a driver can have.
+/// Maximum number of keys that a phone sends at once: four for each trip that a driver can have.
 pub const KEYS_MAX: usize = 4 * super::rides::itinerary::JOBS_MAX;
 /// The largest sealed value, in bytes. A trip with the most steps has some 7 KiB.
 pub const VALUE_LEN_MAX: usize = 16 * 1_024;

@@ -8,9 +8,9 @@ mod outcome;
 mod steps;
 
 pub use changes::{BookingChanges, DriverChanges, RiderChanges};
-pub use idempotency::{DRIVERS, Idempotency, StoredResponse, is_drivers};
+pub use idempotency::{DRIVER_KEY_BIT, Idempotency, StoredResponse, is_driver_key};
 pub use outcome::{Entity, Outcome};
-pub use steps::{CodeRule, NewRoute, OfferFate, TripRules, TripStep, Whereabouts};
+pub use steps::{CarLocation, CodeRule, NewRoute, OfferEndCause, TripRules, TripStep};
 
 use super::backup::RideCopy;
 use super::events::sink::CursorMove;
@@ -127,7 +127,7 @@ commands! {
         booking: BookingId,
         offer: OfferId,
         /// The reason.
-        fate: OfferFate,
+        fate: OfferEndCause,
     } => Key::Booking(*booking);
     /// Ends the search without a driver.
     ExpireBooking {
@@ -170,7 +170,7 @@ commands! {
         rider: Option<RiderId>,
         /// The id of the booking that replaces this one if the driver does not come.
         rebook: Option<BookingId>,
-        car: Whereabouts,
+        car: CarLocation,
         /// The region of this cluster.
         region: RegionId,
         /// The member of staff who sends the step, if one does.
@@ -463,7 +463,7 @@ commands! {
     /// Lets the app ask the rider of a trip whether they are safe. The trip stays as it is.
     AskRider {
         trip: TripId,
-        /// Why.
+        /// What triggered the safety check.
         sign: super::sos::safety::Sign,
     } => Key::Trip(*trip);
     /// Records that the rider of a trip has paid, so that the held earnings of its driver move to

@@ -231,7 +231,7 @@ impl Key {
         Some(key)
     }
     /// Returns the prefix of the keys of all drivers.
-    pub fn of_drivers() -> Vec<u8> {
+    pub fn drivers_prefix() -> Vec<u8> {
         vec![DRIVER]
     }
     /// Returns the prefix of the keys of all bookings of a rider.
@@ -239,7 +239,7 @@ impl Key {
         [&[RIDER_BOOKING], &rider.to_raw().to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of a trip's trail.
-    pub fn of_trail(trip: TripId) -> Vec<u8> {
+    pub fn trail_prefix(trip: TripId) -> Vec<u8> {
         [&[TRIP_TRAIL], &trip.to_raw().to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all ended trips of a driver.
@@ -247,11 +247,11 @@ impl Key {
         [&[DRIVER_TRIP], &driver.to_raw().to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all adjustments of a driver.
-    pub fn of_adjustments(driver: DriverId) -> Vec<u8> {
+    pub fn adjustments_prefix(driver: DriverId) -> Vec<u8> {
         [&[ADJUSTMENT], &driver.to_raw().to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of the statement of a rider's wallet.
-    pub fn of_wallet(rider: RiderId) -> Vec<u8> {
+    pub fn wallet_prefix(rider: RiderId) -> Vec<u8> {
         [&[WALLET_ENTRY], &rider.to_raw().to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all surge tables of a city.
@@ -259,23 +259,23 @@ impl Key {
         [&[SURGE], &city.0.to_be_bytes()[..]].concat()
     }
     /// Returns a key before those of all changes at this position and later.
-    pub fn of_changes_from(position: u64) -> Vec<u8> {
+    pub fn changes_start(position: u64) -> Vec<u8> {
         [&[CHANGE], &position.to_be_bytes()[..]].concat()
     }
     /// Returns the prefix of the keys of all copies that wait.
-    pub fn of_waiting() -> Vec<u8> {
+    pub fn waiting_copies_prefix() -> Vec<u8> {
         vec![WAITING]
     }
     /// Returns the prefix of the keys of all tombstones.
-    pub fn of_tombstones() -> Vec<u8> {
+    pub fn tombstones_prefix() -> Vec<u8> {
         vec![TOMBSTONE]
     }
     /// Returns the prefix of the keys of all rows of the daybook.
-    pub fn of_daybook() -> Vec<u8> {
+    pub fn daybook_prefix() -> Vec<u8> {
         vec![DAYBOOK]
     }
     /// Returns the prefix of the keys of all accounts.
-    pub fn of_accounts() -> Vec<u8> {
+    pub fn accounts_prefix() -> Vec<u8> {
         vec![ACCOUNTS]
     }
 }

@@ -23,7 +23,8 @@ impl Person {
         Self::Staff(u64::from_be_bytes([a, b, c, d, e, f, g, h]))
     }
 
-    /// Returns the slot that owns the person's logins. That of a party also has their other records.
+    /// Returns the slot that owns the person's logins. For a rider or driver, it also owns their
+    /// other records.
     pub fn slot(self) -> Slot {
         match self {
             Self::Party(party) => party.slot(),

@@ -5,10 +5,10 @@ use super::people::party::Phone;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The most devices of a party. A further one replaces the oldest.
+/// Maximum number of devices of a party. A further one replaces the oldest.
 pub const DEVICES_MAX: usize = 8;
-/// The most emergency contacts of a party.
-pub const EMERGENCY_MAX: usize = 5;
+/// Maximum number of emergency contacts of a party.
+pub const EMERGENCY_CONTACTS_MAX: usize = 5;
 
 /// A text about a person that logs never show, such as a mail address.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ impl fmt::Debug for Private {
 pub struct Contact {
     /// The mail address for receipts.
     pub mail: Option<Private>,
-    /// The people to inform in an emergency, at most [`EMERGENCY_MAX`].
+    /// The people to inform in an emergency, at most [`EMERGENCY_CONTACTS_MAX`].
     pub emergency: Vec<EmergencyContact>,
 }
 

@@ -14,10 +14,10 @@ pub const METHODS: [&str; 4] = ["CASH", "CARD", "EXTERNAL", WALLET];
 pub const WALLET: &str = "WALLET";
 /// The payment method of riders with an account. They have it whatever the policy lists.
 pub const ON_ACCOUNT: &str = "ACCOUNT";
-/// The most unpaid payments of a rider. Each booking that has not ended counts as one, and a rider with
-/// this many cannot book.
+/// Maximum number of unpaid payments of a rider. Each booking that has not ended counts as one, and
+/// a rider with this many cannot book.
 pub const UNPAID_MAX: usize = 64;
-/// The most held earnings of a driver: 13 KB, and about two weeks of rides.
+/// Maximum number of held earnings of a driver: 13 KB, and about two weeks of rides.
 pub const HOLDS_MAX: usize = 256;
 /// The longest reference of a provider, in bytes.
 pub const REFERENCE_MAX: usize = 64;

@@ -7,9 +7,10 @@ use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The most riders whom a split names beside its booker.
+/// Maximum number of riders whom a split names beside its booker.
 pub const FRIENDS_MAX: usize = 3;
-/// The most splits that a wallet keeps, and the most paid shares. Together they take about 9 KB.
+/// Maximum number of splits that a wallet keeps, and the most paid shares. Together they take about
+/// 9 KB.
 pub const SPLITS_MAX: usize = 64;
 
 /// The wallet in a rider's record. It belongs to one region, and is in no copy.

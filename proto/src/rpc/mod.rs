@@ -6,9 +6,9 @@ mod responses;
 mod table;
 
 pub use responses::{
-    Advice, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, DrillCounts, EventPage, Followed,
-    Followee, Following, Found, Happened, HoldResponse, LastPosition, Mark, Now, OfferNews,
-    PaymentReply, Push, Session, SinkState, Statement, Turn,
+    Advice, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, CurrentRecords, DrillCounts,
+    EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse, LastPosition,
+    Mark, OfferNews, PaymentReply, Push, Session, SinkState, Statement, Turn,
 };
 
 pub use table::{Responder, Rpc};
@@ -31,7 +31,9 @@ use crate::record::notifications::Reach;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
-use crate::record::positions::cell::{Candidate, Demand, PingFates, Seek, Sharing, SharingQuery};
+use crate::record::positions::cell::{
+    Candidate, Demand, PingResults, Sharing, SharingQuery, StatusFilter,
+};
 use crate::record::positions::pings::PingBatch;
 use crate::record::pricing::surge::SurgeTable;
 use crate::record::rides::booking::{BookingDetails, Need, Terms};
@@ -39,7 +41,7 @@ use crate::record::rides::driver::DriverAvailability;
 use crate::record::rides::itinerary::Progress;
 use crate::record::rides::trail::TrailPiece;
 use crate::record::rides::trip::{DriverCard, Ended, PastTrip};
-use crate::record::sos::incident::{Numbers, SentEntries};
+use crate::record::sos::incident::{RangeSet, SentEntries};
 use crate::record::wallet::WalletEntry;
 use crate::record::{Booking, CityId, Driver, Offer, Queue, Rider, Trip};
 use crate::slot::Slot;
@@ -175,7 +177,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// Only return trips that ended before this one.
         before: Option<(WallMs, TripId)>,
-        /// The most trips to return.
+        /// Maximum number of trips to return.
         max: u16,
     } -> Vec<PastTrip>, |request| Route::Slot(request.driver.slot());
 
@@ -281,7 +283,7 @@ Actors(ActorRequest) {
         trip: TripId,
         /// Only return pieces that arrived before this time.
         before: Option<WallMs>,
-        /// The most pieces to return.
+        /// Maximum number of pieces to return.
         max: u16,
     } -> Vec<(WallMs, TrailPiece)>, |request| Route::Slot(request.trip.slot());
     /// Rates the other party of a trip.
@@ -307,7 +309,7 @@ Actors(ActorRequest) {
         rider: RiderId,
         /// Only return bookings created before this one.
         before: Option<BookingId>,
-        /// The most bookings to return.
+        /// Maximum number of bookings to return.
         max: u16,
     } -> Vec<Booking>, |request| Route::Slot(request.rider.slot());
 
@@ -356,7 +358,7 @@ Actors(ActorRequest) {
         node: NodeId,
         /// The positions, at most a few thousand.
         pings: PingBatch,
-    } -> PingFates, |request| Route::Node(request.node);
+    } -> PingResults, |request| Route::Node(request.node);
     /// Searches the cells that the node owns for the nearest drivers within a circle.
     Search {
         node: NodeId,
@@ -368,8 +370,8 @@ Actors(ActorRequest) {
         /// capabilities.
         need: Option<Need>,
         /// Which drivers are searched for.
-        seek: Seek,
-        /// The most drivers to return.
+        seek: StatusFilter,
+        /// Maximum number of drivers to return.
         max: u16,
         /// The maximum age of positions, in milliseconds.
         fresh_ms: u32,
@@ -383,7 +385,7 @@ Actors(ActorRequest) {
         /// True searches only the node's copies of these cells. False also searches all other cells
         /// within the circle that the node owns.
         copies: bool,
-        /// Whose drivers to search. Those of others are not even named as left out.
+        /// Whose drivers to search. Other tenants' drivers are not even listed as dropped.
         scope: Scope,
     } -> Found, |request| Route::Node(request.node);
     /// Searches some of the node's cells for cars with room. Returns the best 16.
@@ -493,7 +495,7 @@ Actors(ActorRequest) {
         /// Drivers who were offered the booking before; at most as many as a booking has
         /// offers.
         passed_over: Vec<DriverId>,
-        /// The most drivers to return.
+        /// Maximum number of drivers to return.
         max: u16,
     } -> Turn, |request| Route::Slot(request.zone.slot());
     /// Reads the queue of a zone.
@@ -513,7 +515,7 @@ Actors(ActorRequest) {
         city: CityId,
         /// Only return tables of minutes before this one.
         before: Option<u64>,
-        /// The most tables to return.
+        /// Maximum number of tables to return.
         max: u16,
     } -> Vec<SurgeTable>, |request| Route::Slot(request.city.slot());
     /// Returns what a trip's cancellation by its rider would cost now, in minor units.
@@ -583,7 +585,7 @@ Actors(ActorRequest) {
         driver: DriverId,
         /// Only return adjustments from before this time.
         before: Option<WallMs>,
-        /// The most adjustments to return.
+        /// Maximum number of adjustments to return.
         max: u16,
     } -> Vec<PastAdjustment>, |request| Route::Slot(request.driver.slot());
     /// Returns the newest trips and adjustments of a driver.
@@ -601,7 +603,7 @@ Actors(ActorRequest) {
         filter: daybook::Filter,
         /// Only return rows before this position.
         before: daybook::Position,
-        /// The most rows to return.
+        /// Maximum number of rows to return.
         max: u16,
         /// Whether to look up the booking, rider and payment of each row.
         with_details: bool,
@@ -652,7 +654,7 @@ Actors(ActorRequest) {
         rider: RiderId,
         /// Only return entries from before this time.
         before: Option<WallMs>,
-        /// The most entries to return.
+        /// Maximum number of entries to return.
         max: u16,
     } -> Vec<WalletEntry>, |request| Route::Slot(request.rider.slot());
 
@@ -662,7 +664,7 @@ Actors(ActorRequest) {
     AdviseDriver {
         driver: DriverId,
         advice: Advice,
-        /// As in [`Seek::Rested`].
+        /// As in [`StatusFilter::Rested`].
         rested_before: WallMs,
     } -> bool, |request| Route::Slot(request.driver.slot());
 }
@@ -688,7 +690,7 @@ Sos(SosRequest) {
         node: NodeId,
         incident: IncidentId,
         /// The numbers of the entries that the sender has, by source.
-        known: BTreeMap<u64, Numbers>,
+        known: BTreeMap<u64, RangeSet>,
     } -> SentEntries, |request| Route::Node(request.node);
 }
 
@@ -704,7 +706,7 @@ Events(EventRequest) {
         after: Mark,
         /// Only return messages of this topic.
         topic: Option<String>,
-        /// The most messages to return.
+        /// Maximum number of messages to return.
         max: u16,
     } -> EventPage, |request| Route::Slot(request.slot);
     /// Returns how far a sink has received the events of a partition. `None` if there is no

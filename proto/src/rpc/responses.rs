@@ -147,7 +147,7 @@ pub struct Found {
 
 /// The entity whose events are followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Followee {
+pub enum FollowTarget {
     /// A booking and its trip.
     Booking {
         booking: BookingId,
@@ -163,7 +163,7 @@ pub enum Followee {
     },
 }
 
-impl Followee {
+impl FollowTarget {
     /// Returns the slot whose log contains the events.
     pub fn slot(self) -> Slot {
         match self {
@@ -177,7 +177,7 @@ impl Followee {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Following {
     /// The entity.
-    pub of: Followee,
+    pub of: FollowTarget,
     /// Return events after this position. `None` starts with the current state.
     pub after: Option<Mark>,
     /// Return the records even if there are no new events. The response then includes everything
@@ -187,7 +187,7 @@ pub struct Following {
 
 /// An event and its position in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Happened {
+pub struct FollowedEvent {
     /// The position.
     pub mark: Mark,
     /// When it happened.
@@ -198,7 +198,7 @@ pub struct Happened {
 
 /// The current records of a followed entity.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Now {
+pub enum CurrentRecords {
     /// A booking and its trip.
     Booking(Box<(Booking, Option<Trip>)>),
     Driver(Box<Driver>),
@@ -215,10 +215,10 @@ pub struct Followed {
     /// Whether more events may be available already.
     pub more: bool,
     /// The events, oldest first.
-    pub events: Vec<Happened>,
+    pub events: Vec<FollowedEvent>,
     /// The records. If `afresh`, they show the state at `upto`. Otherwise they are at least as new
     /// as the newest event, and a booking's are present only after an event or on request.
-    pub now: Option<Now>,
+    pub now: Option<CurrentRecords>,
 }
 
 /// The last known position of a driver.
@@ -251,7 +251,7 @@ pub struct AreaCount {
     pub kind: VehicleType,
     /// Drivers on duty with a position from the last minute.
     pub drivers: u32,
-    /// Those of them with an offer or a trip.
+    /// Number of these drivers with an offer or a trip.
     pub busy: u32,
     /// The sum of the drivers' acceptance rates, in percent each.
     pub accepts_pct: u64,
@@ -263,7 +263,7 @@ pub struct AreaCount {
     pub waiting: u32,
     /// Riders who booked there within the last five minutes, each once.
     pub requested: u32,
-    /// Those of them who got a driver.
+    /// Number of these riders who got a driver.
     pub found: u32,
     /// Drivers who went off duty there within the last five minutes.
     pub left: u32,

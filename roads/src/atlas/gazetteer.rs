@@ -19,20 +19,21 @@ use proto::Point;
 use query::{Match, Query};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use words::{Typed, WORDS_MAX, is_number, is_typo, words};
+use words::{QueryText, WORDS_MAX, is_number, is_typo, words};
 
 /// Streets with the same name within this distance are one street, in metres.
-const STREET_WITHIN_M: f64 = 1_000.0;
-/// The same for named places. A chain has a shop in each quarter.
-const PLACE_WITHIN_M: f64 = 150.0;
+const SAME_STREET_RADIUS_M: f64 = 1_000.0;
+/// Places with the same name within this distance are one place, in metres. A chain has a shop in
+/// each quarter.
+const SAME_PLACE_RADIUS_M: f64 = 150.0;
 /// A house can be this far from another part of its street, in metres.
-const HOUSE_WITHIN_M: f64 = 3_000.0;
-/// The most ways to place the spaces of a text that are tried.
-const READINGS_MAX: usize = 6;
-/// The most candidates of a reading, times its words: 1,500 for a text of four words.
+const HOUSE_RADIUS_M: f64 = 3_000.0;
+/// Maximum number of ways to place the spaces of a text that are tried.
+const TOKENIZATIONS_MAX: usize = 6;
+/// Maximum number of candidates of a reading, times its words: 1,500 for a text of four words.
 const COMPARISONS_MAX: usize = 6_000;
-/// The most matches of which the caller is asked whether it serves them.
-const ASKED_MAX: usize = 2_000;
+/// Maximum number of matches of which the caller is asked whether it serves them.
+const FILTER_CALLS_MAX: usize = 2_000;
 
 /// What a result is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,7 +146,7 @@ impl Gazetteer {
                 number,
                 town: entry.area.town.map(|it| self.localities.all[it].name.as_str()),
                 postcode: entry
-                    .further
+                    .address_words
                     .iter()
                     .map(String::as_str)
                     .find(|it| query::is_postcode(it)),
@@ -157,7 +158,7 @@ impl Gazetteer {
     /// Adds the district or town to a result.
     pub(crate) fn with_locality(&self, found: Found) -> Found {
         let area = self.localities.area(found.at, "");
-        Found { detail: self.localities.after(&found.detail, area), ..found }
+        Found { detail: self.localities.append_area(&found.detail, area), ..found }
     }
 
     /// Returns the best `most` places of these indexes that `serves` accepts. The firm's places come first,
@@ -176,17 +177,23 @@ impl Gazetteer {
         let localities = indexes.iter().map(|it| &it.localities).max_by_key(|it| it.all.len());
         let Some(localities) = localities.filter(|_| !typed.is_empty()) else { return Vec::new() };
         let is_known = |word: &str| {
-            indexes.iter().any(|it| it.begun(word).next().is_some_and(|it| it.0 == word))
+            indexes
+                .iter()
+                .any(|it| it.words_with_prefix(word).next().is_some_and(|it| it.0 == word))
         };
-        let begins = |word: &str| indexes.iter().any(|it| it.begun(word).next().is_some());
-        let readings = readings(typed, &is_known, &begins);
+        let begins =
+            |word: &str| indexes.iter().any(|it| it.words_with_prefix(word).next().is_some());
+        let readings = tokenizations(typed, &is_known, &begins);
         let mut matches = Vec::new();
         for with_typos in [false, true] {
             matches.clear();
             for words in &readings {
-                let typed = Typed { words, known: 0, with_typos };
-                let mut query =
-                    Query::new(Typed { known: typed.those(is_known), ..typed }, near, localities);
+                let typed = QueryText { words, known: 0, with_typos };
+                let mut query = Query::new(
+                    QueryText { known: typed.words_where(is_known), ..typed },
+                    near,
+                    localities,
+                );
                 for index in indexes {
                     for entry in index.candidates(&query.typed, near) {
                         query.compare(&index.entries[entry as usize], &mut matches);
@@ -194,7 +201,7 @@ impl Gazetteer {
                 }
             }
             matches.sort_by_key(|it| it.rank);
-            matches.truncate(ASKED_MAX);
+            matches.truncate(FILTER_CALLS_MAX);
             if matches.iter().any(|it| it.rank.cost == 0 && serves(it.at)) {
                 break;
             }
@@ -208,18 +215,19 @@ impl Gazetteer {
     }
 
     /// Returns the words that `typed` begins, in ascending order.
-    fn begun(&self, typed: &str) -> impl Iterator<Item = &(String, Vec<u32>)> {
+    fn words_with_prefix(&self, typed: &str) -> impl Iterator<Item = &(String, Vec<u32>)> {
         let first = self.words.partition_point(|(word, _)| word.as_str() < typed);
         self.words[first..].iter().take_while(move |(word, _)| word.starts_with(typed))
     }
 
     /// Returns the entries with one of the typed words. If they are too many, it keeps those with the rarer
     /// words, and then the nearer ones. A word weighs by its inverse document frequency.
-    fn candidates(&self, typed: &Typed<'_>, near: Point) -> Vec<u32> {
+    fn candidates(&self, typed: &QueryText<'_>, near: Point) -> Vec<u32> {
         let mut weights = vec![0; self.entries.len()];
         for word in typed.words {
             let others = if typed.with_typos { &self.words[..] } else { &[] };
-            let fitting = self.begun(word).chain(others.iter().filter(|it| is_typo(&it.0, word)));
+            let fitting =
+                self.words_with_prefix(word).chain(others.iter().filter(|it| is_typo(&it.0, word)));
             let mut holders: Vec<u32> = fitting.flat_map(|it| &it.1).copied().collect();
             holders.sort_unstable();
             holders.dedup();
@@ -241,13 +249,13 @@ impl Gazetteer {
 
 /// Returns the typed words, and the same with spaces removed or added where that gives words of the index.
 /// Nobody hears on the telephone whether it is "Millroad" or "Mill Road".
-fn readings(
+fn tokenizations(
     typed: Vec<String>,
     is_known: &dyn Fn(&str) -> bool,
     begins: &dyn Fn(&str) -> bool,
 ) -> Vec<Vec<String>> {
     let mut all = vec![typed];
-    for next in 0..READINGS_MAX {
+    for next in 0..TOKENIZATIONS_MAX {
         let Some(words) = all.get(next).cloned() else { break };
         for (at, word) in words.iter().enumerate().filter(|(_, word)| !is_number(word)) {
             let joined =
@@ -257,7 +265,9 @@ fn readings(
             let split = split.map(|(a, b)| (vec![a.to_owned(), b.to_owned()], 1));
             for (new, replaced) in joined.map(|it| (vec![it], 2)).into_iter().chain(split) {
                 let reading = [&words[..at], &new, &words[at + replaced..]].concat();
-                if all.len() < READINGS_MAX && reading.len() <= WORDS_MAX && !all.contains(&reading)
+                if all.len() < TOKENIZATIONS_MAX
+                    && reading.len() <= WORDS_MAX
+                    && !all.contains(&reading)
                 {
                     all.push(reading);
                 }
@@ -268,12 +278,12 @@ fn readings(
 }
 
 /// Returns true if two matches of the same name would be the same place.
-fn is_beside(one: &Match<'_>, other: &Match<'_>) -> bool {
+fn is_same_place(one: &Match<'_>, other: &Match<'_>) -> bool {
     let is_street = one.entry.found.kind == FoundKind::Street;
     let within_m = match one.gap() {
-        _ if !is_street || one.entry.area.town != other.entry.area.town => PLACE_WITHIN_M,
-        Some(_) => HOUSE_WITHIN_M,
-        None => STREET_WITHIN_M,
+        _ if !is_street || one.entry.area.town != other.entry.area.town => SAME_PLACE_RADIUS_M,
+        Some(_) => HOUSE_RADIUS_M,
+        None => SAME_STREET_RADIUS_M,
     };
     metres(one.at, other.at) < within_m
 }
@@ -291,7 +301,7 @@ fn best(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> V
             it.gap() < one.gap()
                 && it.has_number_of(one)
                 && it.entry.names.contains(&one.entry.names[0])
-                && is_beside(one, it)
+                && is_same_place(one, it)
                 && serves(it.at)
         });
         // Only the house itself is worth another name, or a word that does not fit.
@@ -303,7 +313,7 @@ fn best(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> V
         let found = chosen.found();
         cost_max.get_or_insert(one.rank.cost + u32::from(!found.unmatched.is_empty()));
         if !results.iter().any(|(it, earlier)| {
-            is_beside(chosen, it) && words(&earlier.name) == words(&found.name)
+            is_same_place(chosen, it) && words(&earlier.name) == words(&found.name)
         }) {
             results.push((chosen, found));
         }

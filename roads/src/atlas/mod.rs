@@ -139,7 +139,7 @@ impl Atlas {
 }
 
 /// Returns how far a point is outside each of the four sides of the tile with a margin; below 0 if inside.
-fn beyond(Coord { x, y }: Coord, margin: f64) -> [f64; 4] {
+fn distances_outside(Coord { x, y }: Coord, margin: f64) -> [f64; 4] {
     [-x, -y, x - EXTENT, y - EXTENT].map(|distance| distance - margin)
 }
 
@@ -148,7 +148,8 @@ fn clipped(mut ring: Vec<Coord>) -> Vec<Coord> {
     for side in 0..4 {
         let mut inside = Vec::new();
         for (&from, &to) in ring.iter().zip(ring.iter().cycle().skip(1)) {
-            let (a, b) = (beyond(from, MARGIN)[side], beyond(to, MARGIN)[side]);
+            let (a, b) =
+                (distances_outside(from, MARGIN)[side], distances_outside(to, MARGIN)[side]);
             if a <= 0.0 {
                 inside.push(from);
             }
@@ -164,7 +165,8 @@ fn clipped(mut ring: Vec<Coord>) -> Vec<Coord> {
 /// Returns the parts of a line that may touch the tile. Their first and last segments are not cut.
 fn touching(line: &[Coord], margin: f64) -> Vec<Vec<Coord>> {
     let may_touch = |from: &Coord, to: &Coord| {
-        let sides = beyond(*from, margin).into_iter().zip(beyond(*to, margin));
+        let sides =
+            distances_outside(*from, margin).into_iter().zip(distances_outside(*to, margin));
         sides.into_iter().all(|(a, b)| a <= 0.0 || b <= 0.0)
     };
     line.chunk_by(may_touch).filter(|part| part.len() > 1).map(<[Coord]>::to_vec).collect()

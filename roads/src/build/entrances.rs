@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 /// The middle of an area will do if a car can stop within this distance, in metres.
 const WALK_M: u32 = 100;
 /// An airport that is drawn as a point has the terminals within this distance, in metres.
-const TERMINAL_WITHIN_M: f64 = 2_500.0;
+const TERMINAL_RADIUS_M: f64 = 2_500.0;
 
 /// Replaces the outline of each named point by its middle and its entrance. `doors` are the main
 /// entrances of the map. An airport takes the entrance of its largest terminal, and its names also
@@ -33,7 +33,7 @@ pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network:
             airports.push((
                 number,
                 middle,
-                if a == b { TERMINAL_WITHIN_M } else { metres(a, middle) },
+                if a == b { TERMINAL_RADIUS_M } else { metres(a, middle) },
             ));
         } else if *kind == Kind::Terminal {
             terminals.push((whole(metres(a, b)), number, entrance.unwrap_or(middle)));

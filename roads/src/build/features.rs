@@ -4,7 +4,7 @@
 //! Extracts cut ways at their border. A line then ends there, and an area that lacks a node is dropped.
 
 use super::entrances;
-use super::survey::Newest;
+use super::survey::LatestVersions;
 use crate::feature::{Feature, Form, Kind, POINTS_MAX};
 use crate::geometry::{corners, metres};
 use crate::input::SourceError;
@@ -19,7 +19,7 @@ use std::path::Path;
 /// How often the file is read.
 pub(super) const PASSES: u64 = 3;
 /// Equal addresses within this distance are one house, in metres.
-const HOUSE_WITHIN_M: f64 = 300.0;
+const SAME_HOUSE_RADIUS_M: f64 = 300.0;
 
 type Line = Vec<Point>;
 
@@ -38,8 +38,8 @@ pub(super) fn read(
     bar: &ProgressBar,
 ) -> Result<Vec<Feature>, SourceError> {
     let found = |features: Vec<Feature>| Some(features).filter(|features| !features.is_empty());
-    let mut relations = Newest::new();
-    let mut streets = Newest::new();
+    let mut relations = LatestVersions::new();
+    let mut streets = LatestVersions::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Relation { id, version, members, tags } = element else { return };
         let is_street = matches!(tags.get("type"), Some("associatedStreet" | "street"));
@@ -58,7 +58,7 @@ pub(super) fn read(
     let members: BTreeSet<i64> =
         relations.values().flat_map(|(_, ways)| ways).map(|(id, _)| *id).collect();
 
-    let mut ways = Newest::new();
+    let mut ways = LatestVersions::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Way { id, version, refs, tags } = element else { return };
         let meant = features(&tags);
@@ -71,7 +71,7 @@ pub(super) fn read(
     ids.dedup();
 
     let mut nodes: Vec<Option<(u32, Point)>> = vec![None; ids.len()];
-    let mut points = Newest::new();
+    let mut points = LatestVersions::new();
     let mut doors = BTreeSet::new();
     source::read(path, format, bar, &mut |element| {
         let Element::Node { id, version, at, tags } = element else { return };
@@ -106,7 +106,7 @@ pub(super) fn read(
 
     let mut all = Vec::new();
     for (meant, at) in points.into_values() {
-        all.extend(meant.iter().flat_map(|meant| placed(meant, &[vec![at]], &[])));
+        all.extend(meant.iter().flat_map(|meant| with_geometry(meant, &[vec![at]], &[])));
     }
     for (meant, members) in relations.values() {
         let rings = |inner: bool| {
@@ -116,11 +116,11 @@ pub(super) fn read(
             join(lines.collect(), true)
         };
         let (outer, inner) = (rings(false), rings(true));
-        all.extend(meant.iter().flat_map(|meant| placed(meant, &outer, &inner)));
+        all.extend(meant.iter().flat_map(|meant| with_geometry(meant, &outer, &inner)));
     }
     for (meant, refs) in ways.values() {
         let lines = pieces(refs);
-        all.extend(meant.iter().flat_map(|meant| placed(meant, &lines, &[])));
+        all.extend(meant.iter().flat_map(|meant| with_geometry(meant, &lines, &[])));
     }
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
@@ -144,7 +144,7 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
 
 /// Gives a feature the lines of its element. `inner` are the holes of an area. A named point gets its
 /// whole outline, from which [`entrances::locate`] chooses.
-fn placed(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
+fn with_geometry(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
     let lines: Vec<Line> = match meant.kind.form() {
         Form::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
@@ -156,15 +156,15 @@ fn placed(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
                 rings().any(|ring| corners(ring.iter().chain(*hole)) == corners(ring))
             };
             let holes = inner.iter().filter(is_ring).filter(is_within);
-            let holes = holes.map(|hole| turned(hole, false));
-            rings().map(|ring| turned(ring, true)).chain(holes).collect()
+            let holes = holes.map(|hole| with_winding(hole, false));
+            rings().map(|ring| with_winding(ring, true)).chain(holes).collect()
         }
     };
     lines.into_iter().map(|line| Feature { line, ..meant.clone() }).collect()
 }
 
 /// Returns a ring that runs clockwise, or the other way (by the shoelace formula).
-fn turned(ring: &[Point], clockwise: bool) -> Line {
+fn with_winding(ring: &[Point], clockwise: bool) -> Line {
     let term = |pair: &[Point]| (pair[1].lng() - pair[0].lng()) * (pair[1].lat() + pair[0].lat());
     let is_clockwise = ring.windows(2).map(term).sum::<f64>() > 0.0;
     if is_clockwise == clockwise { ring.to_vec() } else { ring.iter().rev().copied().collect() }
@@ -185,7 +185,7 @@ fn joined(features: Vec<Feature>) -> Vec<Feature> {
         if *kind == Kind::Address {
             let same = addresses.entry((street.clone(), name.clone())).or_default();
             if let Some(&first) =
-                same.iter().find(|it| metres(all[**it].line[0], line[0]) < HOUSE_WITHIN_M)
+                same.iter().find(|it| metres(all[**it].line[0], line[0]) < SAME_HOUSE_RADIUS_M)
             {
                 let Feature { town, postal, .. } = &mut all[first];
                 for (known, new) in [(town, feature.town), (postal, feature.postal)] {

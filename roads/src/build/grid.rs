@@ -39,15 +39,15 @@ impl Grid {
             let street_no = number(index);
             let [a, b] = street.ends;
             let first = number(edges.len());
-            let both = street.ahead_ms.is_some() && street.back_ms.is_some();
+            let both = street.forward_ms.is_some() && street.backward_ms.is_some();
             let mut add = |ms: Option<u32>, back, (tail, head), twin| {
                 if let Some(ms) = ms {
                     let twin = both.then_some(twin);
                     edges.push(Edge { street: street_no, back, tail, head, ms, twin });
                 }
             };
-            add(street.ahead_ms, false, (a, b), first + 1);
-            add(street.back_ms, true, (b, a), first);
+            add(street.forward_ms, false, (a, b), first + 1);
+            add(street.backward_ms, true, (b, a), first);
         }
         let (first_out, out) = grouped(&edges, junctions, |edge| edge.tail);
         let (first_into, into) = grouped(&edges, junctions, |edge| edge.head);

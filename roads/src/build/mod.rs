@@ -5,8 +5,8 @@
 pub(crate) mod component;
 mod entrances;
 mod features;
-mod forbid;
 mod grid;
+mod restrictions;
 mod rules;
 mod streets;
 mod survey;
@@ -23,18 +23,18 @@ use crate::report::{Read, Report};
 use crate::routing::hierarchy::{self, Hierarchy};
 use crate::source::Format;
 use crate::source::access::Vehicle;
-use forbid::Sequence;
 use grid::Grid;
 use indicatif::ProgressBar;
+use restrictions::Sequence;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use streets::Street;
 use survey::Survey;
-use turns::{Junctions, Prices, Turns};
+use turns::{Junctions, TurnCostModel, Turns};
 
-/// The most nodes, edges or turns that a source may have. Numbers have 32 bits, and memory is
-/// limited.
-const ANYTHING_MAX: usize = 1 << 28;
+/// Maximum number of nodes, edges or turns that a source may have. Numbers have 32 bits, and memory
+/// is limited.
+const ELEMENTS_MAX: usize = 1 << 28;
 
 /// Why a build failed.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +49,7 @@ pub enum BuildError {
     #[error("the source has no streets that cars can enter and leave again")]
     Empty,
     /// The source exceeds a limit of this program.
-    #[error("it has {count} {what}, more than {ANYTHING_MAX}: cut out a smaller area first")]
+    #[error("it has {count} {what}, more than {ELEMENTS_MAX}: cut out a smaller area first")]
     TooLarge {
         /// The kind of thing that there are too many of.
         what: &'static str,
@@ -87,7 +87,7 @@ pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report
             let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
             let survey = Survey::of(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
-            let (network, report) = surveyed(&survey, plan.left_hand, read)?;
+            let (network, report) = from_survey(&survey, plan.left_hand, read)?;
             drop(survey);
             bar.set_message("reading water, parks and places");
             (Network { features: features::read(path, *format, &network, bar)?, ..network }, report)
@@ -95,7 +95,7 @@ pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report
         ([Format::Nodes, Format::Edges], [nodes, edges])
         | ([Format::Edges, Format::Nodes], [edges, nodes]) => {
             bar.set_length(total);
-            mapped(&Map::read(nodes, edges, bar)?)?
+            from_map(&Map::read(nodes, edges, bar)?)?
         }
         _ => {
             let given = plan.sources.iter().map(|path| path.display().to_string());
@@ -113,7 +113,7 @@ pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report
 
 /// Builds a network from a map in memory.
 pub(crate) fn network_of(map: &Map) -> Result<Network, BuildError> {
-    let (network, _) = mapped(map)?;
+    let (network, _) = from_map(map)?;
     Ok(ordered(Network { source: "junctions".into(), ..network }))
 }
 
@@ -131,11 +131,11 @@ pub fn build(plan: &Plan, to: &Path, bar: &ProgressBar) -> Result<Report, BuildE
 }
 
 fn bounded(what: &'static str, count: usize) -> Result<(), BuildError> {
-    if count > ANYTHING_MAX { Err(BuildError::TooLarge { what, count }) } else { Ok(()) }
+    if count > ELEMENTS_MAX { Err(BuildError::TooLarge { what, count }) } else { Ok(()) }
 }
 
 /// Makes a network from the streets of an OpenStreetMap file.
-fn surveyed(
+fn from_survey(
     survey: &Survey,
     left_hand: bool,
     mut read: Read,
@@ -143,21 +143,21 @@ fn surveyed(
     bounded("nodes", survey.nodes.len())?;
     let streets = streets::cut(survey, &mut read);
     let grid = Grid::of(streets, survey.nodes.len());
-    let forbidden = forbid::sequences(survey, &grid, &mut read);
+    let forbidden = restrictions::sequences(survey, &grid, &mut read);
     let junctions = Junctions {
         blocked: &|junction| survey.nodes[junction as usize].mark.blocked,
         gated: &|junction| survey.nodes[junction as usize].mark.gated,
         signal: &|junction| survey.nodes[junction as usize].mark.signal,
-        about: false,
+        allows_u_turn: false,
     };
-    let prices = if left_hand { Prices::Left } else { Prices::Right };
+    let prices = if left_hand { TurnCostModel::Left } else { TurnCostModel::Right };
     let report = Report { read, ..Report::default() };
-    let (network, report) = finished(&grid, &forbidden, &junctions, prices, report)?;
+    let (network, report) = from_grid(&grid, &forbidden, &junctions, prices, report)?;
     Ok((Network { names: survey.names.clone(), ..network }, report))
 }
 
 /// Makes a network from tables. The two directions between two junctions are one street.
-fn mapped(map: &Map) -> Result<(Network, Report), BuildError> {
+fn from_map(map: &Map) -> Result<(Network, Report), BuildError> {
     let junctions = map.junctions();
     let roads = map.roads();
     bounded("junctions", junctions.len())?;
@@ -176,37 +176,41 @@ fn mapped(map: &Map) -> Result<(Network, Report), BuildError> {
             ends,
             line: ends.map(|end| junctions[end as usize]).to_vec(),
             way: 0,
-            ahead_ms: None,
-            back_ms: None,
+            forward_ms: None,
+            backward_ms: None,
             length_cm: road.metres.saturating_mul(100),
-            own: false,
+            destination_only: false,
             stopping: Stopping::Allowed,
             name: 0,
         });
-        let slot = if back { &mut street.back_ms } else { &mut street.ahead_ms };
+        let slot = if back { &mut street.backward_ms } else { &mut street.forward_ms };
         *slot = Some(slot.map_or(road.ms, |known| known.min(road.ms)));
     }
     let grid = Grid::of(streets.into_values().collect(), junctions.len());
-    let none =
-        Junctions { blocked: &|_| false, gated: &|_| false, signal: &|_| false, about: true };
+    let none = Junctions {
+        blocked: &|_| false,
+        gated: &|_| false,
+        signal: &|_| false,
+        allows_u_turn: true,
+    };
     let report = Report { read, ..Report::default() };
-    let (network, report) = finished(&grid, &BTreeSet::new(), &none, Prices::Free, report)?;
+    let (network, report) = from_grid(&grid, &BTreeSet::new(), &none, TurnCostModel::Free, report)?;
     Ok((Network { features: features::of_network(&network), ..network }, report))
 }
 
 /// Makes a network from a grid: adds the turns, keeps the largest component, and renumbers
 /// everything.
-fn finished(
+fn from_grid(
     grid: &Grid,
     forbidden: &BTreeSet<Sequence>,
     junctions: &Junctions<'_>,
-    prices: Prices,
+    prices: TurnCostModel,
     mut report: Report,
 ) -> Result<(Network, Report), BuildError> {
     let turns = turns::turns(grid, forbidden, junctions, prices);
     bounded("turns", turns.head.len())?;
     let within = component::largest(&turns.first_out, &turns.head);
-    let network = kept(grid, &turns, &within);
+    let network = subnetwork(grid, &turns, &within);
     if network.edge_ms.is_empty() || network.head.is_empty() {
         return Err(BuildError::Empty);
     }
@@ -226,7 +230,7 @@ fn finished(
 
 /// Returns the part of a grid whose states are `within`. Drives begin in the first state of an
 /// edge. It is the edge's own state if that one is within, else the first one that is.
-fn kept(grid: &Grid, turns: &Turns, within: &[bool]) -> Network {
+fn subnetwork(grid: &Grid, turns: &Turns, within: &[bool]) -> Network {
     let mut begins: BTreeMap<u32, u32> = BTreeMap::new();
     for (state, edge) in turns.edge_of.iter().enumerate().filter(|(state, _)| within[*state]) {
         begins.entry(*edge).or_insert(number(state));

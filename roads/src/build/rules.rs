@@ -37,7 +37,7 @@ pub(crate) struct Rule {
 
 /// Why a restriction is ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Void {
+pub(crate) enum IgnoreReason {
     /// It applies to lorries, buses and so on, or it exempts cars.
     OtherVehicles,
     /// It applies at certain hours only.
@@ -51,34 +51,35 @@ pub(crate) fn rule(
     tags: &Tags<'_>,
     members: &[Member<'_>],
     vehicle: Vehicle,
-) -> Option<Result<Rule, Void>> {
+) -> Option<Result<Rule, IgnoreReason>> {
     let kind = tags.get("type")?;
     match kind.strip_prefix("restriction:") {
-        Some(mode) if !vehicle.modes().contains(&mode) => Some(Err(Void::OtherVehicles)),
+        Some(mode) if !vehicle.modes().contains(&mode) => Some(Err(IgnoreReason::OtherVehicles)),
         None if kind != "restriction" => None,
         Some(_) | None => Some(read(tags, members, vehicle)),
     }
 }
 
-fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rule, Void> {
+fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rule, IgnoreReason> {
     let Some(value) = vehicle.value(tags, "restriction") else {
         let some = |end: &str| {
             tags.0.iter().any(|(key, _)| key.starts_with("restriction") && key.ends_with(end))
         };
-        let why = if some(":conditional") { Void::AtTimes } else { Void::OtherVehicles };
-        return Err(if some("") { why } else { Void::Malformed });
+        let why =
+            if some(":conditional") { IgnoreReason::AtTimes } else { IgnoreReason::OtherVehicles };
+        return Err(if some("") { why } else { IgnoreReason::Malformed });
     };
     if tags.first(&["day_on", "hour_on"]).is_some() {
-        return Err(Void::AtTimes);
+        return Err(IgnoreReason::AtTimes);
     }
     let freed = tags.get("except").unwrap_or_default();
     if freed.split([';', ',']).any(|word| vehicle.modes().contains(&word.trim())) {
-        return Err(Void::OtherVehicles);
+        return Err(IgnoreReason::OtherVehicles);
     }
     let (only, turn) = match value.split_once('_') {
         Some(("no", turn)) => (false, turn),
         Some(("only", turn)) => (true, turn),
-        _ => return Err(Void::Malformed),
+        _ => return Err(IgnoreReason::Malformed),
     };
     let turn = match turn {
         "left_turn" => Turn::Left,
@@ -86,7 +87,7 @@ fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rul
         "straight_on" => Turn::Straight,
         "u_turn" => Turn::U,
         "entry" | "exit" => Turn::Any,
-        _ => return Err(Void::Malformed),
+        _ => return Err(IgnoreReason::Malformed),
     };
     let all = |role: &str, kind: MemberKind| -> Vec<i64> {
         let fits = |member: &&Member<'_>| member.role == role && member.kind == kind;
@@ -99,11 +100,11 @@ fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rul
     let via = match (nodes.as_slice(), ways.is_empty()) {
         ([node], true) => Via::Node(*node),
         ([], false) => Via::Ways(ways),
-        _ => return Err(Void::Malformed),
+        _ => return Err(IgnoreReason::Malformed),
     };
     let many = from.len() > 1 || to.len() > 1;
     if from.is_empty() || to.is_empty() || (many && only) {
-        return Err(Void::Malformed);
+        return Err(IgnoreReason::Malformed);
     }
     Ok(Rule { only, turn, from, via, to })
 }
@@ -115,7 +116,7 @@ mod tests {
     fn parse(
         tags: &[(&str, &str)],
         roles: &[(MemberKind, i64, &str)],
-    ) -> Option<Result<Rule, Void>> {
+    ) -> Option<Result<Rule, IgnoreReason>> {
         let members: Vec<_> =
             roles.iter().map(|(kind, id, role)| Member { kind: *kind, id: *id, role }).collect();
         rule(&Tags(tags.to_vec()), &members, Vehicle::Car)
@@ -133,15 +134,18 @@ mod tests {
                 &[("restriction:motorcar", "no_u_turn"), ("restriction", "no_left_turn")],
                 Ok((false, Turn::U)),
             ),
-            (&[("restriction:hgv", "no_left_turn")], Err(Void::OtherVehicles)),
+            (&[("restriction:hgv", "no_left_turn")], Err(IgnoreReason::OtherVehicles)),
             (&[("restriction", "no_left_turn"), ("except", "psv")], Ok((false, Turn::Left))),
             (
                 &[("restriction", "no_left_turn"), ("except", "psv;motorcar")],
-                Err(Void::OtherVehicles),
+                Err(IgnoreReason::OtherVehicles),
             ),
-            (&[("restriction:conditional", "no_left_turn @ (07:00-09:00)")], Err(Void::AtTimes)),
-            (&[("restriction", "no_left_turn"), ("hour_on", "07:00")], Err(Void::AtTimes)),
-            (&[("restriction", "no_hovering")], Err(Void::Malformed)),
+            (
+                &[("restriction:conditional", "no_left_turn @ (07:00-09:00)")],
+                Err(IgnoreReason::AtTimes),
+            ),
+            (&[("restriction", "no_left_turn"), ("hour_on", "07:00")], Err(IgnoreReason::AtTimes)),
+            (&[("restriction", "no_hovering")], Err(IgnoreReason::Malformed)),
         ] {
             let all = [&[("type", "restriction")], tags].concat();
             let got = parse(&all, &MEMBERS).unwrap().map(|rule| (rule.only, rule.turn));
@@ -168,7 +172,7 @@ mod tests {
     #[test]
     fn members_must_make_a_way_through() {
         let tags = [("type", "restriction"), ("restriction", "no_left_turn")];
-        assert_eq!(parse(&tags, &MEMBERS[..2]), Some(Err(Void::Malformed)));
+        assert_eq!(parse(&tags, &MEMBERS[..2]), Some(Err(IgnoreReason::Malformed)));
         let ways = [
             (MemberKind::Way, 1, "from"),
             (MemberKind::Way, 7, "via"),
@@ -178,6 +182,6 @@ mod tests {
         let rule = parse(&tags, &ways).unwrap().unwrap();
         assert_eq!(rule.via, Via::Ways(vec![7, 8]));
         let both = [&ways[..], &MEMBERS[1..2]].concat();
-        assert_eq!(parse(&tags, &both), Some(Err(Void::Malformed)));
+        assert_eq!(parse(&tags, &both), Some(Err(IgnoreReason::Malformed)));
     }
 }

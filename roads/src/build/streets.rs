@@ -6,7 +6,7 @@ use super::survey::{Survey, Way};
 use crate::geometry::{length_m, number, whole};
 use crate::network::Stopping;
 use crate::report::Read;
-use crate::source::access::Mark;
+use crate::source::access::NodeFlags;
 use proto::Point;
 
 /// Average wait at a traffic light, in milliseconds (OSRM's car profile).
@@ -23,13 +23,13 @@ pub(crate) struct Street {
     pub(crate) way: i64,
     /// Driving time from the first end to the second, in milliseconds. `None` if that direction is
     /// not allowed.
-    pub(crate) ahead_ms: Option<u32>,
+    pub(crate) forward_ms: Option<u32>,
     /// Driving time from the second end to the first, likewise.
-    pub(crate) back_ms: Option<u32>,
+    pub(crate) backward_ms: Option<u32>,
     /// Length in centimetres.
     pub(crate) length_cm: u32,
     /// Whether it serves only its own addresses and no through traffic.
-    pub(crate) own: bool,
+    pub(crate) destination_only: bool,
     pub(crate) stopping: Stopping,
     /// The number of its name, from 1; 0 if it has none.
     pub(crate) name: u32,
@@ -50,7 +50,7 @@ pub(crate) fn cut(survey: &Survey, read: &mut Read) -> Vec<Street> {
     }
     let cuts = |node: u32| {
         let index = node as usize;
-        let Mark { blocked, gated, .. } = survey.nodes[index].mark;
+        let NodeFlags { blocked, gated, .. } = survey.nodes[index].mark;
         uses[index] > 1 || blocked || gated || held[index]
     };
     let mut streets = Vec::new();
@@ -83,10 +83,10 @@ fn street(way: &Way, nodes: &[u32], survey: &Survey) -> Street {
     Street {
         ends: [nodes[0], nodes[nodes.len() - 1]],
         way: way.id,
-        ahead_ms: ms(way.drive.ahead_cms),
-        back_ms: ms(way.drive.back_cms),
+        forward_ms: ms(way.drive.forward_cms),
+        backward_ms: ms(way.drive.backward_cms),
         length_cm: whole(metres * 100.0),
-        own: way.drive.own,
+        destination_only: way.drive.destination_only,
         stopping: way.drive.stopping,
         name: way.name,
         line,

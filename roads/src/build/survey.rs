@@ -1,12 +1,12 @@
 //! Reads an OpenStreetMap file: the streets that cars may use, their nodes, and the turn
 //! restrictions. It takes two passes: first ways and relations, then the nodes of the streets.
 
-use super::rules::{Rule, Via, Void, rule};
+use super::rules::{IgnoreReason, Rule, Via, rule};
 use crate::geometry::number;
 use crate::input::SourceError;
 use crate::report::Read;
 use crate::source::access;
-use crate::source::access::{Drive, Mark, Vehicle};
+use crate::source::access::{Drive, NodeFlags, Vehicle};
 use crate::source::{self, Element, Format, Tags};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -32,7 +32,7 @@ pub(crate) struct Way {
 pub(crate) struct Node {
     /// Its place. `None` if the file lacks it, since extracts cut streets at their border.
     pub(crate) at: Option<Point>,
-    pub(crate) mark: Mark,
+    pub(crate) mark: NodeFlags,
     /// The version of the node that these are from.
     version: u32,
 }
@@ -40,12 +40,12 @@ pub(crate) struct Node {
 /// The parts of a file that are of use, in its order. A file may have an element twice. Then the
 /// newer version counts. Without versions the first one with tags counts, because Overpass may
 /// write an element a second time without its tags.
-pub(super) struct Newest<T> {
+pub(super) struct LatestVersions<T> {
     parts: Vec<(i64, u32, Option<T>)>,
     known: BTreeMap<i64, usize>,
 }
 
-impl<T> Newest<T> {
+impl<T> LatestVersions<T> {
     pub(super) const fn new() -> Self {
         Self { parts: Vec::new(), known: BTreeMap::new() }
     }
@@ -95,8 +95,8 @@ impl Survey {
         bar: &ProgressBar,
         read: &mut Read,
     ) -> Result<Self, SourceError> {
-        let mut ways = Newest::new();
-        let mut relations = Newest::new();
+        let mut ways = LatestVersions::new();
+        let mut relations = LatestVersions::new();
         source::read(path, format, bar, &mut |element| match element {
             Element::Node { .. } => read.nodes += 1,
             Element::Way { id, version, refs, tags } => {
@@ -122,9 +122,9 @@ impl Survey {
             read.restrictions.read += 1;
             match found {
                 Ok(rule) => rules.push(rule),
-                Err(Void::OtherVehicles) => read.restrictions.other_vehicles += 1,
-                Err(Void::AtTimes) => read.restrictions.at_times += 1,
-                Err(Void::Malformed) => read.restrictions.malformed += 1,
+                Err(IgnoreReason::OtherVehicles) => read.restrictions.other_vehicles += 1,
+                Err(IgnoreReason::AtTimes) => read.restrictions.at_times += 1,
+                Err(IgnoreReason::Malformed) => read.restrictions.malformed += 1,
             }
         }
         let mut ids: Vec<i64> = drawn.iter().flat_map(|(_, refs, ..)| refs).copied().collect();
@@ -143,7 +143,7 @@ impl Survey {
                     *known = Node { version, ..Node::default() };
                 }
                 if version == known.version {
-                    let Mark { blocked, gated, signal } = access::node(&tags, vehicle);
+                    let NodeFlags { blocked, gated, signal } = access::node(&tags, vehicle);
                     known.at = Some(at);
                     known.mark.blocked |= blocked;
                     known.mark.gated |= gated;

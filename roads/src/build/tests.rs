@@ -1,7 +1,7 @@
 //! Reads the turn restrictions of Porto a second time, without the builder, and checks that no
 //! drive ignores them. It runs only if `HANSOM_DATA` names the directory with the data.
 
-use super::{Survey, Vehicle, ordered, surveyed};
+use super::{Survey, Vehicle, from_survey, ordered};
 use crate::geometry::{between, metres};
 use crate::report::Read;
 use crate::roads::{Roads, Settings};
@@ -99,7 +99,7 @@ fn no_turn_that_a_sign_in_porto_forbids_is_driven() {
     let mut survey =
         Survey::of(&path, Format::Pbf, Vehicle::Car, &bar, &mut Read::default()).unwrap();
     let roads = |survey: &Survey| {
-        let (network, _) = surveyed(survey, false, Read::default()).unwrap();
+        let (network, _) = from_survey(survey, false, Read::default()).unwrap();
         Roads::new(ordered(network), &Settings::default())
     };
     let (turned, looked_at) = driven(&roads(&survey), &forbidden);

@@ -11,11 +11,11 @@
 //! Edges as states cost more memory and time than junctions. But with junctions as states, a drive
 //! would avoid a forbidden left turn by a U-turn in the next street.
 
-use super::forbid::{Sequence, angle_deg};
 use super::grid::Grid;
+use super::restrictions::{Sequence, angle_deg};
 use super::streets::SIGNAL_MS;
 use crate::geometry::{number, whole};
-use crate::network::GATE_MS;
+use crate::network::GATE_PENALTY_MS;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Upper limit of the cost of a turn by its angle, in milliseconds. The costs of turns follow
@@ -28,7 +28,7 @@ const U_TURN_MS: u32 = 20_000;
 
 /// How the cost of a turn is computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Prices {
+pub(crate) enum TurnCostModel {
     /// Turns cost nothing, since the source's times include them.
     Free,
     /// By angle and traffic light, for cars that drive on the right.
@@ -54,7 +54,7 @@ pub(crate) struct Junctions<'a> {
     pub(crate) gated: &'a dyn Fn(u32) -> bool,
     pub(crate) signal: &'a dyn Fn(u32) -> bool,
     /// Whether U-turns are allowed where other ways lead on.
-    pub(crate) about: bool,
+    pub(crate) allows_u_turn: bool,
 }
 
 /// Returns all states and turns of a grid.
@@ -62,7 +62,7 @@ pub(crate) fn turns(
     grid: &Grid,
     forbidden: &BTreeSet<Sequence>,
     junctions: &Junctions<'_>,
-    prices: Prices,
+    prices: TurnCostModel,
 ) -> Turns {
     // The beginnings of forbidden sequences, if they are longer than one edge.
     let mut amid: BTreeMap<&[u32], u32> = BTreeMap::new();
@@ -110,7 +110,8 @@ fn allowed(
         Vec::new()
     } else {
         let out = grid.out(edge.head).iter().copied();
-        out.filter(|next| (junctions.about || Some(*next) != edge.twin) && legal(*next)).collect()
+        out.filter(|next| (junctions.allows_u_turn || Some(*next) != edge.twin) && legal(*next))
+            .collect()
     };
     if onward.is_empty() {
         edge.twin.filter(|twin| legal(*twin)).into_iter().collect()
@@ -119,18 +120,18 @@ fn allowed(
     }
 }
 
-fn price(grid: &Grid, junctions: &Junctions<'_>, prices: Prices, from: u32, to: u32) -> u32 {
+fn price(grid: &Grid, junctions: &Junctions<'_>, prices: TurnCostModel, from: u32, to: u32) -> u32 {
     let bias = match prices {
-        Prices::Free => return 0,
-        Prices::Right => TURN_BIAS,
-        Prices::Left => 1.0 / TURN_BIAS,
+        TurnCostModel::Free => return 0,
+        TurnCostModel::Right => TURN_BIAS,
+        TurnCostModel::Left => 1.0 / TURN_BIAS,
     };
     let junction = grid.edge(from).head;
     let light_ms = if (junctions.signal)(junction) { SIGNAL_MS } else { 0 };
     let about = grid.edge(from).twin == Some(to);
-    let own = grid.street(to).own || (junctions.gated)(junction);
-    let gates = u32::from(own && !grid.street(from).own && !about);
-    gates * GATE_MS + turn_ms(grid, (from, to), bias, light_ms, about)
+    let own = grid.street(to).destination_only || (junctions.gated)(junction);
+    let gates = u32::from(own && !grid.street(from).destination_only && !about);
+    gates * GATE_PENALTY_MS + turn_ms(grid, (from, to), bias, light_ms, about)
 }
 
 /// Returns the duration of a turn in milliseconds. `bias` depends on the side on which cars drive.
@@ -172,10 +173,10 @@ mod tests {
             ends: [a, b],
             line,
             way: 0,
-            ahead_ms: ahead,
-            back_ms: back,
+            forward_ms: ahead,
+            backward_ms: back,
             length_cm: 1,
-            own: false,
+            destination_only: false,
             stopping: crate::network::Stopping::Allowed,
             name: 0,
         }
@@ -243,8 +244,8 @@ mod tests {
             blocked in 0..JUNCTIONS * 2,
         ) {
             let forbidden = walks(&grid, &draws);
-            let junctions = Junctions { blocked: &|junction| junction == blocked, gated: &|_| false, signal: &|_| false, about: false };
-            let turns = turns(&grid, &forbidden, &junctions, Prices::Free);
+            let junctions = Junctions { blocked: &|junction| junction == blocked, gated: &|_| false, signal: &|_| false, allows_u_turn: false };
+            let turns = turns(&grid, &forbidden, &junctions, TurnCostModel::Free);
             for start in 0..number(grid.edges.len()) {
                 let found = relax(start, |state| {
                     let at = *state as usize;
@@ -276,26 +277,31 @@ mod tests {
             ends: [0, n],
             line: vec![at(0.0, 0.0), at(lat, lng)],
             way: 0,
-            ahead_ms: Some(1),
-            back_ms: Some(1),
+            forward_ms: Some(1),
+            backward_ms: Some(1),
             length_cm: 1,
-            own: false,
+            destination_only: false,
             stopping: crate::network::Stopping::Allowed,
             name: 0,
         };
         let arms =
             [arm(1, -0.001, 0.0), arm(2, 0.0, -0.001), arm(3, 0.001, 0.0), arm(4, 0.0, 0.001)];
         let grid = Grid::of(arms.to_vec(), 5);
-        let plain =
-            Junctions { blocked: &|_| false, gated: &|_| false, signal: &|_| false, about: false };
+        let plain = Junctions {
+            blocked: &|_| false,
+            gated: &|_| false,
+            signal: &|_| false,
+            allows_u_turn: false,
+        };
         let light = Junctions { signal: &|junction| junction == 0, ..plain };
         let cost = |junctions, prices, to| price(&grid, junctions, prices, 1, to);
-        let [about, left, straight, right] = [0, 2, 4, 6].map(|to| cost(&plain, Prices::Right, to));
+        let [about, left, straight, right] =
+            [0, 2, 4, 6].map(|to| cost(&plain, TurnCostModel::Right, to));
         assert!(straight < right && right < left && left + U_TURN_MS / 2 < about);
-        assert_eq!(cost(&light, Prices::Right, 4), straight + SIGNAL_MS);
-        let over_there = cost(&plain, Prices::Left, 6);
-        let as_here = cost(&plain, Prices::Left, 2);
+        assert_eq!(cost(&light, TurnCostModel::Right, 4), straight + SIGNAL_MS);
+        let over_there = cost(&plain, TurnCostModel::Left, 6);
+        let as_here = cost(&plain, TurnCostModel::Left, 2);
         assert!(over_there > as_here, "with traffic on the left, right turns cost more");
-        assert_eq!(cost(&light, Prices::Free, 2), 0);
+        assert_eq!(cost(&light, TurnCostModel::Free, 2), 0);
     }
 }

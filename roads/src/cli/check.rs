@@ -77,5 +77,5 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         ];
         figures(&rows.map(|(name, figure)| (name.to_owned(), figure.to_string()))).to_string()
     })?;
-    if wrong > 0 { Err(Failure::Wrong { wrong, requested: args.pairs }) } else { Ok(()) }
+    if wrong > 0 { Err(Failure::Wrong { wrong, compared: args.pairs }) } else { Ok(()) }
 }

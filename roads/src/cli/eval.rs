@@ -1,6 +1,6 @@
 //! `hansom roads eval`: compares estimates with recorded taxi trips.
 
-use super::{City, Drive, Failure, Learner, bar, hourly, percentile, print_result};
+use super::{City, Drive, Failure, Learner, bar, percentile, print_result};
 use crate::geometry::metres;
 use crate::input::SourceError;
 use crate::roads::Roads;
@@ -15,17 +15,11 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: Option<City>,
+    city: City,
     /// Table (.csv or .csv.gz) with a column POLYLINE, which has the positions of a trip as JSON
     /// `[[lng, lat], ...]`, as in the taxi data of Porto.
-    #[arg(long, required_unless_present = "hourly")]
-    trips: Option<PathBuf>,
-    /// Measure the learned travel times on a network with hourly times, instead of a file of streets.
-    /// The folder has tables without headers: points.csv.gz (number from 1, lat, lng), edges.csv.gz
-    /// (number from 1, from, to), and week.csv.gz, sat.csv.gz and sun.csv.gz (edge, and its seconds in
-    /// each of 24 hours).
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["roads", "trips", "time_pct", "off_road_max_m"])]
-    hourly: Option<PathBuf>,
+    #[arg(long)]
+    trips: PathBuf,
     /// Time from one position to the next, in seconds.
     #[arg(long, default_value_t = 15)]
     every_s: u32,
@@ -94,13 +88,9 @@ struct Evaluation {
 }
 
 pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
-    let (Some(city), Some(path)) = (&args.city, &args.trips) else {
-        // Without these, the parser of the flags demands `--hourly`.
-        return hourly::run(&args.hourly.clone().unwrap_or_default(), learner, args.json);
-    };
-    let roads = city.open()?;
+    let roads = args.city.open()?;
     let mut found = Evaluation::default();
-    let mut trips = trips(args, path, &roads, &mut found).map_err(Failure::Trips)?;
+    let mut trips = trips(args, &args.trips, &roads, &mut found).map_err(Failure::Trips)?;
     if trips.len() < TRIPS_MIN {
         let usable = trips.len();
         return Err(Failure::Trips(TripsError::TooFew { usable, read: found.read }));
@@ -132,11 +122,11 @@ pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
         let name = format!("{name}, x {factor:.2}, odd trips");
         found.rows.push(row(&name, &holdout, *estimate, factor));
     }
-    found.time_pct = (f64::from(city.time_pct) * factor(&fit, kinds[1].1)).round();
+    found.time_pct = (f64::from(args.city.time_pct) * factor(&fit, kinds[1].1)).round();
     print_result(args.json, &found, || text(&found))
 }
 
-/// The fewest trips that give a meaningful result.
+/// Minimum number of trips that give a meaningful result.
 const TRIPS_MIN: usize = 4;
 
 /// Returns the factor that corrects an estimate: the median of real time over estimate.

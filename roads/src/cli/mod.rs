@@ -1,17 +1,14 @@
 //! `hansom roads`: parses the flags and runs the subcommands.
 
-mod bench;
 mod check;
 mod eta;
 mod eval;
-mod hourly;
 mod make;
 pub(crate) mod output;
 pub(crate) mod search;
 
 use crate::build::BuildError;
 use crate::file::FileError;
-use crate::input::SourceError;
 use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
 use crate::routing::index::SnapError;
 use clap::Subcommand;
@@ -31,12 +28,10 @@ Examples:
   A network from two tables, gzipped or not
     hansom roads build nodes.csv.gz edges.csv.gz -o manhattan.roads
 
-  Check the times, measure the speed, compare with real trips
+  Check the times, measure the place search, compare with real trips
     hansom roads check porto.roads
-    hansom roads bench porto.roads
     hansom roads search porto.roads
     hansom roads eval porto.roads --trips trips.csv.gz
-    hansom roads eval --hourly manhattan/
 
   A node that uses these roads
     hansom node --single --roads porto.roads";
@@ -51,8 +46,6 @@ pub enum Command {
     Eta(eta::Args),
     /// Compare random drives with Dijkstra's algorithm, to the millisecond.
     Check(check::Args),
-    /// Measure the speed of queries, and of Dijkstra's algorithm in the same run.
-    Bench(bench::Args),
     /// Compare estimates with recorded trips, by road and by straight line, and measure what nodes
     /// would learn from them.
     Eval(eval::Args),
@@ -111,14 +104,8 @@ enum Failure {
     Json(#[from] serde_json::Error),
     #[error("{0}")]
     Trips(eval::TripsError),
-    #[error(transparent)]
-    Source(#[from] SourceError),
-    #[error("the tables do not fit together: each edge needs two points, and 24 times on each day")]
-    Tables,
-    #[error("the network has no trips of two minutes or more")]
-    NoTrips,
-    #[error("{wrong} of {requested} driving times differ from Dijkstra's algorithm")]
-    Wrong { wrong: u64, requested: u64 },
+    #[error("{wrong} of {compared} driving times differ from Dijkstra's algorithm")]
+    Wrong { wrong: u64, compared: u64 },
 }
 
 /// Runs a command. The exit status is 0 on success and 1 on failure.
@@ -127,7 +114,6 @@ pub fn run(command: Command, clock: &dyn Clock, learner: Learner) -> ExitCode {
         Command::Build(args) => make::run(args, clock),
         Command::Eta(args) => eta::run(&args),
         Command::Check(args) => check::run(&args, clock),
-        Command::Bench(args) => bench::run(&args, clock),
         Command::Eval(args) => eval::run(&args, learner),
         Command::Search(args) => search::run(&args, clock),
     };

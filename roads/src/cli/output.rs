@@ -22,7 +22,7 @@ pub fn print_message(text: impl Display) {
 
 /// Returns true if a terminal obeys a character instead of showing it. Some move the cursor, and
 /// some turn the direction of the text.
-fn is_obeyed(c: char) -> bool {
+fn is_terminal_control(c: char) -> bool {
     let is_layout = matches!(c, '\n' | '\t');
     c.is_control() && !is_layout || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -31,12 +31,12 @@ fn is_obeyed(c: char) -> bool {
 /// would obey becomes its JSON escape, such as `\u001b`, so JSON keeps its meaning. Line breaks and
 /// tabs stay.
 pub fn printable(text: &str) -> Cow<'_, str> {
-    if !text.contains(is_obeyed) {
+    if !text.contains(is_terminal_control) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::new();
     for c in text.chars() {
-        match is_obeyed(c) {
+        match is_terminal_control(c) {
             true => shown += &format!("\\u{:04x}", u32::from(c)),
             false => shown.push(c),
         }

@@ -71,7 +71,7 @@ pub(crate) struct Quality {
     houses: usize,
     /// How many were among the first three results, typed without accents.
     pub(crate) found: usize,
-    /// The same with one typo.
+    /// How many were among the first three results, typed with one typo.
     pub(crate) found_with_typo: usize,
     pub(crate) forms: Vec<Form>,
     /// How many samples are matched with a way where no car can stop.

@@ -5,7 +5,7 @@
 //! The places of a ride are only on streets where a car can stop. A car can be on any street.
 
 use crate::geometry::{Plane, length_m, metres, share_along, whole};
-use crate::network::{EdgeId, Network, Stopping, WHOLE};
+use crate::network::{EDGE_UNITS, EdgeId, Network, Stopping};
 use proto::Point;
 use rstar::RTree;
 use rstar::primitives::{GeomWithData, Line};
@@ -15,10 +15,10 @@ use rstar::primitives::{GeomWithData, Line};
 const TIE_M: f32 = 1.0;
 /// A car is on a street where it cannot stop only within this distance, in metres: half the width of a
 /// motorway, and the error of a phone's position.
-const PASSING_WITHIN_M: f32 = 25.0;
+const NO_STOPPING_RADIUS_M: f32 = 25.0;
 /// A car that seems to be in a tunnel may also be on a street within this distance, in metres.
-const ABOVE_WITHIN_M: u32 = 50;
-/// The most streets that a place can be on.
+const ABOVE_TUNNEL_RADIUS_M: u32 = 50;
+/// Maximum number of streets that a place can be on.
 const STREETS_MAX: usize = 8;
 
 /// A place is too far from any street.
@@ -82,7 +82,7 @@ impl Index {
         let mut ends: Vec<_> = (0..network.streets())
             .flat_map(|street| {
                 let line = network.line_of(street);
-                [(line[0], street, 0), (line[line.len() - 1], street, WHOLE)]
+                [(line[0], street, 0), (line[line.len() - 1], street, EDGE_UNITS)]
             })
             .collect();
         ends.sort_unstable();
@@ -101,13 +101,13 @@ impl Index {
 
     /// Returns the edges that a car may be on.
     pub(crate) fn snap_car(&self, network: &Network, car: Point) -> Result<Snap, SnapError> {
-        let is_possible = |street, off_m| off_m <= PASSING_WITHIN_M || network.may_stop(street);
+        let is_possible = |street, off_m| off_m <= NO_STOPPING_RADIUS_M || network.may_stop(street);
         let is_below = |street: u32| network.stopping[street as usize] == Stopping::Underground;
         let mut snap = self.snap_to(network, car, is_possible)?;
         if snap.on.iter().all(|on| is_below(network.street_of(on.edge).0))
             && let Ok(above) =
                 self.snap_to(network, car, |it, off_m| !is_below(it) && is_possible(it, off_m))
-            && above.off_m <= ABOVE_WITHIN_M
+            && above.off_m <= ABOVE_TUNNEL_RADIUS_M
         {
             snap.on.extend(above.on);
         }
@@ -174,7 +174,7 @@ impl Index {
 
     fn add(&self, network: &Network, street: u32, at: u32, on: &mut Vec<OnEdge>) {
         debug_assert!(network.streets() > street);
-        for (edge, at) in self.edges[street as usize].into_iter().zip([at, WHOLE - at]) {
+        for (edge, at) in self.edges[street as usize].into_iter().zip([at, EDGE_UNITS - at]) {
             on.extend(edge.map(|edge| OnEdge { edge, at }));
         }
     }
@@ -191,5 +191,5 @@ fn share(network: &Network, street: u32, piece: u32, here: [f32; 2], ends: &Line
     }
     let before = length_m(&line[..=piece]);
     let within = share_along(here, ends.from, ends.to) * metres(line[piece], line[piece + 1]);
-    whole((before + within) / total * f64::from(WHOLE)).min(WHOLE)
+    whole((before + within) / total * f64::from(EDGE_UNITS)).min(EDGE_UNITS)
 }

@@ -5,7 +5,7 @@
 //! first edge and the turn. It ends in any state of the last edge, plus the part of that edge that
 //! is driven. A drive that stays on one edge needs no search of the graph.
 
-use crate::network::{EdgeId, GATE_MS, Network, part_ms};
+use crate::network::{EdgeId, GATE_PENALTY_MS, Network, part_ms};
 use crate::routing::hierarchy::Direction;
 use crate::routing::index::{OnEdge, Snap};
 
@@ -14,7 +14,7 @@ use crate::routing::index::{OnEdge, Snap};
 pub(crate) struct Streets<'a> {
     pub(crate) network: &'a Network,
     /// The states of edges that have more than one, by edge.
-    pub(crate) further: &'a [(EdgeId, u32)],
+    pub(crate) extra_states: &'a [(EdgeId, u32)],
     /// Current driving time of each edge, in milliseconds.
     pub(crate) edge_ms: &'a [u32],
 }
@@ -83,8 +83,8 @@ impl Streets<'_> {
         for on in &place.on {
             let ms = i64::from(part_ms(self.edge_ms[on.edge as usize], on.at));
             ends.push(End { state: on.edge, ms, on: *on });
-            let from = self.further.partition_point(|(edge, _)| *edge < on.edge);
-            let states = self.further[from..].iter().take_while(|(edge, _)| *edge == on.edge);
+            let from = self.extra_states.partition_point(|(edge, _)| *edge < on.edge);
+            let states = self.extra_states[from..].iter().take_while(|(edge, _)| *edge == on.edge);
             ends.extend(states.map(|(_, state)| End { state: *state, ms, on: *on }));
         }
         ends
@@ -133,7 +133,7 @@ impl Streets<'_> {
             let through = ends.iter().zip(&mut between);
             let through_ms = through.map(|(end, ms)| end.total_ms(ms)).min();
             let best_ms = direct_ms.into_iter().chain(through_ms).min();
-            results.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_MS)));
+            results.push(best_ms.map_or(u64::MAX, |ms| ms % u64::from(GATE_PENALTY_MS)));
         }
         results
     }

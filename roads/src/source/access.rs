@@ -44,7 +44,7 @@ const OTHER_CLASSES: [(&str, u16); 6] = [
     ("path", 5),
 ];
 /// Keys of limits, with the least that a car needs, in metres or tonnes.
-const SIZES: [(&str, f64); 5] = [
+const SIZE_LIMITS: [(&str, f64); 5] = [
     ("maxwidth", 1.8),
     ("maxwidth:physical", 1.8),
     ("maxheight", 1.6),
@@ -53,7 +53,7 @@ const SIZES: [(&str, f64); 5] = [
 ];
 
 /// Average speed in percent of the speed limit.
-const OF_LIMIT_PCT: f64 = 80.0;
+const AVERAGE_SPEED_PCT: f64 = 80.0;
 /// Valid range of speed limits, in km/h. Others are mistakes.
 const LIMIT_KMH: std::ops::RangeInclusive<f64> = 3.0..=160.0;
 const KMH_PER_MPH: f64 = 1.609_344;
@@ -67,7 +67,7 @@ const CMS_PER_KMH: f64 = 100.0 / 3.6;
 /// The modes of transport that a taxi belongs to, the most specific first. Each is a key for access.
 const MODES: [&str; 5] = ["taxi", "psv", "motorcar", "motor_vehicle", "vehicle"];
 /// Values of these keys that exclude a car, unless they name one of its modes.
-const SHUT: [&str; 10] = [
+const NO_ACCESS_VALUES: [&str; 10] = [
     "no",
     "agricultural",
     "forestry",
@@ -80,9 +80,10 @@ const SHUT: [&str; 10] = [
     "military",
 ];
 /// Values of these keys that allow cars only to the addresses there.
-const OWN: [&str; 6] = ["private", "residents", "permit", "delivery", "destination", "customers"];
+const DESTINATION_ONLY_VALUES: [&str; 6] =
+    ["private", "residents", "permit", "delivery", "destination", "customers"];
 /// Values of `barrier` that a car can pass.
-const PASSED: [&str; 13] = [
+const PASSABLE_BARRIERS: [&str; 13] = [
     "no",
     "entrance",
     "gate",
@@ -126,11 +127,11 @@ impl Vehicle {
 pub(crate) struct Drive {
     /// Speed in the direction of the way, in centimetres per second; 0 if that direction is not
     /// allowed.
-    pub(crate) ahead_cms: u32,
+    pub(crate) forward_cms: u32,
     /// Speed against the direction of the way, likewise.
-    pub(crate) back_cms: u32,
+    pub(crate) backward_cms: u32,
     /// Whether it serves only its own addresses and no through traffic.
-    pub(crate) own: bool,
+    pub(crate) destination_only: bool,
     pub(crate) stopping: Stopping,
 }
 
@@ -151,9 +152,9 @@ pub enum Closed {
 /// What the access tags of an element allow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Access {
-    Shut,
+    Denied,
     /// Only cars to the addresses there.
-    Own,
+    DestinationOnly,
     Open,
 }
 
@@ -173,11 +174,13 @@ fn permission<'a>(
 /// Returns what a value allows. Of a list such as `bus;delivery`, the one that allows the most counts.
 fn access(values: &str, vehicle: Vehicle) -> Access {
     let access = values.split(';').map(str::trim).map(|value| match value {
-        _ if SHUT.contains(&value) && !vehicle.modes().contains(&value) => Access::Shut,
-        _ if OWN.contains(&value) => Access::Own,
+        _ if NO_ACCESS_VALUES.contains(&value) && !vehicle.modes().contains(&value) => {
+            Access::Denied
+        }
+        _ if DESTINATION_ONLY_VALUES.contains(&value) => Access::DestinationOnly,
         _ => Access::Open,
     });
-    access.fold(Access::Shut, Access::max)
+    access.fold(Access::Denied, Access::max)
 }
 
 /// Returns true if no car can pass, whatever it may do.
@@ -189,7 +192,7 @@ fn is_impassable(tags: &Tags<'_>) -> bool {
             Some((feet + inches / 12.0) * METRES_PER_FOOT)
         }
     };
-    SIZES.iter().any(|(key, least)| size(key).is_some_and(|size| size > 0.0 && size < *least))
+    SIZE_LIMITS.iter().any(|(key, least)| size(key).is_some_and(|size| size > 0.0 && size < *least))
         || tags.get("smoothness") == Some("impassable")
         || tags.get("barrier") == Some("bus_trap")
 }
@@ -216,26 +219,31 @@ fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<Drive, Clo
         let is_contraflow =
             !Vehicle::Car.modes().contains(&mode) && is_invited && tags.sub(mode, side).is_some();
         let access = access(value, vehicle);
-        if access == Access::Shut
+        if access == Access::Denied
             || !(is_for_cars || is_invited)
             || (is_wrong_way && !is_contraflow)
         {
-            return (Access::Shut, 0);
+            return (Access::Denied, 0);
         }
         let limit =
             tags.sub("maxspeed", side).or_else(|| tags.first(&["maxspeed", "maxspeed:type"]));
         let kmh = limit
             .and_then(limit_kmh)
-            .map_or(f64::from(class_kmh), |limit| limit * OF_LIMIT_PCT / 100.0);
+            .map_or(f64::from(class_kmh), |limit| limit * AVERAGE_SPEED_PCT / 100.0);
         (access, whole(kmh * CMS_PER_KMH))
     };
     let (ahead, ahead_cms) = side("forward", matches!(direction, Direction::Back));
     let (back, back_cms) = side("backward", matches!(direction, Direction::Ahead));
     let access = ahead.max(back);
-    if access == Access::Shut || is_impassable(tags) {
+    if access == Access::Denied || is_impassable(tags) {
         return Err(if is_for_cars { Closed::NoAccess } else { Closed::NotForCars });
     }
-    Ok(Drive { ahead_cms, back_cms, own: access == Access::Own, stopping: stopping(tags, highway) })
+    Ok(Drive {
+        forward_cms: ahead_cms,
+        backward_cms: back_cms,
+        destination_only: access == Access::DestinationOnly,
+        stopping: stopping(tags, highway),
+    })
 }
 
 fn stopping(tags: &Tags<'_>, highway: &str) -> Stopping {
@@ -301,7 +309,7 @@ fn limit_kmh(text: &str) -> Option<f64> {
 
 /// Barriers and signals at a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Mark {
+pub(crate) struct NodeFlags {
     /// No car can pass.
     pub(crate) blocked: bool,
     /// Only cars to an address behind it can pass.
@@ -311,17 +319,17 @@ pub(crate) struct Mark {
 }
 
 /// Returns the barriers and signals at a node with these tags.
-pub(crate) fn node(tags: &Tags<'_>, vehicle: Vehicle) -> Mark {
+pub(crate) fn node(tags: &Tags<'_>, vehicle: Vehicle) -> NodeFlags {
     let access = permission(tags, vehicle, None).map(|(_, value)| access(value, vehicle));
-    let barrier = tags.get("barrier").is_some_and(|kind| !PASSED.contains(&kind));
+    let barrier = tags.get("barrier").is_some_and(|kind| !PASSABLE_BARRIERS.contains(&kind));
     let rising = tags.get("bollard") == Some("rising");
     let blocked = is_impassable(tags)
         || match access {
-            Some(access) => access == Access::Shut,
+            Some(access) => access == Access::Denied,
             None => barrier && !rising,
         };
-    let gated = access == Some(Access::Own);
-    Mark { blocked, gated, signal: tags.get("highway") == Some("traffic_signals") }
+    let gated = access == Some(Access::DestinationOnly);
+    NodeFlags { blocked, gated, signal: tags.get("highway") == Some("traffic_signals") }
 }
 
 #[cfg(test)]
@@ -336,14 +344,14 @@ mod tests {
         super::way(tags, Vehicle::Car)
     }
 
-    fn node(tags: &Tags<'_>) -> Mark {
+    fn node(tags: &Tags<'_>) -> NodeFlags {
         super::node(tags, Vehicle::Car)
     }
 
     fn kmh(text: &str) -> (u32, u32) {
         let drive = way(&tags(text)).unwrap().unwrap();
         let kmh = |cms: u32| whole(f64::from(cms) / CMS_PER_KMH);
-        (kmh(drive.ahead_cms), kmh(drive.back_cms))
+        (kmh(drive.forward_cms), kmh(drive.backward_cms))
     }
 
     #[test]
@@ -399,9 +407,12 @@ mod tests {
         }
         assert!(way(&tags("building=yes")).is_none());
         assert!(way(&tags("highway=service access=no motorcar=yes")).unwrap().is_ok());
-        for value in OWN.into_iter().chain(["destination;delivery", "agricultural;private"]) {
+        for value in DESTINATION_ONLY_VALUES
+            .into_iter()
+            .chain(["destination;delivery", "agricultural;private"])
+        {
             let drive = way(&tags(&format!("highway=service access={value}"))).unwrap();
-            assert!(drive.is_ok_and(|drive| drive.own), "{value}");
+            assert!(drive.is_ok_and(|drive| drive.destination_only), "{value}");
             assert!(node(&tags(&format!("barrier=gate access={value}"))).gated, "{value}");
         }
     }

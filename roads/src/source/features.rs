@@ -6,7 +6,7 @@ use crate::source::Tags;
 
 /// The longest text that is kept, in bytes.
 const TEXT_MAX: usize = 200;
-/// The most aliases of a feature, in bytes. A capital has names in 200 languages.
+/// Maximum number of aliases of a feature, in bytes. A capital has names in 200 languages.
 const ALIASES_MAX: usize = 4_000;
 
 /// A key, its values and their kind. An empty list stands for any value. The first row that fits counts.

@@ -37,7 +37,7 @@ pub(crate) fn read(
         while let Some((kind, bytes)) = next_blob(&mut file)? {
             match kind.as_str() {
                 "OSMHeader" => check_features(HeaderBlock::decode(bytes.as_slice())?)?,
-                "OSMData" => hand_over(&PrimitiveBlock::decode(bytes.as_slice())?, each)?,
+                "OSMData" => visit_block(&PrimitiveBlock::decode(bytes.as_slice())?, each)?,
                 // The format requires readers to skip other kinds.
                 _ => {}
             }
@@ -62,13 +62,13 @@ fn next_blob(file: &mut impl BufRead) -> Result<Option<(String, Vec<u8>)>, PbfEr
             max: HEADER_BYTES_MAX.into(),
         });
     }
-    let header = BlobHeader::decode(exactly(file, length.into())?.as_slice())?;
+    let header = BlobHeader::decode(read_bytes(file, length.into())?.as_slice())?;
     let length = within_bound(header.datasize)?;
-    let blob = Blob::decode(exactly(file, length)?.as_slice())?;
+    let blob = Blob::decode(read_bytes(file, length)?.as_slice())?;
     let bytes = match (blob.raw, blob.zlib_data) {
         (Some(raw), _) => raw,
         (None, Some(packed)) => {
-            exactly(&mut ZlibDecoder::new(packed.as_slice()), within_bound(blob.raw_size)?)?
+            read_bytes(&mut ZlibDecoder::new(packed.as_slice()), within_bound(blob.raw_size)?)?
         }
         (None, None) => return Err(PbfError::Compression),
     };
@@ -86,7 +86,7 @@ fn within_bound(bytes: i32) -> Result<u64, PbfError> {
 
 /// Reads the next `length` bytes. Memory use grows with the bytes that exist, not with the length
 /// in the header.
-fn exactly(file: &mut impl Read, length: u64) -> Result<Vec<u8>, PbfError> {
+fn read_bytes(file: &mut impl Read, length: u64) -> Result<Vec<u8>, PbfError> {
     let mut bytes = Vec::new();
     if file.take(length).read_to_end(&mut bytes)? as u64 != length {
         return Err(std::io::Error::from(std::io::ErrorKind::UnexpectedEof).into());
@@ -103,7 +103,7 @@ fn check_features(header: HeaderBlock) -> Result<(), PbfError> {
         .map_or(Ok(()), |feature| Err(PbfError::Feature(feature)))
 }
 
-fn hand_over(block: &PrimitiveBlock, each: &mut dyn FnMut(Element<'_>)) -> Result<(), PbfError> {
+fn visit_block(block: &PrimitiveBlock, each: &mut dyn FnMut(Element<'_>)) -> Result<(), PbfError> {
     for group in &block.primitivegroup {
         for node in &group.nodes {
             if let Some(at) = block.point(node.lat, node.lon) {
@@ -113,10 +113,10 @@ fn hand_over(block: &PrimitiveBlock, each: &mut dyn FnMut(Element<'_>)) -> Resul
             }
         }
         if let Some(dense) = &group.dense {
-            hand_over_dense(block, dense, each)?;
+            visit_dense_nodes(block, dense, each)?;
         }
         for way in &group.ways {
-            let refs: Vec<i64> = sums(&way.refs).collect();
+            let refs: Vec<i64> = delta_decode(&way.refs).collect();
             let version = version(way.info.as_ref());
             let tags = block.tags(&way.keys, &way.vals)?;
             each(Element::Way { id: way.id, version, refs: &refs, tags });
@@ -139,7 +139,7 @@ fn version(info: Option<&Info>) -> u32 {
 /// Calls `each` for nodes that are stored as columns. Each value is the difference to the one
 /// before. The tags of all nodes are in one list, as keys and values in turn, with a 0 after each
 /// node.
-fn hand_over_dense(
+fn visit_dense_nodes(
     block: &PrimitiveBlock,
     dense: &DenseNodes,
     each: &mut dyn FnMut(Element<'_>),
@@ -149,8 +149,8 @@ fn hand_over_dense(
     }
     let mut texts = dense.keys_vals.iter();
     let mut versions = dense.info.iter().flat_map(|info| &info.version);
-    let places = sums(&dense.lat).zip(sums(&dense.lon));
-    for (id, (lat, lon)) in sums(&dense.id).zip(places) {
+    let places = delta_decode(&dense.lat).zip(delta_decode(&dense.lon));
+    for (id, (lat, lon)) in delta_decode(&dense.id).zip(places) {
         let mut tags = Vec::new();
         while let Some(&key) = texts.next().filter(|key| **key != 0) {
             let value = *texts.next().ok_or(PbfError::Reference)?;
@@ -175,7 +175,7 @@ fn members<'a>(
     }
     let mut members = Vec::with_capacity(length);
     let columns = relation.roles_sid.iter().zip(&relation.types);
-    for (id, (role, kind)) in sums(&relation.memids).zip(columns) {
+    for (id, (role, kind)) in delta_decode(&relation.memids).zip(columns) {
         let kind = match kind {
             0 => MemberKind::Node,
             1 => MemberKind::Way,
@@ -189,7 +189,7 @@ fn members<'a>(
 
 /// Returns the running sums of values that are stored as differences. The sums wrap, so that
 /// damaged data gives a wrong place and no panic.
-fn sums(differences: &[i64]) -> impl Iterator<Item = i64> {
+fn delta_decode(differences: &[i64]) -> impl Iterator<Item = i64> {
     differences.iter().scan(0_i64, |sum, difference| {
         *sum = sum.wrapping_add(*difference);
         Some(*sum)

@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// The element that is open, with the parts that have been read.
 #[derive(Debug, Default)]
-struct Open {
+struct OpenElement {
     kind: Kind,
     id: i64,
     version: u32,
@@ -50,7 +50,7 @@ pub(crate) fn read(
 ) -> Result<(), SourceError> {
     let mut reader = quick_xml::Reader::from_reader(open(path, bar)?);
     let mut buffer = Vec::new();
-    let mut open = Open::default();
+    let mut open = OpenElement::default();
     loop {
         buffer.clear();
         let event = reader.read_event_into(&mut buffer);
@@ -86,7 +86,7 @@ pub(crate) fn read(
     }
 }
 
-impl Open {
+impl OpenElement {
     /// Handles the start of an element, or of a part of the open element.
     fn enter(&mut self, start: &BytesStart<'_>) -> Result<(), String> {
         let name = start.name();
@@ -143,7 +143,7 @@ impl Open {
         let done = std::mem::take(self);
         let tags = done.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
         let tags = Tags(tags);
-        let Open { id, version, .. } = done;
+        let OpenElement { id, version, .. } = done;
         match (done.kind, done.at) {
             (Kind::Node, Some(at)) => each(Element::Node { id, version, at, tags }),
             (Kind::Node, None) | (Kind::None, _) => {}

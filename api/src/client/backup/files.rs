@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::path::PathBuf;
 
 /// The end of a file's name while it is written. No key ends like this.
-const DRAFT: &str = ".new";
+const TEMP_SUFFIX: &str = ".new";
 
 /// A folder with one file per key. Each driver needs a folder of their own.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ impl Files {
         for file in fs::read_dir(&folder)? {
             let file = file?;
             let name = file.file_name();
-            let key = name.to_str().and_then(|name| name.strip_suffix(DRAFT));
+            let key = name.to_str().and_then(|name| name.strip_suffix(TEMP_SUFFIX));
             if key.is_some_and(|key| key.parse::<BackupKey>().is_ok()) {
                 fs::remove_file(file.path())?;
             }
@@ -63,7 +63,7 @@ impl Store for Files {
     fn set(&self, key: &BackupKey, value: &[u8]) -> Result<(), StoreError> {
         let path = self.path(key);
         if !path.try_exists()? {
-            let draft = self.folder.join(format!("{key}{DRAFT}"));
+            let draft = self.folder.join(format!("{key}{TEMP_SUFFIX}"));
             let mut file = File::create(&draft)?;
             file.write_all(value)?;
             file.sync_all()?;

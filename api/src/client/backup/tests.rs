@@ -109,7 +109,7 @@ fn play(case: &Case, store: &dyn Store, copies: impl Fn() -> Copies) {
         let mut request = exchange.request(APP, &store).unwrap();
         request.keys.sort_unstable();
         assert_eq!(request, step.request, "{place}");
-        let obeyed = step.response.clone().map(|orders| exchange.obey(orders, &store));
+        let obeyed = step.response.clone().map(|orders| exchange.apply_orders(orders, &store));
         let failed = matches!(obeyed, Some(Err(_)));
         assert_eq!(failed, step.store_fails.is_some(), "{place}: {obeyed:?}");
         assert_eq!(copies(), step.stored, "{place}");
@@ -174,11 +174,11 @@ fn the_examples_of_the_guide_are_from_the_script() {
 fn a_response_with_an_unknown_key_changes_nothing() {
     let store = InMemory::default();
     let key = |version: &str| format!("{}@{version}", TripId::generate(Slot(1), WallMs(1), 1));
-    let old = parsed(&key("1.1")).unwrap();
+    let old = parse_key(&key("1.1")).unwrap();
     store.set(&old, b"old").unwrap();
     let set = [(key("1.2"), "new".to_owned()), (key("1.3;x"), "newer".to_owned())].into();
     let orders = BackupOrders { set, delete: vec![key("1.1")], get: Vec::new() };
-    let refused = Exchange::default().obey(orders, &store).unwrap_err();
+    let refused = Exchange::default().apply_orders(orders, &store).unwrap_err();
     assert!(refused.to_string().contains("@1.3;x` must have"), "{refused}");
     assert_eq!(store.list().unwrap(), [old]);
 }
@@ -186,7 +186,7 @@ fn a_response_with_an_unknown_key_changes_nothing() {
 #[test]
 fn a_phone_sends_the_keys_of_its_newest_trips_if_it_has_too_many() {
     let store = InMemory::default();
-    let key = |at| parsed(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(at), 1))).unwrap();
+    let key = |at| parse_key(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(at), 1))).unwrap();
     for at in 1..=20 {
         store.set(&key(at), b"value").unwrap();
     }
@@ -200,7 +200,7 @@ fn finished_trips_are_kept_for_fourteen_days_and_512_of_them() {
     const DAY_MS: u64 = 24 * 3_600_000;
     let now = WallMs(100 * DAY_MS);
     let key = |at: u64, end: &str| {
-        parsed(&format!("{}@1.4{end}", TripId::generate(Slot(1), WallMs(at), 1))).unwrap()
+        parse_key(&format!("{}@1.4{end}", TripId::generate(Slot(1), WallMs(at), 1))).unwrap()
     };
     let store = InMemory::default();
     let put = |key: &BackupKey| store.set(key, b"value").unwrap();
@@ -223,7 +223,7 @@ fn finished_trips_are_kept_for_fourteen_days_and_512_of_them() {
 #[test]
 fn a_crash_while_a_file_is_written_leaves_no_copy() {
     let folder = Folder::new("crash");
-    let key = parsed(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(1), 1))).unwrap();
+    let key = parse_key(&format!("{}@1.1", TripId::generate(Slot(1), WallMs(1), 1))).unwrap();
     let draft = folder.0.join(format!("{key}.new"));
     fs::write(&draft, "ha").unwrap();
     fs::write(folder.0.join("notes.new"), "not ours").unwrap();

@@ -3,7 +3,7 @@
 use crate::client::Client;
 use crate::client::call::{Call, Request};
 use crate::client::error::Failure;
-use crate::client::event_stream::{EventStream, field, parsed};
+use crate::client::event_stream::{EventStream, field, parse_data};
 use crate::{
     Empty, Incident, IncidentClosing, IncidentDetails, IncidentList, IncidentNote, IncidentState,
     IncidentTrail, NewIncidentNote, SosSettings,
@@ -12,7 +12,7 @@ use proto::ids::IncidentId;
 use std::time::Duration;
 
 /// The pause before the next stream, so that a node that ends them at once is not flooded.
-const PAUSE: Duration = Duration::from_millis(200);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 
 /// Requests about emergencies. Every node serves them from its own disk.
 impl Client {
@@ -94,12 +94,12 @@ impl IncidentWatch {
         loop {
             while let Some(event) = self.events.take() {
                 if field(&event, "event") == Some("incident") {
-                    return parsed(field(&event, "data").unwrap_or_default());
+                    return parse_data(field(&event, "data").unwrap_or_default());
                 }
             }
             let client = &self.client;
             let request = || Request { key: client.new_key(), ..Request::follow("/v1/sos/stream") };
-            self.events.receive(client, PAUSE, request).await?;
+            self.events.receive(client, RECONNECT_DELAY, request).await?;
         }
     }
 }

@@ -33,7 +33,7 @@ fn trip() -> TripId {
 /// Sends a call. Returns the nodes that were tried, and whether there was a value.
 async fn tried(call: Call<'_, Value>) -> (Vec<String>, Result<Value, Failure>) {
     let mut tries = Tries::default();
-    let response = call.watched(&mut tries).await;
+    let response = call.send_observed(&mut tries).await;
     (tries.0.into_iter().map(|(node, _)| node).collect(), response)
 }
 

@@ -7,7 +7,7 @@ use tokio_postgres::Config;
 use tokio_postgres::config::{LoadBalanceHosts, SslMode, TargetSessionAttrs};
 
 /// How long a server may take to accept a connection. Then the next server of the address follows.
-const CONNECT_WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Parses an address. `user` has the name and the password. No error contains a password.
 pub fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, String> {
@@ -30,7 +30,7 @@ pub fn config(address: &str, user: Option<(String, Secret)>) -> Result<Config, S
     if let Some((name, password)) = user {
         config.user(name).password(password.0);
     }
-    config.application_name("hansom").connect_timeout(CONNECT_WITHIN);
+    config.application_name("hansom").connect_timeout(CONNECT_TIMEOUT);
     // A standby would refuse the messages.
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
     // A server that accepts a connection and then hangs takes the whole time of a delivery. If it

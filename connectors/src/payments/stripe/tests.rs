@@ -14,7 +14,7 @@ use std::sync::Arc;
 struct Service {
     stripe: Stripe,
     responses: Arc<Mutex<VecDeque<(u16, Value)>>>,
-    requested: Arc<Mutex<Vec<String>>>,
+    received: Arc<Mutex<Vec<String>>>,
 }
 
 /// Returns the parameters of a form in readable letters.
@@ -37,9 +37,9 @@ impl Service {
             closed: false,
         };
         let responses: Arc<Mutex<VecDeque<(u16, Value)>>> = Arc::default();
-        let requested: Arc<Mutex<Vec<String>>> = Arc::default();
+        let received: Arc<Mutex<Vec<String>>> = Arc::default();
         let next = Arc::clone(&responses);
-        let noted = Arc::clone(&requested);
+        let noted = Arc::clone(&received);
         let respond = async move |request: Request| {
             let (parts, body) = request.into_parts();
             let body = axum::body::to_bytes(body, 1 << 16).await.unwrap();
@@ -58,7 +58,7 @@ impl Service {
         };
         let router = axum::Router::new().fallback(respond);
         tokio::spawn(async move { axum::serve(listener, router).await });
-        Self { stripe: Stripe::new(settings).unwrap(), responses, requested }
+        Self { stripe: Stripe::new(settings).unwrap(), responses, received }
     }
 
     /// Sets the next responses.
@@ -67,9 +67,9 @@ impl Service {
     }
 
     /// Returns the requests since the last call. All responses must have been used.
-    fn requested(&self) -> Vec<String> {
+    fn received(&self) -> Vec<String> {
         assert_eq!(self.responses.lock().len(), 0, "some responses were not requested");
-        std::mem::take(&mut *self.requested.lock())
+        std::mem::take(&mut *self.received.lock())
     }
 }
 
@@ -120,7 +120,7 @@ async fn an_intent_is_created_with_a_key_and_confirmed() {
         payment()
     );
     assert_eq!(
-        service.requested(),
+        service.received(),
         [create, "POST /v1/payment_intents/pi_1/confirm off_session=true".to_owned()]
     );
 }
@@ -138,7 +138,7 @@ async fn a_payment_that_another_region_has_charged_is_not_charged_again() {
     assert_eq!((found.reference.as_str(), found.state), ("pi_1", IntentState::Succeeded));
     let refused = ProviderError::Refused("status 400: no".to_owned());
     assert_eq!(service.stripe.create(&new_intent("EUR")).await, Err(refused));
-    assert_eq!(service.requested()[1], "GET /v1/payment_intents customer=cus_1 limit=100");
+    assert_eq!(service.received()[1], "GET /v1/payment_intents customer=cus_1 limit=100");
 }
 
 #[tokio::test]
@@ -176,7 +176,7 @@ async fn the_state_of_an_intent_is_known_after_a_refusal() {
             Ok(IntentState::Authenticating { client_secret }),
         ]
     );
-    assert_eq!(service.requested()[6], "POST /v1/payment_intents/pi_1/confirm");
+    assert_eq!(service.received()[6], "POST /v1/payment_intents/pi_1/confirm");
 
     service.responds_with([refused("succeeded"), not_found(), refused("requires_action")]);
     assert_eq!(stripe.cancel("pi_1").await.unwrap().state, IntentState::Succeeded);
@@ -248,7 +248,7 @@ async fn a_closed_account_ends_all_payments_and_refunds_without_a_request() {
     for result in refused {
         assert!(matches!(result, Err(ProviderError::Refused(_))), "{result:?}");
     }
-    assert_eq!(service.requested(), Vec::<String>::new());
+    assert_eq!(service.received(), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -281,7 +281,7 @@ async fn a_refund_is_found_by_its_number() {
         "POST /v1/refunds key=a-refund-3 payment_intent=pi_1 amount=500 \
          metadata[payment]={payment} metadata[refund]=3"
     );
-    assert_eq!(service.requested()[2], refunded, "five crowns are 500 at Stripe");
+    assert_eq!(service.received()[2], refunded, "five crowns are 500 at Stripe");
 }
 
 #[tokio::test]
@@ -307,7 +307,7 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
         "POST /v1/setup_intents customer=cus_1 usage=off_session payment_method_types[]=card \
          metadata[rider]={ada}"
     );
-    assert_eq!(service.requested(), [customer, start]);
+    assert_eq!(service.received(), [customer, start]);
 
     service.responds_with([
         (200, setup("requires_payment_method")),
@@ -321,7 +321,7 @@ async fn a_rider_uses_only_a_card_that_they_have_saved() {
     assert_eq!(stripe.finish_setup(RiderId::of_name("bob"), "seti_1").await, Ok(None));
     assert_eq!(stripe.finish_setup(ada, "seti_2").await, Ok(None));
     assert_eq!(stripe.finish_setup(ada, "../refunds").await, Ok(None));
-    let requested = service.requested();
+    let requested = service.received();
     assert_eq!(requested.len(), 4, "no request for a text that is no reference");
     assert_eq!(requested[0], "GET /v1/setup_intents/seti_1 expand[]=payment_method");
 }
@@ -356,7 +356,7 @@ async fn a_statement_has_only_what_succeeded() {
     // The list of payment intents goes by their creation, which can be days before the charge.
     let requested = "GET /v1/charges created[gte]=1 created[lt]=2 limit=100 starting_after=ch_9 \
                  expand[]=data.payment_intent";
-    assert_eq!(service.requested(), [requested]);
+    assert_eq!(service.received(), [requested]);
 }
 
 #[tokio::test]
@@ -386,7 +386,7 @@ async fn a_refund_that_was_made_at_the_service_belongs_to_its_payment() {
     );
     let requested =
         "GET /v1/refunds created[gte]=1 created[lt]=2 limit=100 expand[]=data.payment_intent";
-    assert_eq!(service.requested(), [requested]);
+    assert_eq!(service.received(), [requested]);
 }
 
 #[tokio::test]
@@ -402,7 +402,7 @@ async fn a_card_is_saved_on_the_page_of_the_service() {
         "POST /v1/checkout/sessions mode=setup customer=cus_1 payment_method_types[]=card \
          setup_intent_data[metadata][rider]={ada} success_url={back} cancel_url={back}"
     );
-    assert_eq!(service.requested(), [create]);
+    assert_eq!(service.received(), [create]);
 
     let session = json!({ "id": "cs_1", "url": null, "setup_intent": "seti_1" });
     let setup = json!({

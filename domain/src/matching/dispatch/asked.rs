@@ -4,9 +4,9 @@
 //! never have reached them. They are asked again with exponential backoff, by default after 10, 20, 40 and 80 s, and
 //! then every two minutes.
 
-use super::REBID_MS;
+use super::SEARCH_BACKOFF_MS;
 use crate::policy::Policy;
-use proto::record::command::OfferFate;
+use proto::record::command::OfferEndCause;
 use proto::record::{Booking, OfferState};
 use proto::{DriverId, MonoMs};
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 const BACKOFF_MAX_FACTOR: u64 = 12;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Asked {
+struct OfferHistory {
     offers: u32,
     is_pending: bool,
     has_refused: bool,
@@ -24,7 +24,7 @@ struct Asked {
 
 /// The drivers that one booking has asked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct AskedDrivers(BTreeMap<DriverId, Asked>);
+pub struct AskedDrivers(BTreeMap<DriverId, OfferHistory>);
 
 impl AskedDrivers {
     /// Reads the ended offers and the cancellations in a booking's record. The record does not say when an offer
@@ -45,7 +45,7 @@ impl AskedDrivers {
 
     /// Returns drivers who have each declined one offer.
     pub fn declined(drivers: impl IntoIterator<Item = DriverId>) -> Self {
-        let asked = Asked { offers: 1, has_refused: true, ..Asked::default() };
+        let asked = OfferHistory { offers: 1, has_refused: true, ..OfferHistory::default() };
         Self(drivers.into_iter().map(|driver| (driver, asked)).collect())
     }
 
@@ -60,13 +60,14 @@ impl AskedDrivers {
         now: MonoMs,
         policy: &Policy,
         driver: DriverId,
-        fate: OfferFate,
+        fate: OfferEndCause,
     ) {
         let asked = self.0.entry(driver).or_default();
         let factor = 2_u64.saturating_pow(asked.offers.saturating_sub(1)).min(BACKOFF_MAX_FACTOR);
-        asked.backoff_until = now.plus_ms(factor * REBID_MS.max(policy.offer_shown_ms.into()));
+        asked.backoff_until =
+            now.plus_ms(factor * SEARCH_BACKOFF_MS.max(policy.offer_shown_ms.into()));
         asked.is_pending = false;
-        asked.has_refused |= fate == OfferFate::Declined;
+        asked.has_refused |= fate == OfferEndCause::Declined;
     }
 
     pub(super) fn may_ask(&self, now: MonoMs, driver: DriverId) -> bool {
@@ -99,11 +100,14 @@ mod tests {
             asked.offer_ended(MonoMs(0), &policy, driver, fate);
             (0..3_600).find(|s| asked.may_ask(MonoMs(s * 1_000), driver))
         };
-        assert_eq!(backoff_s(OfferFate::NotHeld), Some(10));
-        assert_eq!([OfferFate::Expired; 5].map(&mut backoff_s), [20, 40, 80, 120, 120].map(Some));
-        assert_eq!(backoff_s(OfferFate::Declined), None);
+        assert_eq!(backoff_s(OfferEndCause::NotHeld), Some(10));
         assert_eq!(
-            backoff_s(OfferFate::Expired),
+            [OfferEndCause::Expired; 5].map(&mut backoff_s),
+            [20, 40, 80, 120, 120].map(Some)
+        );
+        assert_eq!(backoff_s(OfferEndCause::Declined), None);
+        assert_eq!(
+            backoff_s(OfferEndCause::Expired),
             None,
             "an offer by staff does not undo a refusal"
         );

@@ -8,14 +8,14 @@ use proto::record::positions::cell::Crowd;
 
 /// A booking without a driver in reach goes first while less than this part of a crowd waits. In
 /// the Manhattan hour, the best limits were 80 and 250 others.
-const CROWD_PARTS: u64 = 3;
+const CROWD_DIVISOR: u64 = 3;
 
-/// So many bookings count as served before the first one, so that two or three waiting riders in a
-/// quiet place are no crowd.
-const SERVED_BEFORE: u64 = 10;
+/// Number of imaginary served bookings that are added to the real ones, so that two or three
+/// waiting riders in a quiet place are no crowd.
+const PRIOR_SERVED: u64 = 10;
 
-/// So many other bookings are no sign of a shortage. They may need another class of car.
-const FEW_OTHERS: u32 = 2;
+/// Up to this number, other bookings are no sign of a shortage. They may need another class of car.
+const SHORTAGE_THRESHOLD: u32 = 2;
 
 /// Returns the time until the driver would arrive, in milliseconds.
 pub fn arrival_ms(policy: &Policy, prospect: &Prospect) -> u64 {
@@ -65,13 +65,13 @@ impl BookingFactors {
 
 /// Returns true if the driver would be offered the booking as their next ride. Their current ride
 /// must end soon enough, they must be much faster than any free driver, and the booking must not replace another.
-pub fn binds(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> bool {
+pub fn is_next_ride(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> bool {
     let BookingFactors { nearest_free_ms, crowd, origin, .. } = factors;
     (1..=u64::from(policy.next_within_ms)).contains(&prospect.free_in_ms)
         && !origin.is_replacement
         // In a busy place, the car will find a nearer rider than one who is many minutes away.
-        && (crowd.recent <= FEW_OTHERS || arrival_ms(policy, prospect) <= policy.crowded_cap_ms.into())
-        && is_worth_binding(policy, arrival_ms(policy, prospect), nearest_free_ms, crowd)
+        && (crowd.recent <= SHORTAGE_THRESHOLD || arrival_ms(policy, prospect) <= policy.crowded_cap_ms.into())
+        && is_next_ride_worthwhile(policy, arrival_ms(policy, prospect), nearest_free_ms, crowd)
 }
 
 /// Returns true if a next ride with this time to the pickup gains enough against the nearest free driver.
@@ -79,14 +79,14 @@ pub fn binds(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> b
 /// In a shortage it never does, because a nearer rider often turns up before the car is free. The first sign of a
 /// shortage is that no car is free while several others wait. Binding drivers then would keep a crowd from showing, and cost
 /// two in a hundred riders their car in the Manhattan hour.
-fn is_worth_binding(
+fn is_next_ride_worthwhile(
     policy: &Policy,
     arrival_ms: u64,
     nearest_free_ms: Option<u64>,
     crowd: Crowd,
 ) -> bool {
     let Some(free_ms) = nearest_free_ms else {
-        return crowd.waiting <= FEW_OTHERS || policy.crowded_pct == 0;
+        return crowd.waiting <= SHORTAGE_THRESHOLD || policy.crowded_pct == 0;
     };
     arrival_ms.saturating_add(policy.next_gain_ms.into()) <= free_ms && !is_crowded(policy, crowd)
 }
@@ -97,7 +97,7 @@ pub fn fits(policy: &Policy, prospect: &Prospect, factors: BookingFactors) -> Re
     let counted_on =
         prospect.free_in_ms <= policy.soon_ms.into() && may_wait(policy, prospect, age_ms);
     // A next ride is assigned at once, so its booking cannot expire meanwhile.
-    if prospect.free_in_ms > 0 && !counted_on && !binds(policy, prospect, factors) {
+    if prospect.free_in_ms > 0 && !counted_on && !is_next_ride(policy, prospect, factors) {
         return Err(Filter::Busy);
     }
     if factors.is_late() {
@@ -137,7 +137,7 @@ pub fn within_ms(policy: &Policy, age_ms: u32) -> u64 {
 
 /// Returns how long a yielded driver may take to a booking that no free driver can reach, in
 /// milliseconds. `None` if the booking must not request one.
-pub fn appeal_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
+pub fn yield_pickup_max_ms(policy: &Policy, factors: BookingFactors) -> Option<u64> {
     let may = policy.yield_ms > 0 && counts_as_stranded(policy, factors);
     may.then(|| wait_max_ms(policy, factors))
 }
@@ -159,7 +159,8 @@ fn may_wait(policy: &Policy, prospect: &Prospect, age_ms: u32) -> bool {
 /// `None` if it is not known.
 pub fn ending_m(policy: &Policy, nearest_free_ms: Option<u64>, crowd: Crowd) -> u32 {
     let free_ms = nearest_free_ms.unwrap_or(u64::MAX);
-    let may_bind = is_worth_binding(policy, policy.soon_margin_ms.into(), Some(free_ms), crowd);
+    let may_bind =
+        is_next_ride_worthwhile(policy, policy.soon_margin_ms.into(), Some(free_ms), crowd);
     drives_m(policy, policy.soon_ms.max(if may_bind { policy.next_within_ms } else { 0 }))
 }
 
@@ -209,7 +210,7 @@ fn stranded_ms(policy: &Policy, factors: BookingFactors) -> i64 {
 /// Returns true if a booking is stranded and few others wait. Then the others can get another
 /// driver. If many wait, few of them can.
 fn counts_as_stranded(policy: &Policy, factors: BookingFactors) -> bool {
-    factors.stranded && !is_part_waiting(policy, factors.crowd, CROWD_PARTS)
+    factors.stranded && !is_part_waiting(policy, factors.crowd, CROWD_DIVISOR)
 }
 
 /// Returns the priority of a booking that has hardly any time left for another driver, if this one
@@ -245,7 +246,7 @@ pub fn is_crowded(policy: &Policy, crowd: Crowd) -> bool {
 fn is_part_waiting(policy: &Policy, crowd: Crowd, parts: u64) -> bool {
     let Crowd { recent, waiting } = crowd;
     let crowded_pct = u64::from(policy.crowded_pct);
-    let recent = u64::from(recent) + SERVED_BEFORE;
+    let recent = u64::from(recent) + PRIOR_SERVED;
     let is_share = u64::from(waiting) * 100 * parts >= recent * crowded_pct;
     crowded_pct > 0 && waiting > 0 && is_share
 }
@@ -284,7 +285,7 @@ mod tests {
     fn factors(age_ms: u32, waiting: u32) -> BookingFactors {
         BookingFactors {
             age_ms,
-            crowd: Crowd { recent: 100 - u32::try_from(SERVED_BEFORE).unwrap(), waiting },
+            crowd: Crowd { recent: 100 - u32::try_from(PRIOR_SERVED).unwrap(), waiting },
             attempt: 1,
             ride_ms: 0,
             origin: Origin::default(),
@@ -318,14 +319,25 @@ mod tests {
     fn a_next_ride_must_gain_two_minutes_and_is_not_offered_in_a_crowd() {
         let policy = Policy::default();
         let ending = Prospect { free_in_ms: 13_000, ..prospect(0) };
-        let binds = |nearest_free_ms, waiting| {
-            binds(&policy, &ending, BookingFactors { nearest_free_ms, ..factors(0, waiting) })
+        let is_next_ride = |nearest_free_ms, waiting| {
+            is_next_ride(
+                &policy,
+                &ending,
+                BookingFactors { nearest_free_ms, ..factors(0, waiting) },
+            )
         };
-        assert!(binds(None, 2) && binds(Some(163_000), 18));
-        assert!(!binds(Some(162_999), 0) && !binds(Some(163_000), 19) && !binds(None, 3));
+        assert!(is_next_ride(None, 2) && is_next_ride(Some(163_000), 18));
+        assert!(
+            !is_next_ride(Some(162_999), 0)
+                && !is_next_ride(Some(163_000), 19)
+                && !is_next_ride(None, 3)
+        );
         let far = Prospect { eta_ms: 600_000, ..ending };
         let quiet = BookingFactors { crowd: Crowd::default(), ..factors(0, 0) };
-        assert!(super::binds(&policy, &far, quiet) && !super::binds(&policy, &far, factors(0, 0)));
+        assert!(
+            super::is_next_ride(&policy, &far, quiet)
+                && !super::is_next_ride(&policy, &far, factors(0, 0))
+        );
         assert_eq!(
             [149_999, 150_000].map(|ms| ending_m(&policy, Some(ms), Crowd::default())),
             [46, 1_107]
@@ -426,11 +438,11 @@ mod tests {
         let stranded =
             |age_ms, waiting| BookingFactors { stranded: true, ..factors(age_ms, waiting) };
         let appeals = [(0, 9), (100_000, 9), (0, 10)]
-            .map(|(age_ms, waiting)| appeal_ms(&policy, stranded(age_ms, waiting)));
+            .map(|(age_ms, waiting)| yield_pickup_max_ms(&policy, stranded(age_ms, waiting)));
         assert_eq!(appeals, [Some(250_000), Some(150_000), None]);
-        assert_eq!(appeal_ms(&policy, factors(0, 9)), None, "a free driver could come");
+        assert_eq!(yield_pickup_max_ms(&policy, factors(0, 9)), None, "a free driver could come");
         let off = Policy { yield_ms: 0, ..policy };
-        assert_eq!(appeal_ms(&off, stranded(0, 0)), None);
+        assert_eq!(yield_pickup_max_ms(&off, stranded(0, 0)), None);
     }
 
     #[test]

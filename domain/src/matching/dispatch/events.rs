@@ -3,7 +3,7 @@
 use super::AskedDrivers;
 use crate::matching::insertion::Fit;
 use proto::record::Offer;
-use proto::record::command::OfferFate;
+use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{Dropped, SearchedNode};
 use proto::record::positions::cell::{Candidate, Crowd};
 use proto::record::rides::itinerary::{Insertion, Placement};
@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// A candidate with the values that the matcher computed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Ranked {
+pub struct RankedCandidate {
     pub driver: DriverId,
     /// The position in the search result, from 1.
     pub rank: u16,
@@ -50,7 +50,7 @@ pub struct Prospect {
     pub shared: Option<Fit>,
 }
 
-impl Ranked {
+impl RankedCandidate {
     /// Returns where the stops of an offer to this driver go.
     pub const fn placement(&self) -> Placement {
         match self.insertion {
@@ -164,7 +164,7 @@ pub enum Effect {
     /// Claim a driver. Response: `Claimed` or `Taken`.
     Claim {
         /// The driver and their cost.
-        candidate: Ranked,
+        candidate: RankedCandidate,
         /// Priority of this booking, in milliseconds of pickup time.
         priority_ms: i64,
         /// True if other bookings wait nearby.
@@ -173,13 +173,13 @@ pub enum Effect {
     /// Create and record an offer. Response: `Started`.
     Start {
         /// The driver.
-        candidate: Ranked,
+        candidate: RankedCandidate,
         attempt: u16,
     },
     /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
-    EndOffer(OfferId, OfferFate),
+    EndOffer(OfferId, OfferEndCause),
     /// Free the driver of an offer that can no longer become a trip.
     Release(DriverId, OfferId),
     /// Request that another booking yield a driver that is on the way to its rider, because no free

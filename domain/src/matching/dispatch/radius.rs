@@ -42,7 +42,7 @@ pub struct Step {
 /// The steps so far. The last one is under way.
 #[derive(Debug)]
 pub(super) struct Steps {
-    lasts_ms: u64,
+    step_duration_ms: u64,
     steps: Vec<Step>,
 }
 
@@ -50,7 +50,7 @@ impl Steps {
     /// Begins with the step `number`, or with the first if that is zero.
     pub(super) fn begin(now: MonoMs, policy: &Policy, number: u16) -> Self {
         let lasts_ms = u64::from(policy.attempt_ms);
-        let mut steps = Self { lasts_ms, steps: Vec::new() };
+        let mut steps = Self { step_duration_ms: lasts_ms, steps: Vec::new() };
         steps.push(now, number.max(1));
         steps
     }
@@ -99,7 +99,7 @@ impl Steps {
 
     /// Starts the next step if the current one has lasted its time.
     pub(super) fn widen_if_due(&mut self, now: MonoMs) {
-        if now >= self.now().began_at.plus_ms(self.lasts_ms) {
+        if now >= self.now().began_at.plus_ms(self.step_duration_ms) {
             self.widen(now);
         }
     }

@@ -2,14 +2,14 @@
 //! board.
 
 use super::{
-    CANDIDATES_MAX, Dispatch, Doing, Effect, Findings, OFFER_GRACE_MS, Prospect, REBID_MAX_MS,
-    REBID_MS, Ranked, cost,
+    CANDIDATES_MAX, Dispatch, Effect, Findings, OFFER_GRACE_MS, Phase, Prospect, RankedCandidate,
+    SEARCH_BACKOFF_MAX_MS, SEARCH_BACKOFF_MS, cost,
 };
 use crate::matching::advice;
 use crate::policy::Policy;
 use proto::record::Offer;
-use proto::record::command::OfferFate;
-use proto::record::matching::explain::{Dropped, Fate, Filter};
+use proto::record::command::OfferEndCause;
+use proto::record::matching::explain::{CandidateOutcome, Dropped, Filter};
 use proto::record::positions::cell::Candidate;
 use proto::rpc::{ClaimResponse, HoldResponse};
 use proto::{BookingId, DriverId, MonoMs, OfferId};
@@ -17,8 +17,8 @@ use std::cmp::Reverse;
 
 impl Dispatch {
     pub(super) fn found(&mut self, now: MonoMs, mut findings: Findings, out: &mut Vec<Effect>) {
-        let Doing::Searching { radius_m } = self.doing else { return };
-        self.doing = Doing::Nothing;
+        let Phase::Searching { radius_m } = self.phase else { return };
+        self.phase = Phase::Idle;
         self.found_at = now;
         self.rounds_lost = 0;
         self.was_deferred = false;
@@ -37,14 +37,16 @@ impl Dispatch {
         self.candidates = ranked;
         self.found_some = !self.candidates.is_empty();
         if self.candidates.is_empty() {
-            self.silent.clear();
+            self.unresponsive.clear();
         }
-        self.appeal(now, out);
+        self.request_yield(now, out);
         // Widen at once if there are too few drivers to choose from, unless a pending offer may
         // still be accepted. With a wider radius, a free driver may also arrive before a trip here
         // ends.
         let soon = self.candidates.first().is_some_and(|best| best.soon);
-        let widens = (soon || self.has_few()) && self.flight.nothing_out() && self.steps.widen(now);
+        let widens = (soon || self.has_few_candidates())
+            && self.in_flight.has_no_offers()
+            && self.steps.widen(now);
         if widens || self.needs_far_search() {
             self.candidates.clear();
             self.found_some = false;
@@ -53,8 +55,8 @@ impl Dispatch {
         }
         // If there is no driver at any radius, wait for the boards or for the next search.
         let in_vain = !self.found_some || self.steps.is_widest();
-        self.fruitless = self.fruitless.saturating_add(u32::from(in_vain));
-        self.next_search_at = self.rebid_at(now, REBID_MS);
+        self.failed_searches = self.failed_searches.saturating_add(u32::from(in_vain));
+        self.next_search_at = self.next_search_time(now, SEARCH_BACKOFF_MS);
     }
 
     /// Returns true if the booking would repeat an offer before it has looked for new drivers far away.
@@ -69,16 +71,16 @@ impl Dispatch {
     fn nearest_free_ms(&self, now: MonoMs, prospects: &[Prospect]) -> Option<u64> {
         let is_new = |it: &&Prospect| self.asked.offers_to(it.candidate.driver) == 0;
         let free = prospects.iter().filter(|it| it.free_in_ms == 0).filter(is_new);
-        free.filter(|it| self.appraise(now, it).is_ok()).map(|it| it.eta_ms).min()
+        free.filter(|it| self.evaluate(now, it).is_ok()).map(|it| it.eta_ms).min()
     }
 
     /// Returns the drivers who may get an offer, the best first, and the others with their reasons. A driver who has
     /// missed an offer comes after all who have had none.
-    fn rank(&self, now: MonoMs, prospects: &[Prospect]) -> (Vec<Ranked>, Vec<Dropped>) {
+    fn rank(&self, now: MonoMs, prospects: &[Prospect]) -> (Vec<RankedCandidate>, Vec<Dropped>) {
         let mut fitting = Vec::new();
         let mut unfit = Vec::with_capacity(prospects.len());
         for prospect in prospects {
-            match self.appraise(now, prospect) {
+            match self.evaluate(now, prospect) {
                 Ok(fit) => fitting.push((fit, prospect.idle_ms)),
                 Err(filter) => {
                     let Candidate { driver, distance_m, .. } = prospect.candidate;
@@ -92,7 +94,7 @@ impl Dispatch {
                 (self.asked.offers_to(fit.driver), fit.cost_ms, Reverse(*idle_ms), fit.driver)
             });
         }
-        let mut ranked: Vec<Ranked> = fitting.into_iter().map(|(fit, _)| fit).collect();
+        let mut ranked: Vec<RankedCandidate> = fitting.into_iter().map(|(fit, _)| fit).collect();
         ranked.dedup_by_key(|candidate| candidate.driver);
         for (place, candidate) in (1..).zip(&mut ranked) {
             candidate.rank = place;
@@ -105,20 +107,22 @@ impl Dispatch {
     ///
     /// A driver across a river can be near in a straight line, and far by road. A wider circle may have a better one,
     /// so they do not count. Nor does one who has missed an offer.
-    fn has_few(&self) -> bool {
-        let is_near = |it: &Ranked| it.eta_s <= self.policy.crowded_cap_ms.div_ceil(1_000);
-        let is_good = |it: &Ranked| !it.soon && is_near(it) && self.asked.offers_to(it.driver) == 0;
+    fn has_few_candidates(&self) -> bool {
+        let is_near = |it: &RankedCandidate| it.eta_s <= self.policy.crowded_cap_ms.div_ceil(1_000);
+        let is_good =
+            |it: &RankedCandidate| !it.soon && is_near(it) && self.asked.offers_to(it.driver) == 0;
         let free = self.candidates.iter().filter(|it| self.queued || is_good(it)).count();
         let wanted = if self.queued { 1 } else { self.policy.search_drivers };
         free < usize::from(wanted)
     }
 
     /// Delays the search. The booking still claims drivers that the boards wake it for.
-    pub(super) fn deferred(&mut self, now: MonoMs) {
-        if matches!(self.doing, Doing::Searching { .. }) {
-            self.doing = Doing::Nothing;
+    pub(super) fn on_deferred(&mut self, now: MonoMs) {
+        if matches!(self.phase, Phase::Searching { .. }) {
+            self.phase = Phase::Idle;
             // The first retry comes before the booking's post on the boards expires.
-            let pause_ms = if self.was_deferred { REBID_MAX_MS } else { REBID_MS };
+            let pause_ms =
+                if self.was_deferred { SEARCH_BACKOFF_MAX_MS } else { SEARCH_BACKOFF_MS };
             self.was_deferred = true;
             self.next_search_at = now.plus_ms(pause_ms);
         }
@@ -133,40 +137,42 @@ impl Dispatch {
     }
 
     /// Requests that another booking yield its driver, if no free driver can come.
-    fn appeal(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        let within_ms = cost::appeal_ms(&self.policy, self.factors(now));
-        if let Some(within_ms) = within_ms.filter(|_| !self.appeals && self.flight.nothing_out()) {
-            self.appeals = true;
-            out.push(Effect::RequestYield { within_ms, but_not: self.appealed.clone() });
+    fn request_yield(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+        let within_ms = cost::yield_pickup_max_ms(&self.policy, self.factors(now));
+        if let Some(within_ms) =
+            within_ms.filter(|_| !self.is_yield_pending && self.in_flight.has_no_offers())
+        {
+            self.is_yield_pending = true;
+            out.push(Effect::RequestYield { within_ms, but_not: self.yield_requested.clone() });
         }
     }
 
     /// Handles the end of a request to yield. If the driver does not become free, the next request
     /// is for another one.
-    pub(super) fn was_appealed(&mut self, requested: Option<DriverId>) {
-        self.appeals = false;
+    pub(super) fn on_yield_requested(&mut self, requested: Option<DriverId>) {
+        self.is_yield_pending = false;
         match requested {
             Some(driver) => {
-                self.appealed.insert(driver);
+                self.yield_requested.insert(driver);
             }
-            None => self.appealed.clear(),
+            None => self.yield_requested.clear(),
         }
     }
 
     /// Returns a driver with their cost, or the reason why they may not be offered this booking.
-    fn appraise(&self, now: MonoMs, prospect: &Prospect) -> Result<Ranked, Filter> {
+    fn evaluate(&self, now: MonoMs, prospect: &Prospect) -> Result<RankedCandidate, Filter> {
         let Candidate { driver, distance_m, version, .. } = prospect.candidate;
         if !self.asked.may_ask(now, driver) {
             return Err(Filter::OfferedBefore);
         }
-        if self.silent.contains(&driver) {
+        if self.unresponsive.contains(&driver) {
             return Err(Filter::Silent);
         }
         if !self.queued {
             cost::fits(&self.policy, prospect, self.factors(now))?;
         }
         let awaited = self.awaited.get(&driver);
-        let binds = cost::binds(&self.policy, prospect, self.factors(now));
+        let binds = cost::is_next_ride(&self.policy, prospect, self.factors(now));
         let awaited = awaited.filter(|_| !binds);
         if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
             return Err(Filter::Busy);
@@ -176,7 +182,17 @@ impl Dispatch {
         let cost_ms = cost::cost_ms(&self.policy, prospect);
         let soon = prospect.free_in_ms > 0;
         let insertion = prospect.shared.map(|fit| fit.insertion);
-        Ok(Ranked { driver, rank: 1, distance_m, eta_s, cost_ms, soon, binds, version, insertion })
+        Ok(RankedCandidate {
+            driver,
+            rank: 1,
+            distance_m,
+            eta_s,
+            cost_ms,
+            soon,
+            binds,
+            version,
+            insertion,
+        })
     }
 
     /// Returns true if a driver that was first counted on at `since` should have been free by now.
@@ -192,48 +208,49 @@ impl Dispatch {
         response: Option<ClaimResponse>,
         out: &mut Vec<Effect>,
     ) {
-        let Some(candidate) = self.flight.claimed(driver) else { return };
+        let Some(candidate) = self.in_flight.claimed(driver) else { return };
         let fate = match response {
-            Some(ClaimResponse::Granted) => Fate::Granted,
-            Some(ClaimResponse::Lost(to)) => Fate::Lost(to),
-            Some(ClaimResponse::Busy(with)) => Fate::Busy(with),
-            None => Fate::Silent,
+            Some(ClaimResponse::Granted) => CandidateOutcome::Granted,
+            Some(ClaimResponse::Lost(to)) => CandidateOutcome::Lost(to),
+            Some(ClaimResponse::Busy(with)) => CandidateOutcome::Busy(with),
+            None => CandidateOutcome::Silent,
         };
-        self.trace.fate(driver, fate);
-        if candidate.soon && !(candidate.binds && fate == Fate::Granted) {
-            if fate == Fate::Granted {
+        self.trace.set_outcome(driver, fate);
+        if candidate.soon && !(candidate.binds && fate == CandidateOutcome::Granted) {
+            if fate == CandidateOutcome::Granted {
                 // No other driver could arrive earlier, so none farther away is asked.
                 self.candidates.clear();
                 self.found_some = false;
                 self.awaited.entry(driver).or_insert(now);
                 self.counted_on = Some(now.plus_ms(u64::from(candidate.eta_s) * 1_000));
-                self.next_search_at = now.plus_ms(REBID_MAX_MS);
+                self.next_search_at = now.plus_ms(SEARCH_BACKOFF_MAX_MS);
             }
             return;
         }
-        if fate == Fate::Granted {
-            self.flight.start(&candidate);
+        if fate == CandidateOutcome::Granted {
+            self.in_flight.start(&candidate);
             out.push(Effect::Start { candidate, attempt: self.steps.now().number });
             return;
         }
-        if fate == Fate::Silent {
-            self.silent.insert(driver);
+        if fate == CandidateOutcome::Silent {
+            self.unresponsive.insert(driver);
         }
         // A driver who rests after many missed offers looks free in each search, and must not hide the far ones.
-        self.exhausted |=
-            fate == Fate::Busy(None) && self.candidates.is_empty() && self.steps.is_widest();
+        self.exhausted |= fate == CandidateOutcome::Busy(None)
+            && self.candidates.is_empty()
+            && self.steps.is_widest();
         self.rounds_lost += 1;
         if self.rounds_lost == self.rounds_max() {
             self.candidates.clear();
             let pause_ms = u64::from(self.policy.claim_reserve_ms);
-            self.next_search_at = self.rebid_at(now, pause_ms.min(REBID_MS));
+            self.next_search_at = self.next_search_time(now, pause_ms.min(SEARCH_BACKOFF_MS));
         }
     }
 
     /// Skips a driver. It is no lost round, because no driver was asked.
-    pub(super) fn taken(&mut self, driver: DriverId, with: Option<BookingId>) {
-        if self.flight.claimed(driver).is_some() {
-            self.trace.fate(driver, Fate::Busy(with));
+    pub(super) fn on_taken(&mut self, driver: DriverId, with: Option<BookingId>) {
+        if self.in_flight.claimed(driver).is_some() {
+            self.trace.set_outcome(driver, CandidateOutcome::Busy(with));
         }
     }
 
@@ -244,30 +261,30 @@ impl Dispatch {
         offer: Option<Offer>,
         out: &mut Vec<Effect>,
     ) {
-        if !self.flight.started(driver) {
+        if !self.in_flight.started(driver) {
             return;
         }
         // A refusal means that the booking was settled. That event follows.
         let Some(offer) = offer else {
-            self.next_search_at = self.rebid_at(now, REBID_MS);
+            self.next_search_at = self.next_search_time(now, SEARCH_BACKOFF_MS);
             return;
         };
-        self.fruitless = 0;
-        self.flight.hold(offer.id);
-        self.recorded(now, &offer);
+        self.failed_searches = 0;
+        self.in_flight.hold(offer.id);
+        self.on_offer_recorded(now, &offer);
         out.push(Effect::Hold(Box::new(offer)));
     }
 
     /// Sends the offer of an operator to its driver. The search goes on.
-    pub(super) fn chosen(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
-        self.recorded(now, &offer);
+    pub(super) fn on_chosen(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        self.on_offer_recorded(now, &offer);
         out.push(Effect::Hold(Box::new(offer)));
     }
 
     /// Counts a new offer, and waits for its driver's response. An offer that is sent again counts
     /// once.
-    fn recorded(&mut self, now: MonoMs, offer: &Offer) {
-        if self.flight.is_out(offer.id) {
+    fn on_offer_recorded(&mut self, now: MonoMs, offer: &Offer) {
+        if self.in_flight.is_pending(offer.id) {
             return;
         }
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
@@ -282,18 +299,18 @@ impl Dispatch {
         response: Option<HoldResponse>,
         out: &mut Vec<Effect>,
     ) {
-        self.flight.held(offer);
+        self.in_flight.held(offer);
         match response {
             Some(HoldResponse::Held) => {
                 let wait_ms = u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS;
-                self.flight.wait_until(offer, now.plus_ms(wait_ms));
+                self.in_flight.wait_until(offer, now.plus_ms(wait_ms));
             }
             Some(HoldResponse::Busy | HoldResponse::Gone) => {
-                self.end_offer(now, offer, OfferFate::NotHeld, out);
+                self.end_offer(now, offer, OfferEndCause::NotHeld, out);
             }
             // The hold timed out. If the driver has the offer all the same, their own timer frees
             // them.
-            None => self.end_offer(now, offer, OfferFate::Expired, out),
+            None => self.end_offer(now, offer, OfferEndCause::Expired, out),
         }
     }
 
@@ -301,7 +318,7 @@ impl Dispatch {
         if self.queued {
             return; // the queue decides which driver is next
         }
-        let Ok(ranked) = self.appraise(now, prospect) else { return };
+        let Ok(ranked) = self.evaluate(now, prospect) else { return };
         let there = now.plus_ms(u64::from(ranked.eta_s) * 1_000);
         if self.counted_on.is_some_and(|counted_on| counted_on <= there) {
             return;

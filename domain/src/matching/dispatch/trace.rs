@@ -1,9 +1,10 @@
 //! A log of the searches, to explain them later. It is bounded like the record that it becomes. A
 //! search takes some 6 KB at the widest fan-out, and a few hundred bytes if it finds no driver.
 
-use super::{Findings, Ranked};
+use super::{Findings, RankedCandidate};
 use proto::record::matching::explain::{
-    CONSIDERED_MAX, Considered, DROPPED_MAX, Dropped, Fate, SEARCHES_MAX, Searched,
+    CONSIDERED_MAX, CandidateOutcome, ConsideredCandidate, DROPPED_MAX, Dropped, SEARCHES_MAX,
+    SearchRecord,
 };
 use proto::{DriverId, OfferId};
 use std::collections::VecDeque;
@@ -11,12 +12,12 @@ use std::collections::VecDeque;
 /// The searches, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Trace {
-    searches: VecDeque<Searched>,
+    searches: VecDeque<SearchRecord>,
     forgotten: u32,
 }
 
 impl Trace {
-    pub(super) fn searches(&self) -> (Vec<Searched>, u32) {
+    pub(super) fn searches(&self) -> (Vec<SearchRecord>, u32) {
         (self.searches.iter().cloned().collect(), self.forgotten)
     }
 
@@ -25,7 +26,7 @@ impl Trace {
         &mut self,
         (attempt, radius_m, age_ms): (u16, u32, u32),
         findings: &mut Findings,
-        ranked: &[Ranked],
+        ranked: &[RankedCandidate],
         unfit: Vec<Dropped>,
     ) {
         if self.searches.len() == SEARCHES_MAX {
@@ -39,30 +40,34 @@ impl Trace {
         dropped.sort_by_key(|dropped| (dropped.distance_m, dropped.driver));
         let more_dropped = cut || dropped.len() > DROPPED_MAX;
         dropped.truncate(DROPPED_MAX);
-        self.searches.push_back(Searched {
+        self.searches.push_back(SearchRecord {
             attempt,
             radius_m,
             age_ms,
             waiting: findings.waiting,
             partial: findings.partial,
-            requested: std::mem::take(&mut findings.requested),
-            considered: ranked.iter().take(CONSIDERED_MAX).map(|one| told(one, false)).collect(),
+            queried_nodes: std::mem::take(&mut findings.requested),
+            considered: ranked
+                .iter()
+                .take(CONSIDERED_MAX)
+                .map(|one| considered_candidate(one, false))
+                .collect(),
             dropped,
             more_dropped,
         });
     }
 
     /// Adds a driver that became free after the last search.
-    pub(super) fn woken(&mut self, candidate: &Ranked) {
+    pub(super) fn woken(&mut self, candidate: &RankedCandidate) {
         if let Some(search) = self.searches.back_mut()
             && search.considered.len() < CONSIDERED_MAX
         {
-            search.considered.push(told(candidate, true));
+            search.considered.push(considered_candidate(candidate, true));
         }
     }
 
     /// Stores what happened to a driver that the last search or a board returned.
-    pub(super) fn fate(&mut self, driver: DriverId, fate: Fate) {
+    pub(super) fn set_outcome(&mut self, driver: DriverId, fate: CandidateOutcome) {
         if let Some(considered) = self.find(driver) {
             considered.fate = fate;
         }
@@ -75,15 +80,15 @@ impl Trace {
         }
     }
 
-    fn find(&mut self, driver: DriverId) -> Option<&mut Considered> {
+    fn find(&mut self, driver: DriverId) -> Option<&mut ConsideredCandidate> {
         let mut newest = self.searches.iter_mut().rev();
         newest.find_map(|search| search.considered.iter_mut().rev().find(|it| it.driver == driver))
     }
 }
 
-const fn told(ranked: &Ranked, woken: bool) -> Considered {
-    let Ranked { driver, rank, distance_m, eta_s, cost_ms, .. } = *ranked;
-    let fate = Fate::NotAsked;
+const fn considered_candidate(ranked: &RankedCandidate, woken: bool) -> ConsideredCandidate {
+    let RankedCandidate { driver, rank, distance_m, eta_s, cost_ms, .. } = *ranked;
+    let fate = CandidateOutcome::NotAsked;
     let offer = None;
-    Considered { driver, rank, distance_m, eta_s, cost_ms, woken, fate, offer }
+    ConsideredCandidate { driver, rank, distance_m, eta_s, cost_ms, woken, fate, offer }
 }

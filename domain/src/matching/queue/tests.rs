@@ -4,7 +4,8 @@
 use super::*;
 use crate::machine::{Machine, system};
 use crate::matching::queue::tracker::{
-    DriverRecord, NAMED_MS, Pick, PickRequest, QueueTracker, Rules, SeenDriver, TIMEOUT_MS,
+    DriverRecord, Pick, PickRequest, QueueTracker, RECORD_TIMEOUT_MS, Rules, SELECTION_TTL_MS,
+    SeenDriver,
 };
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
@@ -191,7 +192,7 @@ impl Model {
             (place != Location::Unseen).then_some(sight)
         };
         let sights: Vec<SeenDriver> = self.cars.iter().enumerate().filter_map(seen).collect();
-        self.watch.looked(now, &sights, true);
+        self.watch.apply_poll(now, &sights, true);
         self.move_on();
         for requested in self.watch.to_read(now) {
             let n = (0..FLEET).find(|n| driver(*n) == requested).unwrap();
@@ -333,7 +334,7 @@ impl Three {
         (0..3).for_each(|n| step(&mut queue, QueueStep::Arrive(driver(n)), WallMs(1)));
         let mut watch = QueueTracker::default();
         watch.follow(&queue, MonoMs(0));
-        watch.looked(MonoMs(0), &[], true);
+        watch.apply_poll(MonoMs(0), &[], true);
         Self { queue, watch, read: BTreeSet::new() }
     }
 
@@ -370,7 +371,7 @@ impl Three {
         let point = anywhere();
         let at = WallMs(now);
         let sight = SeenDriver { driver, point, at, inside, status, version };
-        self.watch.looked(MonoMs(now), &[sight], true);
+        self.watch.apply_poll(MonoMs(now), &[sight], true);
     }
 }
 
@@ -399,8 +400,8 @@ fn who_was_named_to_a_booking_is_named_to_no_other_for_a_moment() {
     three.watch.name(MonoMs(0), driver(0), first);
     assert_eq!(three.pick(1, 1, &[]), Pick::Take(driver(0)), "the same booking again");
     assert_eq!(three.pick(1, 2, &[]), Pick::Read(driver(1)));
-    three.sees(NAMED_MS, 0, true);
-    assert_eq!(three.pick(NAMED_MS, 2, &[]), Pick::Take(driver(0)));
+    three.sees(SELECTION_TTL_MS, 0, true);
+    assert_eq!(three.pick(SELECTION_TTL_MS, 2, &[]), Pick::Take(driver(0)));
 }
 
 #[test]
@@ -412,7 +413,7 @@ fn who_is_outside_is_not_asked_and_who_is_merely_unseen_is_for_a_while() {
     three.sees(900, 0, true);
     assert_eq!(three.pick(900, 1, &[]), Pick::Take(driver(0)), "driver 0 is back");
     let gone = 900 + RULES.fresh_ms + 1;
-    three.watch.looked(MonoMs(gone), &[], true);
+    three.watch.apply_poll(MonoMs(gone), &[], true);
     assert_eq!(three.pick(gone, 1, &[]), Pick::Nobody, "no driver was seen");
     assert_eq!(three.queue.position(driver(0)), Some(0), "driver 0 keeps the place");
 }
@@ -424,10 +425,10 @@ fn a_record_that_does_not_come_is_waited_for_and_not_for_ever() {
     assert_eq!(three.pick(0, 1, &[]), Pick::Wait);
     three.read.clear();
     assert_eq!(three.pick(1, 1, &[]), Pick::Read(driver(0)));
-    (0..3).for_each(|n| three.sees(TIMEOUT_MS, n, true));
-    assert_eq!(three.pick(TIMEOUT_MS, 1, &[]), Pick::Read(driver(1)), "the next one's turn");
-    three.reads(TIMEOUT_MS, 0, Some(DriverStatus::Free));
-    assert_eq!(three.pick(TIMEOUT_MS, 1, &[]), Pick::Take(driver(0)));
+    (0..3).for_each(|n| three.sees(RECORD_TIMEOUT_MS, n, true));
+    assert_eq!(three.pick(RECORD_TIMEOUT_MS, 1, &[]), Pick::Read(driver(1)), "the next one's turn");
+    three.reads(RECORD_TIMEOUT_MS, 0, Some(DriverStatus::Free));
+    assert_eq!(three.pick(RECORD_TIMEOUT_MS, 1, &[]), Pick::Take(driver(0)));
 }
 
 #[test]
@@ -437,9 +438,9 @@ fn nobody_is_absent_because_the_tracker_or_a_cell_is_late() {
     let late = 500 + 10 * RULES.grace_ms;
     three.reads(late, 0, Some(DriverStatus::Free));
     assert_eq!((three.steps(), three.pick(late, 1, &[])), (Vec::new(), Pick::Take(driver(0))));
-    three.watch.looked(MonoMs(late), &[], false);
+    three.watch.apply_poll(MonoMs(late), &[], false);
     assert_eq!(three.steps(), [], "an incomplete poll removes no driver");
-    three.watch.looked(MonoMs(late), &[], true);
+    three.watch.apply_poll(MonoMs(late), &[], true);
     assert_eq!(three.steps(), [0, 1, 2].map(|n| QueueStep::Leave(driver(n))));
 }
 
@@ -454,7 +455,7 @@ fn who_said_yes_keeps_the_place_until_the_trip_is_assigned() {
     assert_eq!(three.steps(), [QueueStep::Leave(driver(0))]);
     // A cell with the old record does not bring the driver back, but one with the new record does.
     three.leaves(0, 0);
-    three.watch.looked(MonoMs(250), &[], false); // the driver's cell did not respond
+    three.watch.apply_poll(MonoMs(250), &[], false); // the driver's cell did not respond
     three.sees(500, 0, true);
     assert_eq!(three.steps(), []);
     let point = anywhere();
@@ -462,7 +463,7 @@ fn who_said_yes_keeps_the_place_until_the_trip_is_assigned() {
     let status = DriverStatus::Free;
     let inside = true;
     let home = SeenDriver { driver: driver(0), point, at, inside, status, version: 10 };
-    three.watch.looked(MonoMs(1_000), &[home], true);
+    three.watch.apply_poll(MonoMs(1_000), &[home], true);
     assert_eq!(three.steps(), [QueueStep::Arrive(driver(0))]);
 }
 

@@ -28,16 +28,16 @@ pub const STEPS_MAX: usize = 256;
 pub const READS_MAX: usize = 128;
 /// Interval at which the record of a driver without a position is read again, in milliseconds. Only
 /// the record shows that such a driver went off duty.
-const READ_AGAIN_MS: u64 = 5_000;
+const REFRESH_INTERVAL_MS: u64 = 5_000;
 /// Time until a record is requested again that did not arrive, or that will change soon, in
 /// milliseconds.
 const RETRY_AFTER_MS: u64 = 1_000;
 /// How long a queue waits for the record of its next driver, in milliseconds. It is enough for a
 /// takeover of the driver's partition, with a margin. Then the turn goes to the next driver.
-pub const TIMEOUT_MS: u64 = 6_000;
+pub const RECORD_TIMEOUT_MS: u64 = 6_000;
 /// How long a driver that was selected for one booking is not selected for another, in
 /// milliseconds. By then their record shows the offer.
-pub const NAMED_MS: u64 = 1_500;
+pub const SELECTION_TTL_MS: u64 = 1_500;
 
 /// The settings of a zone and of the policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,7 +111,7 @@ struct WaitingDriver {
     /// Since when requests for the record fail.
     silent_since: Option<MonoMs>,
     /// The booking that the driver was selected for, and until when that counts.
-    named: Option<(BookingId, MonoMs)>,
+    selected_for: Option<(BookingId, MonoMs)>,
 }
 
 impl WaitingDriver {
@@ -126,11 +126,11 @@ impl WaitingDriver {
             read_at: None,
             sent_at: None,
             silent_since: None,
-            named: None,
+            selected_for: None,
         }
     }
 
-    fn stands(&mut self, version: u64, status: DriverStatus) {
+    fn update_status(&mut self, version: u64, status: DriverStatus) {
         if self.status.is_none_or(|(known, _)| known <= version) {
             self.status = Some((version, status));
         }
@@ -150,7 +150,7 @@ impl WaitingDriver {
     }
 
     /// Returns true if the driver's record should be read: it is missing, outdated or due.
-    fn is_unread(&self, now: MonoMs) -> bool {
+    fn needs_read(&self, now: MonoMs) -> bool {
         if let Some(sent_at) = self.sent_at {
             return now.since(sent_at) >= RETRY_AFTER_MS;
         }
@@ -160,7 +160,7 @@ impl WaitingDriver {
         // The version of the record stays the same when the driver gets the trip.
         let undecided = self.record.as_ref().is_some_and(|record| record.expects_trip());
         read < self.status.map(|(version, _)| version)
-            || unseen && now.since(read_at) >= READ_AGAIN_MS
+            || unseen && now.since(read_at) >= REFRESH_INTERVAL_MS
             || undecided && now.since(read_at) >= RETRY_AFTER_MS
     }
 }
@@ -196,13 +196,13 @@ pub struct QueueTracker {
     known: BTreeMap<DriverId, WaitingDriver>,
     /// Drivers that were seen in the zone and have no place yet. The value is when that began, by
     /// this leader's clock and then by the phone's.
-    coming: BTreeMap<DriverId, (MonoMs, WallMs)>,
+    arriving: BTreeMap<DriverId, (MonoMs, WallMs)>,
     /// Drivers that have left and are still reported, with the newest known version of their
     /// record. A cell with an older version would bring them back.
     left: BTreeMap<DriverId, u64>,
-    has_looked: bool,
+    has_polled: bool,
     /// When all cells of the zone last responded to the same poll.
-    looked_at: Option<MonoMs>,
+    polled_at: Option<MonoMs>,
 }
 
 impl QueueTracker {
@@ -214,21 +214,21 @@ impl QueueTracker {
         self.known.retain(|driver, _| here.contains(driver));
         for driver in here {
             self.known.entry(driver).or_insert(WaitingDriver::since(now));
-            self.coming.remove(&driver);
+            self.arriving.remove(&driver);
         }
     }
 
     /// Returns true after the first poll. Before that, no driver can be selected.
-    pub const fn has_looked(&self) -> bool {
-        self.has_looked
+    pub const fn has_polled(&self) -> bool {
+        self.has_polled
     }
 
     /// Applies the result of a poll. `whole` is true if all cells have responded. Then a driver
     /// that no cell reports is absent.
-    pub fn looked(&mut self, now: MonoMs, sights: &[SeenDriver], whole: bool) {
-        self.has_looked = true;
+    pub fn apply_poll(&mut self, now: MonoMs, sights: &[SeenDriver], whole: bool) {
+        self.has_polled = true;
         if whole {
-            self.looked_at = Some(now);
+            self.polled_at = Some(now);
         }
         // After a partial poll, a driver who was not reported may still be there.
         let mut left = if whole { BTreeMap::new() } else { self.left.clone() };
@@ -236,7 +236,7 @@ impl QueueTracker {
         for sight in sights {
             let SeenDriver { driver, point, at, inside, status, version } = *sight;
             if let Some(known) = self.known.get_mut(&driver) {
-                known.stands(version, status);
+                known.update_status(version, status);
                 (known.place, known.seen_at, known.outside) =
                     (Some((point, at)), Some(now), !inside);
                 if inside {
@@ -248,17 +248,17 @@ impl QueueTracker {
             if let Some(newest) = outdated {
                 left.insert(driver, newest);
             } else if inside && status == DriverStatus::Free {
-                let first = self.coming.get(&driver).copied().unwrap_or((now, at));
+                let first = self.arriving.get(&driver).copied().unwrap_or((now, at));
                 coming.insert(driver, first);
             }
         }
-        (self.coming, self.left) = (coming, left);
+        (self.arriving, self.left) = (coming, left);
     }
 
     /// Returns the drivers whose records to read now. Each is returned again after a while if no
     /// record arrives.
     pub fn to_read(&mut self, now: MonoMs) -> Vec<DriverId> {
-        let unread = self.known.iter_mut().filter(|(_, known)| known.is_unread(now));
+        let unread = self.known.iter_mut().filter(|(_, known)| known.needs_read(now));
         let requested = unread.take(READS_MAX).map(|(driver, known)| {
             known.sent_at = Some(now);
             *driver
@@ -275,7 +275,7 @@ impl QueueTracker {
             return;
         };
         (known.silent_since, known.sent_at, known.read_at) = (None, None, Some(now));
-        known.stands(record.availability.version, record.availability.status);
+        known.update_status(record.availability.version, record.availability.status);
         if known
             .record
             .as_ref()
@@ -292,14 +292,14 @@ impl QueueTracker {
         let of_known = queue.places.iter().filter_map(|place| {
             let driver = place.driver;
             let known = self.known.get(&place.driver)?;
-            if known.has_left(self.looked_at, rules) {
+            if known.has_left(self.polled_at, rules) {
                 return Some(QueueStep::Leave(driver));
             }
             let refused = known.record.as_ref()?.refused;
             Some(QueueStep::Refused { driver, refused, limit: rules.refusals })
         });
         let mut coming: Vec<(MonoMs, WallMs, DriverId)> =
-            self.coming.iter().map(|(driver, (now, at))| (*now, *at, *driver)).collect();
+            self.arriving.iter().map(|(driver, (now, at))| (*now, *at, *driver)).collect();
         coming.sort_unstable();
         let arrive = coming.into_iter().map(|(.., driver)| QueueStep::Arrive(driver));
         let steps = of_known.chain(arrive).filter(|step| changes(queue, *step));
@@ -311,9 +311,9 @@ impl QueueTracker {
         let PickRequest { booking, need, not, read } = wanted;
         for driver in queue.places.iter().map(|place| place.driver) {
             let Some(known) = self.known.get(&driver) else { continue };
-            let elsewhere = known.outside || known.unseen_ms(self.looked_at) > rules.fresh_ms;
+            let elsewhere = known.outside || known.unseen_ms(self.polled_at) > rules.fresh_ms;
             let for_another =
-                known.named.is_some_and(|(other, until)| other != booking && now < until);
+                known.selected_for.is_some_and(|(other, until)| other != booking && now < until);
             // A vehicle does not change, so a record that has been read can rule the driver out.
             let unfit =
                 known.record.as_ref().is_some_and(|DriverRecord { availability, .. }| {
@@ -323,7 +323,7 @@ impl QueueTracker {
                 continue;
             }
             if let Some(since) = known.silent_since {
-                match now.since(since) < TIMEOUT_MS {
+                match now.since(since) < RECORD_TIMEOUT_MS {
                     true if read.contains(&driver) => return Pick::Wait,
                     true => return Pick::Read(driver),
                     false => continue,
@@ -349,7 +349,7 @@ impl QueueTracker {
         booking: BookingId,
     ) -> Option<(Point, WallMs)> {
         let known = self.known.get_mut(&driver)?;
-        known.named = Some((booking, now.plus_ms(NAMED_MS)));
+        known.selected_for = Some((booking, now.plus_ms(SELECTION_TTL_MS)));
         known.place
     }
 

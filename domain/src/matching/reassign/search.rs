@@ -8,11 +8,11 @@
 //! It releases the new driver only after the booking has decided to keep the old one. Until then,
 //! an accept that is under way may still succeed.
 
-use super::{better, instead, look_in_ms, window_ms};
-use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, Ranked, cost};
+use super::{better_driver, next_check_in_ms, substitute_driver, window_ms};
+use crate::matching::dispatch::{OFFER_GRACE_MS, Prospect, RankedCandidate, cost};
 use crate::policy::Policy;
 use proto::record::Offer;
-use proto::record::command::OfferFate;
+use proto::record::command::OfferEndCause;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
 use proto::{DriverId, MonoMs, OfferId};
 use std::collections::BTreeSet;
@@ -78,13 +78,13 @@ pub enum Effect {
         yields: bool,
     },
     /// Claim a driver. Response: `Claimed`.
-    Claim(Ranked),
+    Claim(RankedCandidate),
     /// Create and record an offer of this attempt. Response: `Started`.
-    Start(Ranked, u16),
+    Start(RankedCandidate, u16),
     /// Hold the driver of a recorded offer. Response: `Held`.
     Hold(Box<Offer>),
     /// Record that an offer ended.
-    EndOffer(OfferId, OfferFate),
+    EndOffer(OfferId, OfferEndCause),
     /// Free the driver of an offer that can no longer become a trip.
     Release(DriverId, OfferId),
     /// Send a `Tick` at this time.
@@ -94,15 +94,15 @@ pub enum Effect {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Doing {
-    Rests(MonoMs),
-    Looks {
+enum Phase {
+    Idle(MonoMs),
+    Checking {
         yields: bool,
     },
-    Claims(Ranked),
-    Starts(DriverId),
+    Claiming(RankedCandidate),
+    RecordingOffer(DriverId),
     /// An offer is pending until this time.
-    Asks(DriverId, OfferId, MonoMs),
+    AwaitingResponse(DriverId, OfferId, MonoMs),
     Done,
 }
 
@@ -115,7 +115,7 @@ pub struct ReassignSearch {
     passed_over: BTreeSet<DriverId>,
     /// From then on, no other driver is asked.
     deadline: MonoMs,
-    doing: Doing,
+    phase: Phase,
 }
 
 impl ReassignSearch {
@@ -127,12 +127,12 @@ impl ReassignSearch {
         let deadline = now.plus_ms(if is_protected { 0 } else { window_ms(&policy, driven_ms) });
         let rest_ms = policy.reassign_rest_ms.max(policy.reassign_every_ms);
         let mut watch =
-            Self { policy, changes, attempt, passed_over, deadline, doing: Doing::Done };
+            Self { policy, changes, attempt, passed_over, deadline, phase: Phase::Done };
         match pending {
             Some(offer) => watch.request(now, offer, out),
-            None if yields => watch.look(yields, out),
+            None if yields => watch.start_check(yields, out),
             None if changes < watch.policy.reassign_max => {
-                watch.rest_until(now.plus_ms(rest_ms.into()), out);
+                watch.idle_until(now.plus_ms(rest_ms.into()), out);
             }
             None => out.push(Effect::Finish),
         }
@@ -141,66 +141,74 @@ impl ReassignSearch {
 
     /// Applies an event. Late and repeated events are harmless.
     pub fn step(&mut self, now: MonoMs, event: Event, out: &mut Vec<Effect>) {
-        match (self.doing, event) {
-            (Doing::Done, _) => {}
+        match (self.phase, event) {
+            (Phase::Done, _) => {}
             (doing, Event::Kept) => {
-                if let Doing::Asks(driver, offer, _) = doing {
+                if let Phase::AwaitingResponse(driver, offer, _) = doing {
                     out.push(Effect::Release(driver, offer));
                 }
                 self.finish(out);
             }
-            (Doing::Rests(until), Event::Tick) if now >= until => self.look(false, out),
-            (Doing::Rests(_), Event::Yield) => self.look(true, out),
-            (Doing::Looks { yields }, Event::Looked(seen)) => self.looked(now, yields, seen, out),
-            (Doing::Claims(candidate), Event::Claimed(driver, response))
+            (Phase::Idle(until), Event::Tick) if now >= until => self.start_check(false, out),
+            (Phase::Idle(_), Event::Yield) => self.start_check(true, out),
+            (Phase::Checking { yields }, Event::Looked(seen)) => {
+                self.on_check_result(now, yields, seen, out)
+            }
+            (Phase::Claiming(candidate), Event::Claimed(driver, response))
                 if candidate.driver == driver =>
             {
                 if response == Some(ClaimResponse::Granted) {
-                    self.doing = Doing::Starts(driver);
+                    self.phase = Phase::RecordingOffer(driver);
                     out.push(Effect::Start(candidate, self.attempt.saturating_add(1)));
                 } else {
-                    self.rest(now, out);
+                    self.schedule_check(now, out);
                 }
             }
-            (Doing::Starts(requested), Event::Started(driver, offer)) if requested == driver => {
+            (Phase::RecordingOffer(expected), Event::Started(driver, offer))
+                if expected == driver =>
+            {
                 match offer {
                     Some(offer) => self.request(now, offer, out),
-                    None => self.rest(now, out),
+                    None => self.schedule_check(now, out),
                 }
             }
-            (Doing::Asks(driver, out_now, _), Event::Held(offer, response)) if out_now == offer => {
+            (Phase::AwaitingResponse(driver, out_now, _), Event::Held(offer, response))
+                if out_now == offer =>
+            {
                 match response {
                     Some(HoldResponse::Held) => {
                         let until = self.timeout(now);
-                        self.doing = Doing::Asks(driver, offer, until);
+                        self.phase = Phase::AwaitingResponse(driver, offer, until);
                         out.push(Effect::WakeAt(until));
                     }
                     Some(HoldResponse::Busy | HoldResponse::Gone) => {
-                        self.end(now, offer, OfferFate::NotHeld, out);
+                        self.end(now, offer, OfferEndCause::NotHeld, out);
                     }
-                    None => self.end(now, offer, OfferFate::Expired, out),
+                    None => self.end(now, offer, OfferEndCause::Expired, out),
                 }
             }
-            (Doing::Asks(_, out_now, _), Event::News(offer, news)) if out_now == offer => {
+            (Phase::AwaitingResponse(_, out_now, _), Event::News(offer, news))
+                if out_now == offer =>
+            {
                 let fate = match news {
-                    OfferNews::Declined => OfferFate::Declined,
-                    OfferNews::Expired => OfferFate::Expired,
+                    OfferNews::Declined => OfferEndCause::Declined,
+                    OfferNews::Expired => OfferEndCause::Expired,
                 };
                 self.end(now, offer, fate, out);
             }
-            (Doing::Asks(_, offer, until), Event::Tick) if now >= until => {
-                self.end(now, offer, OfferFate::Expired, out);
+            (Phase::AwaitingResponse(_, offer, until), Event::Tick) if now >= until => {
+                self.end(now, offer, OfferEndCause::Expired, out);
             }
             (_, _) => {}
         }
     }
 
-    fn look(&mut self, yields: bool, out: &mut Vec<Effect>) {
-        self.doing = Doing::Looks { yields };
+    fn start_check(&mut self, yields: bool, out: &mut Vec<Effect>) {
+        self.phase = Phase::Checking { yields };
         out.push(Effect::Look { yields });
     }
 
-    fn looked(
+    fn on_check_result(
         &mut self,
         now: MonoMs,
         yields: bool,
@@ -211,19 +219,19 @@ impl ReassignSearch {
             return self.finish(out);
         }
         let Some(CheckResult { left_ms, within_ms, mut near }) = seen else {
-            return self.rest(now, out);
+            return self.schedule_check(now, out);
         };
-        if !yields && look_in_ms(&self.policy, left_ms, self.changes).is_none() {
+        if !yields && next_check_in_ms(&self.policy, left_ms, self.changes).is_none() {
             return self.finish(out);
         }
         near.retain(|it| !self.passed_over.contains(&it.candidate.driver));
         let other = match yields {
-            true => instead(&self.policy, (left_ms, within_ms, self.changes), &near),
-            false => better(&self.policy, (left_ms, self.changes), &near),
+            true => substitute_driver(&self.policy, (left_ms, within_ms, self.changes), &near),
+            false => better_driver(&self.policy, (left_ms, self.changes), &near),
         };
         match other {
             Some(best) => {
-                let candidate = Ranked {
+                let candidate = RankedCandidate {
                     driver: best.candidate.driver,
                     rank: 1,
                     distance_m: best.candidate.distance_m,
@@ -234,10 +242,10 @@ impl ReassignSearch {
                     version: best.candidate.version,
                     insertion: None,
                 };
-                self.doing = Doing::Claims(candidate);
+                self.phase = Phase::Claiming(candidate);
                 out.push(Effect::Claim(candidate));
             }
-            None => self.rest(now, out),
+            None => self.schedule_check(now, out),
         }
     }
 
@@ -245,7 +253,7 @@ impl ReassignSearch {
         let until = self.timeout(now);
         self.passed_over.insert(offer.driver);
         self.attempt = self.attempt.max(offer.attempt);
-        self.doing = Doing::Asks(offer.driver, offer.id, until);
+        self.phase = Phase::AwaitingResponse(offer.driver, offer.id, until);
         out.extend([Effect::Hold(Box::new(offer)), Effect::WakeAt(until)]);
     }
 
@@ -255,29 +263,29 @@ impl ReassignSearch {
         now.plus_ms(u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS)
     }
 
-    fn end(&mut self, now: MonoMs, offer: OfferId, fate: OfferFate, out: &mut Vec<Effect>) {
+    fn end(&mut self, now: MonoMs, offer: OfferId, fate: OfferEndCause, out: &mut Vec<Effect>) {
         out.push(Effect::EndOffer(offer, fate));
-        self.rest(now, out);
+        self.schedule_check(now, out);
     }
 
     /// Waits for the next check, or stops if the booking may not change to a better driver.
-    fn rest(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
+    fn schedule_check(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         if self.changes >= self.policy.reassign_max {
             return self.finish(out);
         }
-        self.rest_until(now.plus_ms(self.policy.reassign_every_ms.into()), out);
+        self.idle_until(now.plus_ms(self.policy.reassign_every_ms.into()), out);
     }
 
-    fn rest_until(&mut self, until: MonoMs, out: &mut Vec<Effect>) {
+    fn idle_until(&mut self, until: MonoMs, out: &mut Vec<Effect>) {
         if until >= self.deadline {
             return self.finish(out);
         }
-        self.doing = Doing::Rests(until);
+        self.phase = Phase::Idle(until);
         out.push(Effect::WakeAt(until));
     }
 
     fn finish(&mut self, out: &mut Vec<Effect>) {
-        self.doing = Doing::Done;
+        self.phase = Phase::Done;
         out.push(Effect::Finish);
     }
 }

@@ -1,7 +1,7 @@
 use super::*;
-use crate::matching::dispatch::Ranked;
+use crate::matching::dispatch::RankedCandidate;
 use proto::record::Offer;
-use proto::record::command::OfferFate;
+use proto::record::command::OfferEndCause;
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::DriverStatus;
 use proto::rpc::{ClaimResponse, HoldResponse, OfferNews};
@@ -43,7 +43,7 @@ fn never() -> Policy {
 fn a_change_must_gain_enough_and_only_the_free_count() {
     let near = [prospect(1, 75_001, 0), prospect(2, 10_000, 5_000), prospect(3, 75_000, 0)];
     let chosen = |policy: &Policy, left_ms, changes| {
-        better(policy, (left_ms, changes), &near).map(|it| it.candidate.driver.to_raw())
+        better_driver(policy, (left_ms, changes), &near).map(|it| it.candidate.driver.to_raw())
     };
     assert_eq!(chosen(&twice(), 120_000, 0), Some(3));
     assert_eq!(chosen(&twice(), 119_999, 0), None);
@@ -55,9 +55,9 @@ fn a_change_must_gain_enough_and_only_the_free_count() {
 fn a_driver_who_is_nearly_there_keeps_the_rider() {
     let policy = Policy { reassign_gain_ms: 1, ..twice() };
     let next_door = [prospect(1, 0, 0)];
-    assert_eq!(better(&policy, (20_000, 0), &next_door), None);
-    assert_eq!(look_in_ms(&policy, 20_001, 1), Some(5_000));
-    assert_eq!(look_in_ms(&policy, 20_000, 1), None);
+    assert_eq!(better_driver(&policy, (20_000, 0), &next_door), None);
+    assert_eq!(next_check_in_ms(&policy, 20_001, 1), Some(5_000));
+    assert_eq!(next_check_in_ms(&policy, 20_000, 1), None);
 }
 
 fn offer(driver: u64) -> Offer {
@@ -95,7 +95,9 @@ impl Run {
         assert_eq!(self.after(30_000, Event::Tick), [Effect::Look { yields: false }]);
         let seen = seen(200_000, vec![prospect(driver, 10_000, 0)]);
         let claim = self.after(10, seen);
-        assert!(matches!(claim[..], [Effect::Claim(Ranked { driver, .. })] if driver == id));
+        assert!(
+            matches!(claim[..], [Effect::Claim(RankedCandidate { driver, .. })] if driver == id)
+        );
         let start = self.after(10, Event::Claimed(id, Some(ClaimResponse::Granted)));
         assert!(matches!(start[..], [Effect::Start(_, 1)]), "{start:?}");
         self.after(10, Event::Started(id, Some(offer(driver))))
@@ -108,13 +110,13 @@ fn it_looks_claims_offers_and_waits_for_one_response_at_a_time() {
     assert_eq!(out, [Effect::WakeAt(MonoMs(30_000))], "the first driver stays for a while");
     assert_eq!(run.after(29_999, Event::Tick), []);
     run.now = MonoMs(0);
-    let requested = run.offers_to(3);
-    assert!(matches!(requested[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{requested:?}");
+    let effects = run.offers_to(3);
+    assert!(matches!(effects[..], [Effect::Hold(_), Effect::WakeAt(_)]), "{effects:?}");
     assert_eq!(run.after(5_000, Event::Tick), [], "only one offer at a time");
     let id = offer(3).id;
     let ended = run.after(1, Event::News(id, OfferNews::Declined));
     let again = run.now.plus_ms(5_000);
-    assert_eq!(ended, [Effect::EndOffer(id, OfferFate::Declined), Effect::WakeAt(again)]);
+    assert_eq!(ended, [Effect::EndOffer(id, OfferEndCause::Declined), Effect::WakeAt(again)]);
     assert_eq!(run.after(5_000, Event::Tick), [Effect::Look { yields: false }]);
     let seen = seen(200_000, vec![prospect(3, 10_000, 0)]);
     let out = run.after(1, seen);
@@ -169,7 +171,7 @@ fn yielding() -> Policy {
 fn a_driver_is_yielded_if_another_comes_not_much_later_and_in_time() {
     let near = [prospect(1, 180_000, 0), prospect(2, 170_000, 0), prospect(3, 10_000, 5_000)];
     let chosen = |policy: &Policy, left_ms, within_ms, changes| {
-        let other = instead(policy, (left_ms, within_ms, changes), &near);
+        let other = substitute_driver(policy, (left_ms, within_ms, changes), &near);
         other.map(|it| it.candidate.driver.to_raw())
     };
     assert_eq!(chosen(&yielding(), 110_000, u64::MAX, 0), Some(2));
@@ -180,7 +182,11 @@ fn a_driver_is_yielded_if_another_comes_not_much_later_and_in_time() {
     assert_eq!(chosen(&never(), 200_000, u64::MAX, 0), None, "yielding is off");
     let next_door = [prospect(1, 1, 0)];
     let left = (20_000, u64::MAX, 0);
-    assert_eq!(instead(&yielding(), left, &next_door), None, "the driver is nearly there");
+    assert_eq!(
+        substitute_driver(&yielding(), left, &next_door),
+        None,
+        "the driver is nearly there"
+    );
 }
 
 #[test]
@@ -201,7 +207,7 @@ fn a_booking_with_a_yield_request_looks_once() {
     assert_eq!(out, [Effect::Look { yields: true }]);
     out.clear();
     watch.step(now, seen(200_000, vec![prospect(7, 250_000, 0)]), &mut out);
-    assert!(matches!(out[..], [Effect::Claim(Ranked { eta_s: 250, .. })]), "{out:?}");
+    assert!(matches!(out[..], [Effect::Claim(RankedCandidate { eta_s: 250, .. })]), "{out:?}");
     out.clear();
     watch.step(
         now,

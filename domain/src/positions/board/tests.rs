@@ -180,9 +180,9 @@ fn a_full_board_drops_the_one_that_would_die_first() {
         board.post(demand(id, 100, 0), MonoMs(0));
     }
     board.post(demand(0, 100, 0), MonoMs(1)); // renewed, so 1 is the oldest
-    assert_eq!((board.len(), board.crowded_out()), (POSTS_MAX, 0));
+    assert_eq!((board.len(), board.evicted()), (POSTS_MAX, 0));
     board.post(demand(1 << 64, 100, 0), MonoMs(2));
-    assert_eq!((board.len(), board.crowded_out()), (POSTS_MAX, 1));
+    assert_eq!((board.len(), board.evicted()), (POSTS_MAX, 1));
     assert!(!board.withdraw(booking(1)));
     assert!(board.withdraw(booking(0)));
     board.check_invariants();

@@ -44,7 +44,7 @@ impl AreaCounts {
 
 impl Area {
     /// Counts a driver that was added, or whose availability became known.
-    pub(super) fn came(&mut self, known: IndexedAvailability, seen: MonoMs) {
+    pub(super) fn add_driver(&mut self, known: IndexedAvailability, seen: MonoMs) {
         let Some(counts) = self.counts(known) else { return };
         counts.drivers += 1;
         counts.busy += u32::from(known.status != DriverStatus::Free);
@@ -52,9 +52,9 @@ impl Area {
         counts.seen_ms += seen.0;
     }
 
-    /// Removes a driver from the counts. The values must equal those of [`Self::came`], except for
+    /// Removes a driver from the counts. The values must equal those of [`Self::add_driver`], except for
     /// `seen`.
-    pub(super) fn went(&mut self, known: IndexedAvailability, seen: MonoMs) {
+    pub(super) fn remove_driver(&mut self, known: IndexedAvailability, seen: MonoMs) {
         let Some(counts) = self.counts(known) else { return };
         counts.drivers -= 1;
         counts.busy -= u32::from(known.status != DriverStatus::Free);
@@ -63,7 +63,7 @@ impl Area {
     }
 
     /// Updates the counts after a ping.
-    pub(super) fn heard(&mut self, known: IndexedAvailability, before: MonoMs, now: MonoMs) {
+    pub(super) fn record_ping(&mut self, known: IndexedAvailability, before: MonoMs, now: MonoMs) {
         if let Some(counts) = self.counts(known) {
             counts.seen_ms = counts.seen_ms + now.0 - before.0;
         }
@@ -93,8 +93,8 @@ impl Supply {
         &self.areas
     }
 
-    /// Returns the counts of one scope. Those of a tenant take a scan of the drivers, so that a ping
-    /// costs the same with any number of tenants.
+    /// Returns the counts of one scope. For a tenant this scans the drivers, so that a ping costs
+    /// the same with any number of tenants.
     pub fn areas_of(&self, scope: Scope) -> Cow<'_, [Area]> {
         if scope == Scope::All {
             return Cow::Borrowed(self.areas());
@@ -104,7 +104,7 @@ impl Supply {
         for bucket in &self.buckets {
             for entry in bucket.slots.iter().map(|slot| &self.entries[*slot as usize]) {
                 if let Some(known) = entry.known.filter(|_| scope.owns(entry.driver.slot())) {
-                    areas[bucket.area as usize].came(known, entry.seen);
+                    areas[bucket.area as usize].add_driver(known, entry.seen);
                 }
             }
         }

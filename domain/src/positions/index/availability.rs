@@ -2,7 +2,7 @@
 //! they come from. The driver's partition sends each change. Missing and outdated entries are
 //! requested from it.
 
-use super::{Bucket, Entry, NOWHERE, Supply};
+use super::{Bucket, Entry, NO_BUCKET, Supply};
 use proto::record::people::vehicle::{Capabilities, TYPES_MAX};
 use proto::record::positions::cell::Candidate;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus};
@@ -16,7 +16,7 @@ pub const RETRY_AFTER_MS: u64 = 1_000;
 
 /// Maximum number of entries that one call of [`Supply::unverified`] checks: 256 KB of memory, a
 /// few microseconds.
-pub const LOOKS_MAX: usize = 4_096;
+pub const SCAN_MAX: usize = 4_096;
 
 /// The result of storing an availability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,20 +61,20 @@ impl Supply {
         availability: &DriverAvailability,
         now: MonoMs,
     ) -> AvailabilityChange {
-        self.note(availability, now, now.plus_ms(self.believed_ms(availability.driver)))
+        self.note(availability, now, now.plus_ms(self.availability_ttl_ms(availability.driver)))
     }
 
     /// Returns how long a confirmed availability is valid: half of `verify_ms` to all of it,
     /// different for each driver. With equal times, drivers that arrived together would be
     /// requested together for ever.
-    fn believed_ms(&self, driver: DriverId) -> u64 {
+    fn availability_ttl_ms(&self, driver: DriverId) -> u64 {
         self.verify_ms - ((self.verify_ms / 2 * u64::from(driver.slot().0)) >> u16::BITS)
     }
 
     /// Stores an availability from a replica that does not lead, so that a search finds the driver
     /// while their partition has no leader. It may be outdated. So a known version is ignored, and
     /// the availability is requested again soon.
-    pub fn hearsay(
+    pub fn apply_stale(
         &mut self,
         availability: &DriverAvailability,
         now: MonoMs,
@@ -91,7 +91,7 @@ impl Supply {
 
     /// Returns the place of a vehicle type in [`Self::kinds`], and adds a new one. `None` if there are
     /// more types than a cluster can have.
-    fn place_of(&mut self, kind: VehicleType) -> Option<u8> {
+    fn kind_index(&mut self, kind: VehicleType) -> Option<u8> {
         if !self.kinds.contains(&kind) && self.kinds.len() < TYPES_MAX {
             self.kinds.push(kind);
         }
@@ -123,7 +123,7 @@ impl Supply {
         let Some(slot) = self.slot_of.get(&driver).copied() else {
             return AvailabilityChange::Ignored;
         };
-        let Some(place) = self.place_of(kind) else { return AvailabilityChange::Ignored };
+        let Some(place) = self.kind_index(kind) else { return AvailabilityChange::Ignored };
         let entry = &mut self.entries[slot as usize];
         let newer = entry.known.is_none_or(|known| version >= known.version.into());
         let Some(Bucket { area, .. }) = self.buckets.get(entry.bucket as usize) else {
@@ -147,9 +147,9 @@ impl Supply {
         let area = &mut self.areas[*area as usize];
         let before = entry.known.replace(known);
         if let Some(before) = before {
-            area.went(before, entry.seen);
+            area.remove_driver(before, entry.seen);
         }
-        area.came(known, entry.seen);
+        area.add_driver(known, entry.seen);
         if status != DriverStatus::Offline {
             self.left.remove(&driver);
         } else if before.is_some_and(|before| before.status != DriverStatus::Offline) {
@@ -192,8 +192,8 @@ impl Supply {
 
     /// Makes the requests for some drivers due at once. Their partitions have a new leader, which
     /// does not know the drivers' cells.
-    pub fn query_about(&mut self, now: MonoMs, which: impl Fn(DriverId) -> bool) {
-        let here = self.entries.iter_mut().filter(|entry| entry.bucket != NOWHERE);
+    pub fn mark_for_refresh(&mut self, now: MonoMs, which: impl Fn(DriverId) -> bool) {
+        let here = self.entries.iter_mut().filter(|entry| entry.bucket != NO_BUCKET);
         for entry in here.filter(|entry| which(entry.driver)) {
             entry.request_at = entry.request_at.min(now);
         }
@@ -206,13 +206,17 @@ impl Supply {
     /// again for [`RETRY_AFTER_MS`]. Each comes with the phone time of their last ping.
     pub fn unverified(&mut self, now: MonoMs, max: usize) -> Vec<(DriverId, WallMs)> {
         let mut drivers = Vec::new();
-        for _ in 0..self.entries.len().min(LOOKS_MAX) {
+        for _ in 0..self.entries.len().min(SCAN_MAX) {
             if drivers.len() == max {
                 break;
             }
-            self.hand = if self.hand + 1 < self.entries.len() { self.hand + 1 } else { 0 };
-            let entry = &mut self.entries[self.hand];
-            if entry.bucket != NOWHERE && entry.request_at <= now {
+            self.verify_cursor = if self.verify_cursor + 1 < self.entries.len() {
+                self.verify_cursor + 1
+            } else {
+                0
+            };
+            let entry = &mut self.entries[self.verify_cursor];
+            if entry.bucket != NO_BUCKET && entry.request_at <= now {
                 entry.request_at = now.plus_ms(RETRY_AFTER_MS);
                 drivers.push((entry.driver, entry.at));
             }

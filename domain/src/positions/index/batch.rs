@@ -9,7 +9,7 @@ use std::hint::black_box;
 
 /// Number of pings whose memory is loaded together. A core can have some ten misses open, so 16 use
 /// all of them. They are few enough to stay in the first-level cache.
-const TOGETHER: usize = 16;
+const PREFETCH_BATCH: usize = 16;
 
 impl Supply {
     /// Applies the pings at the indices `items`, in that order, received at `now`. Calls `became`
@@ -21,8 +21,8 @@ impl Supply {
         now: MonoMs,
         mut became: impl FnMut(u32, PingOutcome),
     ) {
-        for some in items.chunks(TOGETHER) {
-            let mut slots = [None; TOGETHER];
+        for some in items.chunks(PREFETCH_BATCH) {
+            let mut slots = [None; PREFETCH_BATCH];
             for (slot, item) in slots.iter_mut().zip(some) {
                 *slot = self.slot_of.get(&pings[*item as usize].driver).copied();
             }

@@ -1,6 +1,6 @@
 //! The invariants of a [`Supply`].
 
-use super::{Area, Bucket, NOWHERE, Supply};
+use super::{Area, Bucket, NO_BUCKET, Supply};
 use crate::geo::{CellShape, cell_of};
 use h3o::Resolution;
 use proto::record::rides::driver::DriverStatus;
@@ -36,7 +36,7 @@ impl Supply {
                 assert_eq!(entry.place as usize, place, "{entry:?} stores its place");
                 assert_eq!(cell_of(entry.point), *cell, "{entry:?} is in its cell");
                 if let Some(known) = entry.known {
-                    recount[*area as usize].came(known, entry.seen);
+                    recount[*area as usize].add_driver(known, entry.seen);
                 }
             }
             housed += slots.len();
@@ -44,15 +44,15 @@ impl Supply {
         assert_eq!(housed, self.len, "drivers are counted");
         assert_eq!(&recount, areas, "the counts equal a recount");
         for entry in slot_of.values().map(|slot| &entries[*slot as usize]) {
-            let ghost = entry.bucket == NOWHERE;
+            let ghost = entry.bucket == NO_BUCKET;
             assert!(!ghost || entry.known.is_none(), "{entry:?} is a ghost with an availability");
         }
         for slot in stops.keys().chain(self.itineraries.keys()) {
             let entry = &entries[*slot as usize];
             let taken = entry.known.is_some_and(|known| known.status == DriverStatus::Accepted);
-            assert!(taken && entry.bucket != NOWHERE, "{entry:?} has no ride");
+            assert!(taken && entry.bucket != NO_BUCKET, "{entry:?} has no ride");
         }
-        let ghosts = slot_of.values().filter(|slot| entries[**slot as usize].bucket == NOWHERE);
+        let ghosts = slot_of.values().filter(|slot| entries[**slot as usize].bucket == NO_BUCKET);
         assert_eq!(ghosts.count() + housed, slot_of.len(), "a driver is in a bucket or a ghost");
     }
 }

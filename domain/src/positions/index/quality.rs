@@ -3,9 +3,9 @@
 use proto::record::positions::cell::Ping;
 
 /// Number of bits for the time.
-const HELD_BITS: u32 = 12;
-/// The longest time, in milliseconds. Only whether it is below [`super::ORDERED_MS`] matters.
-const HELD_MAX_MS: u16 = (1 << HELD_BITS) - 1;
+const AGE_BITS: u32 = 12;
+/// The longest time, in milliseconds. Only whether it is below [`super::REORDER_WINDOW_MS`] matters.
+const AGE_MAX_MS: u16 = (1 << AGE_BITS) - 1;
 /// Step of the accuracy in metres. It has four bits.
 const STEP_M: u16 = 8;
 /// The largest number of steps: 120 m. A position this inaccurate never counts for a distance.
@@ -18,35 +18,35 @@ pub(super) struct Quality(u16);
 impl Quality {
     /// Returns the quality of a position that arrives now.
     pub(super) fn of(ping: &Ping) -> Self {
-        Self(ping.accuracy_m.div_ceil(STEP_M).min(STEPS_MAX) << HELD_BITS)
+        Self(ping.accuracy_m.div_ceil(STEP_M).min(STEPS_MAX) << AGE_BITS)
     }
 
     /// Returns the quality with a new time, when a ping confirms the position after so many
     /// milliseconds.
-    pub(super) fn held(self, ms: u64) -> Self {
-        let held = u16::try_from(ms).unwrap_or(HELD_MAX_MS).min(HELD_MAX_MS);
-        Self(self.0 & !HELD_MAX_MS | held)
+    pub(super) fn with_age(self, ms: u64) -> Self {
+        let held = u16::try_from(ms).unwrap_or(AGE_MAX_MS).min(AGE_MAX_MS);
+        Self(self.0 & !AGE_MAX_MS | held)
     }
 
-    pub(super) fn held_ms(self) -> u64 {
-        u64::from(self.0 & HELD_MAX_MS)
+    pub(super) fn age_ms(self) -> u64 {
+        u64::from(self.0 & AGE_MAX_MS)
     }
 
     /// Returns the accuracy in metres, rounded up to a step. 0 if the phone does not report it.
     pub(super) fn accuracy_m(self) -> u16 {
-        (self.0 >> HELD_BITS) * STEP_M
+        (self.0 >> AGE_BITS) * STEP_M
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::positions::index::ORDERED_MS;
+    use crate::positions::index::REORDER_WINDOW_MS;
     use proto::{DriverId, Point, WallMs};
 
     #[test]
     fn both_numbers_keep_what_is_required_of_them() {
-        assert!(ORDERED_MS <= HELD_MAX_MS.into());
+        assert!(REORDER_WINDOW_MS <= AGE_MAX_MS.into());
         let point = Point::from_degrees(40.75, -73.98).unwrap();
         for (accuracy_m, kept_m) in [(0, 0), (1, 8), (8, 8), (25, 32), (120, 120), (u16::MAX, 120)]
         {
@@ -54,8 +54,8 @@ mod tests {
             let at = WallMs(1);
             let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m, at };
             for (ms, kept_ms) in [(0, 0), (2_999, 2_999), (4_095, 4_095), (70_000, 4_095)] {
-                let quality = Quality::of(&ping).held(9).held(ms);
-                assert_eq!((quality.accuracy_m(), quality.held_ms()), (kept_m, kept_ms));
+                let quality = Quality::of(&ping).with_age(9).with_age(ms);
+                assert_eq!((quality.accuracy_m(), quality.age_ms()), (kept_m, kept_ms));
             }
         }
     }

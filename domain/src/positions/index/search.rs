@@ -1,17 +1,17 @@
 //! The search for drivers near a point. It visits the buckets by their smallest possible distance,
 //! and stops when no remaining bucket can improve the result. So it works "ring by ring", without
 //! visiting cells that are empty or belong to another ring key. Within a bucket, a driver costs a
-//! few multiplications and no trigonometry ([`Flat`]).
+//! few multiplications and no trigonometry ([`FlatProjection`]).
 
 use super::availability::at_second;
 use super::{Entry, IndexedAvailability, SEARCH_LOAD, Supply};
-use crate::geo::{Flat, distance_within};
-use crate::positions::{spare_of, unmet};
+use crate::geo::{FlatProjection, distance_within};
+use crate::positions::{spare_capabilities, unmet};
 use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
 use proto::record::people::vehicle::Capabilities;
-use proto::record::positions::cell::{Candidate, Ending, Seek};
+use proto::record::positions::cell::{Candidate, Ending, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::{DriverId, MonoMs, Point, Scope, WallMs};
@@ -26,7 +26,7 @@ pub struct Query {
     /// The requirements of the booking. `None` finds all drivers.
     pub need: Option<Need>,
     /// The wanted status.
-    pub seek: Seek,
+    pub seek: StatusFilter,
     /// Drivers without a ping for longer than this are left out, in milliseconds.
     pub fresh_ms: u32,
     /// Maximum number of drivers.
@@ -34,7 +34,7 @@ pub struct Query {
     /// Also finds drivers whose rides end in the circle, at most this many straight metres from
     /// their position. 0 finds none.
     pub ending_m: u32,
-    /// Whose drivers to search. Those of others are not even named as left out.
+    /// Whose drivers to search. Other tenants' drivers are not even listed as dropped.
     pub scope: Scope,
 }
 
@@ -63,11 +63,11 @@ impl Supply {
 
     /// Like [`Self::search`], with the drivers whose rides end soon and the ones that were left
     /// out.
-    pub fn search_and_tell(&mut self, query: &Query, now: MonoMs) -> Hits {
+    pub fn search_detailed(&mut self, query: &Query, now: MonoMs) -> Hits {
         self.find(query, now, true)
     }
 
-    /// Like [`Self::search_and_tell`]. Returns the drivers that were left out only if `tell` is
+    /// Like [`Self::search_detailed`]. Returns the drivers that were left out only if `tell` is
     /// true.
     pub fn find(&mut self, query: &Query, now: MonoMs, tell: bool) -> Hits {
         self.counts.searches += 1;
@@ -76,7 +76,7 @@ impl Supply {
         if max == 0 {
             return Hits::default();
         }
-        let flat = Flat::around(query.center);
+        let flat = FlatProjection::around(query.center);
         let mut order: Vec<(u32, CellIndex, usize)> = self
             .buckets
             .iter()
@@ -110,12 +110,12 @@ impl Supply {
                 if query.scope != Scope::All && !query.scope.owns(entry.driver.slot()) {
                     continue;
                 }
-                if query.seek == Seek::Fetching
+                if query.seek == StatusFilter::Fetching
                     && let Some(NextStop::Dropoff { .. }) = self.stops.get(slot)
                 {
                     continue; // a rider is aboard
                 }
-                if let Seek::Rested(before) = query.seek
+                if let StatusFilter::Rested(before) = query.seek
                     && at_second(self.rests_since_s[*slot as usize]) >= before
                 {
                     continue;
@@ -136,7 +136,7 @@ impl Supply {
                 {
                     ending.push(soon);
                     if ending.len() > ENDING_MAX {
-                        least_way_first(&mut ending);
+                        keep_nearest_ending(&mut ending);
                         let worst_m = ending.last().map_or(0, Ending::way_m);
                         ending_within_m = ending_within_m.min(worst_m);
                     }
@@ -152,7 +152,7 @@ impl Supply {
             }
         }
         found.sort_unstable_by_key(nearest_first);
-        least_way_first(&mut ending);
+        keep_nearest_ending(&mut ending);
         Hits { candidates: found, ending, dropped }
     }
 }
@@ -163,7 +163,7 @@ const fn nearest_first(candidate: &Candidate) -> (u32, DriverId) {
 }
 
 /// Sorts the drivers by their way to the centre, and keeps the first [`ENDING_MAX`].
-fn least_way_first(ending: &mut Vec<Ending>) {
+fn keep_nearest_ending(ending: &mut Vec<Ending>) {
     ending.sort_unstable_by_key(|it| (it.way_m(), it.car.driver));
     ending.truncate(ENDING_MAX);
 }
@@ -176,11 +176,11 @@ impl Entry {
         query: &Query,
         kinds: &[VehicleType],
         ends: Point,
-        flat: &Flat,
+        flat: &FlatProjection,
         now: MonoMs,
     ) -> Option<Ending> {
         let left_m = distance_within(self.point, ends, query.ending_m)?;
-        let seek = Seek::All;
+        let seek = StatusFilter::All;
         // Checks the driver as if they were at the end of the ride.
         let there = Self { point: ends, ..*self };
         let car = there.candidate(&Query { seek, ..*query }, kinds, flat, now).ok()?;
@@ -192,7 +192,7 @@ impl Entry {
         &self,
         query: &Query,
         kinds: &[VehicleType],
-        flat: &Flat,
+        flat: &FlatProjection,
         now: MonoMs,
     ) -> Result<Candidate, Filter> {
         let known = self.known.ok_or(Filter::Unknown)?;
@@ -210,9 +210,9 @@ impl Entry {
         let version = version.into();
         let Self { driver, point, at, seen, .. } = *self;
         let sought = match query.seek {
-            Seek::Free | Seek::Rested(_) => status == DriverStatus::Free,
-            Seek::Fetching => status == DriverStatus::Accepted,
-            Seek::All => true,
+            StatusFilter::Free | StatusFilter::Rested(_) => status == DriverStatus::Free,
+            StatusFilter::Fetching => status == DriverStatus::Accepted,
+            StatusFilter::All => true,
         };
         if !sought {
             return Err(match status {
@@ -245,7 +245,7 @@ impl Entry {
                 advised_at: None,
             };
             unmet(&availability, &need).map_or(Ok(()), Err)?;
-            spare = spare_of(&availability, &need);
+            spare = spare_capabilities(&availability, &need);
         }
         let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
         Ok(Candidate {

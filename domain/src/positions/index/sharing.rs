@@ -8,8 +8,8 @@
 //! served 2 points fewer.
 
 use super::{Query, SEARCH_LOAD, Supply};
-use crate::geo::{Flat, SEARCH_RADIUS_MAX_M};
-use proto::record::positions::cell::{Seek, Sharing, SharingQuery};
+use crate::geo::{FlatProjection, SEARCH_RADIUS_MAX_M};
+use proto::record::positions::cell::{Sharing, SharingQuery, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Itinerary, Stop};
 use proto::{MonoMs, Point, Scope};
@@ -28,11 +28,11 @@ impl Supply {
     pub fn sharing(&mut self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
         let SharingQuery { pickup, dropoff, need, fresh_ms, .. } = *query;
         let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
-        let flat = Flat::around(pickup);
+        let flat = FlatProjection::around(pickup);
         // The seats are those of the itinerary.
         let seatless = Some(Need { seats: 0, ..need });
         // The city of the need belongs to one tenant, and this search names no other driver.
-        let (seek, scope) = (Seek::All, Scope::All);
+        let (seek, scope) = (StatusFilter::All, Scope::All);
         let near = Query {
             center: pickup,
             radius_m,
@@ -69,7 +69,13 @@ impl Supply {
 
 /// Returns the least sum of a car's way to the pickup and the way that both new stops add, in straight
 /// metres. The pickup is the centre of `flat`. Returns `None` if each way to it is over `radius_m`.
-fn way_m(flat: &Flat, car: Point, stops: &[Stop], dropoff: Point, radius_m: u32) -> Option<u32> {
+fn way_m(
+    flat: &FlatProjection,
+    car: Point,
+    stops: &[Stop],
+    dropoff: Point,
+    radius_m: u32,
+) -> Option<u32> {
     let metres = |a: [f64; 2], b: [f64; 2]| ((a[0] - b[0]).powi(2) + (a[1] - b[1]).powi(2)).sqrt();
     let pickup = [0.0; 2];
     let dropoff = flat.offset_m(dropoff);

@@ -9,7 +9,7 @@ use h3o::LatLng;
 use proptest::prelude::*;
 use proto::record::matching::explain::{DROPPED_MAX, Filter};
 use proto::record::people::vehicle::Capabilities;
-use proto::record::positions::cell::{Candidate, Seek};
+use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::driver::{DriverAvailability, DriverStatus, NextStop};
 use proto::record::{CityId, VehicleType};
@@ -72,7 +72,7 @@ fn free_at(points: &[Point]) -> Supply {
 fn query() -> Query {
     let center = around(0, 0);
     let radius_m = 5_000;
-    let seek = Seek::Free;
+    let seek = StatusFilter::Free;
     let fresh_ms = 10_000;
     let max = 32;
     let ending_m = 0;
@@ -130,7 +130,7 @@ fn a_search_tells_whom_it_left_out_and_why() {
     supply.ping(&heard(9, around(10, 0)), MonoMs(20_000));
     let need = Need { capabilities: CHILD_SEAT, seats: 2, ..Need::seat(VehicleType::SEDAN) };
     let query = Query { need: Some(need), radius_m: 650, ..query() };
-    let Hits { candidates, mut dropped, .. } = supply.search_and_tell(&query, MonoMs(20_000));
+    let Hits { candidates, mut dropped, .. } = supply.search_detailed(&query, MonoMs(20_000));
     assert_eq!(ids(&candidates), [8]);
     dropped.sort_by_key(|dropped| dropped.driver);
     use Filter::{Busy, Capability, Offline, Seats, Stale, TooFar, Unknown, Vehicle};
@@ -145,7 +145,7 @@ fn a_search_tells_whom_it_left_out_and_why() {
 fn a_search_tells_of_so_many_and_no_more() {
     let mut supply = free_at(&vec![around(10, 0); 3 * DROPPED_MAX]);
     let need = Need::seat(VehicleType::BIKE);
-    let told = supply.search_and_tell(&Query { need: Some(need), ..query() }, MonoMs(0));
+    let told = supply.search_detailed(&Query { need: Some(need), ..query() }, MonoMs(0));
     assert_eq!((told.candidates.len(), told.dropped.len()), (0, DROPPED_MAX));
 }
 
@@ -197,7 +197,8 @@ fn a_phone_whose_clock_is_put_back_moves_its_car_again_after_a_moment() {
     for second in 2..=8 {
         let here = around(50 + i32::try_from(second).unwrap(), 0);
         supply.ping(&ping(1, here, second * 1_000), MonoMs(second * 1_000));
-        let expected = if second * 1_000 - 1_000 < ORDERED_MS { around(50, 0) } else { here };
+        let expected =
+            if second * 1_000 - 1_000 < REORDER_WINDOW_MS { around(50, 0) } else { here };
         assert_eq!(lat(&supply), expected, "second {second}");
     }
     supply.check_invariants();
@@ -207,7 +208,7 @@ fn a_phone_whose_clock_is_put_back_moves_its_car_again_after_a_moment() {
 fn drivers_of_a_new_leader_are_queried_at_once() {
     let mut supply = free_at(&[around(0, 0), around(10, 0)]);
     assert!(supply.unverified(MonoMs(1), 9).is_empty());
-    supply.query_about(MonoMs(1), |it| it == driver(2));
+    supply.mark_for_refresh(MonoMs(1), |it| it == driver(2));
     let requested: Vec<DriverId> =
         supply.unverified(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
     assert_eq!(requested, [driver(2)]);
@@ -218,7 +219,7 @@ fn a_driver_without_availability_is_never_nominated() {
     let mut supply = Supply::new(VERIFY_MS);
     let outcome = supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
     assert_eq!(outcome, PingOutcome::Applied { moved: true, request: true });
-    let all = Query { seek: Seek::All, ..query() };
+    let all = Query { seek: StatusFilter::All, ..query() };
     assert!(supply.search(&all, MonoMs(0)).is_empty());
     supply.update_availability(&availability(1, DriverStatus::Offline, 1), MonoMs(0));
     assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1]);
@@ -230,9 +231,9 @@ fn what_a_replica_says_counts_until_the_leader_speaks() {
     use DriverStatus::{Accepted, Free, Offered};
     let mut supply = Supply::new(VERIFY_MS);
     supply.ping(&ping(1, around(0, 0), 1), MonoMs(0));
-    let heard = supply.hearsay(&availability(1, Offered, 3), MonoMs(0));
+    let heard = supply.apply_stale(&availability(1, Offered, 3), MonoMs(0));
     assert_eq!(heard, AvailabilityChange::Noted);
-    let all = Query { seek: Seek::All, ..query() };
+    let all = Query { seek: StatusFilter::All, ..query() };
     assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1], "a replica's availability is enough");
     let soon = MonoMs(RETRY_AFTER_MS);
     assert_eq!(supply.unverified(soon, 9).len(), 1, "the availability is requested soon");
@@ -241,12 +242,12 @@ fn what_a_replica_says_counts_until_the_leader_speaks() {
         AvailabilityChange::Noted
     );
     for version in [3, 4] {
-        let late = supply.hearsay(&availability(1, Free, version), soon);
+        let late = supply.apply_stale(&availability(1, Free, version), soon);
         assert_eq!(late, AvailabilityChange::Ignored, "an old version changes nothing");
     }
     let later = MonoMs(RETRY_AFTER_MS + VERIFY_MS / 2 - 1);
     assert_eq!(supply.unverified(later, 9), [], "a leader's availability is valid longer");
-    supply.hearsay(&availability(1, Free, 5), later);
+    supply.apply_stale(&availability(1, Free, 5), later);
     assert_eq!(ids(&supply.search(&Query { fresh_ms: u32::MAX, ..query() }, later)), [1]);
 }
 

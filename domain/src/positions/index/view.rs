@@ -1,7 +1,7 @@
 //! The cars of a [`Supply`] for the live map. A caller that holds a lock reads a few thousand slots
 //! at a time.
 
-use super::{Entry, NOWHERE, Supply, index};
+use super::{Entry, NO_BUCKET, Supply, index};
 use proto::MonoMs;
 use proto::record::admin::map::{CarState, MapBox, MapCar};
 use proto::record::rides::driver::{DriverStatus, NextStop};
@@ -26,7 +26,7 @@ impl Supply {
         let some = self.entries[start..end].iter().zip(start..);
         some.filter_map(move |(entry, slot)| {
             let Entry { driver, point, at, seen, known, bucket, .. } = *entry;
-            let here = bucket != NOWHERE && now.since(seen) <= fresh_ms;
+            let here = bucket != NO_BUCKET && now.since(seen) <= fresh_ms;
             if !here || within.is_some_and(|within| !within.holds(point)) {
                 return None;
             }

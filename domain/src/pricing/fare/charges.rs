@@ -12,18 +12,18 @@
 //! Staff may end a trip at a price that the measured ride contradicts, with a taximeter up to ten times the
 //! quote. It is billed, but the doubt stays, so another member of staff decides about the driver's earnings.
 
-use super::{MINUTE_MS, quoted, set_price, share, step_of, summed};
+use super::{MINUTE_MS, quoted, rounding_step, set_price, share, with_totals};
 use proto::record::pricing::fare::{Currency, Doubt, Fare, Quote, Tariff};
 use proto::record::{Initiator, Trip};
 use std::ops::RangeInclusive;
 
 /// A price that staff name is at most this many times the tariff's. It catches a slip of the decimal point.
-const STAFF_MAX_TIMES: u64 = 10;
+const STAFF_PRICE_MAX_FACTOR: u64 = 10;
 /// A reading of the taximeter is at most this many times the quote, and the measured ride.
-const METER_MAX_TIMES: u64 = 2;
+const METER_MAX_FACTOR: u64 = 2;
 /// The readings that are not doubted, in percent of the measured ride. A low one saves a driver with
 /// cash their commission.
-const METER_BELIEVED_PCT: RangeInclusive<u64> = 50..=150;
+const METER_PLAUSIBLE_PCT: RangeInclusive<u64> = 50..=150;
 
 /// The amounts that a field may have, in minor units.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,13 +36,13 @@ pub struct Limit {
 impl Limit {
     /// Returns the limit for amounts from 0 to `max_minor`.
     pub const fn new(currency: Currency, max_minor: u64) -> Self {
-        Self { max_minor, step: step_of(currency) }
+        Self { max_minor, step: rounding_step(currency) }
     }
 
     /// Returns the limit of an agreed price.
     pub fn of_agreed(quote: &Quote) -> Self {
         let usual = quoted(&Quote { agreed_minor: None, ..*quote });
-        Self::new(quote.tariff.currency, usual.total_minor * STAFF_MAX_TIMES)
+        Self::new(quote.tariff.currency, usual.total_minor * STAFF_PRICE_MAX_FACTOR)
     }
 
     /// Returns the limit of a tip.
@@ -53,8 +53,8 @@ impl Limit {
     /// Returns the limit of a reading of the taximeter.
     pub const fn of_meter(quote: &Quote, by: Initiator) -> Self {
         let times = match by {
-            Initiator::System => STAFF_MAX_TIMES,
-            Initiator::Rider | Initiator::Driver => METER_MAX_TIMES,
+            Initiator::System => STAFF_PRICE_MAX_FACTOR,
+            Initiator::Rider | Initiator::Driver => METER_MAX_FACTOR,
         };
         Self::new(quote.tariff.currency, quote.total_minor * times)
     }
@@ -67,7 +67,7 @@ impl Limit {
 
 /// Returns the tariff of a ride that has a stop or a new destination, and so no fixed price. That price
 /// becomes its minimum, or a stop at the corner would be a way around it.
-pub fn off_the_fixed_way(tariff: Tariff) -> Tariff {
+pub fn without_fixed_price(tariff: Tariff) -> Tariff {
     let fixed = set_price(&tariff, tariff.fixed_minor, 0);
     let least_minor = if tariff.tax_included { fixed.total_minor } else { fixed.subtotal_minor };
     let minimum_minor = tariff.minimum_minor.max(u32::try_from(least_minor).unwrap_or(u32::MAX));
@@ -96,17 +96,22 @@ pub(super) fn by_taximeter(trip: &Trip, measured: Fare, moving_ms: u64) -> (Fare
     }
     // A taximeter also runs while the car waits at the pickup.
     let expected_minor = measured.total_minor + waiting_minor(trip);
-    if read.total_minor > expected_minor * METER_MAX_TIMES && !is_ended_by_staff(trip) {
+    if read.total_minor > expected_minor * METER_MAX_FACTOR && !is_ended_by_staff(trip) {
         return (measured, Some(Doubt::Taximeter));
     }
     let pct = (read.total_minor * 100).checked_div(expected_minor).unwrap_or(100);
-    (read, (!METER_BELIEVED_PCT.contains(&pct)).then_some(Doubt::Taximeter))
+    (read, (!METER_PLAUSIBLE_PCT.contains(&pct)).then_some(Doubt::Taximeter))
 }
 
 fn waiting_minor(trip: &Trip) -> u64 {
     let tariff = &trip.quote.tariff;
     let waited_ms = trip.waited_ms.map_or(0, u64::from);
-    share(waited_ms, tariff.per_paused_minute_minor, MINUTE_MS, step_of(tariff.currency).into())
+    share(
+        waited_ms,
+        tariff.per_paused_minute_minor,
+        MINUTE_MS,
+        rounding_step(tariff.currency).into(),
+    )
 }
 
 /// Returns a fare with the waiting time, and with extras and tip if the ride `has_happened`.
@@ -114,7 +119,7 @@ pub(super) fn with_additions(trip: &Trip, fare: Fare, has_happened: bool, moving
     let is_on_the_meter = has_taximeter(&trip.quote) && fare.agreed_minor > 0;
     let fare = match waiting_minor(trip) {
         waiting_minor @ 1.. if !is_on_the_meter => {
-            summed(&trip.quote.tariff, Fare { waiting_minor, ..fare }, moving_ms)
+            with_totals(&trip.quote.tariff, Fare { waiting_minor, ..fare }, moving_ms)
         }
         _ => fare,
     };

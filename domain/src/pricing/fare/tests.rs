@@ -141,7 +141,7 @@ fn a_trail_is_billed_unless_it_is_contradicted_or_impossible() {
             live_mm: live.map(|km| km * KM_MM),
         };
         assert_eq!(
-            way(evidence),
+            billed_distance(evidence),
             BilledDistance { distance_mm: billed * KM_MM, measure, doubt },
             "{evidence:?}"
         );
@@ -287,7 +287,7 @@ proptest! {
         prop_assert_eq!(it.lines_minor() + tax_on_top + added_minor, it.total_minor);
         prop_assert_eq!(it.driver_minor() + it.platform_minor + it.tax_minor, it.total_minor);
         prop_assert!(it.driver_minor() >= added_minor, "extras and tip go wholly to the driver");
-        prop_assert!(it.total_minor.is_multiple_of(step_of(currency).into()), "it can be charged");
+        prop_assert!(it.total_minor.is_multiple_of(rounding_step(currency).into()), "it can be charged");
         if let Some(price) = agreed_minor.or(fixed) {
             prop_assert_eq!(it.total_minor, u64::from(price) + it.waiting_minor + added_minor);
         }

@@ -118,11 +118,11 @@ fn over_the_antimeridian_the_short_way_counts() {
 #[test]
 fn what_comes_after_its_time_was_settled_is_late() {
     let mut meter = Meter::default();
-    for point in drive(u32::try_from(WAITING_MAX).unwrap() + 10) {
+    for point in drive(u32::try_from(REORDER_BUFFER_MAX).unwrap() + 10) {
         add(&mut meter, point, TOP_KMH);
     }
     add(&mut meter, at(40.75, -73.98, 1_500), TOP_KMH);
-    assert_eq!((meter.late, meter.waiting.len()), (1, WAITING_MAX));
+    assert_eq!((meter.late, meter.waiting.len()), (1, REORDER_BUFFER_MAX));
 }
 
 proptest! {

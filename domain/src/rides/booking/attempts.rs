@@ -23,7 +23,7 @@ pub(super) fn note(booking: &mut Booking, noted: &[Attempt], events: &mut Vec<Ev
             let widest = rows.iter().max_by_key(|row| row.number);
             if let Some(before) = widest.filter(|row| row.number < said.number) {
                 let Attempt { number: attempt, radius_m, .. } = *said;
-                let why = before.error.unwrap_or(unserved(before));
+                let why = before.error.unwrap_or(failure_reason(before));
                 events.push(EventKind::SearchWidened { attempt, radius_m, why });
             }
             let status = AttemptStatus::Searching;
@@ -34,7 +34,7 @@ pub(super) fn note(booking: &mut Booking, noted: &[Attempt], events: &mut Vec<Ev
         for row in rows.iter_mut().filter(|row| row.is(said)) {
             row.candidates_found = row.candidates_found.max(said.candidates_found);
             if let Some(at) = said.ended_at {
-                let error = unserved(row);
+                let error = failure_reason(row);
                 end(row, AttemptStatus::Expired, Some(error));
                 row.ended_at.get_or_insert(at);
             }
@@ -43,7 +43,7 @@ pub(super) fn note(booking: &mut Booking, noted: &[Attempt], events: &mut Vec<Ev
 }
 
 /// Marks that an offer was made in this attempt.
-pub(super) fn offered(booking: &mut Booking, number: u16) {
+pub(super) fn mark_offered(booking: &mut Booking, number: u16) {
     let rows = booking.attempts.iter_mut().filter(|row| is_open(row));
     if let Some(row) = rows.filter(|row| row.number == number).last() {
         row.status = AttemptStatus::OffersSent;
@@ -51,27 +51,27 @@ pub(super) fn offered(booking: &mut Booking, number: u16) {
 }
 
 /// Marks the attempt in which the booking found its driver.
-pub(super) fn won(booking: &mut Booking, number: u16) {
+pub(super) fn mark_assigned(booking: &mut Booking, number: u16) {
     // A wider attempt may have begun while the offer was pending.
     let winner = booking.attempts.iter().rposition(|row| row.number == number);
     for (place, row) in booking.attempts.iter_mut().enumerate() {
         if Some(place) == winner {
             (row.status, row.error, row.ended_at) = (AttemptStatus::Assigned, None, None);
         } else {
-            end(row, AttemptStatus::Expired, Some(unserved(row)));
+            end(row, AttemptStatus::Expired, Some(failure_reason(row)));
         }
     }
 }
 
 /// Ends the open rows of a cancelled booking.
-pub(super) fn called_off(booking: &mut Booking) {
+pub(super) fn mark_cancelled(booking: &mut Booking) {
     booking.attempts.iter_mut().for_each(|row| end(row, AttemptStatus::Cancelled, None));
 }
 
 /// Ends the open rows of a booking that found no driver in time.
-pub(super) fn gave_up(booking: &mut Booking) {
+pub(super) fn mark_expired(booking: &mut Booking) {
     for row in &mut booking.attempts {
-        let error = unserved(row);
+        let error = failure_reason(row);
         end(row, AttemptStatus::Expired, Some(error));
     }
 }
@@ -111,7 +111,7 @@ fn end(row: &mut Attempt, status: AttemptStatus, error: Option<AttemptError>) {
 }
 
 /// Returns why an attempt that is still open would end without a driver.
-const fn unserved(row: &Attempt) -> AttemptError {
+const fn failure_reason(row: &Attempt) -> AttemptError {
     if matches!(row.status, AttemptStatus::OffersSent) {
         AttemptError::NobodyAccepted
     } else {

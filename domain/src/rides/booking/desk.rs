@@ -1,7 +1,7 @@
 //! What a dispatcher or a rider changes in a booking that exists: who travels, the note, the price and
 //! the tip, and a search that begins again.
 
-use super::{cancel, searching, successor};
+use super::{cancel, check_searching, successor};
 use crate::pricing::fare::{self, charges::Limit};
 use proto::record::command::BookingChanges;
 use proto::record::events::event::EventKind;
@@ -88,7 +88,7 @@ pub fn search_again(
     events: &mut Vec<EventKind>,
 ) -> Result<Booking, Code> {
     if booking.state != BookingState::Expired || booking.replaced_by.is_some() {
-        searching(booking)?;
+        check_searching(booking)?;
         cancel(booking, Initiator::System, SEARCH_AGAIN, attempts, events)?;
     }
     let mut next = successor(booking, id, at, events);

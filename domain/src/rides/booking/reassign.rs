@@ -45,13 +45,13 @@ pub fn reassign(
     let is_private = on_the_way.is_some_and(|trip| trip.spec.company == Company::Alone);
     let rested = since.is_some_and(|since| at.since(since) >= limits.rest_ms.into());
     let has_pending = booking.offers.iter().any(|(_, state)| is_pending(*state));
-    let requested = booking.offers.iter().any(|(known, _)| known.id == offer.id)
+    let already_offered = booking.offers.iter().any(|(known, _)| known.id == offer.id)
         || passed_over(booking).any(|driver| driver == offer.driver);
     let full = changes(booking) >= limits.max.into();
     if !is_private
         || !rested
         || has_pending
-        || requested
+        || already_offered
         || full
         || offer.attempt <= booking.attempt
     {

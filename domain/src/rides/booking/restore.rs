@@ -21,7 +21,7 @@ pub fn take_over(
     add_offers(booking, copy, OfferState::Pending);
     match assign(booking, trip.offer, trip.driver, trip.id, events)? {
         Decision::Created(_, former) => Ok(former),
-        Decision::Again(_) => Ok(None),
+        Decision::AlreadyAssigned(_) => Ok(None),
     }
 }
 
@@ -36,7 +36,7 @@ fn add_offers(booking: &mut Booking, copy: &Booking, state: OfferState) {
     for (offer, _) in &copy.offers {
         booking.offers.retain(|(known, _)| known.id != offer.id);
         if booking.offers.len() >= OFFERS_MAX
-            && let Some(place) = booking.offers.iter().position(came_to_nothing)
+            && let Some(place) = booking.offers.iter().position(ended_without_trip)
         {
             booking.offers.remove(place);
         }
@@ -45,7 +45,7 @@ fn add_offers(booking: &mut Booking, copy: &Booking, state: OfferState) {
     }
 }
 
-fn came_to_nothing((_, state): &(Offer, OfferState)) -> bool {
+fn ended_without_trip((_, state): &(Offer, OfferState)) -> bool {
     match state {
         OfferState::Declined | OfferState::Expired | OfferState::Cancelled => true,
         OfferState::Pending | OfferState::Accepted | OfferState::Reassigned { .. } => false,

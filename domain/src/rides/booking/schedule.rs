@@ -22,7 +22,7 @@ pub const AHEAD_MAX_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// How long after the time of its pickup a booking still searches, in milliseconds.
 pub const OVERDUE_MS: u64 = 5 * 60 * 1_000;
 /// When a booking tries again to open while its rider is on another ride, in milliseconds.
-const BUSY_AGAIN_MS: u64 = 5_000;
+const RIDER_BUSY_RETRY_MS: u64 = 5_000;
 
 /// Returns when the leader must attend to a booking next. `None` if it need not.
 pub fn due(booking: &Booking) -> Option<WallMs> {
@@ -46,9 +46,9 @@ pub fn open(booking: &mut Booking, at: WallMs) {
     }
 }
 
-/// Attends to a booking as the table above says. `admission` is why its rider may not book now, if so.
-/// A booking that is not due stays as it is.
-pub fn attend(
+/// Handles a scheduled booking that is due; see the table in the module's documentation.
+/// `admission` is why its rider may not book now, if so. A booking that is not due stays as it is.
+pub fn process_due(
     booking: &mut Booking,
     admission: Result<(), Code>,
     at: WallMs,
@@ -67,7 +67,7 @@ pub fn attend(
             open(booking, at);
             events.push(EventKind::BookingOpened);
         }
-        Err(Code::RiderBusy) => schedule.due_at = Some(at.plus_ms(BUSY_AGAIN_MS)),
+        Err(Code::RiderBusy) => schedule.due_at = Some(at.plus_ms(RIDER_BUSY_RETRY_MS)),
         Err(code) => {
             let by = Initiator::System;
             booking.state = BookingState::Cancelled { by, reason: code.as_str().into() };

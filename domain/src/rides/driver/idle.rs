@@ -9,21 +9,21 @@ use proto::{Code, WallMs};
 ///
 /// [`super::release`] does the same at the end of a ride. An offer that another driver took does
 /// not restart the time.
-pub fn noting_idle(
+pub fn with_idle_tracking(
     driver: &mut Driver,
     now: WallMs,
     change: impl FnOnce(&mut Driver) -> Result<(), Code>,
 ) -> Result<(), Code> {
     let before = (driver.duty, driver.refused);
     change(driver)?;
-    if waits(driver) && (driver.duty, driver.refused) != before {
+    if is_idle(driver) && (driver.duty, driver.refused) != before {
         driver.idle_since = now;
     }
     Ok(())
 }
 
 /// Returns true if the driver is on duty and has no accepted ride.
-pub(super) fn waits(driver: &Driver) -> bool {
+pub(super) fn is_idle(driver: &Driver) -> bool {
     driver.duty == Duty::Online && driver.accepted().next().is_none()
 }
 
@@ -42,7 +42,7 @@ mod tests {
         let mut dee = samples::driver(samples::dee(), "dee");
         type Change = dyn Fn(&mut Driver, &mut Vec<EventKind>) -> Result<(), Code>;
         let since = |dee: &mut Driver, now, change: &Change| {
-            noting_idle(dee, WallMs(now), |dee| change(dee, &mut Vec::new())).unwrap();
+            with_idle_tracking(dee, WallMs(now), |dee| change(dee, &mut Vec::new())).unwrap();
             dee.idle_since.0
         };
         let hold = |n| {

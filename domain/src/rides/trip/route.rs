@@ -2,7 +2,7 @@
 //! them. Both increase the route's version. So if the two race, one of them is refused, and neither acts
 //! on stops that they have not seen.
 
-use super::{Mover, has_room, waiting};
+use super::{StepInitiator, has_room, waiting};
 use crate::pricing::fare;
 use proto::Code;
 use proto::record::command::NewRoute;
@@ -13,7 +13,8 @@ use proto::record::{Initiator, Trip};
 
 /// How often the stops of a trip can be changed.
 pub const CHANGES_MAX: u8 = 10;
-/// The most stops of a trip, with those that were reached. More would not fit into a phone's copy.
+/// Maximum number of stops of a trip, with those that were reached. More would not fit into a
+/// phone's copy.
 const STOPS_MAX: usize = 2 * VIA_MAX;
 
 /// Replaces the stops that are ahead, the destination and the estimate. Skipped stops are forgotten.
@@ -37,7 +38,7 @@ pub(super) fn change(trip: &mut Trip, new: &NewRoute, by: Initiator) -> Result<(
     route.changes += 1;
     trip.destination = new.destination.clone();
     let Quote { distance_m, duration_s, .. } = new.quote;
-    let tariff = fare::charges::off_the_fixed_way(trip.quote.tariff);
+    let tariff = fare::charges::without_fixed_price(trip.quote.tariff);
     trip.quote = fare::priced(Quote { tariff, distance_m, duration_s, ..trip.quote });
     Ok(())
 }
@@ -47,7 +48,7 @@ pub(super) fn reach(
     trip: &mut Trip,
     number: u8,
     version: Option<u8>,
-    mover: Mover,
+    mover: StepInitiator,
 ) -> Result<(), Code> {
     let index = usize::from(number).wrapping_sub(1);
     let is_current = version.is_none_or(|version| version == trip.route.version);

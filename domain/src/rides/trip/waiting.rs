@@ -11,7 +11,7 @@
 //!
 //! The same time and the same checks decide what the rider of a private ride pays for the wait.
 
-use super::Mover;
+use super::StepInitiator;
 use crate::pricing::fare;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Initiator, Trip, TripState};
@@ -52,7 +52,7 @@ pub fn is_past_free_time(trip: &Trip, at: WallMs) -> bool {
 }
 
 /// Returns the wait that the rider pays for if the trip starts now, in milliseconds.
-pub(super) fn charged_ms(trip: &Trip, mover: Mover, at: WallMs) -> Option<u32> {
+pub(super) fn charged_ms(trip: &Trip, mover: StepInitiator, at: WallMs) -> Option<u32> {
     let (place, since) = place(trip).filter(|_| is_past_free_time(trip, at))?;
     check_place(trip, place, mover).ok()?;
     let waited_ms = u32::try_from(waited_ms(trip, since, mover, at)).unwrap_or(u32::MAX);
@@ -61,13 +61,13 @@ pub(super) fn charged_ms(trip: &Trip, mover: Mover, at: WallMs) -> Option<u32> {
 }
 
 /// Returns for how long the car has been at its place without a break, in milliseconds.
-fn waited_ms(trip: &Trip, since: WallMs, mover: Mover, at: WallMs) -> u64 {
+fn waited_ms(trip: &Trip, since: WallMs, mover: StepInitiator, at: WallMs) -> u64 {
     let away_at = mover.car.away_at.filter(|_| trip.top_speed_kmh > 0);
     at.since(since.max(away_at.unwrap_or_default()))
 }
 
 /// Checks that the driver has waited long enough.
-pub(super) fn check(trip: &Trip, mover: Mover, at: WallMs) -> Result<(), Code> {
+pub(super) fn check(trip: &Trip, mover: StepInitiator, at: WallMs) -> Result<(), Code> {
     let (place, since) = place(trip).ok_or(Code::WaitLonger)?;
     let waited_ms = waited_ms(trip, since, mover, at);
     check_place(trip, place, mover)?;
@@ -76,7 +76,7 @@ pub(super) fn check(trip: &Trip, mover: Mover, at: WallMs) -> Result<(), Code> {
 }
 
 /// Checks that the car of a driver who takes a step is at its place.
-pub(super) fn check_place(trip: &Trip, place: Point, mover: Mover) -> Result<(), Code> {
+pub(super) fn check_place(trip: &Trip, place: Point, mover: StepInitiator) -> Result<(), Code> {
     let is_believed = mover.by == Initiator::System || trip.top_speed_kmh == 0;
     let is_there = mover.car.at.is_some_and(|car| fare::is_at(place, car));
     if is_believed || is_there { Ok(()) } else { Err(Code::NotAtPlace) }

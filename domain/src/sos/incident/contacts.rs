@@ -1,37 +1,37 @@
 //! Limits how many people a caller can have informed. Each tap may name other emergency contacts,
 //! and each of them gets a message.
 
-use super::retention::has_left;
-use proto::record::notifications::EMERGENCY_MAX;
+use super::retention::is_past_retention;
+use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Action, Incident};
 use proto::{IncidentId, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most different contacts of an incident: all that the caller may have, and as many again if
-/// the caller has changed them.
-const OF_INCIDENT_MAX: usize = 2 * EMERGENCY_MAX;
-/// The most contacts in all incidents of a rider or driver. One person counts for each incident,
-/// because they get a message for each.
-const OF_CALLER_MAX: usize = 4 * EMERGENCY_MAX;
+/// Maximum number of different contacts of an incident: all that the caller may have, and as many
+/// again if the caller has changed them.
+const PER_INCIDENT_MAX: usize = 2 * EMERGENCY_CONTACTS_MAX;
+/// Maximum number of contacts in all incidents of a rider or driver. One person counts for each
+/// incident, because they get a message for each.
+const PER_CALLER_MAX: usize = 4 * EMERGENCY_CONTACTS_MAX;
 /// How long the contacts of a closed incident count, in milliseconds.
-const COUNT_FOR_MS: u64 = 24 * 60 * 60 * 1_000;
+const QUOTA_WINDOW_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The emergency contacts that nodes have informed, or are about to, by phone number.
 #[derive(Debug, Default)]
 pub struct InformedContacts<'a> {
-    of_incidents: BTreeMap<IncidentId, BTreeSet<&'a str>>,
-    of_callers: BTreeMap<Party, BTreeSet<(IncidentId, &'a str)>>,
+    by_incident: BTreeMap<IncidentId, BTreeSet<&'a str>>,
+    by_caller: BTreeMap<Party, BTreeSet<(IncidentId, &'a str)>>,
 }
 
-fn has_place<T: Ord>(known: Option<&BTreeSet<T>>, contact: &T, max: usize) -> bool {
+fn has_capacity<T: Ord>(known: Option<&BTreeSet<T>>, contact: &T, max: usize) -> bool {
     known.is_none_or(|known| known.contains(contact) || known.len() < max)
 }
 
 impl<'a> InformedContacts<'a> {
     /// Counts the contacts of an incident, unless it was closed more than a day ago.
     pub fn add_incident(&mut self, id: IncidentId, incident: &'a Incident, now: WallMs) {
-        if has_left(incident, now, COUNT_FOR_MS) {
+        if is_past_retention(incident, now, QUOTA_WINDOW_MS) {
             return;
         }
         for (action, phone) in incident.deliveries.keys() {
@@ -43,18 +43,18 @@ impl<'a> InformedContacts<'a> {
 
     /// Counts a contact of an incident. `party` is the caller, if a token has named one.
     pub fn add(&mut self, id: IncidentId, party: Option<Party>, phone: &'a str) {
-        self.of_incidents.entry(id).or_default().insert(phone);
+        self.by_incident.entry(id).or_default().insert(phone);
         if let Some(party) = party {
-            self.of_callers.entry(party).or_default().insert((id, phone));
+            self.by_caller.entry(party).or_default().insert((id, phone));
         }
     }
 
     /// Returns true if a contact may be informed, and counts it then. Those who were informed
     /// of this incident may always be informed again.
     pub fn admit(&mut self, id: IncidentId, party: Option<Party>, phone: &'a str) -> bool {
-        let of_caller = party.and_then(|party| self.of_callers.get(&party));
-        let is_admitted = has_place(self.of_incidents.get(&id), &phone, OF_INCIDENT_MAX)
-            && has_place(of_caller, &(id, phone), OF_CALLER_MAX);
+        let of_caller = party.and_then(|party| self.by_caller.get(&party));
+        let is_admitted = has_capacity(self.by_incident.get(&id), &phone, PER_INCIDENT_MAX)
+            && has_capacity(of_caller, &(id, phone), PER_CALLER_MAX);
         if is_admitted {
             self.add(id, party, phone);
         }
@@ -118,6 +118,6 @@ mod tests {
             informed.add_incident(id, &incident, WallMs(now));
             informed.admit(id, None, "another")
         };
-        assert!(!admits(COUNT_FOR_MS) && admits(5 + COUNT_FOR_MS));
+        assert!(!admits(QUOTA_WINDOW_MS) && admits(5 + QUOTA_WINDOW_MS));
     }
 }

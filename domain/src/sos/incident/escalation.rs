@@ -17,14 +17,14 @@ use proto::{IncidentId, NodeId};
 use std::collections::BTreeSet;
 
 /// How long a dispatch centre may take to confirm. A repeat has begun by then.
-const CONFIRM_WITHIN_MS: u64 = 5_000;
+const CONFIRM_TIMEOUT_MS: u64 = 5_000;
 /// How long each tier of support has to read a message, before the next tier is informed.
-const TIER_MS: u64 = 15_000;
+const TIER_TIMEOUT_MS: u64 = 15_000;
 /// The tiers that are informed one after the other. Later ones are informed with all others.
-const TIERS_IN_TURN: u32 = 4;
+const SEQUENTIAL_TIERS: u32 = 4;
 /// How often all tiers are informed, and how many times.
-const ALL_TIERS_MS: u64 = 60_000;
-const ALL_TIERS_TIMES: u32 = 100;
+const ALL_TIERS_INTERVAL_MS: u64 = 60_000;
+const ALL_TIERS_REPEATS: u32 = 100;
 /// How long a phone may send no position. 120 positions are missing then.
 const SILENT_MS: u64 = 60_000;
 /// How long each further member waits for the members before it. A usual delivery takes less.
@@ -54,7 +54,7 @@ pub struct Ages {
 /// Something that must be done.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Due {
-    /// What.
+    /// The action to take.
     pub action: Action,
     /// Who is informed; empty for a task.
     pub recipient: String,
@@ -90,7 +90,7 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
         for centre in &recipients.centres {
             add(Action::InformCentre, centre, 0, verified_ms);
         }
-        let timeout_ms = if recipients.centres.is_empty() { 0 } else { CONFIRM_WITHIN_MS };
+        let timeout_ms = if recipients.centres.is_empty() { 0 } else { CONFIRM_TIMEOUT_MS };
         if verified_ms >= timeout_ms && !is_centre_informed(incident) {
             add(Action::CallCentre, "", 0, verified_ms - timeout_ms);
         }
@@ -123,15 +123,16 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
 /// Returns the tiers to inform after `open_ms`, each with the number of its message, and for how
 /// long it has been due.
 fn tiers(recipients: &Recipients, open_ms: u64) -> Vec<(u32, &[String], u64)> {
-    let minutes = u32::try_from(open_ms / ALL_TIERS_MS).unwrap_or(u32::MAX).min(ALL_TIERS_TIMES);
+    let minutes =
+        u32::try_from(open_ms / ALL_TIERS_INTERVAL_MS).unwrap_or(u32::MAX).min(ALL_TIERS_REPEATS);
     if minutes > 0 {
-        let for_ms = open_ms - ALL_TIERS_MS * u64::from(minutes);
-        let number = TIERS_IN_TURN - 1 + minutes;
+        let for_ms = open_ms - ALL_TIERS_INTERVAL_MS * u64::from(minutes);
+        let number = SEQUENTIAL_TIERS - 1 + minutes;
         return recipients.tiers.iter().map(|tier| (number, tier.as_slice(), for_ms)).collect();
     }
-    let in_turn = (0..TIERS_IN_TURN).zip(&recipients.tiers);
+    let in_turn = (0..SEQUENTIAL_TIERS).zip(&recipients.tiers);
     let begun = in_turn.filter_map(|(number, tier)| {
-        let for_ms = open_ms.checked_sub(TIER_MS * u64::from(number))?;
+        let for_ms = open_ms.checked_sub(TIER_TIMEOUT_MS * u64::from(number))?;
         Some((number, tier.as_slice(), for_ms))
     });
     begun.collect()
@@ -144,9 +145,9 @@ pub fn open_for_ms(incident: &Incident) -> u64 {
         *action == Action::InformSupport && progress.turn.round == incident.closed.taps
     });
     let last = to_support.map(|(_, progress)| progress.turn.number).max().unwrap_or(0);
-    match last.checked_sub(TIERS_IN_TURN - 1) {
-        None | Some(0) => TIER_MS * u64::from(last),
-        Some(minutes) => ALL_TIERS_MS * u64::from(minutes),
+    match last.checked_sub(SEQUENTIAL_TIERS - 1) {
+        None | Some(0) => TIER_TIMEOUT_MS * u64::from(last),
+        Some(minutes) => ALL_TIERS_INTERVAL_MS * u64::from(minutes),
     }
 }
 
@@ -165,7 +166,7 @@ pub fn order(incident: IncidentId, live: &BTreeSet<NodeId>) -> Vec<NodeId> {
 ///
 /// After a failure, one of the nodes that have failed repeats it. The members also try it one after
 /// the other, because the fault may be on the side of that node.
-pub fn is_mine(
+pub fn is_responsible(
     incident: &Incident,
     due: &Due,
     me: NodeId,

@@ -13,21 +13,21 @@ use super::{State, state};
 use proto::WallMs;
 use proto::record::notifications::Private;
 use proto::record::sos::incident::{
-    Decision, Entry, EntryKey, EntryKind, Incident, Numbers, PHONE,
+    Decision, Entry, EntryKey, EntryKind, Incident, PHONE, RangeSet,
 };
 
 /// How long an outline remains after the closing, in milliseconds. A node that was away for longer
 /// could bring back an incident that was open when it stopped.
-const OUTLINE_MS: u64 = 2 * 365 * 24 * 60 * 60 * 1_000;
+const OUTLINE_TTL_MS: u64 = 2 * 365 * 24 * 60 * 60 * 1_000;
 
 /// Returns true if an incident was closed at least `keep_ms` ago. Nobody sees it any more.
-pub fn has_left(incident: &Incident, now: WallMs, keep_ms: u64) -> bool {
+pub fn is_past_retention(incident: &Incident, now: WallMs, keep_ms: u64) -> bool {
     state(incident) == State::Closed && now.since(incident.closed.at) >= keep_ms
 }
 
 /// Returns true if not even an outline remains.
 pub fn is_forgotten(incident: &Incident, now: WallMs) -> bool {
-    has_left(incident, now, OUTLINE_MS)
+    is_past_retention(incident, now, OUTLINE_TTL_MS)
 }
 
 /// Returns the summary of an incident without its details. A later tap opens it again.
@@ -38,7 +38,7 @@ pub fn outline(incident: &Incident) -> Incident {
         hash: *hash,
         taps: *taps,
         // All entries of the phone count as positions now, so they take no room from later taps.
-        positions: known.get(&PHONE).map_or(0, Numbers::count),
+        positions: known.get(&PHONE).map_or(0, RangeSet::count),
         closed: Decision { taps: closed.taps, at: closed.at, ..Decision::default() },
         ..Incident::default()
     }
@@ -91,17 +91,17 @@ mod tests {
         };
         let tap = || EntryKind::Raised(Box::new(Raised { silent: true, ..Raised::default() }));
         add_at(&mut incident, PHONE, 0, 10, tap());
-        assert!(!has_left(&incident, WallMs(u64::MAX), 5), "an open incident stays");
+        assert!(!is_past_retention(&incident, WallMs(u64::MAX), 5), "an open incident stays");
         let agent = "eve".to_owned();
         let closed = EntryKind::Closed { agent, reason: "safe".to_owned(), taps: 1 };
         add_at(&mut incident, 7, 0, 20, closed);
-        let left = [0, 24, 25].map(|now| has_left(&incident, WallMs(now), 5));
+        let left = [0, 24, 25].map(|now| is_past_retention(&incident, WallMs(now), 5));
         assert_eq!(left, [false, false, true]);
         assert!(!is_forgotten(&incident, WallMs(25)) && !is_outline(&incident));
 
         let mut rest = outline(&incident);
         assert!(is_outline(&rest) && !rest.silent && rest.closed.agent.is_empty());
-        assert!(is_forgotten(&rest, WallMs(20 + OUTLINE_MS)));
+        assert!(is_forgotten(&rest, WallMs(20 + OUTLINE_TTL_MS)));
         add_at(&mut rest, PHONE, 1, 30, tap());
         assert_eq!((state(&rest), rest.taps), (State::Open, 2));
     }

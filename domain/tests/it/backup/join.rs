@@ -2,14 +2,14 @@
 //! from one region to another: late, repeatedly, in any order, or never.
 
 use super::region::Region;
-use domain::backup::{Which, join};
-use domain::rides::trip::{self, Mover, Stamp};
+use domain::backup::{Winner, join};
+use domain::rides::trip::{self, Stamp, StepInitiator};
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::record::backup::Version;
+use proto::record::command::CarLocation;
 use proto::record::command::TripStep;
-use proto::record::command::Whereabouts;
 use proto::record::{Initiator, Trip, TripState};
 use proto::{RegionId, WallMs};
 use samples::{ada, assign, create_booking, dee, nth_offer, register, start_offer, terms, trip_id};
@@ -39,7 +39,7 @@ fn step(from: TripState, starts: bool) -> TripStep {
 }
 
 fn receive(ours: &mut Trip, theirs: &Trip) {
-    if join(ours, theirs) == Which::Theirs {
+    if join(ours, theirs) == Winner::Theirs {
         ours.clone_from(theirs);
     }
 }
@@ -62,7 +62,7 @@ proptest! {
             let steps = ours.transitions.len();
             if moves {
                 let region = [1, 2, 3].map(|number| RegionId::new(number).unwrap())[place];
-                let mover = Mover { by: Initiator::System, driver: None, rider: None, car: Whereabouts::default() };
+                let mover = StepInitiator { by: Initiator::System, driver: None, rider: None, car: CarLocation::default() };
                 let stamp = Stamp { at: WallMs(at), region };
                 let next = step(ours.state, starts);
                 trip::step(ours, &next, mover, stamp, &mut Vec::new()).unwrap();
@@ -71,7 +71,7 @@ proptest! {
             } else {
                 let theirs = from.get(&carried);
                 let knows = Version::of(ours).has(&Version::of(theirs));
-                prop_assert!(!knows || join(ours, theirs) == Which::Ours, "a known version wins");
+                prop_assert!(!knows || join(ours, theirs) == Winner::Ours, "a known version wins");
                 receive(ours, theirs);
             }
             prop_assert!(ours.transitions.len() >= steps, "a region has lost a step");

@@ -6,7 +6,7 @@ use domain::matching::dispatch::{AskedDrivers, Origin};
 use domain::matching::dispatch::{Dispatch, Effect, Event, Findings, Prospect, Start, Step};
 use domain::policy::Policy;
 use proto::record::Offer;
-use proto::record::matching::explain::Searched;
+use proto::record::matching::explain::SearchRecord;
 use proto::record::positions::cell::{Candidate, Crowd};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::rides::itinerary::Placement;
@@ -163,8 +163,8 @@ fn say_step(step: &Step) -> String {
     format!("attempt {number} {radius_m}m {}ms to {until}, found {candidates_found}", began_at.0)
 }
 
-fn say_search(search: &Searched) -> Vec<String> {
-    let Searched { attempt, radius_m, age_ms, waiting, .. } = search;
+fn say_search(search: &SearchRecord) -> Vec<String> {
+    let SearchRecord { attempt, radius_m, age_ms, waiting, .. } = search;
     let mut said = vec![format!("attempt {attempt} {radius_m}m at {age_ms}ms waiting {waiting}")];
     for it in &search.considered {
         let woken = if it.woken { " woken" } else { "" };

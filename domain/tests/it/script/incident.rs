@@ -2,7 +2,7 @@
 //! a node must do now. The members take over in the order n1, n2, n3. The settings name the centre
 //! `city`, and the support tiers `night` and `eve`. The caller has the emergency contact `42`.
 
-use domain::sos::incident::escalation::{Ages, Recipients, due, is_mine};
+use domain::sos::incident::escalation::{Ages, Recipients, due, is_responsible};
 use domain::sos::incident::{State, add, state, taps, tasks};
 use proto::record::notifications::{EmergencyContact, Private};
 use proto::record::people::party::Phone;
@@ -128,7 +128,7 @@ impl Stage {
         let me = node.parse().unwrap();
         let accepted = !accepted.is_empty();
         let all = due(&self.incident, &recipients, ages).into_iter();
-        let mine = all.filter(|due| is_mine(&self.incident, due, me, accepted, &order));
+        let mine = all.filter(|due| is_responsible(&self.incident, due, me, accepted, &order));
         mine.map(|due| format!("{} {}", due.action.as_str(), due.recipient).trim_end().to_owned())
             .collect()
     }

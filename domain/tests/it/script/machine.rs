@@ -5,10 +5,11 @@ use super::names::{self, booking, driver, offer, offer_id, rider, shorten, trip}
 use super::stored::Stored;
 use domain::machine::Machine;
 use proto::machine::{Applied, Level, StateMachine};
+use proto::record::command::{CarLocation, TripRules};
 use proto::record::command::{
-    CodeRule, Command, Entity, Idempotency, OfferFate, Outcome, Proposal, RiderChanges, TripStep,
+    CodeRule, Command, Entity, Idempotency, OfferEndCause, Outcome, Proposal, RiderChanges,
+    TripStep,
 };
-use proto::record::command::{TripRules, Whereabouts};
 use proto::record::events::event::Event;
 use proto::record::notifications::{ContactsChange, Device, DeviceKind, Private};
 use proto::record::people::party::Party;
@@ -145,7 +146,11 @@ fn parse(
         ["end-offer", id, fate] => Command::OfferEnd {
             booking: held(id).booking,
             offer: offer_id(id),
-            fate: if *fate == "declined" { OfferFate::Declined } else { OfferFate::Expired },
+            fate: if *fate == "declined" {
+                OfferEndCause::Declined
+            } else {
+                OfferEndCause::Expired
+            },
         },
         ["expire", of] => Command::ExpireBooking { booking: booking(of), attempts: Vec::new() },
         ["cancel", of] => {
@@ -307,7 +312,7 @@ fn parse(
                 rider: (!is_driver).then(|| rider(who)),
                 rebook: None,
                 region: RegionId::FIRST,
-                car: Whereabouts { is_clear: *step == "arrive-clear", ..Whereabouts::default() },
+                car: CarLocation { is_clear: *step == "arrive-clear", ..CarLocation::default() },
             }
         }
         other => panic!("no command {other:?}"),

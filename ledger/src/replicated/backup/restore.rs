@@ -9,11 +9,11 @@ use crate::replicated::cluster::documents::NewDocument;
 use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Recovery};
 use crate::replicated::offline::recovery_entry;
 use crate::replicated::raft::log::StoredLog;
-use crate::replicated::settings::{TooOld, known};
+use crate::replicated::settings::{TooOld, check_level};
 use crate::replicated::state::segment_files::{Address, segment_key};
 use crate::replicated::state::snapshot::{SnapshotAssembler, SnapshotError, StateSnapshot};
 use crate::replicated::state::values::Segment;
-use crate::replicated::state::{Stamped, snapshot_files};
+use crate::replicated::state::{StampedCommand, snapshot_files};
 use crate::store::{Batch, DiskId, Store, StoreError};
 use proto::GroupId;
 use proto::codec::{self, CodecError};
@@ -85,7 +85,7 @@ impl Image {
             assembly.add(pieces);
         }
         let snapshot = assembly.finish()?;
-        known(snapshot.level(), Level::KNOWN)?;
+        check_level(snapshot.level(), Level::KNOWN)?;
         Ok(Self { group, snapshot })
     }
 
@@ -104,8 +104,8 @@ pub struct Restore<S> {
     recovery: Recovery,
     /// The rows of the log. They are written last, because a node starts only from a directory with them.
     log: Batch,
-    lacking_groups: BTreeSet<GroupId>,
-    lacking_segments: BTreeMap<Address, Segment>,
+    missing_groups: BTreeSet<GroupId>,
+    missing_segments: BTreeMap<Address, Segment>,
 }
 
 impl<S: Store> Restore<S> {
@@ -130,12 +130,12 @@ impl<S: Store> Restore<S> {
         let initial = InitialSet { disks: vec![disk], layout };
         let mut restore = Self {
             snapshots,
-            lacking_groups: cluster.slots().groups().collect(),
+            missing_groups: cluster.slots().groups().collect(),
             member: MemberRecord { cluster_id, node, initial, cluster },
             disk,
             recovery,
             log: Batch::default(),
-            lacking_segments: BTreeMap::new(),
+            missing_segments: BTreeMap::new(),
         };
         let changes = documents.into_iter().map(|new| codec::encode(&Change::SetDocument(new)));
         restore.add_image(first, changes.collect())?;
@@ -157,7 +157,7 @@ impl<S: Store> Restore<S> {
             self.put(key, value)?;
         }
         let first = recovery_entry(group, &Change::Recover(node, self.disk, self.recovery), at);
-        let stamped = |command: Vec<u8>| Stamped {
+        let stamped = |command: Vec<u8>| StampedCommand {
             at,
             is_in_doubt: false,
             level,
@@ -165,10 +165,10 @@ impl<S: Store> Restore<S> {
             upkeep: None,
         };
         let entries = std::iter::once(first).chain(commands.into_iter().map(stamped));
-        self.log.append(log.take_alone(group, node, entries.collect()));
-        self.lacking_groups.remove(&group);
+        self.log.append(log.single_voter_writes(group, node, entries.collect()));
+        self.missing_groups.remove(&group);
         let segments = snapshot.archive().segments().iter();
-        self.lacking_segments.extend(segments.map(|(id, segment)| ((group, *id), *segment)));
+        self.missing_segments.extend(segments.map(|(id, segment)| ((group, *id), *segment)));
         Ok(())
     }
 
@@ -177,7 +177,7 @@ impl<S: Store> Restore<S> {
         let Content::Segment(group, id, bytes) = codec::decode(object)? else {
             return Err(damaged("an object is in the wrong place"));
         };
-        let segment = self.lacking_segments.remove(&(group, id));
+        let segment = self.missing_segments.remove(&(group, id));
         if !segment.is_some_and(|segment| segment.is(&bytes)) {
             return Err(damaged(&format!("the segment {id} of {group} belongs to another backup")));
         }
@@ -193,10 +193,10 @@ impl<S: Store> Restore<S> {
     /// Checks that nothing is missing, and writes the log into an empty store. `name` is the name of the
     /// cluster among its nodes.
     pub fn finish(mut self, log: &mut S, name: String) -> Result<MemberRecord, RestoreError> {
-        if let Some(group) = self.lacking_groups.first() {
+        if let Some(group) = self.missing_groups.first() {
             return Err(damaged(&format!("{group} is missing")));
         }
-        if let Some(((group, id), _)) = self.lacking_segments.first_key_value() {
+        if let Some(((group, id), _)) = self.missing_segments.first_key_value() {
             return Err(damaged(&format!("the segment {id} of {group} is missing")));
         }
         self.snapshots.sync()?;

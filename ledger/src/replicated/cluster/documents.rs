@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 /// The key of the [`DocumentVersions`], present once there is a document.
 pub(crate) const VERSIONS_KEY: &[u8] = b"documents";
 /// The first part of a document's key. Its name follows.
-const DOCUMENT: &[u8] = b"documents/";
+const DOCUMENT_PREFIX: &[u8] = b"documents/";
 /// The first part of the key of an archived version. The name, a zero byte and the version follow.
-const PAST: &[u8] = b"past/";
+const ARCHIVED_PREFIX: &[u8] = b"past/";
 /// The largest size of all documents together, in bytes. Every node and every snapshot of group 0
 /// holds them.
-const ALL_BYTES_MAX: usize = 4 << 20;
+const TOTAL_BYTES_MAX: usize = 4 << 20;
 
 /// The current version of each document, by name.
 pub type DocumentVersions = BTreeMap<String, u64>;
@@ -45,7 +45,7 @@ pub struct NewDocument {
     pub name: String,
     /// The version that this one replaces, 0 if there is none yet. `None` replaces any version.
     pub expected: Option<u64>,
-    /// The most documents whose names are equal up to the first dot.
+    /// Maximum number of documents whose names are equal up to the first dot.
     pub most: u16,
     /// Who sets it.
     pub by: String,
@@ -87,17 +87,17 @@ impl NewDocument {
 
 /// Returns the key of a document.
 pub(crate) fn key(name: &str) -> Vec<u8> {
-    [DOCUMENT, name.as_bytes()].concat()
+    [DOCUMENT_PREFIX, name.as_bytes()].concat()
 }
 
 /// Returns the first part of the keys of all archived versions of a document.
-pub(crate) fn past(name: &str) -> Vec<u8> {
-    [PAST, name.as_bytes(), &[0]].concat()
+pub(crate) fn archived_prefix(name: &str) -> Vec<u8> {
+    [ARCHIVED_PREFIX, name.as_bytes(), &[0]].concat()
 }
 
 /// Returns the key of an archived version.
-pub(crate) fn past_version(name: &str, version: u64) -> Vec<u8> {
-    [&past(name)[..], &version.to_be_bytes()].concat()
+pub(crate) fn archived_key(name: &str, version: u64) -> Vec<u8> {
+    [&archived_prefix(name)[..], &version.to_be_bytes()].concat()
 }
 
 fn kind(name: &str) -> &str {
@@ -118,7 +118,7 @@ impl Documents {
         let mut archived = Vec::new();
         if let Some(document) = self.0.get(&name).filter(|now| now.version != before) {
             changed = vec![VERSIONS_KEY.to_vec(), key(&name)];
-            archived = vec![(past_version(&name, document.version), codec::encode(document))];
+            archived = vec![(archived_key(&name, document.version), codec::encode(document))];
         }
         Applied { outcome: codec::encode(&outcome), changed, events: Vec::new(), archived }
     }
@@ -150,7 +150,7 @@ impl Documents {
         let document = Document { version: version + 1, at, stamp, by, why, body };
         let others = self.0.iter().filter(|(known, _)| **known != name);
         let bytes: usize = others.map(|(name, document)| name.len() + document.bytes()).sum();
-        if bytes + name.len() + document.bytes() > ALL_BYTES_MAX {
+        if bytes + name.len() + document.bytes() > TOTAL_BYTES_MAX {
             return Err(ChangeRejected::DocumentsTooLarge);
         }
         self.0.insert(name, document);
@@ -168,7 +168,7 @@ impl Documents {
             let version = |(name, document): (&String, &Document)| (name.clone(), document.version);
             return Some(codec::encode(&self.0.iter().map(version).collect::<DocumentVersions>()));
         }
-        let name = std::str::from_utf8(key.strip_prefix(DOCUMENT)?).ok()?;
+        let name = std::str::from_utf8(key.strip_prefix(DOCUMENT_PREFIX)?).ok()?;
         self.0.get(name).map(codec::encode)
     }
 
@@ -176,7 +176,8 @@ impl Documents {
         if key == VERSIONS_KEY {
             return Ok(()); // it follows from the documents
         }
-        let name = key.strip_prefix(DOCUMENT).and_then(|name| std::str::from_utf8(name).ok());
+        let name =
+            key.strip_prefix(DOCUMENT_PREFIX).and_then(|name| std::str::from_utf8(name).ok());
         let unknown = || CodecError::Malformed("group 0 has no value with this key".to_owned());
         let name = name.ok_or_else(unknown)?;
         self.0.insert(name.to_owned(), codec::decode(value)?);
@@ -230,7 +231,7 @@ mod tests {
         assert_eq!(first.changed, [VERSIONS_KEY.to_vec(), key("policy")]);
         let document = &documents.0["policy"];
         assert_eq!((document.version, document.at, &*document.by), (1, WallMs(5), BY));
-        assert_eq!(first.archived, [(past_version("policy", 1), codec::encode(document))]);
+        assert_eq!(first.archived, [(archived_key("policy", 1), codec::encode(document))]);
         // The response was lost, and the caller sends the request again.
         let again = documents.apply(WallMs(6), new("policy", Some(0), "near"));
         assert_eq!(again.outcome, first.outcome);

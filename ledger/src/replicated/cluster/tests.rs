@@ -99,12 +99,12 @@ fn the_level_rises_once_everybody_who_is_not_dead_knows_it_and_nobody_older_come
     let stand = |node, status| Change::Stand(NodeId(node), status);
     for (node, level) in [(1, 3), (2, 2), (3, 2)] {
         let cluster = tell(know(node, level)).unwrap();
-        assert_eq!((cluster.level, cluster.raisable()), (Level::FIRST, None));
+        assert_eq!((cluster.level, cluster.highest_common_level()), (Level::FIRST, None));
         assert_eq!(tell(Change::Raise(Level(2))), Err(ChangeRejected::NotEverybody));
     }
     // A draining node still applies commands; a dead one does not.
-    assert_eq!(tell(stand(4, NodeStatus::Draining)).unwrap().raisable(), None);
-    assert_eq!(tell(stand(4, NodeStatus::Dead)).unwrap().raisable(), Some(Level(2)));
+    assert_eq!(tell(stand(4, NodeStatus::Draining)).unwrap().highest_common_level(), None);
+    assert_eq!(tell(stand(4, NodeStatus::Dead)).unwrap().highest_common_level(), Some(Level(2)));
     assert_eq!(tell(Change::Raise(Level(3))), Err(ChangeRejected::NotEverybody));
     let raised = tell(Change::Raise(Level(2))).unwrap();
     assert_eq!(raised.level, Level(2));

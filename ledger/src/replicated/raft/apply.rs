@@ -19,9 +19,9 @@ impl StateMachineStore {
     /// empty unless a proposer waits for it.
     pub(super) fn apply(&self, entry: &Entry, is_awaited: bool) -> Result<EntryResult, TooOld> {
         if let EntryPayload::Normal(stamped) = &entry.payload {
-            self.know(stamped.level)?;
+            self.check_level(stamped.level)?;
         }
-        let mut held = self.held();
+        let mut held = self.lock();
         let id = entry.log_id();
         held.applied = Some(id);
         Ok(match &entry.payload {
@@ -46,7 +46,7 @@ impl RaftStateMachine<Types> for StateMachineStore {
     type SnapshotBuilder = ReplicaSnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, Members), io::Error> {
-        let held = self.held();
+        let held = self.lock();
         Ok((held.applied, held.members.clone()))
     }
 
@@ -61,12 +61,12 @@ impl RaftStateMachine<Types> for StateMachineStore {
                 responder.send(response);
             }
         }
-        self.announce();
+        self.notify_readers();
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> ReplicaSnapshotBuilder {
-        let mut held = self.held();
+        let mut held = self.lock();
         let meta =
             SnapshotMeta { last_log_id: held.applied, last_membership: held.members.clone() };
         ReplicaSnapshotBuilder { store: self.clone(), meta, snapshot: held.state.snapshot() }
@@ -81,7 +81,7 @@ impl RaftStateMachine<Types> for StateMachineStore {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let held = self.held();
+        let held = self.lock();
         let snapshot = held.snapshot.clone();
         Ok(snapshot.map(|(meta, contents)| Snapshot { meta, snapshot: contents }))
     }

@@ -6,7 +6,7 @@
 //! conversion no longer compiles. These types evolve by the rules of [`proto::codec`].
 
 use crate::replicated::raft::types::{self as lib, Types};
-use crate::replicated::state::Stamped;
+use crate::replicated::state::StampedCommand;
 use openraft::{EntryPayload, raft};
 use proto::NodeId;
 use proto::codec::{self, CodecError};
@@ -123,7 +123,7 @@ pub(crate) struct Entry {
 enum Payload {
     /// The first entry of a new leader.
     Blank,
-    Command(Stamped),
+    Command(StampedCommand),
     Membership(Membership),
 }
 

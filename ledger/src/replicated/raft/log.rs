@@ -17,9 +17,9 @@ use crate::replicated::raft::types::{
     Entry, LogId, Members, Membership, SnapshotMeta, Types, Vote,
 };
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
-use crate::replicated::settings::{TooOld, known};
+use crate::replicated::settings::{TooOld, check_level};
 use crate::replicated::state::snapshot_files::LoadedSnapshot;
-use crate::replicated::state::{Stamped, State};
+use crate::replicated::state::{StampedCommand, State};
 use crate::store::{Batch, Store, StoreError};
 use openraft::alias::EntryOf;
 use openraft::entry::RaftEntry;
@@ -37,7 +37,7 @@ use std::sync::Arc;
 const ENTRY: &[u8] = b"l";
 const VOTE: &[u8] = b"v";
 const PURGED: &[u8] = b"p";
-const GONE: &[u8] = b"g";
+const REMOVED: &[u8] = b"g";
 
 fn key(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
@@ -55,13 +55,13 @@ pub(crate) struct StoredLog {
     vote: Option<Vote>,
     /// The last entry of a replica that was removed from this node. The group may have been added
     /// again since, with a log that starts from the beginning.
-    gone: Option<LogId>,
+    last_before_removal: Option<LogId>,
 }
 
 /// Reads the logs of all groups. A gap means damage, and is an error.
 pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
     let mut tails: BTreeMap<GroupId, StoredLog> = BTreeMap::new();
-    for kind in [ENTRY, VOTE, PURGED, GONE] {
+    for kind in [ENTRY, VOTE, PURGED, REMOVED] {
         let mut after = kind.to_vec();
         loop {
             let page = store.scan(kind, &after, 1_024)?;
@@ -69,7 +69,7 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
             after.clone_from(last);
             for (key, value) in page {
                 let corrupt = || StoreError::Corrupt { what: "a log record", key: key.clone() };
-                let undecoded = |error| StoreError::undecoded("a log record", &key, error);
+                let undecoded = |error| StoreError::from_codec("a log record", &key, error);
                 let (group, rest) = key[1..].split_first_chunk().ok_or_else(corrupt)?;
                 let tail = tails.entry(GroupId(u16::from_be_bytes(*group))).or_default();
                 match kind {
@@ -82,7 +82,9 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                         tail.entries.insert(index, entry);
                     }
                     VOTE => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
-                    GONE => tail.gone = Some(format::decode(&value).map_err(undecoded)?),
+                    REMOVED => {
+                        tail.last_before_removal = Some(format::decode(&value).map_err(undecoded)?)
+                    }
                     _ => tail.purged = Some(format::decode(&value).map_err(undecoded)?),
                 }
             }
@@ -105,7 +107,7 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
 
 /// A summary of a log, for operators.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct LogSummary {
     pub(crate) vote: Option<String>,
     pub(crate) purged: Option<u64>,
     pub(crate) entries: usize,
@@ -130,14 +132,14 @@ impl StoredLog {
         self.entries.last_key_value().map(|(_, entry)| entry.log_id()).or(self.purged)
     }
 
-    pub(crate) fn facts(&self) -> Facts {
+    pub(crate) fn summary(&self) -> LogSummary {
         let members = |entry: &Entry| match &entry.payload {
             EntryPayload::Membership(members) => {
                 Some(members.voter_ids().map(NodeId).collect::<Vec<_>>())
             }
             EntryPayload::Blank | EntryPayload::Normal(_) => None,
         };
-        Facts {
+        LogSummary {
             vote: self.vote.map(|vote| vote.to_string()),
             purged: self.purged.map(|id| id.index),
             entries: self.entries.len(),
@@ -148,23 +150,24 @@ impl StoredLog {
 
     /// Returns true if the log holds only a vote and perhaps the last index. That is what remains
     /// of a removed replica. A replica that has received no entries yet has the same content.
-    pub(crate) fn is_left(&self) -> bool {
+    pub(crate) fn is_tombstone(&self) -> bool {
         self.entries.is_empty() && self.purged.is_none()
     }
 
     /// Returns true if a replica of the group was removed from this node.
     pub(crate) fn was_removed(&self) -> bool {
-        self.gone.is_some()
+        self.last_before_removal.is_some()
     }
 
     /// Returns true if a snapshot up to this index belongs to the removed replica, and a crash
     /// interrupted its deletion. No replica may start from it, because it lacks entries that the
     /// removed one had acknowledged.
-    pub(crate) fn outlived(&self, snapshot: u64) -> bool {
-        self.is_left() && self.gone.as_ref().is_some_and(|gone| gone.index >= snapshot)
+    pub(crate) fn is_orphaned_snapshot(&self, snapshot: u64) -> bool {
+        self.is_tombstone()
+            && self.last_before_removal.as_ref().is_some_and(|gone| gone.index >= snapshot)
     }
 
-    fn commands(&self) -> impl Iterator<Item = &Stamped> {
+    fn commands(&self) -> impl Iterator<Item = &StampedCommand> {
         self.entries.values().filter_map(|entry| match &entry.payload {
             EntryPayload::Normal(stamped) => Some(stamped),
             EntryPayload::Blank | EntryPayload::Membership(_) => None,
@@ -194,7 +197,12 @@ impl StoredLog {
 
     /// Returns the writes that make `me` the only voter of the group, in a higher term than any in
     /// this log. The `commands` follow. Entries that only other nodes have are lost.
-    pub(crate) fn take_alone(&self, group: GroupId, me: NodeId, commands: Vec<Stamped>) -> Batch {
+    pub(crate) fn single_voter_writes(
+        &self,
+        group: GroupId,
+        me: NodeId,
+        commands: Vec<StampedCommand>,
+    ) -> Batch {
         let term = self.last().map_or(0, |id| id.committed_leader_id().term);
         let term = 1 + term.max(self.vote.map_or(0, |vote| vote.leader_id.term));
         let index = self.last().map_or(0, |id| id.index + 1);
@@ -258,16 +266,16 @@ impl GroupLog {
     /// `last`. A voter that has not received the removal may still request this node's vote. The
     /// replica here has forgotten its entries, so its vote could elect a leader without entries
     /// that a majority had acknowledged.
-    pub(crate) fn knew_more_than(&self, last: Option<&LogId>) -> bool {
-        self.tail.lock().gone.as_ref() > last
+    pub(crate) fn removed_log_was_longer(&self, last: Option<&LogId>) -> bool {
+        self.tail.lock().last_before_removal.as_ref() > last
     }
 
     /// Returns true if this log is shorter than that of a replica removed from this node. While it
     /// is sent the log again, its last list of members may be long out of date. Two such replicas
     /// could elect each other, and lead a group that has moved to other nodes.
-    pub(crate) fn lacks(&self) -> bool {
+    pub(crate) fn is_behind_removed_log(&self) -> bool {
         let tail = self.tail.lock();
-        tail.gone > tail.last()
+        tail.last_before_removal > tail.last()
     }
 
     /// Returns true if a replica of the group was removed from this node.
@@ -283,16 +291,16 @@ impl GroupLog {
         let mut batch = Batch::default();
         let left = {
             let mut tail = self.tail.lock();
-            let gone = tail.gone.max(tail.last());
-            tail.gone = gone;
+            let gone = tail.last_before_removal.max(tail.last());
+            tail.last_before_removal = gone;
             for index in std::mem::take(&mut tail.entries).into_keys() {
                 batch.delete(entry_key(self.group, index));
             }
-            StoredLog { vote: tail.vote, gone, ..StoredLog::default() }
+            StoredLog { vote: tail.vote, last_before_removal: gone, ..StoredLog::default() }
         };
         batch.delete(key(PURGED, self.group));
-        if let Some(gone) = &left.gone {
-            batch.put(key(GONE, self.group), format::encode(gone));
+        if let Some(gone) = &left.last_before_removal {
+            batch.put(key(REMOVED, self.group), format::encode(gone));
         }
         self.journal.write_through(batch).await.map_err(failed)?;
         Ok(left)
@@ -384,14 +392,14 @@ pub(crate) fn voters_in(kept: &LoadedSnapshot) -> Option<Vec<NodeId>> {
 }
 
 /// Checks that this build may apply everything on its disk.
-pub(crate) fn all_known(
+pub(crate) fn check_levels_supported(
     tails: &BTreeMap<GroupId, StoredLog>,
     kept: &BTreeMap<GroupId, LoadedSnapshot>,
     knows: Level,
 ) -> Result<(), TooOld> {
     let logged = tails.values().filter_map(StoredLog::level);
     let highest = logged.chain(kept.values().map(|kept| kept.snapshot.level())).max();
-    known(highest.unwrap_or_default(), knows)
+    check_level(highest.unwrap_or_default(), knows)
 }
 
 #[cfg(test)]

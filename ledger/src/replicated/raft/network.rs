@@ -36,21 +36,21 @@ const QUEUE_MAX: usize = 1_024;
 /// Frames in flight to one peer, for each of the two priorities. With few frames in flight, later
 /// messages share the next frame. With only one, a lost frame would block all messages until its
 /// time limit.
-const FRAMES_OUT: usize = 4;
+const FRAMES_IN_FLIGHT_MAX: usize = 4;
 /// Bytes of messages in a frame. The rest of [`FRAME_MAX`] is for headers.
 const MESSAGES_BYTES: usize = FRAME_MAX / 2;
-/// The most encoded entries in one append, in bytes, unless a single entry is larger.
+/// Maximum number of encoded entries in one append, in bytes, unless a single entry is larger.
 const APPEND_BYTES: usize = MESSAGES_BYTES / 2;
 /// The largest command, in bytes. An entry must fit in a frame.
 pub(crate) const COMMAND_MAX: usize = APPEND_BYTES;
 /// Time limit for the reply to a frame.
-const FRAME_WITHIN: Duration = Duration::from_millis(1_000);
+const FRAME_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Time limit for a part of a snapshot. The last part is installed and synced before the reply.
-const PART_WITHIN: Duration = Duration::from_secs(10);
+const SNAPSHOT_PART_TIMEOUT: Duration = Duration::from_secs(10);
 /// Approximate size of a snapshot part, in bytes.
-const PART_BYTES: usize = 128 << 10;
+const SNAPSHOT_PART_BYTES: usize = 128 << 10;
 /// Snapshots that are sent at once, and received at once.
-const SNAPSHOTS_OUT: usize = 2;
+const SNAPSHOT_CONCURRENCY: usize = 2;
 
 type RpcResult<T> = Result<T, RPCError<Types>>;
 
@@ -87,7 +87,7 @@ impl PeerSender {
             rollback,
             peers,
             queues: Mutex::default(),
-            snapshots: Semaphore::new(SNAPSHOTS_OUT),
+            snapshots: Semaphore::new(SNAPSHOT_CONCURRENCY),
             transfers: AtomicU64::new(0),
             frames: AtomicU64::new(0),
             monitor,
@@ -125,7 +125,7 @@ impl PeerSender {
 
     /// Packs queued messages into frames until all senders are gone.
     async fn send_frames(self: Arc<Self>, to: NodeId, mut queue: mpsc::Receiver<Outgoing>) {
-        let out = Arc::new(Semaphore::new(FRAMES_OUT));
+        let out = Arc::new(Semaphore::new(FRAMES_IN_FLIGHT_MAX));
         while let Some(first) = queue.recv().await {
             let Ok(room) = Arc::clone(&out).acquire_owned().await else { return };
             // The groups send their heartbeats at the same time. Let the other groups add theirs to
@@ -144,7 +144,7 @@ impl PeerSender {
             let sender = Arc::clone(&self);
             tokio::spawn(async move {
                 let reply = sender
-                    .call(to, Lane::Consensus, FRAME_WITHIN, Body::RaftRequest(requests))
+                    .call(to, Lane::Consensus, FRAME_TIMEOUT, Body::RaftRequest(requests))
                     .await;
                 let responses = match reply {
                     Ok(Reply::Responses(responses)) if responses.len() == waiting.len() => {
@@ -248,7 +248,7 @@ impl Client {
 
     async fn send_part(&self, part: Part) -> Result<Bytes, StreamingError<Types>> {
         let body = Body::Snapshot(self.group, part);
-        let reply = self.sender.call(self.to, Lane::Snapshots, PART_WITHIN, body).await;
+        let reply = self.sender.call(self.to, Lane::Snapshots, SNAPSHOT_PART_TIMEOUT, body).await;
         let response = match reply {
             Ok(Reply::Snapshot(response)) => response,
             Ok(other) => Err(format!("unexpected reply {other:?}")),
@@ -269,7 +269,7 @@ impl Client {
         let header = snapshot.snapshot.header();
         let segments = snapshot.snapshot.archive().segments();
         self.send_part(Part::Begin { transfer, vote, meta, header }).await?;
-        for (number, pieces) in (0..).zip(snapshot.snapshot.chunks(PART_BYTES)) {
+        for (number, pieces) in (0..).zip(snapshot.snapshot.chunks(SNAPSHOT_PART_BYTES)) {
             let missing = self.send_part(Part::Pieces { transfer, number, pieces }).await?;
             self.send_segments(transfer, segments, &missing).await?;
         }
@@ -304,7 +304,7 @@ impl RaftNetworkV2<Types> for Client {
         mut rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> RpcResult<AppendResult<Types>> {
-        cut(&mut rpc);
+        truncate_to_frame(&mut rpc);
         if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
             let bytes = format::encode(&rpc).into();
             let request = RaftRequest { group: self.group, kind: Kind::Append, bytes };
@@ -382,7 +382,7 @@ fn unreachable(why: String) -> StreamingError<Types> {
 
 /// Cuts an append to what fits in a frame, but at least one entry. The response tells the library
 /// how far the follower got.
-fn cut(rpc: &mut AppendEntriesRequest<Types>) {
+fn truncate_to_frame(rpc: &mut AppendEntriesRequest<Types>) {
     let mut bytes = 0;
     let fits = |entry: &&Entry| {
         bytes += match &entry.payload {

@@ -10,24 +10,24 @@ use tokio::sync::{mpsc, oneshot};
 /// Waiting reads of one group.
 const QUEUE_MAX: usize = 1_024;
 /// Reads per round.
-const ROUND_MAX: usize = 1_024;
+const BATCH_MAX: usize = 1_024;
 /// Time limit for a quorum to confirm the leader.
-const CONFIRM_WITHIN: Duration = Duration::from_millis(1_000);
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(1_000);
 
-type Waiting = oneshot::Sender<Result<(), Refused>>;
+type PendingRead = oneshot::Sender<Result<(), Refused>>;
 
 /// The queue of reads of one group.
 #[derive(Clone)]
-pub(crate) struct Reader(mpsc::Sender<Waiting>);
+pub(crate) struct Reader(mpsc::Sender<PendingRead>);
 
 impl Reader {
     /// Starts the queue. Its task ends with the last clone.
     pub(crate) fn start(replica: Replica, monitor: &TaskMonitor) -> Self {
         let (queue, mut reads) = mpsc::channel(QUEUE_MAX);
         tokio::spawn(monitor.must_not_panic("reads", async move {
-            let mut round: Vec<Waiting> = Vec::new();
-            while reads.recv_many(&mut round, ROUND_MAX).await > 0 {
-                let confirmed = tokio::time::timeout(CONFIRM_WITHIN, replica.barrier()).await;
+            let mut round: Vec<PendingRead> = Vec::new();
+            while reads.recv_many(&mut round, BATCH_MAX).await > 0 {
+                let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, replica.barrier()).await;
                 let confirmed = confirmed.unwrap_or(Err(Refused::NotLeader { hint: None }));
                 for waiting in round.drain(..) {
                     let _ = waiting.send(confirmed.clone()); // the caller may be gone

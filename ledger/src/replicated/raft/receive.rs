@@ -6,7 +6,7 @@ use crate::replicated::raft::log::GroupLog;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::types::{Snapshot, SnapshotMeta, Types, Vote};
 use crate::replicated::state::snapshot::SnapshotAssembler;
-use crate::replicated::state::values::listed;
+use crate::replicated::state::values::segment_references;
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) const SNAPSHOTS_IN: usize = 8;
+pub(crate) const INCOMING_SNAPSHOTS_MAX: usize = 8;
 
 /// Passes a Raft message to a replica. Returns the encoded reply, and true if the replica accepted
 /// its leader or granted a vote. `first_commit` gets the commit index of the first append.
@@ -41,7 +41,7 @@ pub(crate) async fn respond(
             Some(decoded::<TransferLeaderRequest<Types>>(request)?.last_log_id().copied())
         }
     };
-    if leads_from.is_some_and(|last| log.knew_more_than(last.as_ref())) {
+    if leads_from.is_some_and(|last| log.removed_log_was_longer(last.as_ref())) {
         return Err("a replica removed from this node had a longer log".into());
     }
     match request.kind {
@@ -68,7 +68,7 @@ pub(crate) async fn respond(
 
 /// Snapshots that are being received, one per group.
 #[derive(Default)]
-pub(crate) struct IncomingSnapshots(Mutex<BTreeMap<GroupId, Arrival>>, AtomicU64);
+pub(crate) struct IncomingSnapshots(Mutex<BTreeMap<GroupId, IncomingSnapshot>>, AtomicU64);
 
 impl IncomingSnapshots {
     /// Drops the unfinished snapshot of a group whose replica is removed.
@@ -91,12 +91,13 @@ impl IncomingSnapshots {
                 let vote = format::decode(&vote).map_err(|error| text(&error))?;
                 let meta = format::decode(&meta).map_err(|error| text(&error))?;
                 let order = self.1.fetch_add(1, Ordering::Relaxed);
-                let arrival = Arrival { order, from, transfer, next: 0, vote, meta, assembly };
+                let arrival =
+                    IncomingSnapshot { order, from, transfer, next: 0, vote, meta, assembly };
                 let mut arrivals = self.0.lock();
                 // The newest transfer of a group replaces one that was interrupted.
                 arrivals.insert(group, arrival);
                 let oldest = arrivals.iter().min_by_key(|(_, one)| one.order).map(|(at, _)| *at);
-                if arrivals.len() > SNAPSHOTS_IN
+                if arrivals.len() > INCOMING_SNAPSHOTS_MAX
                     && let Some(oldest) = oldest
                 {
                     arrivals.remove(&oldest);
@@ -116,7 +117,8 @@ impl IncomingSnapshots {
                 return saved.map(|()| Bytes::new()).map_err(|error| text(&error));
             }
             Part::Pieces { transfer, number, pieces } => {
-                let missing = replica.store().segments().files.missing(group, &listed(&pieces));
+                let missing =
+                    replica.store().segments().files.missing(group, &segment_references(&pieces));
                 let mut arrivals = self.0.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)
@@ -140,7 +142,7 @@ impl IncomingSnapshots {
     }
 }
 
-pub(in crate::replicated::raft) struct Arrival {
+pub(in crate::replicated::raft) struct IncomingSnapshot {
     /// Numbers the transfers in the order of their start.
     order: u64,
     from: NodeId,

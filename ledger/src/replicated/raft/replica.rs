@@ -6,7 +6,7 @@ use crate::replicated::raft::network::RaftClientFactory;
 use crate::replicated::raft::state_machine_store::StateMachineStore;
 use crate::replicated::raft::types::{LogId, Types};
 use crate::replicated::settings::Timers;
-use crate::replicated::state::Stamped;
+use crate::replicated::state::StampedCommand;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, InitializeError, LinearizableReadError, RaftError};
 use openraft::{
@@ -55,7 +55,7 @@ impl Replica {
 
     /// Bootstraps the group. Idempotent: safe to call on every initial node and repeatedly, with
     /// the same initial nodes.
-    pub(crate) async fn found(&self, initial_nodes: &BTreeSet<NodeId>) -> Result<(), String> {
+    pub(crate) async fn bootstrap(&self, initial_nodes: &BTreeSet<NodeId>) -> Result<(), String> {
         let members: BTreeSet<u64> = initial_nodes.iter().map(|node| node.0).collect();
         match self.raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
@@ -65,7 +65,7 @@ impl Replica {
 
     /// Proposes a command. Returns once it is committed and applied here. Dropping the future does
     /// not cancel the command.
-    pub(crate) async fn propose(&self, command: Stamped) -> Result<Committed, Refused> {
+    pub(crate) async fn propose(&self, command: StampedCommand) -> Result<Committed, Refused> {
         let written = self.raft.client_write(command).await.map_err(refused)?;
         written.data.0.ok_or(Refused::Unknown)
     }
@@ -109,7 +109,7 @@ impl Replica {
 
     /// Returns true if every other member has acknowledged a message that this leader sent within
     /// this time.
-    pub(crate) fn all_heard_within(&self, time: Duration) -> bool {
+    pub(crate) fn all_acked_within(&self, time: Duration) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let Some(acknowledged) = &metrics.heartbeat else { return false };
@@ -123,7 +123,7 @@ impl Replica {
     }
 
     /// Starts an election, with a pre-vote unless this replica is the only voter.
-    pub(crate) async fn stand_for_election(&self) {
+    pub(crate) async fn campaign(&self) {
         let pre_vote = self.members().voters.len() > 1;
         let _ = self.raft.trigger().elect(pre_vote).await;
     }
@@ -163,7 +163,7 @@ impl Replica {
             learners: stored.non_write_voter_ids().map(NodeId).collect(),
             agreed: agreed.voter_ids().map(NodeId).collect(),
             joint: joint || !settled,
-            towards: quorums.last().filter(|_| joint && settled).cloned(),
+            target_voters: quorums.last().filter(|_| joint && settled).cloned(),
             quorums,
         }
     }
@@ -238,14 +238,14 @@ pub(crate) struct Membership {
     /// True while a change of members is unfinished.
     pub(crate) joint: bool,
     /// The new voters, once the list with both sets of voters is committed.
-    pub(crate) towards: Option<BTreeSet<NodeId>>,
+    pub(crate) target_voters: Option<BTreeSet<NodeId>>,
 }
 
 impl Membership {
     /// Returns true if a node may start an election. A voter that is being removed may, until the
     /// removal is committed. It may be the only node with that log entry, so that no other could be
     /// elected.
-    pub(crate) fn may_stand(&self, node: NodeId) -> bool {
+    pub(crate) fn can_campaign(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.agreed.contains(&node)
     }
 }

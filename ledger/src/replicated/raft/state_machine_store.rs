@@ -6,11 +6,11 @@ use crate::replicated::images::Images;
 use crate::replicated::raft::format;
 use crate::replicated::raft::types::{LogId, Members, SnapshotMeta};
 use crate::replicated::seeded_bugs::{SeededBug, SeededBugs};
-use crate::replicated::settings::{Retention, TooOld, known};
+use crate::replicated::settings::{Retention, TooOld, check_level};
 use crate::replicated::state::segment_files::{SegmentError, Segments};
 use crate::replicated::state::snapshot::StateSnapshot;
 use crate::replicated::state::snapshot_files::{LoadedSnapshot, Snapshots};
-use crate::replicated::state::{EventsAt, Found, State, archive};
+use crate::replicated::state::{EventsLocation, Lookup, State, archive};
 use crate::store::Pair;
 use parking_lot::{Mutex, MutexGuard};
 use proto::machine::{Level, StateMachine};
@@ -31,7 +31,7 @@ pub(crate) struct StoreDeps {
     pub(crate) new_machine: NewMachine,
     pub(crate) retention: Retention,
     /// The highest feature level that this build supports.
-    pub(crate) knows: Level,
+    pub(crate) supported_level: Level,
     pub(crate) seeded_bugs: SeededBugs,
     /// Changes when any replica of this node has applied entries.
     pub(crate) applied: watch::Sender<()>,
@@ -44,14 +44,14 @@ pub(in crate::replicated) struct AppliedState {
     /// The newest snapshot with its Raft metadata. It shares memory with the state.
     pub(in crate::replicated) snapshot: Option<(SnapshotMeta, StateSnapshot)>,
     /// A feature level in the log that this build does not support.
-    unknown: Option<Level>,
+    unsupported_level: Option<Level>,
 }
 
 /// The state of one replica. Clones share the same state.
 #[derive(Clone)]
 pub(crate) struct StateMachineStore {
     group: GroupId,
-    held: Arc<Mutex<AppliedState>>,
+    inner: Arc<Mutex<AppliedState>>,
     /// Held while a snapshot is written, because a snapshot of another replica may arrive
     /// meanwhile. True once no more snapshots may be written.
     snapshot_lock: Arc<tokio::sync::Mutex<bool>>,
@@ -69,7 +69,7 @@ impl StateMachineStore {
             applied: None,
             members: Members::default(),
             snapshot: None,
-            unknown: None,
+            unsupported_level: None,
             state: State::new((deps.new_machine)(group), deps.retention),
         };
         if let Some(LoadedSnapshot { meta, snapshot: contents, .. }) = kept {
@@ -80,15 +80,15 @@ impl StateMachineStore {
             held.members = meta.last_membership.clone();
             held.snapshot = Some((meta, contents));
         }
-        Ok(Self { group, held: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), deps })
+        Ok(Self { group, inner: Arc::new(Mutex::new(held)), snapshot_lock: Arc::default(), deps })
     }
 
-    pub(in crate::replicated) fn held(&self) -> MutexGuard<'_, AppliedState> {
-        self.held.lock()
+    pub(in crate::replicated) fn lock(&self) -> MutexGuard<'_, AppliedState> {
+        self.inner.lock()
     }
 
     /// Wakes the readers of events.
-    pub(in crate::replicated) fn announce(&self) {
+    pub(in crate::replicated) fn notify_readers(&self) {
         self.deps.applied.send_replace(());
     }
 
@@ -100,28 +100,29 @@ impl StateMachineStore {
     pub(crate) fn read(&self, key: &[u8]) -> Result<Option<Vec<u8>>, SegmentError> {
         // Records are in the index before they leave the memory.
         let (at_hand, class) = {
-            let state = &self.held().state;
+            let state = &self.lock().state;
             (state.read(key), state.class(key))
         };
         let found = match at_hand {
             Some(found) => Some(found),
-            None => self.deps.segments.files.get(self.group, class, key)?.map(Found::InSegment),
+            None => self.deps.segments.files.get(self.group, class, key)?.map(Lookup::InSegment),
         };
         found.map_or(Ok(None), |found| self.value(key, found))
     }
 
     /// Returns the value that a key leads to. `None` if its record has expired or was erased.
-    fn value(&self, key: &[u8], found: Found) -> Result<Option<Vec<u8>>, SegmentError> {
+    fn value(&self, key: &[u8], found: Lookup) -> Result<Option<Vec<u8>>, SegmentError> {
         let record = match found {
-            Found::Value(value) => return Ok(Some(value)),
-            Found::Record(record) => record,
-            Found::InSegment(id) => {
-                let segment = self.held().state.lazy().archive().segments().get(&id).copied();
+            Lookup::Value(value) => return Ok(Some(value)),
+            Lookup::Record(record) => record,
+            Lookup::InSegment(id) => {
+                let segment =
+                    self.lock().state.without_write_back().archive().segments().get(&id).copied();
                 let Some(segment) = segment else { return Ok(None) };
                 self.deps.segments.files.record((self.group, id), &segment, key)?
             }
         };
-        Ok(self.held().state.open(key, record))
+        Ok(self.lock().state.open(key, record))
     }
 
     /// Returns at most `max` values and records, greatest key first. Their keys begin with `prefix`
@@ -137,9 +138,9 @@ impl StateMachineStore {
         let mut page = Vec::new();
         // Keys of expired and erased records take no place on the page.
         while page.len() < max {
-            let mut found = self.held().state.scan_back(prefix, before.as_deref(), max);
+            let mut found = self.lock().state.scan_back(prefix, before.as_deref(), max);
             for (key, id) in files.scan_back(self.group, prefix, before.as_deref(), max)? {
-                found.entry(key).or_insert(Found::InSegment(id));
+                found.entry(key).or_insert(Lookup::InSegment(id));
             }
             let is_last = found.len() < max;
             for (key, found) in found.into_iter().rev().take(max) {
@@ -157,11 +158,11 @@ impl StateMachineStore {
 
     /// Returns the values without the archive.
     pub(crate) fn live(&self) -> LiveRecords {
-        LiveRecords(self.held().state.current().values.clone())
+        LiveRecords(self.lock().state.current().values.clone())
     }
 
     pub(crate) fn open_work(&self) -> Vec<Vec<u8>> {
-        self.held().state.open_work()
+        self.lock().state.open_work()
     }
 
     /// Returns at most `max` events after a cursor. There may be fewer, but none only at the end.
@@ -171,12 +172,12 @@ impl StateMachineStore {
         max: usize,
     ) -> Result<LoggedPage, SegmentError> {
         let (at, lost_upto) = {
-            let held = self.held();
+            let held = self.lock();
             (held.state.events(after, max), held.state.lost_after(after))
         };
         let (id, segment, bytes) = match at {
-            EventsAt::Here(events) => return Ok(LoggedPage { events, lost_upto }),
-            EventsAt::Sealed(id, segment, bytes) => (id, segment, bytes),
+            EventsLocation::Here(events) => return Ok(LoggedPage { events, lost_upto }),
+            EventsLocation::Sealed(id, segment, bytes) => (id, segment, bytes),
         };
         let bytes = match bytes {
             Some(bytes) => bytes,
@@ -190,67 +191,72 @@ impl StateMachineStore {
 
     /// Returns a position before all events of a time and later.
     pub(crate) fn event_before(&self, at: WallMs) -> Cursor {
-        self.held().state.event_before(at)
+        self.lock().state.event_before(at)
     }
 
     /// Returns the size of the events that only a reader still wants.
     pub(crate) fn wanted_bytes(&self) -> u64 {
-        self.held().state.wanted_bytes()
+        self.lock().state.wanted_bytes()
     }
 
     /// Returns the index of the last applied entry, and the fingerprint of the state at that index.
     /// Equal states have equal fingerprints.
     pub(crate) fn fingerprint(&self) -> (u64, (u64, u64)) {
-        let mut held = self.held();
+        let mut held = self.lock();
         (held.applied.map_or(0, |id| id.index), held.state.current().fingerprint())
     }
 
     /// Returns the index of the last applied entry, and the number of values at the last write-back.
     pub(crate) fn size(&self) -> (u64, usize) {
-        let held = self.held();
-        (held.applied.map_or(0, |id| id.index), held.state.lazy().len())
+        let held = self.lock();
+        (held.applied.map_or(0, |id| id.index), held.state.without_write_back().len())
     }
 
     /// Returns the index of the last applied entry, as the positions of events count.
     pub(crate) fn position(&self) -> u64 {
-        let held = self.held();
-        held.applied.map_or(0, |id| id.index).saturating_add(held.state.lazy().progress.offset)
+        let held = self.lock();
+        held.applied
+            .map_or(0, |id| id.index)
+            .saturating_add(held.state.without_write_back().progress.offset)
     }
 
     /// Returns the time between the last commands of the state and of its newest snapshot, in
     /// milliseconds.
     pub(crate) fn snapshot_age_ms(&self) -> u64 {
-        let held = self.held();
-        let now = held.state.lazy().progress;
-        now.at.0.abs_diff(held.snapshot.as_ref().map_or(now.swept.born, |(_, it)| it.progress.at).0)
+        let held = self.lock();
+        let now = held.state.without_write_back().progress;
+        now.at.0.abs_diff(
+            held.snapshot.as_ref().map_or(now.swept.created_at, |(_, it)| it.progress.at).0,
+        )
     }
 
     /// Returns the number of segments in the archive.
     pub(crate) fn archived(&self) -> usize {
-        self.held().state.lazy().archive().len()
+        self.lock().state.without_write_back().archive().len()
     }
 
     /// Returns the number of segments that are still in memory, because no snapshot refers to them
     /// yet.
     pub(crate) fn unsaved(&self) -> usize {
-        self.held().state.lazy().archive().unsaved().count()
+        self.lock().state.without_write_back().archive().unsaved().count()
     }
 
     /// Returns the feature level at which the last command was applied.
     pub(crate) fn level(&self) -> Level {
-        self.held().state.lazy().level()
+        self.lock().state.without_write_back().level()
     }
 
     /// Returns the unsupported feature level that stopped this replica, if any. Nothing was applied
     /// since.
-    pub(crate) fn unknown(&self) -> Option<Level> {
-        self.held().unknown
+    pub(crate) fn unsupported_level(&self) -> Option<Level> {
+        self.lock().unsupported_level
     }
 
     /// Refuses a feature level that this build does not support. It might apply the command
     /// differently than a newer build.
-    pub(in crate::replicated) fn know(&self, level: Level) -> Result<(), TooOld> {
-        known(level, self.deps.knows).inspect_err(|_| self.held().unknown = Some(level))
+    pub(in crate::replicated) fn check_level(&self, level: Level) -> Result<(), TooOld> {
+        check_level(level, self.deps.supported_level)
+            .inspect_err(|_| self.lock().unsupported_level = Some(level))
     }
 
     /// Replaces the state with another replica's snapshot. The snapshot's segments must have
@@ -260,7 +266,7 @@ impl StateMachineStore {
         meta: &SnapshotMeta,
         snapshot: StateSnapshot,
     ) -> io::Result<()> {
-        self.know(snapshot.level()).map_err(io::Error::other)?;
+        self.check_level(snapshot.level()).map_err(io::Error::other)?;
         let missing = self.deps.segments.files.missing(self.group, snapshot.archive().segments());
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
@@ -269,7 +275,7 @@ impl StateMachineStore {
             let new_machine = &self.deps.new_machine;
             let mut state = State::new(new_machine(self.group), self.deps.retention);
             state.install(new_machine(self.group), &snapshot).map_err(io::Error::other)?;
-            let mut held = self.held();
+            let mut held = self.lock();
             held.applied = meta.last_log_id;
             held.members = meta.last_membership.clone();
             held.state = state;
@@ -299,8 +305,8 @@ impl StateMachineStore {
             return Ok(()); // a newer snapshot arrived meanwhile
         }
         if seeded_bugs.has(SeededBug::PurgeAboveSnapshot) {
-            snapshots.pretend(self.group, index);
-            self.held().snapshot = Some((meta, snapshot));
+            snapshots.list_unwritten(self.group, index);
+            self.lock().snapshot = Some((meta, snapshot));
             return Ok(());
         }
         let unsaved: Vec<_> = snapshot.archive().unsaved().collect();
@@ -313,14 +319,14 @@ impl StateMachineStore {
         let saved = snapshots.save(self.group, index, format::encode(&meta), &snapshot).await;
         saved.map_err(io::Error::other)?;
         {
-            let mut held = self.held();
+            let mut held = self.lock();
             for (id, ..) in unsaved {
                 held.state.saved(id);
                 snapshot.archive.saved(id);
             }
             held.snapshot = Some((meta, snapshot.clone()));
         }
-        let mut needed = snapshots.named(self.group);
+        let mut needed = snapshots.referenced_segments(self.group);
         needed.extend(self.deps.images.segments(self.group));
         segments
             .drop_expired(self.group, snapshot.archive(), &needed)

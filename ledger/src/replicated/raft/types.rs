@@ -1,7 +1,7 @@
 //! The types of the Raft library, with the parameters that this ledger gives them.
 
 use crate::contract::Committed;
-use crate::replicated::state::Stamped;
+use crate::replicated::state::StampedCommand;
 use openraft::EmptyNode;
 #[cfg(test)]
 pub(crate) use openraft::entry::RaftEntry;
@@ -17,7 +17,7 @@ openraft::declare_raft_types!(
     /// The Raft types. There is one leader per term. Randomness comes from a seed, so that a
     /// simulation can replay an election.
     pub(crate) Types:
-        D = Stamped,
+        D = StampedCommand,
         R = EntryResult,
         NodeId = u64,
         Node = EmptyNode,

@@ -9,7 +9,7 @@
 
 use crate::contract::{Cursor, LoggedEvent};
 use crate::replicated::state::values::{
-    Piece, Place, Segment, SegmentId, SegmentList, Track, Values, digest,
+    EventPosition, Piece, Segment, SegmentId, SegmentList, Track, Values, digest,
 };
 use proto::machine::Class;
 use proto::slot::frozen_hash;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The content of a segment that may not be on disk yet.
 #[derive(Debug)]
-pub(crate) struct Sealed {
+pub(crate) struct SealedSegment {
     /// A list of [`Piece`]s, encoded.
     pub(crate) bytes: Vec<u8>,
     /// The same records, for lookups until the index has them.
@@ -40,7 +40,7 @@ pub(crate) struct Manifest {
 
 /// The records of one class that are in no segment yet.
 #[derive(Clone, Default)]
-struct Recent {
+struct UnsealedRecords {
     records: Values,
     bytes: usize,
     since: WallMs,
@@ -58,10 +58,10 @@ pub struct Extent {
 /// The archive of a group on one replica. Copied in constant time.
 #[derive(Clone, Default)]
 pub(crate) struct Archive {
-    recent: BTreeMap<Class, Recent>,
+    recent: BTreeMap<Class, UnsealedRecords>,
     segments: SegmentList,
     /// Segments that may not be on disk yet.
-    unsaved: RedBlackTreeMapSync<SegmentId, Arc<Sealed>>,
+    unsaved: RedBlackTreeMapSync<SegmentId, Arc<SealedSegment>>,
     last: (u64, u64),
     /// The size of all segments of each track.
     bytes: BTreeMap<Track, u64>,
@@ -73,13 +73,15 @@ impl Archive {
     /// Archives a record.
     pub(crate) fn keep(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>, at: WallMs) {
         self.digest = self.digest.wrapping_add(digest(&key, &value));
-        self.recent.entry(class).or_insert_with(|| Recent { since: at, ..Recent::default() });
+        self.recent
+            .entry(class)
+            .or_insert_with(|| UnsealedRecords { since: at, ..UnsealedRecords::default() });
         self.put(class, key, value);
     }
 
     /// Restores a record from a snapshot.
     pub(crate) fn put(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>) {
-        let Recent { records, bytes, .. } = self.recent.entry(class).or_default();
+        let UnsealedRecords { records, bytes, .. } = self.recent.entry(class).or_default();
         // A record replaces an earlier one with the same key, here as after a snapshot.
         let before = records.get(&key).map_or(0, |old| key.len() + old.len());
         *bytes += key.len() + value.len();
@@ -89,7 +91,7 @@ impl Archive {
 
     /// Seals the class that takes most space, if all waiting records together fill a segment. So they
     /// take no more memory than that, however many classes there are.
-    pub(crate) fn seal_if_full(&mut self, full_bytes: usize, upto: Place, at: WallMs) {
+    pub(crate) fn seal_if_full(&mut self, full_bytes: usize, upto: EventPosition, at: WallMs) {
         if self.recent.values().map(|recent| recent.bytes).sum::<usize>() >= full_bytes
             && let Some((class, _)) = self.recent.iter().max_by_key(|(_, recent)| recent.bytes)
         {
@@ -99,15 +101,21 @@ impl Archive {
 
     /// Seals the records of a class, if one of them has waited since `since` or longer. Only segments
     /// expire, and a quiet group would never fill one.
-    pub(crate) fn seal_if_old(&mut self, class: Class, since: WallMs, upto: Place, at: WallMs) {
+    pub(crate) fn seal_if_old(
+        &mut self,
+        class: Class,
+        since: WallMs,
+        upto: EventPosition,
+        at: WallMs,
+    ) {
         if self.recent.get(&class).is_some_and(|recent| recent.since <= since || recent.since > at)
         {
             self.seal_records(class, upto, at);
         }
     }
 
-    fn seal_records(&mut self, class: Class, upto: Place, at: WallMs) {
-        let Some(Recent { records, .. }) = self.recent.remove(&class) else { return };
+    fn seal_records(&mut self, class: Class, upto: EventPosition, at: WallMs) {
+        let Some(UnsealedRecords { records, .. }) = self.recent.remove(&class) else { return };
         let pieces: Vec<Piece> =
             records.iter().map(|record| Piece::record(class, record)).collect();
         self.last.0 += 1;
@@ -124,15 +132,22 @@ impl Archive {
         }
     }
 
-    fn seal(&mut self, id: SegmentId, pieces: &[Piece], records: Values, upto: Place, at: WallMs) {
+    fn seal(
+        &mut self,
+        id: SegmentId,
+        pieces: &[Piece],
+        records: Values,
+        upto: EventPosition,
+        at: WallMs,
+    ) {
         let bytes = codec::encode(&pieces);
         let segment = Segment { bytes: bytes.len() as u64, digest: frozen_hash(&bytes), upto, at };
-        self.refer(id, segment);
-        self.unsaved.insert_mut(id, Arc::new(Sealed { bytes, records }));
+        self.add_reference(id, segment);
+        self.unsaved.insert_mut(id, Arc::new(SealedSegment { bytes, records }));
     }
 
     /// Adds a reference to a segment, without its content.
-    pub(crate) fn refer(&mut self, id: SegmentId, segment: Segment) {
+    pub(crate) fn add_reference(&mut self, id: SegmentId, segment: Segment) {
         let bytes = self.bytes.entry(id.track).or_default();
         // Another node may have sent any size.
         *bytes = bytes.saturating_add(segment.bytes);
@@ -149,7 +164,7 @@ impl Archive {
         track: Track,
         now: WallMs,
         is_over: impl Fn(&Segment, u64) -> bool,
-    ) -> Option<Place> {
+    ) -> Option<EventPosition> {
         let mut lost = None;
         while let Some((id, segment)) = self.oldest(track)
             && let Some(at) = self.first_date_until(track, now)
@@ -221,7 +236,7 @@ impl Archive {
             |number| find(number).is_none_or(|(_, segment)| segment.upto > (after.index, after.n));
         // Their numbers have no gaps, because only the oldest segment is ever deleted.
         let (oldest, _) = self.oldest(Track::Events)?;
-        find(first_later(oldest.number, self.last.1, is_later))
+        find(partition_point(oldest.number, self.last.1, is_later))
     }
 
     /// Returns the oldest segment of a track.
@@ -230,14 +245,14 @@ impl Archive {
     }
 
     /// Returns the segments that may not be on disk yet.
-    pub(crate) fn unsaved(&self) -> impl Iterator<Item = (SegmentId, Segment, Arc<Sealed>)> {
+    pub(crate) fn unsaved(&self) -> impl Iterator<Item = (SegmentId, Segment, Arc<SealedSegment>)> {
         self.unsaved.iter().filter_map(|(id, sealed)| {
             self.segments.get(id).map(|segment| (*id, *segment, Arc::clone(sealed)))
         })
     }
 
     /// Returns the content of a segment that may not be on disk yet.
-    pub(crate) fn unsaved_segment(&self, id: SegmentId) -> Option<Arc<Sealed>> {
+    pub(crate) fn unsaved_segment(&self, id: SegmentId) -> Option<Arc<SealedSegment>> {
         self.unsaved.get(&id).cloned()
     }
 
@@ -269,7 +284,8 @@ impl Archive {
 impl From<&Manifest> for Archive {
     /// Restores an archive from a snapshot's description, without its records and segments.
     fn from(Manifest { last, digest, waiting_since }: &Manifest) -> Self {
-        let waiting = |since: &WallMs| Recent { since: *since, ..Recent::default() };
+        let waiting =
+            |since: &WallMs| UnsealedRecords { since: *since, ..UnsealedRecords::default() };
         let recent = waiting_since.iter().map(|(class, since)| (*class, waiting(since))).collect();
         Self { recent, last: *last, digest: *digest, ..Self::default() }
     }
@@ -277,7 +293,7 @@ impl From<&Manifest> for Archive {
 
 /// Returns the first number from `first` to `last` for which `is_later` is true, or the one after
 /// `last`. `is_later` must also be true for all numbers after the returned one.
-fn first_later(first: u64, last: u64, is_later: impl Fn(u64) -> bool) -> u64 {
+fn partition_point(first: u64, last: u64, is_later: impl Fn(u64) -> bool) -> u64 {
     let mut from = first;
     let mut to = last + 1;
     while from < to {
@@ -320,7 +336,7 @@ mod tests {
                 looks.update(|looks| looks + 1);
                 number >= wanted
             };
-            assert_eq!(first_later(7, 10_006, is_later), wanted);
+            assert_eq!(partition_point(7, 10_006, is_later), wanted);
             assert!(looks.get() <= 14, "{} looks", looks.get());
         }
     }

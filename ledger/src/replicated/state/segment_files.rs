@@ -32,7 +32,7 @@ const SEGMENT: &[u8] = b"h";
 const INDEXED: &[u8] = b"i";
 const RECORD: &[u8] = b"r";
 /// Rows of the index that are deleted in one batch when a group has moved away.
-const FORGET_ROWS: usize = 1_024;
+const DELETE_BATCH_ROWS: usize = 1_024;
 /// Decoded segments in memory, at most some 5 MiB. A ride is read as several records in a row.
 const CACHED_MAX: usize = 16;
 
@@ -129,7 +129,7 @@ impl SegmentFiles {
             added += 1;
         }
         if added > 0 {
-            tracing::info!(added, "added missing history segments to the index");
+            tracing::info!(added, "added missing archive segments to the index");
         }
         Ok(files)
     }
@@ -149,7 +149,7 @@ impl SegmentFiles {
                 && self.on_disk.lock().get(&address) == Some(segment)
             {
                 self.damaged.lock().entry(address).or_insert_with(|| {
-                    tracing::error!(%error, "history is damaged, fetching it from another replica");
+                    tracing::error!(%error, "archive segment is corrupt, fetching it from another replica");
                     true
                 });
             }
@@ -163,7 +163,7 @@ impl SegmentFiles {
     ) -> Result<T, StoreError> {
         call(&*self.pages).inspect_err(|error| {
             if !matches!(error, StoreError::Closed) && !self.has_index_failed.send_replace(true) {
-                tracing::error!(%error, "the index of history has failed, and is discarded");
+                tracing::error!(%error, "archive index failed, discarding it");
                 self.pages.discard();
             }
         })
@@ -423,7 +423,8 @@ impl Segments {
         self.journal.write_through(batch).await?;
         for rows in [of(INDEXED, group), of(RECORD, group)] {
             loop {
-                let some = self.files.index(|pages| pages.scan_back(&rows, None, FORGET_ROWS))?;
+                let some =
+                    self.files.index(|pages| pages.scan_back(&rows, None, DELETE_BATCH_ROWS))?;
                 let mut batch = Batch::default();
                 if some.is_empty() {
                     break;

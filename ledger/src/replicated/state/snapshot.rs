@@ -2,9 +2,9 @@
 //! assembled again only if none is missing.
 
 use crate::replicated::state::archive::{Archive, Manifest};
-use crate::replicated::state::sweep::Swept;
+use crate::replicated::state::sweep::SweepState;
 use crate::replicated::state::timeline::Timeline;
-use crate::replicated::state::values::{Events, Piece, Place, Position, Values, digest};
+use crate::replicated::state::values::{EventPosition, Events, Piece, Position, Values, digest};
 use proto::WallMs;
 use proto::codec::CodecError;
 use proto::machine::Level;
@@ -28,11 +28,11 @@ pub(crate) struct Progress {
     /// snapshot is loaded.
     pub(crate) digest: u64,
     /// The position up to which events were dropped.
-    pub(crate) lost_upto: Place,
+    pub(crate) lost_upto: EventPosition,
     /// What is added to the log index of a command in the positions of its events. Each recovery raises
     /// it, because lost commands may have used the log indexes that follow.
     pub(crate) offset: u64,
-    pub(crate) swept: Swept,
+    pub(crate) swept: SweepState,
     pub(crate) timeline: Timeline,
 }
 
@@ -157,7 +157,7 @@ impl StateSnapshot {
         self.chunks_after(&Position::Start, bytes)
     }
 
-    /// Does the same for the pieces after a position.
+    /// Like [`Self::chunks`], for the pieces after a position.
     pub(crate) fn chunks_after(
         &self,
         after: &Position,
@@ -221,7 +221,7 @@ impl SnapshotAssembler {
                     self.snapshot.events.insert_mut((index, n), (at, event));
                 }
                 Piece::Record(class, key, value) => self.snapshot.archive.put(class, key, value),
-                Piece::Segment(id, segment) => self.snapshot.archive.refer(id, segment),
+                Piece::Segment(id, segment) => self.snapshot.archive.add_reference(id, segment),
             }
         }
     }

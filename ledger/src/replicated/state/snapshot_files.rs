@@ -10,7 +10,7 @@
 
 use crate::replicated::journal::{Journal, JournalFailed};
 use crate::replicated::state::snapshot::{Header, SnapshotAssembler, SnapshotError, StateSnapshot};
-use crate::replicated::state::values::{Piece, SegmentList, listed};
+use crate::replicated::state::values::{Piece, SegmentList, segment_references};
 use crate::store::{Batch, Pair, Store, StoreError};
 use parking_lot::Mutex;
 use proto::codec::CodecError;
@@ -24,7 +24,7 @@ use std::sync::Arc;
 /// state.
 const CHUNK_BYTES: usize = 256 << 10;
 /// Snapshots kept of each group.
-const KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 const MANIFEST: &[u8] = b"m";
 const PIECES: &[u8] = b"p";
 
@@ -63,7 +63,7 @@ pub(crate) struct SnapshotEntry {
 #[derive(Clone)]
 pub(crate) struct Snapshots {
     journal: Journal,
-    shelf: Arc<Mutex<SnapshotIndex>>,
+    by_group: Arc<Mutex<SnapshotIndex>>,
 }
 
 impl UnreadableError {
@@ -119,7 +119,7 @@ pub(crate) fn load<S: Store>(
         for (key, value) in page {
             let corrupt = || StoreError::Corrupt { what: "a manifest", key: key.clone() };
             let (group, number) = parse(&key).ok_or_else(corrupt)?;
-            let undecoded = |error| StoreError::undecoded("a manifest", &key, error);
+            let undecoded = |error| StoreError::from_codec("a manifest", &key, error);
             let manifest: Manifest = codec::decode(&value).map_err(undecoded)?;
             let Manifest { index, chunks, .. } = manifest;
             let segments = segments(store, group, number, &manifest);
@@ -137,7 +137,7 @@ pub(crate) fn load<S: Store>(
                     break;
                 }
                 Err(error) => {
-                    tracing::warn!(%group, number, %error, "a snapshot is damaged, trying an older one");
+                    tracing::warn!(%group, number, %error, "snapshot is corrupt, trying an older one");
                     failed = Some(error);
                 }
             }
@@ -185,7 +185,9 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
             break;
         }
         let pieces = pieces(store, group, number, chunk).unwrap_or_default();
-        listed(&pieces).iter().for_each(|(id, segment)| segments.insert_mut(*id, *segment));
+        segment_references(&pieces)
+            .iter()
+            .for_each(|(id, segment)| segments.insert_mut(*id, *segment));
     }
     segments
 }
@@ -212,10 +214,10 @@ pub(crate) fn rows(
 
 impl Snapshots {
     pub(crate) fn new(journal: Journal, shelf: SnapshotIndex) -> Self {
-        Self { journal, shelf: Arc::new(Mutex::new(shelf)) }
+        Self { journal, by_group: Arc::new(Mutex::new(shelf)) }
     }
 
-    /// Writes a snapshot and deletes the oldest ones beyond [`KEPT`]. The snapshot is durable when
+    /// Writes a snapshot and deletes the oldest ones beyond [`RETAINED_SNAPSHOTS`]. The snapshot is durable when
     /// this returns.
     pub(crate) async fn save(
         &self,
@@ -225,7 +227,7 @@ impl Snapshots {
         snapshot: &StateSnapshot,
     ) -> Result<(), JournalFailed> {
         let number = self
-            .shelf
+            .by_group
             .lock()
             .get(&group)
             .and_then(|all| all.last())
@@ -237,64 +239,64 @@ impl Snapshots {
         }
         let chunks = written - 1; // the last row is the manifest
         let old = {
-            let mut shelf = self.shelf.lock();
+            let mut shelf = self.by_group.lock();
             let all = shelf.entry(group).or_default();
             let segments = snapshot.archive().segments().clone();
             all.push(SnapshotEntry { number, index, chunks, segments });
-            let surplus = all.len().saturating_sub(KEPT);
+            let surplus = all.len().saturating_sub(RETAINED_SNAPSHOTS);
             all.drain(..surplus).collect::<Vec<_>>()
         };
         for one in old {
             let mut batch = Batch::default();
-            take_down(group, &one, &mut batch);
+            delete_snapshot(group, &one, &mut batch);
             self.journal.write_lazily(batch).await?;
         }
         Ok(())
     }
 
     /// Lists a snapshot that was not written. Used only by a seeded bug.
-    pub(crate) fn pretend(&self, group: GroupId, index: u64) {
-        let mut shelf = self.shelf.lock();
+    pub(crate) fn list_unwritten(&self, group: GroupId, index: u64) {
+        let mut shelf = self.by_group.lock();
         let all = shelf.entry(group).or_default();
         let segments = SegmentList::default();
         all.push(SnapshotEntry { number: index, index, chunks: 0, segments });
-        let surplus = all.len().saturating_sub(KEPT);
+        let surplus = all.len().saturating_sub(RETAINED_SNAPSHOTS);
         all.drain(..surplus);
     }
 
     /// Returns the log index that the older of the kept snapshots covers. The log is needed from
     /// there.
     pub(crate) fn needed_from(&self, group: GroupId) -> Option<u64> {
-        let shelf = self.shelf.lock();
+        let shelf = self.by_group.lock();
         let all = shelf.get(&group)?;
-        all.first().filter(|_| all.len() >= KEPT).map(|oldest| oldest.index)
+        all.first().filter(|_| all.len() >= RETAINED_SNAPSHOTS).map(|oldest| oldest.index)
     }
 
     /// Returns the lists of segments that the kept snapshots refer to.
-    pub(crate) fn named(&self, group: GroupId) -> Vec<SegmentList> {
-        let shelf = self.shelf.lock();
+    pub(crate) fn referenced_segments(&self, group: GroupId) -> Vec<SegmentList> {
+        let shelf = self.by_group.lock();
         shelf.get(&group).into_iter().flatten().map(|one| one.segments.clone()).collect()
     }
 
     /// Returns the log index that the newest snapshot covers.
     pub(crate) fn newest(&self, group: GroupId) -> Option<u64> {
-        self.shelf.lock().get(&group)?.last().map(|newest| newest.index)
+        self.by_group.lock().get(&group)?.last().map(|newest| newest.index)
     }
 
     /// Deletes all snapshots of a group that this node no longer holds. The deletion is durable: a
     /// snapshot that reappeared after a power cut would start a replica without entries that it had
     /// acknowledged.
     pub(crate) async fn forget(&self, group: GroupId) -> Result<(), JournalFailed> {
-        let all = self.shelf.lock().remove(&group).unwrap_or_default();
+        let all = self.by_group.lock().remove(&group).unwrap_or_default();
         let mut batch = Batch::default();
-        all.iter().for_each(|one| take_down(group, one, &mut batch));
+        all.iter().for_each(|one| delete_snapshot(group, one, &mut batch));
         self.journal.write_through(batch).await
     }
 }
 
 /// Adds the deletion of a snapshot to a batch. The manifest goes first, because chunks without one
 /// are ignored.
-fn take_down(group: GroupId, one: &SnapshotEntry, batch: &mut Batch) {
+fn delete_snapshot(group: GroupId, one: &SnapshotEntry, batch: &mut Batch) {
     batch.delete(key(MANIFEST, group, one.number));
     for chunk in 0..one.chunks {
         batch.delete(chunk_key(group, one.number, chunk));
@@ -320,7 +322,7 @@ mod tests {
             let upto = (number << 20, u32::MAX);
             let at = WallMs(2_000_000_000_000);
             let segment = Segment { bytes: 256 << 10, digest: u64::MAX - number, upto, at };
-            snapshot.archive.refer(id, segment);
+            snapshot.archive.add_reference(id, segment);
         }
         snapshot
     }

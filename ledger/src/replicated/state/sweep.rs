@@ -5,9 +5,9 @@
 //! limit of a class advances by at most two intervals in one sweep, unless an operator confirms more. So
 //! does the time that the state machine gets.
 
-use crate::replicated::settings::{Keep, Retention};
+use crate::replicated::settings::{HistoryRetention, Retention};
 use crate::replicated::state::archive::Archive;
-use crate::replicated::state::values::{Place, Track};
+use crate::replicated::state::values::{EventPosition, Track};
 use proto::WallMs;
 use proto::machine::Class;
 use serde::{Deserialize, Serialize};
@@ -15,16 +15,16 @@ use serde::{Deserialize, Serialize};
 /// The content of a log entry that lets history expire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sweep {
-    pub(crate) keep: Keep,
+    pub(crate) keep: HistoryRetention,
     /// The leader's fingerprint at the sweep before. Each replica compares its own with it.
     pub(crate) fingerprint: (u64, u64),
 }
 
 /// What a group remembers of its sweeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Swept {
+pub(crate) struct SweepState {
     /// The time of the group's first command. Nothing is older.
-    pub(crate) born: WallMs,
+    pub(crate) created_at: WallMs,
     /// The leader's clock at the last sweep, or at the first command.
     pub(crate) at: WallMs,
     /// The time by which the state machine last removed what is old. It follows the clock slowly, and never back.
@@ -35,23 +35,28 @@ pub(crate) struct Swept {
     pub(crate) fingerprint: (u64, u64),
 }
 
-impl Swept {
+impl SweepState {
     /// Returns for how long history has been kept beyond its time at the last sweep, because a limit could
     /// not advance faster. In milliseconds.
-    pub(crate) fn overdue_ms(&self, keep: Keep) -> u64 {
+    pub(crate) fn overdue_ms(&self, keep: HistoryRetention) -> u64 {
         let limits = self.limits.iter().zip(keep.classes());
         let overdue =
-            limits.map(|(limit, (_, ms))| self.at.since(self.born.max(*limit).plus_ms(ms)));
+            limits.map(|(limit, (_, ms))| self.at.since(self.created_at.max(*limit).plus_ms(ms)));
         overdue.max().unwrap_or(0)
     }
 
     /// Returns the latest value to which a time may advance in one sweep.
-    fn step(&self, from: WallMs, keep: Keep, retention: Retention) -> WallMs {
-        self.born.max(from).plus_ms(2 * retention.sweep_ms).max(keep.confirmed)
+    fn step(&self, from: WallMs, keep: HistoryRetention, retention: Retention) -> WallMs {
+        self.created_at.max(from).plus_ms(2 * retention.sweep_ms).max(keep.confirmed)
     }
 
     /// Advances the time for the sweep of the state machine, and returns it. `now` is the leader's clock.
-    pub(super) fn trust(&mut self, now: WallMs, keep: Keep, retention: Retention) -> WallMs {
+    pub(super) fn trust(
+        &mut self,
+        now: WallMs,
+        keep: HistoryRetention,
+        retention: Retention,
+    ) -> WallMs {
         self.trusted = self.step(self.trusted, keep, retention).min(now).max(self.trusted);
         self.trusted.min(now)
     }
@@ -61,9 +66,9 @@ impl Swept {
     pub(super) fn sweep(
         &mut self,
         archive: &mut Archive,
-        keep: Keep,
+        keep: HistoryRetention,
         [now, at]: [WallMs; 2],
-        upto: Place,
+        upto: EventPosition,
         retention: Retention,
     ) {
         self.at = now;
@@ -77,7 +82,7 @@ impl Swept {
     }
 }
 
-impl Keep {
+impl HistoryRetention {
     /// Returns the classes that sweeps delete, each with its time in milliseconds.
     const fn classes(self) -> [(Class, u64); 2] {
         [(Class::Trail, self.trails_ms), (Class::Ride, self.rides_ms)]

@@ -7,16 +7,16 @@ use proto::slot::frozen_hash;
 use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 
-/// The most bytes of an encoded reference to a segment.
+/// Maximum number of bytes of an encoded reference to a segment.
 const SEGMENT_BYTES_MAX: usize = 53;
 
 pub(crate) type Values = RedBlackTreeMapSync<Vec<u8>, Vec<u8>>;
 
 /// A position in the event log: index of the command, number of the event in it.
-pub(crate) type Place = (u64, u32);
+pub(crate) type EventPosition = (u64, u32);
 
 /// The time of the command, and the event.
-pub(crate) type Events = RedBlackTreeMapSync<Place, (WallMs, Vec<u8>)>;
+pub(crate) type Events = RedBlackTreeMapSync<EventPosition, (WallMs, Vec<u8>)>;
 
 /// The content of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub(crate) struct Segment {
     pub(crate) bytes: u64,
     pub(crate) digest: u64,
     /// The position of its last event. For records, the position at which it was sealed.
-    pub(crate) upto: Place,
+    pub(crate) upto: EventPosition,
     /// The time of the command at `upto`.
     pub(crate) at: WallMs,
 }
@@ -91,7 +91,7 @@ pub(crate) enum Position {
     Segment(SegmentId),
     Value(Vec<u8>),
     Record(Class, Vec<u8>),
-    Event(Place),
+    Event(EventPosition),
 }
 
 /// Copies a list of bytes at once. Serde would visit each byte, for the same encoding.
@@ -108,7 +108,7 @@ mod whole {
 }
 
 impl Piece {
-    pub(crate) fn event((place, logged): (&Place, &(WallMs, Vec<u8>))) -> Self {
+    pub(crate) fn event((place, logged): (&EventPosition, &(WallMs, Vec<u8>))) -> Self {
         Self::Event(place.0, place.1, logged.0, logged.1.clone())
     }
 
@@ -136,7 +136,7 @@ impl Piece {
 }
 
 /// Returns the references to segments among some pieces.
-pub(crate) fn listed(pieces: &[Piece]) -> SegmentList {
+pub(crate) fn segment_references(pieces: &[Piece]) -> SegmentList {
     let segment = |piece: &Piece| match piece {
         Piece::Segment(id, segment) => Some((*id, *segment)),
         Piece::Value(..) | Piece::Event(..) | Piece::Record(..) => None,

@@ -4,7 +4,7 @@ use crate::peers::Lane;
 use crate::replicated::Replicated;
 use crate::replicated::cluster::NodeStatus;
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::RETRY_AFTER;
+use crate::replicated::settings::RETRY_DELAY;
 use proto::time::TOLERANCE_MS;
 use proto::units::{Agreement, Reading};
 use proto::{MonoMs, NodeId};
@@ -23,7 +23,7 @@ impl Replicated {
     /// Compares the clocks until the ledger stops.
     pub(in crate::replicated) async fn compare_clocks(self) {
         let Some(clock) = self.0.clock.agreement() else {
-            self.0.has_compared.send_replace(true);
+            self.0.has_compared_clocks.send_replace(true);
             return std::future::pending().await;
         };
         let mut logged = (false, false);
@@ -34,12 +34,14 @@ impl Replicated {
             let ahead_s = ahead_ms / 1_000;
             match state {
                 _ if state == logged => {}
-                (true, _) => tracing::warn!(ahead_s, "the time is in doubt, check NTP"),
-                (false, true) => tracing::warn!(ahead_s, "the machine's clock differs, check NTP"),
-                (false, false) => tracing::info!("the machine's clock is trusted"),
+                (true, _) => tracing::warn!(ahead_s, "system clock cannot be trusted, check NTP"),
+                (false, true) => {
+                    tracing::warn!(ahead_s, "system clock differs from cluster time, check NTP")
+                }
+                (false, false) => tracing::info!("system clock is trusted again"),
             }
             logged = state;
-            sleep(if clock.reading().agreed.is_some() { POLL_INTERVAL } else { RETRY_AFTER }).await;
+            sleep(if clock.reading().agreed.is_some() { POLL_INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
@@ -49,17 +51,17 @@ impl Replicated {
         let nodes = known.cluster.nodes.iter();
         let counts = nodes.filter(|(_, node)| node.status != NodeStatus::Dead);
         let mut members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
-        let living = (self.0.living)();
+        let living = (self.0.live_nodes)();
         if !known.agreed {
             // The list is from the time when this node joined, and lacks those that came later.
             members.extend(&living);
         }
         let others = members.intersection(&living).copied().filter(|node| *node != me);
-        let requested: Vec<_> = others.map(|node| self.reading_of(node)).collect();
-        let replies = futures_util::future::join_all(requested).await;
+        let requests: Vec<_> = others.map(|node| self.reading_of(node)).collect();
+        let replies = futures_util::future::join_all(requests).await;
         clock.compare(&replies.into_iter().flatten().collect::<Vec<_>>(), members.len());
         if members.len() == 1 || clock.reading().agreed.is_some() {
-            self.0.has_compared.send_replace(true);
+            self.0.has_compared_clocks.send_replace(true);
         }
     }
 
@@ -77,17 +79,17 @@ impl Replicated {
     /// Waits for the first comparison after the start, because the clock may be years ahead. Gives
     /// up after [`FIRST_COMPARISON_TIMEOUT`], once. Commands then have a time that may be in doubt.
     pub(in crate::replicated) async fn first_comparison(&self) {
-        let mut has_compared = self.0.has_compared.subscribe();
+        let mut has_compared = self.0.has_compared_clocks.subscribe();
         let first = has_compared.wait_for(|has_compared| *has_compared);
         let is_late = timeout(FIRST_COMPARISON_TIMEOUT, first).await.is_err();
         if is_late {
-            self.0.has_compared.send_replace(true);
+            self.0.has_compared_clocks.send_replace(true);
         }
     }
 
     /// Returns true if an operator should know that the time is in doubt. Before the first comparison that is normal.
     pub fn is_time_in_doubt(&self) -> bool {
-        *self.0.has_compared.borrow() && self.0.clock.doubt().is_some()
+        *self.0.has_compared_clocks.borrow() && self.0.clock.doubt().is_some()
     }
 
     /// Returns [`Agreement::machine_ahead_ms`].

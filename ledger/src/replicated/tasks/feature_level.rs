@@ -17,7 +17,9 @@ use crate::replicated::Replicated;
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change, Cluster};
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::settings::{LedgerFailure, PROPOSE_WITHIN, RETRY_AFTER, TooOld, known};
+use crate::replicated::settings::{
+    LedgerFailure, PROPOSE_TIMEOUT, RETRY_DELAY, TooOld, check_level,
+};
 use proto::machine::Level;
 use proto::{MonoMs, NodeId};
 use std::collections::BTreeSet;
@@ -26,13 +28,13 @@ use std::time::Duration;
 
 /// A node that was removed while it was cut off gets no more entries of group 0. So a node that has
 /// had none for this long queries whether it is still listed.
-const UNLED: Duration = Duration::from_secs(5);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Replicated {
     /// Reports this build's level until group 0 has stored it. Raises the cluster's level when that
     /// is possible and this node leads group 0. Stops serving if the cluster's level is too high
     /// for this build, or if the cluster no longer lists this node.
-    pub(in crate::replicated) async fn keep_level(self) {
+    pub(in crate::replicated) async fn run_level_reporter(self) {
         let me = self.0.me();
         let knows = self.0.settings.level;
         let mut news = self.known();
@@ -40,68 +42,69 @@ impl Replicated {
         loop {
             let now = news.borrow_and_update().clone();
             let told = now.agreed && now.cluster.nodes.get(&me).is_some_and(|n| n.level == knows);
-            let kept = match known(now.cluster.level, knows) {
-                Ok(()) if !told || may_be_removed => self.say_level(knows).await,
+            let kept = match check_level(now.cluster.level, knows) {
+                Ok(()) if !told || may_be_removed => self.report_level(knows).await,
                 kept => kept.map_err(LedgerFailure::from),
             };
             if let Err(failure) = kept {
-                self.break_down(failure);
+                self.report_failure(failure);
                 return;
             }
-            let raise = now.cluster.raisable().filter(|_| told);
+            let raise = now.cluster.highest_common_level().filter(|_| told);
             if let Some(level) = raise
                 && self.0.leadership.borrow().contains_key(&CLUSTER_GROUP)
             {
-                tracing::info!(%level, "raising the feature level, every node supports it");
+                tracing::info!(%level, "raising the cluster's feature level: all nodes support it");
                 self.request_change(Change::Raise(level)).await;
             }
-            let placed = self.is_placed(&now.cluster);
+            let placed = self.is_zone_stored(&now.cluster);
             if told && !placed {
-                self.say_zone().await;
+                self.report_zone().await;
             }
-            let pause = if told && placed && raise.is_none() { UNLED } else { RETRY_AFTER };
+            let pause =
+                if told && placed && raise.is_none() { LEADERLESS_TIMEOUT } else { RETRY_DELAY };
             let is_quiet = tokio::time::timeout(pause, news.changed()).await.is_err();
-            may_be_removed = is_quiet && pause == UNLED && self.is_unled();
+            may_be_removed = is_quiet && pause == LEADERLESS_TIMEOUT && self.is_leaderless();
         }
     }
 
     /// Returns true if no leader of group 0 has been in contact with this node for a while.
-    fn is_unled(&self) -> bool {
-        self.here(CLUSTER_GROUP).is_none_or(|here| {
+    fn is_leaderless(&self) -> bool {
+        self.find_replica(CLUSTER_GROUP).is_none_or(|here| {
             let led = MonoMs(here.led_at.load(Ordering::Relaxed));
-            Duration::from_millis(self.0.clock.mono().since(led)) >= UNLED
+            Duration::from_millis(self.0.clock.mono().since(led)) >= LEADERLESS_TIMEOUT
         })
     }
 
     /// Returns true if group 0 has the zone in which this node runs. Initial nodes are stored
     /// before they can report a zone, and a node may restart in another one.
-    fn is_placed(&self, cluster: &Cluster) -> bool {
+    fn is_zone_stored(&self, cluster: &Cluster) -> bool {
         cluster.nodes.get(&self.0.me()).is_none_or(|listed| listed.zone == self.0.settings.zone)
     }
 
     /// Reports this node's zone once.
-    async fn say_zone(&self) {
+    async fn report_zone(&self) {
         let change = Change::SetZone(self.0.me(), self.0.settings.zone.clone());
         // The result shows in the next state of group 0. Until then the report is repeated.
-        let _seen = self.have_changed(change).await;
+        let _seen = self.submit_change(change).await;
     }
 
     /// Reports this build's level once, to the leader of group 0.
-    async fn say_level(&self, knows: Level) -> Result<(), LedgerFailure> {
+    async fn report_level(&self, knows: Level) -> Result<(), LedgerFailure> {
         let me = self.0.me();
         let leader = match self.change(Change::Know(me, knows)).await {
-            Ok(response) => return self.heard_of_level(response, knows).map(drop),
+            Ok(response) => return self.handle_level_reply(response, knows).map(drop),
             Err(Refused::NotLeader { hint }) => hint,
             Err(Refused::Overloaded | Refused::TooLarge | Refused::Unknown) => None,
         };
         let others: BTreeSet<NodeId> =
-            (self.0.living)().into_iter().filter(|node| *node != me).collect();
-        let requested = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
-        for node in requested {
+            (self.0.live_nodes)().into_iter().filter(|node| *node != me).collect();
+        let targets = leader.or_else(|| self.leader(CLUSTER_GROUP)).into_iter().chain(others);
+        for node in targets {
             let body = Body::Change(Change::Know(me, knows));
-            let reply = self.0.sender.call(node, Lane::Consensus, PROPOSE_WITHIN, body).await;
+            let reply = self.0.sender.call(node, Lane::Consensus, PROPOSE_TIMEOUT, body).await;
             if let Ok(Reply::Changed(response)) = reply
-                && self.heard_of_level(response, knows)?
+                && self.handle_level_reply(response, knows)?
             {
                 return Ok(());
             }
@@ -110,7 +113,7 @@ impl Replicated {
     }
 
     /// Returns true if the reply is a final decision of group 0.
-    fn heard_of_level(
+    fn handle_level_reply(
         &self,
         response: Result<Cluster, ChangeRejected>,
         knows: Level,

@@ -13,10 +13,10 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The pause between two segments of a scrub. That reads up to 1 MB a second, or 2.5 TB in 30 days.
-const SCRUB_EVERY: Duration = Duration::from_millis(250);
+const SCRUB_SEGMENT_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause between two scrubs of all segments. The first one begins with the node.
-const SCRUB_REST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const SCRUB_PASS_INTERVAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Replicated {
     pub(in crate::replicated) async fn heal(self) {
@@ -30,15 +30,15 @@ impl Replicated {
             while let Some((address, segment)) = segments.files.next(last) {
                 last = Some(address);
                 let _listed_as_damaged = segments.scrub(address, segment).await;
-                sleep(SCRUB_EVERY).await;
+                sleep(SCRUB_SEGMENT_INTERVAL).await;
             }
-            sleep(SCRUB_REST).await;
+            sleep(SCRUB_PASS_INTERVAL).await;
         }
     }
 
     async fn replace_damaged(&self) {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             for (address, segment) in self.0.deps.segments.files.damaged() {
                 self.replace(address, segment).await;
             }
@@ -48,16 +48,16 @@ impl Replicated {
     async fn replace(&self, address: Address, segment: Segment) {
         let (group, id) = address;
         // While the group moves, a node that is not in the plan may have the only good copy.
-        let mut unasked = (self.0.living)();
+        let mut unasked = (self.0.live_nodes)();
         unasked.remove(&self.0.me());
-        let members = self.here(group).map(|here| here.replica.members().voters);
+        let members = self.find_replica(group).map(|here| here.replica.members().voters);
         for node in members.into_iter().flatten().chain(Ledger::replicas(self, group)) {
             if unasked.remove(&node)
                 && let body = Body::GetSegment(address, segment)
                 && let Ok(Reply::Segment(bytes)) = self.request(node, Lane::Snapshots, body).await
                 && self.0.deps.segments.save(address, segment, bytes.into()).await.is_ok()
             {
-                tracing::warn!(%group, segment = %id, from = %node, "replaced a damaged segment");
+                tracing::warn!(%group, segment = %id, from = %node, "repaired corrupt archive segment from another replica");
                 return;
             }
         }
@@ -66,14 +66,14 @@ impl Replicated {
     async fn store_witnessed(&self) {
         let mut stored = Default::default();
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let known = self.0.known();
             let is_listed = |node: NodeId| {
                 node.0 > known.cluster.last_id || known.cluster.nodes.contains_key(&node)
             };
             let witnessed = self.0.sender.rollback.witnessed(is_listed);
             if witnessed != stored {
-                let _reported = origin::note_witnessed(&self.0.journal, &witnessed).await;
+                let _reported = origin::save_witnessed(&self.0.journal, &witnessed).await;
                 stored = witnessed;
             }
         }

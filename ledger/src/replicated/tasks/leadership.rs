@@ -2,7 +2,7 @@
 
 use crate::contract::Leadership;
 use crate::replicated::origin::ROLLED_BACK_KEY;
-use crate::replicated::settings::{RETRY_AFTER, RolledBack, known};
+use crate::replicated::settings::{RETRY_DELAY, RolledBack, check_level};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::{LedgerFailure, Replicated};
 use proto::codec;
@@ -18,14 +18,14 @@ impl Replicated {
         loop {
             let role = here.replica.role();
             {
-                let mut heard = self.0.heard();
+                let mut heard = self.0.leader_hints();
                 match role.leader {
                     Some(leader) => heard.insert(group, leader),
                     None => heard.remove(&group),
                 };
             }
             if let Some(leader) = role.leader {
-                self.led_by(group, leader);
+                self.on_new_leader(group, leader);
                 if leader != self.0.me() {
                     here.old_leader.is(leader);
                 }
@@ -40,13 +40,13 @@ impl Replicated {
                     if !matches!(confirmed, Ok(Ok(()))) {
                         // Not confirmed yet: try again soon, even without a change of role. If the
                         // replica stopped while it led, it will never be confirmed.
-                        match tokio::time::timeout(RETRY_AFTER, changes.next()).await {
+                        match tokio::time::timeout(RETRY_DELAY, changes.next()).await {
                             Ok(false) => break,
                             Ok(true) | Err(_) => continue,
                         }
                     }
                     if here.replica.role() == role {
-                        self.took_over(group, &here.old_leader);
+                        self.record_takeover(group, &here.old_leader);
                         self.0.lead(group, Some(role.term));
                     }
                     continue;
@@ -56,22 +56,22 @@ impl Replicated {
             }
             let goes_on = tokio::select! {
                 goes_on = changes.next() => goes_on,
-                () = here.look.notified() => true,
+                () = here.role_check.notified() => true,
             };
             if !goes_on {
                 break;
             }
         }
-        if let Some(level) = here.replica.store().unknown()
-            && let Err(too_old) = known(level, self.0.settings.level)
+        if let Some(level) = here.replica.store().unsupported_level()
+            && let Err(too_old) = check_level(level, self.0.settings.level)
         {
-            self.break_down(LedgerFailure::TooOld(too_old));
-        } else if self.here(group).is_some_and(|listed| Arc::ptr_eq(&listed, &here)) {
+            self.report_failure(LedgerFailure::TooOld(too_old));
+        } else if self.find_replica(group).is_some_and(|listed| Arc::ptr_eq(&listed, &here)) {
             // A replica that is removed leaves the list first.
-            self.break_down(LedgerFailure::Replica(group));
+            self.report_failure(LedgerFailure::Replica(group));
         }
         // Without updates the last known leader would stay for ever.
-        self.0.heard().remove(&group);
+        self.0.leader_hints().remove(&group);
         self.0.lead(group, None);
     }
 
@@ -88,11 +88,11 @@ impl Replicated {
             }
             task = self.0.monitor.failed() => LedgerFailure::Task(task),
         };
-        self.break_down(failure);
+        self.report_failure(failure);
     }
 
-    pub(in crate::replicated) fn break_down(&self, broken: LedgerFailure) {
-        tracing::error!(member = %self.0.me(), %broken, "the ledger stops serving");
+    pub(in crate::replicated) fn report_failure(&self, broken: LedgerFailure) {
+        tracing::error!(member = %self.0.me(), %broken, "replicated storage failed, refusing requests");
         // The first failure is the cause of the others.
         self.0.broken.send_modify(|first| _ = first.get_or_insert(broken));
         self.0.leadership.send_replace(Leadership::new());

@@ -18,10 +18,10 @@ use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-/// Heartbeats from one pass over all logs and members to the next.
-const LOOK_EVERY: u64 = 4;
+/// Number of heartbeats between two maintenance passes over all logs and members.
+const HEARTBEATS_PER_PASS: u64 = 4;
 /// A group with more history segments than this in memory gets a snapshot: 8 MiB.
-const UNSAVED_MAX: usize = 32;
+const UNSAVED_SEGMENTS_MAX: usize = 32;
 /// A quiet group takes a snapshot after this many sweeps. What was erased or has expired leaves the
 /// log and the disk with the second snapshot after it.
 const SWEEPS_PER_SNAPSHOT: u64 = 6;
@@ -32,34 +32,34 @@ const VALUES_PER_ENTRY: u64 = 4;
 /// leadership.
 const LAG_MAX: u64 = 128;
 /// A preferred leader must be fit for this many passes before it gets its group back: 3 s.
-const STABLE_LOOKS: u32 = 10;
+const STABLE_PASSES: u32 = 10;
 /// A better connected voter gets a group after this many passes. By then all nodes have reported the fault.
-const BROKEN_LINK_LOOKS: u32 = 4;
+const BROKEN_LINK_PASSES: u32 = 4;
 /// Leadership does not move for balance when a lost node is to be replaced within this time.
 const REPLACED_SOON_MS: u64 = 30_000;
 /// How long a new leader of group 0 waits before it marks nodes as dead. It may have been cut off
 /// until now, and learns within this time which nodes are alive: twice the time of failure
 /// detection.
-const HEARS_WITHIN_MS: u64 = 2_000;
+const NEW_LEADER_GRACE_MS: u64 = 2_000;
 /// Groups whose members this node changes at once.
-const MOVES_MAX: usize = 2;
+const CONCURRENT_MOVES_MAX: usize = 2;
 /// Time limit for one change of members: several commits on slow disks. A change that takes longer
 /// may still succeed, but then another group has its turn.
-const STEP_WITHIN: Duration = Duration::from_secs(5);
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What is remembered from pass to pass.
 #[derive(Default)]
-struct Memory {
+struct MaintenanceState {
     /// For how many passes each group's preferred leader has been fit to lead.
-    fit: BTreeMap<GroupId, u32>,
+    eligible_passes: BTreeMap<GroupId, u32>,
     /// Since when a node has been unreachable.
-    silent: BTreeMap<NodeId, MonoMs>,
+    unreachable_since: BTreeMap<NodeId, MonoMs>,
     /// Since when this node leads each group.
     leads_since: BTreeMap<GroupId, MonoMs>,
     /// Since when this node is the published leader of group 0.
-    tends_since: Option<MonoMs>,
+    leads_cluster_since: Option<MonoMs>,
     /// The applied index at which a group's last snapshot was requested.
-    requested: BTreeMap<GroupId, u64>,
+    snapshot_requested_at: BTreeMap<GroupId, u64>,
     /// How many elections this node has started in each group.
     elections: BTreeMap<GroupId, u64>,
     /// The index up to which a group's log was last purged.
@@ -70,22 +70,22 @@ struct Memory {
     counted: Option<(MonoMs, u64)>,
 }
 
-impl Memory {
+impl MaintenanceState {
     /// Removes the entries of groups that have no replica here any more.
-    fn keep(&mut self, all: &[Arc<LocalReplica>]) {
+    fn retain_groups(&mut self, all: &[Arc<LocalReplica>]) {
         let here: BTreeSet<GroupId> = all.iter().map(|here| here.replica.group).collect();
-        self.requested.retain(|group, _| here.contains(group));
+        self.snapshot_requested_at.retain(|group, _| here.contains(group));
         self.purged.retain(|group, _| here.contains(group));
     }
 }
 
 impl Replicated {
     pub(in crate::replicated) async fn run_maintenance(self) {
-        let mut memory = Memory::default();
+        let mut memory = MaintenanceState::default();
         let period = Duration::from_millis(self.0.settings.timers.heartbeat_ms);
         let mut ticks = tokio::time::interval(period);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let moves = Arc::new(tokio::sync::Semaphore::new(MOVES_MAX));
+        let moves = Arc::new(tokio::sync::Semaphore::new(CONCURRENT_MOVES_MAX));
         let leaving = Arc::default();
         for beat in 0u64.. {
             ticks.tick().await;
@@ -99,7 +99,7 @@ impl Replicated {
                 if has_lost_quorum {
                     without_quorum.insert(here.replica.group);
                 }
-                here.leads_at(self.0.clock.mono(), has_lost_quorum);
+                here.record_leading(self.0.clock.mono(), has_lost_quorum);
                 if self.needs_heartbeat(here, beat, &mut memory) {
                     here.replica.heartbeat().await;
                 }
@@ -108,25 +108,25 @@ impl Replicated {
                 .leads_since
                 .retain(|group, _| leading.iter().any(|here| here.replica.group == *group));
             for here in all.iter().filter(|here| !here.replica.role().leads) {
-                self.stand_if_unled(here, &mut memory).await;
+                self.campaign_if_leaderless(here, &mut memory).await;
             }
-            if beat % LOOK_EVERY != 0 {
+            if beat % HEARTBEATS_PER_PASS != 0 {
                 continue;
             }
             self.0.read_cluster();
             for here in &all {
-                self.keep_short(here, &mut memory).await;
+                self.compact_log(here, &mut memory).await;
             }
             for here in &leading {
                 self.publish(here, without_quorum.contains(&here.replica.group));
             }
             let mut leading = leading;
             leading.retain(|here| !without_quorum.contains(&here.replica.group));
-            memory.fit.retain(|group, _| !without_quorum.contains(group));
-            let mut living = (self.0.living)();
+            memory.eligible_passes.retain(|group, _| !without_quorum.contains(group));
+            let mut living = (self.0.live_nodes)();
             living.insert(self.0.me());
             // Each pass starts with another group, so that none waits behind changes that fail.
-            let first = beat / LOOK_EVERY % leading.len().max(1) as u64;
+            let first = beat / HEARTBEATS_PER_PASS % leading.len().max(1) as u64;
             for here in leading.iter().cycle().skip(first as usize).take(leading.len()) {
                 if let Ok(turn) = Arc::clone(&moves).try_acquire_owned()
                     && let Some(step) = self.next_step(here, &living)
@@ -134,27 +134,32 @@ impl Replicated {
                     tokio::spawn(take(step, Arc::clone(here), turn));
                 }
             }
-            self.give_back(&leading, &living, &mut memory).await;
+            self.transfer_to_preferred_leader(&leading, &living, &mut memory).await;
             self.run_cluster_maintenance(&living, &mut memory).await;
             self.remove_stale_replicas(&all, &leaving);
-            memory.keep(&all);
+            memory.retain_groups(&all);
         }
     }
 
     /// Returns true if a group sends a heartbeat now. Heartbeats are much of the work of
     /// an idle node, so every second one is sent only for a reason: a member has not acknowledged the
     /// last one, or there is a commit to announce. On a busy node, the next append announces it.
-    fn needs_heartbeat(&self, here: &LocalReplica, beat: u64, memory: &mut Memory) -> bool {
+    fn needs_heartbeat(
+        &self,
+        here: &LocalReplica,
+        beat: u64,
+        memory: &mut MaintenanceState,
+    ) -> bool {
         let Settings { timers, pace, .. } = &self.0.settings;
         let (applied, _) = here.replica.store().size();
         let has_news = memory.announced.insert(here.replica.group, applied) != Some(applied);
         beat.is_multiple_of(2)
             || has_news && pace.interval().is_zero()
-            || !here.replica.all_heard_within(Duration::from_millis(timers.heartbeat_ms * 3 / 2))
+            || !here.replica.all_acked_within(Duration::from_millis(timers.heartbeat_ms * 3 / 2))
     }
 
     /// Adapts the node's pace to the entries since the last heartbeat.
-    fn set_pace(&self, all: &[Arc<LocalReplica>], memory: &mut Memory) {
+    fn set_pace(&self, all: &[Arc<LocalReplica>], memory: &mut MaintenanceState) {
         let now = self.0.clock.mono();
         let applied: u64 = all.iter().map(|here| here.replica.store().size().0).sum();
         if let Some((then, before)) = memory.counted.replace((now, applied)) {
@@ -173,7 +178,7 @@ impl Replicated {
         led.retain(|here| here.replica.role().leads);
         while !led.is_empty() {
             tokio::time::sleep(Duration::from_millis(self.0.settings.timers.heartbeat_ms)).await;
-            let living = (self.0.living)();
+            let living = (self.0.live_nodes)();
             led.retain(|here| {
                 let leader = here.replica.role().leader;
                 let voters = here.replica.members().voters;
@@ -205,7 +210,7 @@ impl Replicated {
     /// Starts an election if there was no contact with a leader for too long. The timeout depends
     /// on the node's place in the plan, so that two nodes rarely start at once. It also has a
     /// random part, so that it does not depend on the plan alone.
-    async fn stand_if_unled(&self, here: &LocalReplica, memory: &mut Memory) {
+    async fn campaign_if_leaderless(&self, here: &LocalReplica, memory: &mut MaintenanceState) {
         let now = self.0.clock.mono();
         let unled_ms = now.since(MonoMs(here.heard_at.load(Ordering::Relaxed)));
         let (least, most) = self.0.settings.timers.election_ms;
@@ -218,19 +223,19 @@ impl Replicated {
         let places = nodes.len().max(1) as u64;
         let place = nodes.iter().position(|node| *node == self.0.me());
         let place = place.map_or(places - 1, |place| place as u64);
-        let requested = memory.elections.entry(group).or_default();
+        let elections = memory.elections.entry(group).or_default();
         let chance =
-            frozen_hash(&codec::encode(&(self.0.settings.seed, group, *requested))) % 1_000;
+            frozen_hash(&codec::encode(&(self.0.settings.seed, group, *elections))) % 1_000;
         let timeout = least + (most - least) * (place * 1_000 + chance) / (places * 1_000);
-        if unled_ms >= timeout && here.may_stand(self.0.me()) && !self.has_resigned() {
-            *requested += 1;
+        if unled_ms >= timeout && here.can_campaign(self.0.me()) && !self.has_resigned() {
+            *elections += 1;
             here.heard_at.store(now.0, Ordering::Relaxed);
-            here.replica.stand_for_election().await;
+            here.replica.campaign().await;
         }
     }
 
     /// Takes snapshots and purges the log, so that neither log nor memory grows without limit.
-    async fn keep_short(&self, here: &LocalReplica, memory: &mut Memory) {
+    async fn compact_log(&self, here: &LocalReplica, memory: &mut MaintenanceState) {
         let group = here.replica.group;
         let (applied, values) = here.replica.store().size();
         let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
@@ -240,8 +245,8 @@ impl Replicated {
         // Logs grow evenly. Without jitter, all replicas of all groups would write at the same moment.
         let jitter = frozen_hash(&codec::encode(&(self.0.settings.seed, group, covered)));
         let enough = enough - jitter % (enough / 2).max(1);
-        let requested = memory.requested.entry(group).or_default();
-        let is_full = here.replica.store().unsaved() > UNSAVED_MAX;
+        let requested = memory.snapshot_requested_at.entry(group).or_default();
+        let is_full = here.replica.store().unsaved() > UNSAVED_SEGMENTS_MAX;
         let age_max_ms = SWEEPS_PER_SNAPSHOT * self.0.settings.retention.sweep_ms;
         let is_old = here.replica.store().snapshot_age_ms() >= age_max_ms;
         if (is_full || is_old) && applied > *requested
@@ -259,7 +264,7 @@ impl Replicated {
     }
 
     /// Returns true if no quorum has responded to this leader for too long.
-    fn has_lost_quorum(&self, here: &LocalReplica, memory: &mut Memory) -> bool {
+    fn has_lost_quorum(&self, here: &LocalReplica, memory: &mut MaintenanceState) -> bool {
         let now = self.0.clock.mono();
         let since = *memory.leads_since.entry(here.replica.group).or_insert(now);
         let is_alone = || here.replica.members().voters.iter().all(|voter| *voter == self.0.me());
@@ -275,7 +280,7 @@ impl Replicated {
         if without_quorum {
             self.0.lead(group, None);
         } else if !self.0.leadership.borrow().contains_key(&group) {
-            here.look.notify_one();
+            here.role_check.notify_one();
         }
     }
 
@@ -287,7 +292,11 @@ impl Replicated {
     }
 
     /// Returns the next change from the current members of a group to the planned ones.
-    fn next_step(&self, here: &LocalReplica, living: &BTreeSet<NodeId>) -> Option<Step> {
+    fn next_step(
+        &self,
+        here: &LocalReplica,
+        living: &BTreeSet<NodeId>,
+    ) -> Option<MembershipChange> {
         // The group may have removed this node's vote since this pass began. A leader without a
         // vote hands the group over and changes nothing, because openraft does not treat it as a
         // leader.
@@ -315,7 +324,7 @@ impl Replicated {
             None => node.0 <= known.cluster.last_id,
         };
         lags.extend(members.learners.iter().filter(is_gone).map(|node| (*node, Some(0))));
-        let needed = needed(&members.voters, &known.cluster, living);
+        let needed = required_voters(&members.voters, &known.cluster, living);
         next_step(&members, &lags, &wanted, &listen, &needed)
     }
 
@@ -325,31 +334,31 @@ impl Replicated {
     /// voter is better connected. The others wait while the plan is about to change, because the
     /// next plan may prefer other leaders. Groups without quorum are left out: a leader that hands
     /// over sends no heartbeats, so it would not notice that it was replaced.
-    async fn give_back(
+    async fn transfer_to_preferred_leader(
         &self,
         leading: &[&Arc<LocalReplica>],
         living: &BTreeSet<NodeId>,
-        memory: &mut Memory,
+        memory: &mut MaintenanceState,
     ) {
         let known = self.agreed();
         let now = self.0.clock.mono();
         let grace_ms = self.0.settings.grace_ms;
         let dead_soon = |since: &MonoMs| now.since(*since) + REPLACED_SOON_MS >= grace_ms;
-        let waits = memory.silent.values().any(dead_soon)
-            && known.as_ref().is_some_and(|known| changes_soon(&known.cluster, living));
+        let waits = memory.unreachable_since.values().any(dead_soon)
+            && known.as_ref().is_some_and(|known| plan_changes_soon(&known.cluster, living));
         let has_resigned = self.has_resigned();
         let mut handed = false;
         for here in leading {
             let group = here.replica.group;
-            let looks = memory.fit.entry(group).or_default();
+            let looks = memory.eligible_passes.entry(group).or_default();
             let members = here.replica.members();
             let voted_out = !members.voters.contains(&self.0.me());
             let is_worse = !self.is_best_connected(self.0.me(), &members.voters);
             let must_go = voted_out || (is_worse || has_resigned) && !members.joint;
             let enough = match (voted_out || has_resigned, is_worse) {
                 (true, _) => 1,
-                (false, true) => BROKEN_LINK_LOOKS,
-                (false, false) => STABLE_LOOKS,
+                (false, true) => BROKEN_LINK_PASSES,
+                (false, false) => STABLE_PASSES,
             };
             match self.successor(known.as_deref(), here, living, must_go) {
                 None => *looks = 0,
@@ -399,28 +408,32 @@ impl Replicated {
 
     /// The work of group 0's leader: it stores the bootstrapped cluster, and marks nodes as dead
     /// that were unreachable for too long.
-    async fn run_cluster_maintenance(&self, living: &BTreeSet<NodeId>, memory: &mut Memory) {
+    async fn run_cluster_maintenance(
+        &self,
+        living: &BTreeSet<NodeId>,
+        memory: &mut MaintenanceState,
+    ) {
         let now = self.0.clock.mono();
         let known = self.0.known();
         // Every node keeps these times, so that the next leader of group 0 has them too.
         let silent = |node: &NodeId| !living.contains(node) && *node != self.0.me();
         let listed: BTreeSet<NodeId> = known.cluster.nodes.keys().copied().filter(silent).collect();
-        memory.silent.retain(|node, _| listed.contains(node));
+        memory.unreachable_since.retain(|node, _| listed.contains(node));
         for node in listed {
-            memory.silent.entry(node).or_insert(now);
+            memory.unreachable_since.entry(node).or_insert(now);
         }
         if !self.0.leadership.borrow().contains_key(&CLUSTER_GROUP) {
-            memory.tends_since = None;
+            memory.leads_cluster_since = None;
             return;
         }
-        let tends_since = *memory.tends_since.get_or_insert(now);
+        let leads_since = *memory.leads_cluster_since.get_or_insert(now);
         let bootstrapped = self.read_stale(CLUSTER_GROUP, CLUSTER_KEY).ok().flatten().is_some();
         if !bootstrapped {
             self.request_change(Change::Bootstrap(self.0.member.initial.cluster())).await;
             return;
         }
         for (node, listed) in &known.cluster.nodes {
-            let Some(since) = memory.silent.get(node) else {
+            let Some(since) = memory.unreachable_since.get(node) else {
                 if listed.status == NodeStatus::Dead && *node != self.0.me() {
                     // The node has returned with its disk.
                     self.request_change(Change::Stand(*node, NodeStatus::Active)).await;
@@ -429,7 +442,7 @@ impl Replicated {
             };
             let gone = now.since(*since) >= self.0.settings.grace_ms;
             if gone
-                && now.since(tends_since) >= HEARS_WITHIN_MS
+                && now.since(leads_since) >= NEW_LEADER_GRACE_MS
                 && listed.status != NodeStatus::Dead
                 && replaceable(&known.cluster, living)
             {
@@ -445,9 +458,13 @@ impl Replicated {
     pub(in crate::replicated) async fn request_change(&self, change: Change) {
         match self.change(change.clone()).await {
             Ok(Ok(cluster)) => self.0.learn(cluster, true),
-            Ok(Err(objection)) => tracing::debug!(?change, %objection, "group 0 refused a change"),
+            Ok(Err(objection)) => {
+                tracing::debug!(?change, %objection, "cluster metadata change rejected")
+            }
             Err(Refused::NotLeader { .. } | Refused::Overloaded | Refused::Unknown) => {}
-            Err(Refused::TooLarge) => tracing::error!("the cluster state is too large to store"),
+            Err(Refused::TooLarge) => {
+                tracing::error!("failed to store cluster metadata: too large")
+            }
         }
     }
 }
@@ -459,14 +476,14 @@ fn replaceable(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
 
 /// Returns true if the plan is about to change. An active node is unreachable, and the others
 /// replace it unless it returns within the grace period.
-fn changes_soon(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
+fn plan_changes_soon(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
     cluster.active().any(|node| !living.contains(&node)) && replaceable(cluster, living)
 }
 
 /// Returns the nodes whose vote a group needs: all that are active and alive, while one of its
 /// voters is unreachable. The plan contains a lost node until the grace period ends. Without this
 /// rule, a new node would first replace a voter that works.
-fn needed(
+fn required_voters(
     voters: &BTreeSet<NodeId>,
     cluster: &Cluster,
     living: &BTreeSet<NodeId>,
@@ -478,30 +495,30 @@ fn needed(
 }
 
 /// Carries out one change of members, then frees its permit.
-async fn take(step: Step, here: Arc<LocalReplica>, turn: OwnedSemaphorePermit) {
-    let taken = timeout(STEP_WITHIN, step.take(&here)).await;
+async fn take(step: MembershipChange, here: Arc<LocalReplica>, turn: OwnedSemaphorePermit) {
+    let taken = timeout(MEMBERSHIP_CHANGE_TIMEOUT, step.take(&here)).await;
     if let Err(why) = taken.unwrap_or_else(|_| Err("timed out".into())) {
-        tracing::debug!(group = %here.replica.group, ?step, why, "members not changed yet");
+        tracing::debug!(group = %here.replica.group, ?step, why, "failed to change Raft membership, will retry");
     }
     drop(turn);
 }
 
 /// One change of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Step {
+enum MembershipChange {
     /// Start to send the log to a node that has no vote yet.
     AddLearner(NodeId),
     /// Change the voters, by one node.
-    Vote(BTreeSet<NodeId>),
+    SetVoters(BTreeSet<NodeId>),
     /// Stop sending the log to learners.
     RemoveLearners(BTreeSet<NodeId>),
 }
 
-impl Step {
+impl MembershipChange {
     async fn take(&self, here: &LocalReplica) -> Result<(), String> {
         match self {
             Self::AddLearner(node) => here.replica.add_learner(*node).await,
-            Self::Vote(voters) => here.replica.change_voters(voters).await,
+            Self::SetVoters(voters) => here.replica.change_voters(voters).await,
             Self::RemoveLearners(nodes) => here.replica.remove_learners(nodes).await,
         }
     }
@@ -518,10 +535,10 @@ fn next_step(
     wanted: &BTreeSet<NodeId>,
     listen: &BTreeSet<NodeId>,
     needed: &BTreeSet<NodeId>,
-) -> Option<Step> {
-    let Membership { voters, learners, joint, towards, .. } = members;
+) -> Option<MembershipChange> {
+    let Membership { voters, learners, joint, target_voters: towards, .. } = members;
     if let Some(next) = towards {
-        return Some(Step::Vote(next.clone()));
+        return Some(MembershipChange::SetVoters(next.clone()));
     }
     if *joint || wanted.is_empty() || voters.is_empty() {
         return None;
@@ -537,24 +554,24 @@ fn next_step(
         if let Some(leaver) = leaver {
             next.remove(leaver);
         }
-        return Some(Step::Vote(next));
+        return Some(MembershipChange::SetVoters(next));
     }
     let untaught = missing
         .iter()
         .chain(listen)
         .find(|node| !learners.contains(node) && !voters.contains(node));
     if let Some(node) = untaught {
-        return Some(Step::AddLearner(*node));
+        return Some(MembershipChange::AddLearner(*node));
     }
     if missing.is_empty() && !surplus.is_empty() {
-        return Some(Step::Vote(wanted.clone()));
+        return Some(MembershipChange::SetVoters(wanted.clone()));
     }
     let idle: BTreeSet<NodeId> = learners
         .iter()
         .filter(|node| !wanted.contains(node) && !listen.contains(node) && caught_up(node))
         .copied()
         .collect();
-    (!idle.is_empty()).then_some(Step::RemoveLearners(idle))
+    (!idle.is_empty()).then_some(MembershipChange::RemoveLearners(idle))
 }
 
 #[cfg(test)]
@@ -575,14 +592,16 @@ mod tests {
             let lags = members.learners.iter().map(|node| (*node, Some(0))).collect();
             match next_step(&members, &lags, wanted, &BTreeSet::new(), &BTreeSet::new()) {
                 None => return seen,
-                Some(Step::AddLearner(node)) => drop(members.learners.insert(node)),
-                Some(Step::Vote(voters)) => {
+                Some(MembershipChange::AddLearner(node)) => drop(members.learners.insert(node)),
+                Some(MembershipChange::SetVoters(voters)) => {
                     let before = std::mem::replace(&mut members.voters, voters.clone());
                     members.learners.extend(before.difference(&voters));
                     members.learners.retain(|node| !voters.contains(node));
                     seen.push(voters);
                 }
-                Some(Step::RemoveLearners(gone)) => members.learners.retain(|n| !gone.contains(n)),
+                Some(MembershipChange::RemoveLearners(gone)) => {
+                    members.learners.retain(|n| !gone.contains(n))
+                }
             }
         }
         panic!("no end: {seen:?}");
@@ -616,12 +635,12 @@ mod tests {
         let voters = nodes([1, 2, 3, 4]);
         let joint = true;
         let towards = Some(nodes([1, 3, 4]));
-        let members = Membership { voters, joint, towards, ..Membership::default() };
+        let members = Membership { voters, joint, target_voters: towards, ..Membership::default() };
         let lags = BTreeMap::new();
         let none = BTreeSet::new();
         let next = next_step(&members, &lags, &nodes([1, 3, 4]), &none, &none);
-        assert_eq!(next, Some(Step::Vote(nodes([1, 3, 4]))));
-        let unsettled = Membership { towards: None, ..members };
+        assert_eq!(next, Some(MembershipChange::SetVoters(nodes([1, 3, 4]))));
+        let unsettled = Membership { target_voters: None, ..members };
         assert_eq!(next_step(&unsettled, &lags, &nodes([1, 3, 4]), &none, &none), None);
     }
 
@@ -648,14 +667,14 @@ mod tests {
     fn the_plan_changes_soon_while_a_lost_node_can_be_replaced() {
         use NodeStatus::{Active, Dead, Draining};
         let three = cluster([(1, Active), (2, Active), (3, Active)]);
-        assert!(!changes_soon(&three, &nodes([1, 2, 3])));
-        assert!(!changes_soon(&three, &nodes([1, 2])), "no other node can take the replicas");
+        assert!(!plan_changes_soon(&three, &nodes([1, 2, 3])));
+        assert!(!plan_changes_soon(&three, &nodes([1, 2])), "no other node can take the replicas");
         let four = cluster([(1, Active), (2, Active), (3, Active), (4, Active)]);
-        assert!(changes_soon(&four, &nodes([1, 2, 4])));
-        assert!(!changes_soon(&four, &nodes([1, 2])));
+        assert!(plan_changes_soon(&four, &nodes([1, 2, 4])));
+        assert!(!plan_changes_soon(&four, &nodes([1, 2])));
         for planned_without in [Dead, Draining] {
             let four = cluster([(1, Active), (2, Active), (3, planned_without), (4, Active)]);
-            assert!(!changes_soon(&four, &nodes([1, 2, 4])), "{planned_without:?}");
+            assert!(!plan_changes_soon(&four, &nodes([1, 2, 4])), "{planned_without:?}");
         }
     }
 
@@ -669,17 +688,17 @@ mod tests {
         let next = |status, living: &BTreeSet<NodeId>, wanted: &BTreeSet<NodeId>| {
             let cluster =
                 cluster([(1, Active), (2, status), (3, Active), (4, Active), (5, Active)]);
-            let needed = needed(&voters, &cluster, living);
+            let needed = required_voters(&voters, &cluster, living);
             // Nodes 4 and 5 get the log, so that no learner is removed.
             next_step(&members, &lags, wanted, &nodes([4, 5]), &needed)
         };
         let all = nodes([1, 2, 3, 4, 5]);
         let without_3 = nodes([1, 2, 4, 5]);
-        let moved = Some(Step::Vote(nodes([1, 3, 4])));
+        let moved = Some(MembershipChange::SetVoters(nodes([1, 3, 4])));
         assert_eq!(next(Active, &all, &nodes([1, 3, 4])), moved);
         assert_eq!(next(Active, &without_3, &nodes([1, 3, 4])), None);
         assert_eq!(next(Draining, &without_3, &nodes([1, 3, 4])), moved, "node 2 is to stop");
-        let repaired = Some(Step::Vote(nodes([1, 2, 4])));
+        let repaired = Some(MembershipChange::SetVoters(nodes([1, 2, 4])));
         assert_eq!(next(Active, &without_3, &nodes([1, 2, 4])), repaired);
         assert_eq!(next(Active, &without_3, &nodes([1, 4, 5])), repaired, "lost ones leave first");
     }

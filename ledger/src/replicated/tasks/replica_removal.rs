@@ -19,9 +19,9 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// An unplanned replica without a leader for this long may have been removed from its group.
-const DISMISSED_MS: u64 = 5_000;
+const STALE_REPLICA_MS: u64 = 5_000;
 /// Time limit for a leader's reply. A quorum must confirm the leader first.
-const SAYS_WITHIN: Duration = Duration::from_millis(1_500);
+const REPLY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 impl Replicated {
     /// Removes replicas of groups that have moved away, one after another and in the background.
@@ -32,7 +32,7 @@ impl Replicated {
         leaving: &Arc<Mutex<()>>,
     ) {
         let unwanted: Vec<Arc<LocalReplica>> =
-            all.iter().filter(|here| self.is_left(here)).cloned().collect();
+            all.iter().filter(|here| self.seems_removed(here)).cloned().collect();
         if unwanted.is_empty() {
             return;
         }
@@ -40,8 +40,10 @@ impl Replicated {
         let ledger = self.clone();
         tokio::spawn(async move {
             for here in unwanted {
-                let given = here.given.load(Ordering::Relaxed);
-                if ledger.is_dismissed(here.replica.group).await && ledger.is_left(&here) {
+                let given = here.received_count.load(Ordering::Relaxed);
+                if ledger.is_removal_confirmed(here.replica.group).await
+                    && ledger.seems_removed(&here)
+                {
                     ledger.remove_replica(here, given).await;
                 }
             }
@@ -51,13 +53,13 @@ impl Replicated {
 
     /// Returns true if a replica seems to be removed from its group, as far as this node can
     /// determine.
-    fn is_left(&self, here: &LocalReplica) -> bool {
+    fn seems_removed(&self, here: &LocalReplica) -> bool {
         let Some(known) = self.agreed() else { return false };
         let group = here.replica.group;
         let me = self.0.me();
         let wanted = known.plan.get(&group).is_none_or(|nodes| nodes.contains(&me));
         let led = MonoMs(here.led_at.load(Ordering::Relaxed));
-        let listens = self.0.clock.mono().since(led) < DISMISSED_MS;
+        let listens = self.0.clock.mono().since(led) < STALE_REPLICA_MS;
         // Its log may still list this node as a voter, because it has not received the entry that
         // ended that. It may even still act as the leader, without a quorum: after a hand-over it
         // sends no heartbeats, and so receives no replies.
@@ -67,16 +69,16 @@ impl Replicated {
 
     /// Queries the group's leader whether this node is still a member, the probable leader first.
     /// Returns true only if a confirmed leader replies that it is not.
-    async fn is_dismissed(&self, group: GroupId) -> bool {
+    async fn is_removal_confirmed(&self, group: GroupId) -> bool {
         let planned = self.0.known().plan.get(&group).cloned().unwrap_or_default();
-        let mut unasked = (self.0.living)();
+        let mut unasked = (self.0.live_nodes)();
         unasked.remove(&self.0.me());
         for node in self.probable_leader(group).into_iter().chain(planned) {
             if !unasked.remove(&node) {
                 continue;
             }
             let body = Body::IsMember(group);
-            let said = self.0.sender.call(node, Lane::Consensus, SAYS_WITHIN, body).await;
+            let said = self.0.sender.call(node, Lane::Consensus, REPLY_TIMEOUT, body).await;
             if let Ok(Reply::IsMember(counted)) = said {
                 return !counted;
             }
@@ -92,7 +94,7 @@ impl Replicated {
         group: GroupId,
         node: NodeId,
     ) -> Result<bool, Refused> {
-        let members = self.confirmed(group).await?.replica.members();
+        let members = self.confirmed_leader_replica(group).await?.replica.members();
         Ok(members.voters.contains(&node) || members.learners.contains(&node))
     }
 
@@ -100,37 +102,37 @@ impl Replicated {
     async fn remove_replica(&self, here: Arc<LocalReplica>, given: u64) {
         let group = here.replica.group;
         let core = &self.0;
-        let _turn = core.changing.lock().await;
+        let _turn = core.replica_change_lock.lock().await;
         {
-            let mut all = core.here.write();
+            let mut all = core.replicas.write();
             // Another pass may have removed the replica and started a new one in the meantime.
             let same = all.get(&group).is_some_and(|now| Arc::ptr_eq(now, &here));
-            if !same || here.given.load(Ordering::Relaxed) != given {
+            if !same || here.received_count.load(Ordering::Relaxed) != given {
                 return;
             }
             all.remove(&group);
         }
         here.replica.stop().await;
         here.replica.store().retire().await;
-        core.arrivals.forget(group);
-        let left = here.log.forget().await.map(|left| core.left().insert(group, left));
+        core.incoming_snapshots.forget(group);
+        let left = here.log.forget().await.map(|left| core.removed_logs().insert(group, left));
         let forgotten = left.is_ok();
         let forgotten = forgotten && core.deps.snapshots.forget(group).await.is_ok();
         let forgotten = forgotten && core.deps.segments.forget(group).await.is_ok();
-        tracing::info!(%group, forgotten, "removed a replica whose group moved to other nodes");
+        tracing::info!(%group, forgotten, "removed local replica: its Raft group moved to other nodes");
     }
 
     /// Deletes what remains of the history of replicas that were removed before the last start. The
     /// deletion of a long history takes minutes, and the node may have stopped in the meantime.
     pub(in crate::replicated) async fn finish_removals(self) {
-        let removed: Vec<GroupId> = self.0.left().keys().copied().collect();
+        let removed: Vec<GroupId> = self.0.removed_logs().keys().copied().collect();
         for group in removed {
-            let _turn = self.0.changing.lock().await;
-            if self.here(group).is_some() {
+            let _turn = self.0.replica_change_lock.lock().await;
+            if self.find_replica(group).is_some() {
                 continue;
             }
             if let Err(error) = self.0.deps.segments.forget(group).await {
-                tracing::warn!(%group, %error, "failed to delete the history of a removed replica");
+                tracing::warn!(%group, %error, "failed to delete the archive of a removed replica");
             }
         }
     }

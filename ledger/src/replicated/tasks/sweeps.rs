@@ -4,23 +4,23 @@
 use crate::contract::Ledger;
 use crate::replicated::state::Upkeep;
 use crate::replicated::state::sweep::Sweep;
-use crate::replicated::{Keep, Replicated};
+use crate::replicated::{HistoryRetention, Replicated};
 use bytes::Bytes;
 use proto::{GroupId, WallMs};
 use std::time::Duration;
 
 /// How often the groups are checked.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Replicated {
     /// Sets how long history is kept. This node proposes no sweep before the first call.
-    pub fn keep(&self, keep: Keep) {
+    pub fn keep(&self, keep: HistoryRetention) {
         *self.0.keep.lock() = Some(keep);
     }
 
     pub(in crate::replicated) async fn sweep(self) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             self.0.deps.images.expire(self.0.clock.mono());
             let led: Vec<GroupId> = self.leadership().borrow().keys().copied().collect();
             for group in led {
@@ -34,10 +34,18 @@ impl Replicated {
 
     fn due_sweep(&self, group: GroupId) -> Option<Sweep> {
         let keep = (*self.0.keep.lock()).filter(|_| self.0.clock.doubt().is_none())?;
-        let swept = self.here(group)?.replica.store().held().state.lazy().progress.swept;
+        let swept = self
+            .find_replica(group)?
+            .replica
+            .store()
+            .lock()
+            .state
+            .without_write_back()
+            .progress
+            .swept;
         // The last sweep is in the future if the clocks were wrong at that time.
         let apart_ms = self.0.clock.wall().0.abs_diff(swept.at.0);
-        let is_due = swept.born > WallMs(0) && apart_ms >= self.0.settings.retention.sweep_ms;
+        let is_due = swept.created_at > WallMs(0) && apart_ms >= self.0.settings.retention.sweep_ms;
         is_due.then_some(Sweep { keep, fingerprint: swept.fingerprint })
     }
 }

@@ -106,7 +106,7 @@ proptest! {
         let gone = Loads::new();
         run(&mut planner, &mut table, complete(&gone, members), 60);
         prop_assert!(table.is_empty(), "{table:?}");
-        prop_assert!(planner.smooth.is_empty() && planner.calm.is_empty(), "old loads are gone");
+        prop_assert!(planner.smoothed_loads.is_empty() && planner.low_load_rounds.is_empty(), "old loads are gone");
     }
 
     #[test]
@@ -277,7 +277,7 @@ fn the_table_never_grows_beyond_its_bound() {
     let cells: Vec<CellIndex> = midtown().grid_disk(40);
     let loads: Loads =
         cells.iter().map(|cell| (cell.center_child(Resolution::Eight).unwrap(), 100)).collect();
-    let eager = Rules { floor: 1, parts: u64::MAX, changes_max: 2_000, calm_rounds: 1 };
+    let eager = Rules { floor: 1, parts: u64::MAX, changes_max: 2_000, merge_after_rounds: 1 };
     let mut planner = planner(eager);
     let mut table = SplitTable::default();
     for _ in 0..3 {

@@ -15,7 +15,7 @@ pub struct JobQuery {
     pub scope: Scope,
     /// Only bookings of this city.
     pub city: Option<CityId>,
-    /// The most jobs to return.
+    /// Maximum number of jobs to return.
     pub max: u16,
 }
 

@@ -44,7 +44,7 @@ impl From<&BookingState> for BookingPhase {
 
 /// The kind of the listed records, and their states. No states mean all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Listed {
+pub enum ListKind {
     Bookings(Vec<BookingPhase>),
     Trips(Vec<TripState>),
     Drivers(Vec<DriverStatus>),
@@ -62,14 +62,14 @@ pub struct ListQuery {
     /// Only records of this scope.
     pub scope: Scope,
     /// Kind and state.
-    pub of: Listed,
+    pub of: ListKind,
     /// Only records of this city.
     pub city: Option<CityId>,
     /// The minimum time since the last change of state, in milliseconds.
     pub older_than_ms: u64,
     /// The lowest id, as a number.
     pub from: u128,
-    /// The most rows to return.
+    /// Maximum number of rows to return.
     pub max: u16,
 }
 

@@ -11,7 +11,7 @@
 //! | 23..31 | where the car is going, like the position; zeros if nowhere |
 
 use crate::ids::{BookingId, DriverId, NodeId};
-use crate::record::positions::pings::AT_MAX;
+use crate::record::positions::pings::TIMESTAMP_MAX_MS;
 use crate::slot::GroupId;
 use crate::units::{Point, WallMs};
 use bytes::{Buf, BufMut, Bytes};
@@ -94,7 +94,8 @@ impl MapBox {
     }
 }
 
-/// What a node must tell. Everything that is not wanted stays empty in the response.
+/// A request to a node for the data of the live map. Everything that is not wanted stays empty in
+/// the response.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapQuery {
     /// The part of the map to show.
@@ -164,7 +165,7 @@ impl MapCars {
             bytes.put_u64_le(car.driver.to_raw());
             bytes.put_i32_le(point.0);
             bytes.put_i32_le(point.1);
-            bytes.put_uint_le(car.at.min(AT_MAX).0, 6);
+            bytes.put_uint_le(car.at.min(TIMESTAMP_MAX_MS).0, 6);
             bytes.put_u8(state);
             bytes.put_i32_le(stop.0);
             bytes.put_i32_le(stop.1);
@@ -244,7 +245,7 @@ pub struct MapPlace {
     pub count: u32,
 }
 
-/// What a node tells for the live map.
+/// One node's data for the live map.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MapView {
     /// Cars in the box, those with the lowest ranks, at most [`CARS_MAX`].
@@ -259,12 +260,12 @@ pub struct MapView {
     pub cells: Vec<MapCell>,
     /// Where all cars and bookings of the node are, the fullest places first.
     pub places: Vec<MapPlace>,
-    pub figures: Option<NodeFigures>,
+    pub figures: Option<NodeStats>,
 }
 
-/// The figures of a node.
+/// Statistics of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeFigures {
+pub struct NodeStats {
     /// How long work waits in the node, in milliseconds.
     pub lag_ms: u32,
     /// Drivers whose positions the node holds as the owner of their cells.
@@ -274,7 +275,7 @@ pub struct NodeFigures {
     /// The free share of the disk, in percent. `None` if the system does not tell it.
     pub disk_free_pct: Option<u8>,
     /// The node's replicas, by partition.
-    pub replicas: Vec<ReplicaFigures>,
+    pub replicas: Vec<ReplicaStats>,
     /// The last partitions that the node took over after a failure, newest first.
     pub takeovers: Vec<NewLeader>,
     /// The addresses of nodes of other clusters that call this node, or are among its seeds.
@@ -299,15 +300,15 @@ pub struct Damage {
 
 /// The state of a replica.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReplicaFigures {
+pub struct ReplicaStats {
     /// The partition.
     pub group: GroupId,
     /// The index of the last entry that the replica has applied.
     pub applied: u64,
     /// The term in which the node leads the partition. `None` if it does not lead.
-    pub led_in: Option<u64>,
+    pub leader_term: Option<u64>,
     /// How long the replica has known no leader, in milliseconds.
-    pub unled_ms: u32,
+    pub leaderless_ms: u32,
     /// The voters of the partition if the node leads it, else empty.
     pub voters: Vec<NodeId>,
 }
@@ -361,7 +362,7 @@ mod tests {
     proptest! {
         #[test]
         fn cars_survive_their_bytes(
-            raw in any::<u64>(), point in any_point(), stop in any_point(), at in 0..=AT_MAX.0
+            raw in any::<u64>(), point in any_point(), stop in any_point(), at in 0..=TIMESTAMP_MAX_MS.0
         ) {
             let driver = DriverId::from_raw(raw);
             let states = [

@@ -5,11 +5,11 @@ use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
 /// The bit of a hashed key that marks it as sent by a driver.
-pub const DRIVERS: u64 = 1 << 63;
+pub const DRIVER_KEY_BIT: u64 = 1 << 63;
 
 /// Returns true if a driver sent the hashed key.
-pub const fn is_drivers(key: u64) -> bool {
-    key & DRIVERS != 0
+pub const fn is_driver_key(key: u64) -> bool {
+    key & DRIVER_KEY_BIT != 0
 }
 
 /// A client's idempotency key and the digest of the request that it was sent with. Both are frozen

@@ -68,7 +68,7 @@ pub struct NewRoute {
 
 /// What the leader of a trip knows of its car, for steps that need it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Whereabouts {
+pub struct CarLocation {
     /// The last position. `None` if there is none, or if the step needs none.
     pub at: Option<Point>,
     /// When the car was last found elsewhere, or not at all, although its driver said that they waited.
@@ -90,7 +90,7 @@ pub struct TripRules {
 
 /// Why a booking ended an offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum OfferFate {
+pub enum OfferEndCause {
     /// The driver declined.
     Declined,
     /// The offer's time ran out.

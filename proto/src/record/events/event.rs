@@ -137,7 +137,7 @@ pub enum EventKind {
         /// The driver who had it.
         driver: DriverId,
         /// Why it ended.
-        why: OfferClose,
+        why: OfferCloseReason,
     },
     /// The search for a driver has a larger radius.
     SearchWidened {
@@ -150,7 +150,7 @@ pub enum EventKind {
     },
     /// The app asks the rider of a trip whether they are safe.
     SafetyCheck {
-        /// Why.
+        /// What triggered the safety check.
         sign: Sign,
     },
     /// The provider has other refunds or disputes of a payment than the cluster had.
@@ -176,7 +176,7 @@ pub enum EventKind {
 
 /// Why an offer ended without a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum OfferClose {
+pub enum OfferCloseReason {
     /// The driver declined it.
     Declined,
     /// The driver was busy and never saw it.

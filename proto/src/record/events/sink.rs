@@ -5,11 +5,11 @@ use super::event::Mark;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most sinks of a cluster, including those that were removed from the configuration.
+/// Maximum number of sinks of a cluster, including those that were removed from the configuration.
 pub const SINKS_MAX: usize = 16;
 /// The longest name of a sink, in bytes.
 pub const NAME_MAX: usize = 32;
-/// The most dead letters that a cursor remembers. A later one replaces the oldest.
+/// Maximum number of dead letters that a cursor remembers. A later one replaces the oldest.
 pub const DEAD_LETTERS_MAX: usize = 16;
 
 /// The cursors of a partition's sinks, by name of the sink, at most [`SINKS_MAX`].

@@ -5,11 +5,11 @@
 use crate::ids::{BookingId, DriverId, NodeId, OfferId};
 use serde::{Deserialize, Serialize};
 
-/// The most searches that one node stores for a booking. The oldest are dropped first.
+/// Maximum number of searches that one node stores for a booking. The oldest are dropped first.
 pub const SEARCHES_MAX: usize = 24;
-/// The most eligible drivers stored for one search: the largest fan-out.
+/// Maximum number of eligible drivers stored for one search: the largest fan-out.
 pub const CONSIDERED_MAX: usize = 64;
-/// The most ineligible drivers stored for one search.
+/// Maximum number of ineligible drivers stored for one search.
 pub const DROPPED_MAX: usize = 32;
 
 /// Why a driver was ineligible.
@@ -106,7 +106,7 @@ pub struct SearchedNode {
 
 /// What happened to an eligible driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fate {
+pub enum CandidateOutcome {
     /// No claim was sent, because the driver was not needed.
     NotAsked,
     /// A claim was sent; its response is outstanding.
@@ -123,7 +123,7 @@ pub enum Fate {
 
 /// A driver who could be offered the booking.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Considered {
+pub struct ConsideredCandidate {
     pub driver: DriverId,
     /// The driver's rank in the search, from 1.
     pub rank: u16,
@@ -136,14 +136,14 @@ pub struct Considered {
     /// Whether the driver became free after the search and was reported by a demand board.
     pub woken: bool,
     /// What happened to the driver.
-    pub fate: Fate,
+    pub fate: CandidateOutcome,
     /// The offer that the driver received.
     pub offer: Option<OfferId>,
 }
 
 /// One search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Searched {
+pub struct SearchRecord {
     /// The attempt that the search belongs to.
     pub attempt: u16,
     /// The search radius, in metres.
@@ -155,9 +155,9 @@ pub struct Searched {
     /// Whether some owner did not respond in time.
     pub partial: bool,
     /// The nodes that were searched.
-    pub requested: Vec<SearchedNode>,
+    pub queried_nodes: Vec<SearchedNode>,
     /// Eligible drivers, best first, at most [`CONSIDERED_MAX`].
-    pub considered: Vec<Considered>,
+    pub considered: Vec<ConsideredCandidate>,
     /// Ineligible drivers, nearest first, at most [`DROPPED_MAX`].
     pub dropped: Vec<Dropped>,
     /// Whether more drivers were ineligible than `dropped` lists.
@@ -171,7 +171,7 @@ pub struct Explanation {
     /// The term in which the node led the booking's partition.
     pub term: u64,
     /// The node's searches, oldest first, at most [`SEARCHES_MAX`].
-    pub searches: Vec<Searched>,
+    pub searches: Vec<SearchRecord>,
     /// How many older searches were dropped.
     pub forgotten: u32,
     /// Whether the search is still running.

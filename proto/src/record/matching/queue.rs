@@ -4,8 +4,8 @@ use crate::ids::{DriverId, ZoneId};
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// The most drivers in one queue: three times what the largest airports let wait. A driver who
-/// arrives at a full queue gets no place. A full record takes some 20 KB.
+/// Maximum number of drivers in one queue: three times what the largest airports let wait. A driver
+/// who arrives at a full queue gets no place. A full record takes some 20 KB.
 pub const QUEUE_MAX: usize = 1_024;
 
 /// A driver's place.

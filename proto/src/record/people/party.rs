@@ -71,13 +71,13 @@ pub struct Rating {
 }
 
 impl Rating {
-    /// So many ratings say more about a person than about those who gave them.
-    const COUNTS_FROM: u32 = 5;
+    /// Minimum number of ratings for their mean to be meaningful.
+    const SIGNIFICANT_COUNT: u32 = 5;
 
     /// Returns how far the mean is below five stars, in tenths of a star: 0 to 40. It is 0 with fewer
     /// than five ratings, so that a new driver has no disadvantage.
     pub fn gap(self) -> u8 {
-        if self.count < Self::COUNTS_FROM {
+        if self.count < Self::SIGNIFICANT_COUNT {
             return 0;
         }
         let missing = (5 * self.count).saturating_sub(self.sum);
@@ -90,7 +90,7 @@ impl Rating {
 pub struct Pin(pub u16);
 
 /// One more than the largest pin.
-pub const PINS: u16 = 10_000;
+pub const PIN_COUNT: u16 = 10_000;
 
 impl fmt::Debug for Pin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -105,17 +105,17 @@ impl fmt::Display for Pin {
 }
 
 impl std::str::FromStr for Pin {
-    type Err = NoPin;
-    fn from_str(text: &str) -> Result<Self, NoPin> {
+    type Err = ParsePinError;
+    fn from_str(text: &str) -> Result<Self, ParsePinError> {
         let digits = text.len() == 4 && text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse().ok().filter(|_| digits).map(Self).ok_or(NoPin)
+        text.parse().ok().filter(|_| digits).map(Self).ok_or(ParsePinError)
     }
 }
 
 /// The text is not four digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be four digits")]
-pub struct NoPin;
+pub struct ParsePinError;
 
 /// A temporary ban of a party from new bookings or offers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,7 +166,7 @@ mod tests {
     fn a_pin_is_four_digits() {
         assert_eq!("0042".parse(), Ok(Pin(42)));
         for bad in ["42", "00042", "-042", "+042", "abcd", ""] {
-            assert_eq!(bad.parse::<Pin>(), Err(NoPin), "{bad}");
+            assert_eq!(bad.parse::<Pin>(), Err(ParsePinError), "{bad}");
         }
         assert_eq!(Pin(42).to_string(), "0042");
     }

@@ -6,7 +6,7 @@ use crate::slot::GroupId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The most people in a result.
+/// Maximum number of people in a result.
 pub const PEOPLE_MAX: usize = 20;
 
 /// The text that an operator searches for. It may be a phone number, so logs never show it.

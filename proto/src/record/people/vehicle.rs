@@ -5,7 +5,7 @@ use std::fmt;
 use std::num::NonZeroU64;
 use std::str::FromStr;
 
-/// The most vehicle types of a cluster, with the retired ones.
+/// Maximum number of vehicle types of a cluster, with the retired ones.
 pub const TYPES_MAX: usize = 16;
 
 /// The type of a vehicle, which firms call its class: a name of 1 to 12 capital letters, digits and
@@ -47,7 +47,7 @@ impl VehicleType {
     }
 
     /// Returns the type with this byte in the frames of gateways.
-    pub fn of_byte(byte: u8) -> Option<Self> {
+    pub fn from_byte(byte: u8) -> Option<Self> {
         Self::BUILT_IN.into_iter().find(|kind| kind.byte() == Some(byte))
     }
 }
@@ -76,23 +76,23 @@ impl fmt::Debug for VehicleType {
 /// The text cannot be the name of a vehicle type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be 1 to {NAME_MAX} capital letters, digits and underscores, as in SEDAN")]
-pub struct NoVehicleType;
+pub struct ParseVehicleTypeError;
 
 impl FromStr for VehicleType {
-    type Err = NoVehicleType;
+    type Err = ParseVehicleTypeError;
 
-    fn from_str(text: &str) -> Result<Self, NoVehicleType> {
+    fn from_str(text: &str) -> Result<Self, ParseVehicleTypeError> {
         if let Some(place) = SHORT_NAMES.iter().position(|name| *name == text) {
             return Ok(Self::BUILT_IN[place]);
         }
         if !(1..=NAME_MAX).contains(&text.len()) {
-            return Err(NoVehicleType);
+            return Err(ParseVehicleTypeError);
         }
         let packed = text.bytes().try_fold(0, |packed, byte| {
             let digit = DIGITS.iter().position(|digit| *digit == byte)?;
             Some(packed * BASE + digit as u64 + 1)
         });
-        Ok(Self::above_first(SHORT_MAX + packed.ok_or(NoVehicleType)? - 1))
+        Ok(Self::above_first(SHORT_MAX + packed.ok_or(ParseVehicleTypeError)? - 1))
     }
 }
 
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn other_texts_are_no_vehicle_types() {
         for text in ["", "van", "VAN ", "ÜBER", "THIRTEEN_LONG"] {
-            assert_eq!(text.parse::<VehicleType>(), Err(NoVehicleType), "{text}");
+            assert_eq!(text.parse::<VehicleType>(), Err(ParseVehicleTypeError), "{text}");
         }
         assert_eq!(
             ["SUV", "A"].map(|it| it.parse::<VehicleType>().unwrap().byte()),

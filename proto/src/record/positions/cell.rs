@@ -28,7 +28,7 @@ pub struct Ping {
 /// What happened to a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub enum PingFate {
+pub enum PingResult {
     /// The ping was applied. A search that begins now at the same node finds it.
     Applied = 0,
     /// The ping is older than the known position, or a repetition.
@@ -42,20 +42,20 @@ pub enum PingFate {
 /// The results of pings, in the order they were sent, one byte each.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct PingFates(Bytes);
+pub struct PingResults(Bytes);
 
-impl PingFates {
+impl PingResults {
     /// Packs the results.
-    pub fn of(fates: &[PingFate]) -> Self {
+    pub fn of(fates: &[PingResult]) -> Self {
         Self(fates.iter().map(|fate| *fate as u8).collect())
     }
-    /// Returns the results in order. An unknown number counts as [`PingFate::Lost`].
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = PingFate> + '_ {
+    /// Returns the results in order. An unknown number counts as [`PingResult::Lost`].
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = PingResult> + '_ {
         self.0.iter().map(|fate| match fate {
-            0 => PingFate::Applied,
-            1 => PingFate::Stale,
-            2 => PingFate::Refused,
-            _ => PingFate::Lost,
+            0 => PingResult::Applied,
+            1 => PingResult::Stale,
+            2 => PingResult::Refused,
+            _ => PingResult::Lost,
         })
     }
 }
@@ -74,18 +74,18 @@ pub struct PingCounts {
 
 impl PingCounts {
     /// Counts one more result.
-    pub const fn count(&mut self, fate: PingFate) {
+    pub const fn count(&mut self, fate: PingResult) {
         match fate {
-            PingFate::Applied => self.applied += 1,
-            PingFate::Stale => self.stale += 1,
-            PingFate::Refused => self.refused += 1,
-            PingFate::Lost => self.lost += 1,
+            PingResult::Applied => self.applied += 1,
+            PingResult::Stale => self.stale += 1,
+            PingResult::Refused => self.refused += 1,
+            PingResult::Lost => self.lost += 1,
         }
     }
 }
 
-impl FromIterator<PingFate> for PingCounts {
-    fn from_iter<I: IntoIterator<Item = PingFate>>(fates: I) -> Self {
+impl FromIterator<PingResult> for PingCounts {
+    fn from_iter<I: IntoIterator<Item = PingResult>>(fates: I) -> Self {
         let mut counts = Self::default();
         fates.into_iter().for_each(|fate| counts.count(fate));
         counts
@@ -133,7 +133,7 @@ impl Crowd {
 /// Which drivers a search returns. The first two have the bytes of the flag that this type
 /// replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Seek {
+pub enum StatusFilter {
     /// All drivers.
     All,
     /// Drivers who can be matched now.
@@ -144,8 +144,8 @@ pub enum Seek {
     Rested(WallMs),
 }
 
-impl Seek {
-    /// Returns [`Seek::Free`] if `only` is true, else [`Seek::All`].
+impl StatusFilter {
+    /// Returns [`StatusFilter::Free`] if `only` is true, else [`StatusFilter::All`].
     pub const fn free_only(only: bool) -> Self {
         if only { Self::Free } else { Self::All }
     }

@@ -25,7 +25,7 @@ use std::fmt;
 /// The size of one ping, in bytes.
 pub const PING_BYTES: usize = 28;
 /// The latest time that fits into a ping, in milliseconds since 1970.
-pub const AT_MAX: WallMs = WallMs((1 << 48) - 1);
+pub const TIMESTAMP_MAX_MS: WallMs = WallMs((1 << 48) - 1);
 /// The upper bound of a heading, exclusive, in degrees.
 const FULL_CIRCLE_DEG: u16 = 360;
 
@@ -37,7 +37,7 @@ pub enum BadPing {
     Place(#[from] OutOfRange),
 }
 
-/// Appends a ping. A time beyond [`AT_MAX`] is written as [`AT_MAX`]. A heading of 360 degrees or
+/// Appends a ping. A time beyond [`TIMESTAMP_MAX_MS`] is written as [`TIMESTAMP_MAX_MS`]. A heading of 360 degrees or
 /// more is reduced to the same direction below 360.
 pub fn put(ping: &Ping, to: &mut Vec<u8>) {
     let Ping { driver, point, heading_deg, speed_cms, accuracy_m, at } = *ping;
@@ -46,7 +46,7 @@ pub fn put(ping: &Ping, to: &mut Vec<u8>) {
     bytes[..8].copy_from_slice(&driver.to_raw().to_le_bytes());
     bytes[8..12].copy_from_slice(&lat_e7.to_le_bytes());
     bytes[12..16].copy_from_slice(&lng_e7.to_le_bytes());
-    bytes[16..22].copy_from_slice(&at.min(AT_MAX).0.to_le_bytes()[..6]);
+    bytes[16..22].copy_from_slice(&at.min(TIMESTAMP_MAX_MS).0.to_le_bytes()[..6]);
     bytes[22..24].copy_from_slice(&(heading_deg % FULL_CIRCLE_DEG).to_le_bytes());
     bytes[24..26].copy_from_slice(&speed_cms.to_le_bytes());
     bytes[26..].copy_from_slice(&accuracy_m.to_le_bytes());
@@ -60,7 +60,7 @@ pub fn get(bytes: &[u8; PING_BYTES]) -> Result<Ping, BadPing> {
         i32::from_le_bytes(part::<12, 4>(bytes)),
     )?;
     // This reads two bytes too many and masks them out: one load instead of six.
-    let at = WallMs(u64::from_le_bytes(part::<16, 8>(bytes)) & AT_MAX.0);
+    let at = WallMs(u64::from_le_bytes(part::<16, 8>(bytes)) & TIMESTAMP_MAX_MS.0);
     // Phones send -1 if the heading is unknown.
     let heading_deg = u16::from_le_bytes(part::<22, 2>(bytes));
     let heading_deg = if heading_deg < FULL_CIRCLE_DEG { heading_deg } else { 0 };
@@ -160,7 +160,7 @@ mod tests {
             driver: u64,
             lat in -900_000_000..=900_000_000,
             lng in -1_800_000_000..=1_800_000_000,
-            at in 0..=AT_MAX.0,
+            at in 0..=TIMESTAMP_MAX_MS.0,
             heading_deg in 0..360_u16,
             speed_cms: u16,
             accuracy_m: u16,

@@ -45,14 +45,14 @@ impl Currency {
 /// The text is not three capital letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a currency is three capital letters, as in EUR")]
-pub struct NoCurrency;
+pub struct ParseCurrencyError;
 
 impl FromStr for Currency {
-    type Err = NoCurrency;
-    fn from_str(text: &str) -> Result<Self, NoCurrency> {
-        let letters: [u8; 3] = text.as_bytes().try_into().map_err(|_| NoCurrency)?;
+    type Err = ParseCurrencyError;
+    fn from_str(text: &str) -> Result<Self, ParseCurrencyError> {
+        let letters: [u8; 3] = text.as_bytes().try_into().map_err(|_| ParseCurrencyError)?;
         let capital = letters.iter().all(u8::is_ascii_uppercase);
-        if capital { Ok(Self(letters)) } else { Err(NoCurrency) }
+        if capital { Ok(Self(letters)) } else { Err(ParseCurrencyError) }
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::record::{CityId, VehicleType};
 use serde::{Deserialize, Serialize};
 
-/// The most rows of a table. A full table takes some 80 KB.
+/// Maximum number of rows of a table. A full table takes some 80 KB.
 pub const ROWS_MAX: usize = 4_096;
 
 /// The surge table of a city in one minute.
@@ -24,7 +24,7 @@ pub struct SurgeRow {
     pub area: u64,
     /// Riders who booked here in the last five minutes, each once.
     pub requested: u32,
-    /// Those of them who got a driver.
+    /// Number of these riders who got a driver.
     pub found: u32,
     /// Free drivers, and drivers who went off duty here in the last five minutes.
     pub free: u32,

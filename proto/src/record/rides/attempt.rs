@@ -6,7 +6,7 @@ use crate::ids::NodeId;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
 
-/// The most rows of one booking: three radii, and a few changes of the leader.
+/// Maximum number of rows of one booking: three radii, and a few changes of the leader.
 pub const ATTEMPTS_MAX: usize = 8;
 
 /// The status of an attempt.

@@ -11,9 +11,10 @@ use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The most drivers that one booking asks, and the most offers in its record. A booking that needs more drivers expires.
+/// Maximum number of drivers that one booking asks, and the most offers in its record. A booking
+/// that needs more drivers expires.
 pub const OFFERS_MAX: usize = 64;
-/// The most scheduled rides of one rider that have not opened yet.
+/// Maximum number of scheduled rides of one rider that have not opened yet.
 pub const SCHEDULED_MAX: usize = 10;
 
 /// The variants that shares of flags have given to a booking, by the key of the flag.

@@ -3,9 +3,9 @@
 use crate::record::people::party::{Phone, Pin};
 use serde::{Deserialize, Serialize};
 
-/// The most boxes of one delivery.
+/// Maximum number of boxes of one delivery.
 pub const BOXES_MAX: u8 = 8;
-/// The most deliveries of one sender that have not ended.
+/// Maximum number of deliveries of one sender that have not ended.
 pub const DELIVERIES_MAX: usize = 50;
 
 /// Who gets the goods, and how the driver proves the handover.
@@ -41,7 +41,7 @@ pub enum Proof {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     pub delivery: Delivery,
-    /// Wrong codes so far, at most [`TRIES_MAX`](super::trip::TRIES_MAX).
+    /// Wrong codes so far, at most [`CODE_ATTEMPTS_MAX`](super::trip::TRIES_MAX).
     pub wrong: u8,
     /// The reference that the driver has given.
     pub reference: Option<String>,

@@ -146,7 +146,7 @@ pub struct Kyc {
 
 impl Kyc {
     /// How long a verification without an end is valid: ten years, in milliseconds.
-    pub const LONG_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1_000;
+    pub const DEFAULT_VALIDITY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1_000;
 }
 
 /// Whether a driver can be matched.
@@ -268,8 +268,8 @@ impl Driver {
         let count =
             |wanted: OfferEnd| self.outcomes.iter().filter(|(_, end)| *end == wanted).count();
         let accepted = count(OfferEnd::Done) + self.accepted().count();
-        let requested = accepted + count(OfferEnd::Declined) + count(OfferEnd::Expired);
-        u32::try_from((accepted * 10_000).checked_div(requested)?).ok()
+        let offered = accepted + count(OfferEnd::Declined) + count(OfferEnd::Expired);
+        u32::try_from((accepted * 10_000).checked_div(offered)?).ok()
     }
     /// Returns what the rider sees of the driver.
     pub fn card(&self) -> DriverCard {

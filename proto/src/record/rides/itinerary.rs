@@ -7,15 +7,16 @@ use crate::record::people::vehicle::Vehicle;
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
-/// The most bookings that a driver serves at once. With 2, the Manhattan hour served 6 points fewer
-/// riders.
+/// Maximum number of bookings that a driver serves at once. With 2, the Manhattan hour served 6
+/// points fewer riders.
 pub const JOBS_MAX: usize = 4;
-/// The most stops of an itinerary: a pickup and a drop-off for each job.
+/// Maximum number of stops of an itinerary: a pickup and a drop-off for each job.
 pub const STOPS_MAX: usize = 2 * JOBS_MAX;
-/// The most seats of a booking that shares its ride.
+/// Maximum number of seats of a booking that shares its ride.
 pub const SHARED_SEATS_MAX: u8 = 2;
 
-/// The most stops between the pickup and the destination of a private ride that are still ahead.
+/// Maximum number of stops between the pickup and the destination of a private ride that are still
+/// ahead.
 pub const VIA_MAX: usize = 3;
 
 /// What may be in the car together with a booking.
@@ -77,7 +78,7 @@ pub enum Stage {
     Fetching,
     /// The rider or the goods are on board.
     Driving,
-    /// The same, during a pause.
+    /// The rider or the goods are on board, and the trip is paused.
     Paused,
     /// The trip has ended, but its job is not released yet.
     Over,

@@ -3,11 +3,11 @@
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
 
-/// The most points that a phone may send at once.
+/// Maximum number of points that a phone may send at once.
 pub const PIECE_MAX: usize = 1_000;
 /// How many points a trip holds back, newest last, to sort points that arrive out of order. That is
 /// a minute at two points a second, or ten minutes at one in five seconds.
-pub const WAITING_MAX: usize = 128;
+pub const REORDER_BUFFER_MAX: usize = 128;
 
 /// One recorded position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +27,7 @@ pub struct TrailPoint {
 pub struct TrailPiece(bytes::Bytes);
 
 /// The integers of one point: latitude, longitude, time and accuracy.
-const NUMBERS: usize = 4;
+const VALUES_PER_POINT: usize = 4;
 
 /// Predicts latitude, longitude and time of the next point.
 #[derive(Default)]
@@ -79,7 +79,7 @@ impl TrailPiece {
         };
         let numbers: Vec<i64> = self.0.split_inclusive(|byte| *byte < 0x80).map(number).collect();
         let mut predictor = Predictor::default();
-        let point = |numbers: &[i64; NUMBERS]| {
+        let point = |numbers: &[i64; VALUES_PER_POINT]| {
             let expected = predictor.expected();
             let now @ [lat, lng, ms] =
                 std::array::from_fn(|n| expected[n].wrapping_add(numbers[n]));
@@ -93,7 +93,7 @@ impl TrailPiece {
 
     /// Returns the number of points.
     pub fn len(&self) -> usize {
-        self.0.iter().filter(|byte| **byte < 0x80).count() / NUMBERS
+        self.0.iter().filter(|byte| **byte < 0x80).count() / VALUES_PER_POINT
     }
 
     /// Returns true if there are no points.
@@ -111,10 +111,10 @@ pub struct Meter {
     pub anchor: Option<TrailPoint>,
     /// Points recorded up to this time are processed. Points from before it arrive too late.
     pub settled_at: WallMs,
-    /// Points held back for sorting, by time, at most [`WAITING_MAX`].
+    /// Points held back for sorting, by time, at most [`REORDER_BUFFER_MAX`].
     pub waiting: Vec<TrailPoint>,
     /// The last points that were too far away, as long as they are consistent with each other.
-    pub astray: Vec<TrailPoint>,
+    pub outliers: Vec<TrailPoint>,
     /// The number of accepted points.
     pub taken: u32,
     /// The number of repeated points. Points with the same recording time are repetitions.

@@ -111,14 +111,14 @@ pub struct Ended {
 }
 
 /// How many wrong codes a driver may enter. After that, the code no longer starts the trip.
-pub const TRIES_MAX: u8 = 5;
+pub const CODE_ATTEMPTS_MAX: u8 = 5;
 
 /// The code that the rider gives the driver at the pickup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StartCode {
     /// The digits.
     pub pin: Pin,
-    /// Wrong entries so far, at most [`TRIES_MAX`].
+    /// Wrong entries so far, at most [`CODE_ATTEMPTS_MAX`].
     pub wrong: u8,
 }
 

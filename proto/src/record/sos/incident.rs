@@ -5,7 +5,7 @@
 mod numbers;
 mod sent_entries;
 
-pub use numbers::Numbers;
+pub use numbers::RangeSet;
 pub use sent_entries::SentEntries;
 
 use crate::ids::{IncidentId, NodeId};
@@ -158,7 +158,7 @@ pub struct Caller {
     pub destination: Private,
     /// The language of the caller, such as `pt-BR`.
     pub language: String,
-    /// People to inform, at most [`crate::record::notifications::EMERGENCY_MAX`].
+    /// People to inform, at most [`crate::record::notifications::EMERGENCY_CONTACTS_MAX`].
     pub contacts: Vec<EmergencyContact>,
 }
 
@@ -268,7 +268,7 @@ pub struct Progress {
 pub struct Decision {
     /// The number of taps that the agent has seen.
     pub taps: u32,
-    /// When.
+    /// When the agent decided.
     pub at: WallMs,
     pub agent: String,
     /// The reason; may be empty.
@@ -290,7 +290,7 @@ pub struct Numbered<T> {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Incident {
     /// The numbers of the known entries, by source.
-    pub known: BTreeMap<u64, Numbers>,
+    pub known: BTreeMap<u64, RangeSet>,
     /// The combined hash of their keys.
     pub hash: u64,
     /// The number of known taps.

@@ -3,7 +3,7 @@
 
 use super::localities::{Area, Localities};
 use super::words::words;
-use super::{Found, FoundKind, STREET_WITHIN_M};
+use super::{Found, FoundKind, SAME_STREET_RADIUS_M};
 use crate::feature::{Feature, Form, Kind};
 use crate::geometry::{between, length_m, metres, whole};
 use proto::Point;
@@ -25,7 +25,7 @@ pub(super) struct Entry {
     /// The words of its name, then those of each alias.
     pub(super) names: Vec<Vec<String>>,
     /// The other words of its address.
-    pub(super) further: Vec<String>,
+    pub(super) address_words: Vec<String>,
     pub(super) area: Area,
     pub(super) houses: Vec<House>,
     /// Half the length of a street, in metres.
@@ -45,7 +45,14 @@ impl Entry {
         let mut names = vec![words(&found.name)];
         add_new(&mut names, aliases.split(';').map(words).filter(|it| !it.is_empty()));
         let further = words(&found.detail);
-        Self { found, names, further, area: Area::default(), houses: Vec::new(), reach_m: 0.0 }
+        Self {
+            found,
+            names,
+            address_words: further,
+            area: Area::default(),
+            houses: Vec::new(),
+            reach_m: 0.0,
+        }
     }
 
     fn street(name: &str, aliases: &str, at: Point, area: Area) -> Self {
@@ -54,7 +61,10 @@ impl Entry {
     }
 
     fn add_postal(&mut self, feature: &Feature) {
-        add_new(&mut self.further, words(&feature.town).into_iter().chain(words(&feature.postal)));
+        add_new(
+            &mut self.address_words,
+            words(&feature.town).into_iter().chain(words(&feature.postal)),
+        );
     }
 
     /// Returns the result for a number of this street.
@@ -91,7 +101,7 @@ impl Streets {
     fn near(&self, name: &[String], at: Point) -> Vec<usize> {
         let apart_m = |it: &usize| metres(self.entries[*it].found.at, at);
         let mut near = self.by_name.get(name).cloned().unwrap_or_default();
-        near.retain(|it| apart_m(it) <= STREET_WITHIN_M + self.entries[*it].reach_m);
+        near.retain(|it| apart_m(it) <= SAME_STREET_RADIUS_M + self.entries[*it].reach_m);
         near.sort_by_key(|it| (self.entries[*it].names[0] != name, whole(apart_m(it))));
         near
     }
@@ -152,7 +162,7 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry
     }
     entries.extend(streets.entries);
     for Entry { found, area, .. } in &mut entries {
-        found.detail = localities.after(&found.detail, *area);
+        found.detail = localities.append_area(&found.detail, *area);
     }
     entries
 }

@@ -9,9 +9,9 @@ use rstar::RTree;
 use rstar::primitives::GeomWithData;
 
 /// A place is named after a centre within this distance, in metres.
-const LOCAL_WITHIN_M: f32 = 3_000.0;
+const LOCALITY_RADIUS_M: f32 = 3_000.0;
 /// A place can belong to a town within this distance, in metres.
-const TOWN_WITHIN_M: f32 = 15_000.0;
+const TOWN_RADIUS_M: f32 = 15_000.0;
 
 /// A town, a village or a district.
 #[derive(Debug)]
@@ -75,18 +75,18 @@ impl Localities {
             near.map(|(centre, _)| centre.data).find(|it| is_wanted(&self.all[*it]))
         };
         let is_postal = |it: &Locality| it.kind != Kind::District && it.name == postal;
-        let stated = if postal.is_empty() { None } else { nearest(TOWN_WITHIN_M, &is_postal) };
+        let stated = if postal.is_empty() { None } else { nearest(TOWN_RADIUS_M, &is_postal) };
         // A village can have the postal address of a town, but not that of another village.
         let is_possible = |it: &Locality| {
             stated.is_none_or(|town| is_postal(it) || it.kind > self.all[town].kind)
         };
-        let local = nearest(LOCAL_WITHIN_M, &is_possible).or(stated);
+        let local = nearest(LOCALITY_RADIUS_M, &is_possible).or(stated);
         let town = local.filter(|it| self.all[*it].kind != Kind::District).or(stated);
-        Area { local, town: town.or_else(|| nearest(TOWN_WITHIN_M, &|it| it.kind == Kind::Town)) }
+        Area { local, town: town.or_else(|| nearest(TOWN_RADIUS_M, &|it| it.kind == Kind::Town)) }
     }
 
     /// Returns a line of an address with the name of an area at its end.
-    pub(super) fn after(&self, line: &str, area: Area) -> String {
+    pub(super) fn append_area(&self, line: &str, area: Area) -> String {
         match area.local.map(|it| &self.all[it].name) {
             Some(name) if line.is_empty() => name.clone(),
             Some(name) => format!("{line}, {name}"),

@@ -3,7 +3,7 @@
 
 use super::entries::{Entry, House};
 use super::localities::{Area, Localities};
-use super::words::{Fit, LONG_FROM, Set, Typed, is_number, positions};
+use super::words::{LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, is_number, positions};
 use super::{Found, FoundKind};
 use crate::geometry::{metres, whole};
 use proto::Point;
@@ -16,11 +16,11 @@ const UNMATCHED_COST: u32 = 2;
 /// "The Crown" does in `mill road 4 at the back`.
 const INCOMPLETE_COST: u32 = 3;
 /// Beside unmatched words, a name must fit a word with this many letters, or be complete.
-const TELLING_FROM: usize = 3;
+const DISTINCTIVE_LEN_MIN: usize = 3;
 /// A postcode begins with at least this many digits.
-const POSTCODE_FROM: usize = 4;
+const POSTCODE_DIGITS_MIN: usize = 4;
 /// A house across the street counts as this many numbers farther away.
-const ACROSS: u32 = 4;
+const OPPOSITE_SIDE_PENALTY: u32 = 4;
 
 /// The order of results. The lowest comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +28,7 @@ pub(super) struct Rank {
     /// Of typos and unmatched words.
     pub(super) cost: u32,
     is_foreign: bool,
-    begun_words: u32,
+    prefix_matches: u32,
     /// Whether the name has words that were not typed, or is an alias of a place, such as its kind.
     is_longer: bool,
     /// One street's name can be the former name of another.
@@ -46,7 +46,7 @@ pub(super) struct Rank {
 /// What a street has for a typed house number.
 #[derive(Clone, Copy, Default)]
 struct Number<'a> {
-    fit: Fit,
+    fit: WordMatches,
     house: Option<&'a House>,
     /// If the street lacks the number, how far that of `house` is from it.
     gap: Option<u32>,
@@ -60,7 +60,7 @@ pub(super) struct Match<'a> {
     pub(super) at: Point,
     typed: &'a [String],
     number: Number<'a>,
-    unmatched: Set,
+    unmatched: WordSet,
 }
 
 impl Match<'_> {
@@ -91,7 +91,7 @@ impl Match<'_> {
 }
 
 pub(super) fn is_postcode(word: &str) -> bool {
-    word.len() >= POSTCODE_FROM && is_number(word)
+    word.len() >= POSTCODE_DIGITS_MIN && is_number(word)
 }
 
 /// Returns how far the number of a house, or its range of numbers, is from a wanted one.
@@ -99,37 +99,37 @@ fn gap(house: &House, wanted: &str) -> Option<u32> {
     let (wanted, first): (u32, u32) = (wanted.parse().ok()?, house.words[0].parse().ok()?);
     let last = house.number.split_once('-').and_then(|it| it.1.parse().ok()).unwrap_or(first);
     let apart = wanted.abs_diff(wanted.clamp(first.min(last), first.max(last)));
-    Some(apart.saturating_add(wanted.abs_diff(first) % 2 * ACROSS))
+    Some(apart.saturating_add(wanted.abs_diff(first) % 2 * OPPOSITE_SIDE_PENALTY))
 }
 
 pub(super) struct Query<'a> {
-    pub(super) typed: Typed<'a>,
+    pub(super) typed: QueryText<'a>,
     near: Point,
     localities: &'a Localities,
     /// The localities whose names were typed, with those words. The nearest comes first.
-    named: Vec<(Set, usize)>,
+    named: Vec<(WordSet, usize)>,
     /// The fits of the localities that were compared so far.
-    compared: BTreeMap<usize, Fit>,
-    numbers: Set,
-    telling: Set,
-    long: Set,
+    compared: BTreeMap<usize, WordMatches>,
+    numbers: WordSet,
+    distinctive: WordSet,
+    long: WordSet,
     /// The words of one letter.
-    letters: Set,
+    letters: WordSet,
 }
 
 impl<'a> Query<'a> {
-    pub(super) fn new(typed: Typed<'a>, near: Point, localities: &'a Localities) -> Self {
+    pub(super) fn new(typed: QueryText<'a>, near: Point, localities: &'a Localities) -> Self {
         let mut named = Vec::new();
         for (number, locality) in localities.all.iter().enumerate() {
             if locality.named.iter().all(|word| typed.words.contains(word)) {
-                named.push((typed.fit_further(&locality.named).whole, number));
+                named.push((typed.fit_extra_words(&locality.named).whole, number));
             }
         }
         named.sort_by_key(|(_, it)| whole(metres(near, localities.all[*it].at)));
-        let numbers = typed.those(is_number);
-        let long = typed.those(|word| word.len() >= LONG_FROM) & !numbers;
-        let letters = typed.those(|word| word.len() == 1) & !numbers;
-        let telling = typed.those(|word| word.len() >= TELLING_FROM) & !numbers;
+        let numbers = typed.words_where(is_number);
+        let long = typed.words_where(|word| word.len() >= LONG_WORD_LEN_MIN) & !numbers;
+        let letters = typed.words_where(|word| word.len() == 1) & !numbers;
+        let telling = typed.words_where(|word| word.len() >= DISTINCTIVE_LEN_MIN) & !numbers;
         Self {
             typed,
             near,
@@ -137,23 +137,23 @@ impl<'a> Query<'a> {
             named,
             compared: BTreeMap::new(),
             numbers,
-            telling,
+            distinctive: telling,
             long,
             letters,
         }
     }
 
     /// Returns the fit of all words that say where an entry is.
-    fn fit_address(&mut self, entry: &Entry, area: Area) -> Fit {
+    fn fit_address(&mut self, entry: &Entry, area: Area) -> WordMatches {
         let Self { typed, localities, compared, .. } = self;
         let fit = |it: usize| {
-            *compared.entry(it).or_insert_with(|| typed.fit_further(&localities.all[it].words))
+            *compared.entry(it).or_insert_with(|| typed.fit_extra_words(&localities.all[it].words))
         };
         area.local
             .into_iter()
             .chain(area.town)
             .map(fit)
-            .fold(typed.fit_further(&entry.further), Fit::or)
+            .fold(typed.fit_extra_words(&entry.address_words), WordMatches::or)
     }
 
     /// Adds the matches of an entry: one for each name and house that fits.
@@ -163,14 +163,21 @@ impl<'a> Query<'a> {
         let address = self.fit_address(entry, area);
         // `10 bis mill road` does not mean the bistro in that house.
         let is_by_number = kind != FoundKind::Street && address.whole & self.numbers != 0;
-        let loose = if is_by_number { self.long } else { Set::MAX };
+        let loose = if is_by_number { self.long } else { WordSet::MAX };
         let fits = entry.names.iter().map(|name| self.typed.fit_name(name));
-        let fits: Vec<Fit> = fits
-            .map(|it| Fit { begun: it.begun & loose, mistyped: it.mistyped & loose, ..it })
+        let fits: Vec<WordMatches> = fits
+            .map(|it| WordMatches {
+                prefix: it.prefix & loose,
+                mistyped: it.mistyped & loose,
+                ..it
+            })
             .collect();
         // The names of a place may be mixed, as in `hotel aurora`. A street's alias could swallow a house number.
-        let mixed =
-            fits.iter().filter(|_| kind != FoundKind::Street).copied().fold(address, Fit::or);
+        let mixed = fits
+            .iter()
+            .filter(|_| kind != FoundKind::Street)
+            .copied()
+            .fold(address, WordMatches::or);
         for (nth, (name, own)) in entry.names.iter().zip(fits).enumerate() {
             let is_incomplete = (own.all().count_ones() as usize) < name.len();
             let (rest, distinct) = (self.typed.all() & !own.all(), own.all() & !address.all());
@@ -185,7 +192,7 @@ impl<'a> Query<'a> {
                 // `r7` does not mean a house in each street that begins with R.
                 let is_initial =
                     number.gap.is_some() && is_incomplete && own.all() & !self.letters == 0;
-                if is_initial || (is_weak && distinct & self.telling == 0) {
+                if is_initial || (is_weak && distinct & self.distinctive == 0) {
                     continue;
                 }
                 let at = number.house.map_or(at, |house| house.at);
@@ -197,7 +204,7 @@ impl<'a> Query<'a> {
                         + left.count_ones() * UNMATCHED_COST
                         + u32::from(left != 0 && is_incomplete) * INCOMPLETE_COST,
                     is_foreign: kind != FoundKind::Firm,
-                    begun_words: fit.begun.count_ones(),
+                    prefix_matches: fit.prefix.count_ones(),
                     is_elsewhere: !self
                         .named
                         .iter()
@@ -221,12 +228,12 @@ impl<'a> Query<'a> {
 
     /// Returns the houses that fit the typed number, and the nearest one if none has it. Without a number,
     /// the only result has no house. `name` and `address` are the words that these fit.
-    fn numbers(&self, entry: &'a Entry, name: Set, address: Set) -> Vec<Number<'a>> {
+    fn numbers(&self, entry: &'a Entry, name: WordSet, address: WordSet) -> Vec<Number<'a>> {
         let typed = self.typed.words;
         let common = |house: &House, from: usize| {
             house.words.iter().zip(&typed[from..]).take_while(|(a, b)| a == b).count()
         };
-        let postcodes = address & self.typed.those(is_postcode);
+        let postcodes = address & self.typed.words_where(is_postcode);
         let free = self.numbers & !name & !postcodes & !((postcodes << 1) & address);
         // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house 2-10.
         let first =
@@ -237,12 +244,15 @@ impl<'a> Query<'a> {
             });
         let Some(first) = first else { return vec![Number::default()] };
         let least = 1 + usize::from(self.letters & !name & (2 << first) != 0);
-        let run = |count: usize| Fit { whole: ((1 << count) - 1) << first, ..Fit::default() };
+        let run = |count: usize| WordMatches {
+            whole: ((1 << count) - 1) << first,
+            ..WordMatches::default()
+        };
         let fitting = entry.houses.iter().filter_map(|house| {
             let is_begun = first + 1 == typed.len() && house.words[0].starts_with(&typed[first]);
             let fit = match common(house, first) {
                 count if count >= least => run(count),
-                _ if is_begun => Fit { begun: 1 << first, ..Fit::default() },
+                _ if is_begun => WordMatches { prefix: 1 << first, ..WordMatches::default() },
                 _ => return None,
             };
             Some(Number { fit, house: Some(house), gap: None })

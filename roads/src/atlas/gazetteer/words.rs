@@ -1,20 +1,21 @@
 //! Compares typed words with those of the map. Words are folded to lower-case ASCII, so `sao joao` finds
 //! "São João".
 
-/// The most words of a text or a name that are compared, so that a [`Set`] has a bit for each.
+/// Maximum number of words of a text or a name that are compared, so that a [`WordSet`] has a bit
+/// for each.
 pub(super) const WORDS_MAX: usize = 24;
-/// The most characters of a text that are read.
+/// Maximum number of characters of a text that are read.
 const CHARS_MAX: usize = 200;
 /// Shorter words must have no typo, because nearly every word would fit.
-const TYPO_FROM: usize = 3;
+const TYPO_LEN_MIN: usize = 3;
 /// Shorter words fit many others by chance, as a beginning or with a typo.
-pub(super) const LONG_FROM: usize = 5;
+pub(super) const LONG_WORD_LEN_MIN: usize = 5;
 
 /// Some words of a text, as a bit for each position.
-pub(super) type Set = u32;
+pub(super) type WordSet = u32;
 
-pub(super) fn positions(set: Set) -> impl Iterator<Item = usize> {
-    (0..(Set::BITS - set.leading_zeros()) as usize).filter(move |at| set & (1 << at) != 0)
+pub(super) fn positions(set: WordSet) -> impl Iterator<Item = usize> {
+    (0..(WordSet::BITS - set.leading_zeros()) as usize).filter(move |at| set & (1 << at) != 0)
 }
 
 /// Returns the folded words of a text. Digits are words of their own, so `12a` equals `12 A`.
@@ -48,7 +49,7 @@ fn begins_with_typo(word: &[u8], typed: &[u8]) -> bool {
 
 /// Returns true if `typed` may be a mistyped beginning of `word`. Numbers have no typos.
 pub(super) fn is_typo(word: &str, typed: &str) -> bool {
-    typed.len() >= TYPO_FROM
+    typed.len() >= TYPO_LEN_MIN
         && !is_number(typed)
         && begins_with_typo(word.as_bytes(), typed.as_bytes())
 }
@@ -64,47 +65,47 @@ pub fn unmatched(text: &str, facts: &[String]) -> Vec<String> {
 }
 
 /// A text as it is compared.
-pub(super) struct Typed<'a> {
+pub(super) struct QueryText<'a> {
     /// From one to [`WORDS_MAX`].
     pub(super) words: &'a [String],
     /// Those that are whole words of some name. They probably mean what they say.
-    pub(super) known: Set,
+    pub(super) known: WordSet,
     pub(super) with_typos: bool,
 }
 
 /// The typed words that fit something.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Fit {
-    pub(super) whole: Set,
-    pub(super) begun: Set,
-    pub(super) mistyped: Set,
+pub(super) struct WordMatches {
+    pub(super) whole: WordSet,
+    pub(super) prefix: WordSet,
+    pub(super) mistyped: WordSet,
 }
 
-impl Fit {
-    pub(super) const fn all(self) -> Set {
-        self.whole | self.begun | self.mistyped
+impl WordMatches {
+    pub(super) const fn all(self) -> WordSet {
+        self.whole | self.prefix | self.mistyped
     }
 
     /// Returns the better fit of each word.
     pub(super) const fn or(self, other: Self) -> Self {
         let whole = self.whole | other.whole;
-        let begun = (self.begun | other.begun) & !whole;
-        Self { whole, begun, mistyped: (self.mistyped | other.mistyped) & !whole & !begun }
+        let begun = (self.prefix | other.prefix) & !whole;
+        Self { whole, prefix: begun, mistyped: (self.mistyped | other.mistyped) & !whole & !begun }
     }
 }
 
-impl Typed<'_> {
-    pub(super) const fn all(&self) -> Set {
+impl QueryText<'_> {
+    pub(super) const fn all(&self) -> WordSet {
         (1 << self.words.len()) - 1
     }
 
-    pub(super) fn those(&self, test: impl Fn(&str) -> bool) -> Set {
+    pub(super) fn words_where(&self, test: impl Fn(&str) -> bool) -> WordSet {
         positions(self.all()).filter(|at| test(&self.words[*at])).map(|at| 1 << at).sum()
     }
 
     /// Gives typed words a word of the name each, the best fits first. A number fits only as a whole.
-    pub(super) fn fit_name(&self, name: &[String]) -> Fit {
-        let mut free: Set = (1 << name.len().min(WORDS_MAX)) - 1;
+    pub(super) fn fit_name(&self, name: &[String]) -> WordMatches {
+        let mut free: WordSet = (1 << name.len().min(WORDS_MAX)) - 1;
         let mut left = self.all();
         let mut assign = |test: fn(&str, &str) -> bool| {
             let before = left;
@@ -116,27 +117,29 @@ impl Typed<'_> {
             }
             before ^ left
         };
-        Fit {
+        WordMatches {
             whole: assign(|word, typed| word == typed),
-            begun: assign(|word, typed| word.starts_with(typed) && !is_number(typed)),
+            prefix: assign(|word, typed| word.starts_with(typed) && !is_number(typed)),
             mistyped: if self.with_typos { assign(is_typo) } else { 0 },
         }
     }
 
     /// Compares with further words about a place. This is stricter, so that Newton is not Newtonmore.
-    pub(super) fn fit_further(&self, words: &[String]) -> Fit {
+    pub(super) fn fit_extra_words(&self, words: &[String]) -> WordMatches {
         if words.is_empty() {
-            return Fit::default();
+            return WordMatches::default();
         }
         let any = |test: fn(&str, &str) -> bool| {
-            self.those(|typed| words.iter().any(|word| test(word, typed)))
+            self.words_where(|typed| words.iter().any(|word| test(word, typed)))
         };
         let is_close = |word: &str, typed: &str| {
-            typed.len() >= LONG_FROM && word.len() <= typed.len() + 1 && is_typo(word, typed)
+            typed.len() >= LONG_WORD_LEN_MIN
+                && word.len() <= typed.len() + 1
+                && is_typo(word, typed)
         };
-        Fit::default().or(Fit {
+        WordMatches::default().or(WordMatches {
             whole: any(|word, typed| word == typed),
-            begun: any(|word, typed| word.starts_with(typed) && !is_number(typed)) & !self.known,
+            prefix: any(|word, typed| word.starts_with(typed) && !is_number(typed)) & !self.known,
             mistyped: if self.with_typos { any(is_close) & !self.known } else { 0 },
         })
     }

@@ -120,7 +120,7 @@ proptest! {
     #[test]
     fn fuzz_damaged_blocks_are_refused_or_read(bytes in corrupted(vec![block().encode_to_vec()])) {
         if let Ok(block) = PrimitiveBlock::decode(bytes.as_slice()) {
-            let _ = hand_over(&block, &mut |_| {});
+            let _ = visit_block(&block, &mut |_| {});
         }
     }
 }

@@ -22,12 +22,12 @@ fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     supply.update_availability(&availability(5, DriverStatus::Accepted, 1), MonoMs(0));
     let near = Query { radius_m: 1_000, ending_m: 300, ..query() };
     let named = |supply: &mut Supply, query: &Query| -> Vec<u64> {
-        let hits = supply.search_and_tell(query, MonoMs(0));
+        let hits = supply.search_detailed(query, MonoMs(0));
         supply.check_invariants();
         assert_eq!(ids(&hits.candidates), [1]);
         hits.ending.iter().map(|it| it.car.driver.to_raw()).collect()
     };
-    let hits = supply.search_and_tell(&near, MonoMs(0));
+    let hits = supply.search_detailed(&near, MonoMs(0));
     let car = hits.ending[0].car;
     let ends = hits.ending[0].ends;
     assert_eq!((car.point, ends), (around(0, 200), around(0, 50)), "position, then end of ride");
@@ -40,7 +40,7 @@ fn who_has_a_rider_aboard_is_named_where_the_ride_ends_soon() {
     supply.update_availability(&going(2, paused, 1), MonoMs(0));
     assert_eq!(named(&mut supply, &near), [0_u64; 0]);
     let fetching = |supply: &mut Supply| {
-        ids(&supply.search(&Query { seek: Seek::Fetching, ..near }, MonoMs(0)))
+        ids(&supply.search(&Query { seek: StatusFilter::Fetching, ..near }, MonoMs(0)))
     };
     assert_eq!(fetching(&mut supply), [5], "all others have a rider aboard");
     supply.update_availability(&aboard(2, around(0, 50), 1), MonoMs(0));

@@ -1,7 +1,7 @@
 //! Compares the index with a list that is scanned, and its counts with a recount.
 
 use super::*;
-use crate::geo::{CellShape, Flat};
+use crate::geo::{CellShape, FlatProjection};
 use proto::record::CityId;
 use proto::record::people::vehicle::VehicleTypes;
 
@@ -32,7 +32,7 @@ impl Oracle {
     fn ping(&mut self, ping: &Ping, now: MonoMs) -> Option<bool> {
         let Ping { driver, point, at, .. } = *ping;
         let old = self.find(driver).cloned();
-        let ordered = |old: &Naive| now.since(old.came) < ORDERED_MS;
+        let ordered = |old: &Naive| now.since(old.came) < REORDER_WINDOW_MS;
         if old
             .as_ref()
             .is_some_and(|old| !old.here && at < old.at || old.here && at <= old.at && ordered(old))
@@ -119,17 +119,17 @@ impl Oracle {
             });
             let fresh = now.since(seen) <= u64::from(query.fresh_ms);
             let free = match query.seek {
-                Seek::Free => status == DriverStatus::Free,
-                Seek::Fetching => {
+                StatusFilter::Free => status == DriverStatus::Free,
+                StatusFilter::Fetching => {
                     let aboard = matches!(availability.next_stop, Some(NextStop::Dropoff { .. }));
                     status == DriverStatus::Accepted && !aboard
                 }
-                Seek::Rested(before) => {
+                StatusFilter::Rested(before) => {
                     status == DriverStatus::Free
                         && idle_since < before
                         && availability.advised_at.is_none_or(|at| at < before)
                 }
-                Seek::All => true,
+                StatusFilter::All => true,
             };
             if fits && fresh && free && distance_m <= query.radius_m {
                 let spare = query.need.map_or(0, |need| {
@@ -169,7 +169,7 @@ impl Oracle {
             let fresh = now.since(naive.seen) <= u64::from(query.fresh_ms);
             // The index checks only the cells that the circle touches.
             let seen = CellShape::of(cell_of(naive.point));
-            let looked = seen.nearest_on(&Flat::around(query.center)) <= query.radius_m;
+            let looked = seen.nearest_on(&FlatProjection::around(query.center)) <= query.radius_m;
             if fits && fresh && looked && left_m <= query.ending_m && there_m <= query.radius_m {
                 found.push((left_m + there_m, naive.driver, ends));
             }
@@ -258,8 +258,13 @@ fn any_query() -> impl Strategy<Value = Query> {
         ..Need::seat(kind)
     });
     let need = prop::option::of(need);
-    let rested = (0..4_000_000_u64).prop_map(|ms| Seek::Rested(WallMs(ms)));
-    let seek = prop_oneof![rested, Just(Seek::Free), Just(Seek::Fetching), Just(Seek::All)];
+    let rested = (0..4_000_000_u64).prop_map(|ms| StatusFilter::Rested(WallMs(ms)));
+    let seek = prop_oneof![
+        rested,
+        Just(StatusFilter::Free),
+        Just(StatusFilter::Fetching),
+        Just(StatusFilter::All)
+    ];
     let ending_m = prop_oneof![Just(0), 0..2_000_u32];
     (any_point(), 0..9_000_u32, need, seek, 0..20_000_u32, 0..12_u16, ending_m).prop_map(
         |(center, radius_m, need, seek, fresh_ms, max, ending_m)| Query {
@@ -333,7 +338,7 @@ proptest! {
                     let news = naive.is_none_or(|known| known.version < availability.version);
                     let expected =
                         if news { oracle.update_availability(&availability) } else { AvailabilityChange::Ignored };
-                    prop_assert_eq!(supply.hearsay(&availability, now), expected);
+                    prop_assert_eq!(supply.apply_stale(&availability, now), expected);
                 }
                 Op::Forget(id, at) => {
                     prop_assert_eq!(supply.forget(driver(id), at), oracle.forget(driver(id), at));
@@ -348,8 +353,8 @@ proptest! {
                     prop_assert_eq!(&found, &oracle.search(&query, now));
                     // With enough free drivers, the index stops before it has seen all rides that
                     // end near.
-                    if query.seek == Seek::Free && query.ending_m > 0 && found.len() < query.max.into() {
-                        let told = supply.search_and_tell(&query, now);
+                    if query.seek == StatusFilter::Free && query.ending_m > 0 && found.len() < query.max.into() {
+                        let told = supply.search_detailed(&query, now);
                         let ending: Vec<(DriverId, Point)> =
                             told.ending.iter().map(|it| (it.car.driver, it.ends)).collect();
                         prop_assert_eq!(&told.candidates, &found);

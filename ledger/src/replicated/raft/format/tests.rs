@@ -4,7 +4,7 @@ use super::{Format, decode, encode};
 use crate::replicated::raft::types::{
     Entry, LogId, Members, Membership, RaftEntry, SnapshotMeta, Types, Vote,
 };
-use crate::replicated::state::Stamped;
+use crate::replicated::state::StampedCommand;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, ConflictHint, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -29,7 +29,7 @@ fn joint() -> Membership {
 
 fn command() -> Entry {
     let command = b"command"[..].into();
-    let stamped = Stamped {
+    let stamped = StampedCommand {
         at: WallMs(1_700_000_000_000),
         is_in_doubt: false,
         level: Level(1),

@@ -30,7 +30,7 @@ impl StoreBuilder<Types, GroupLog, StateMachineStore> for OnMemory {
             snapshots: Snapshots::new(shelf, BTreeMap::new()),
             new_machine: Arc::new(Toy::boxed),
             retention: Retention::default(),
-            knows: Level::KNOWN,
+            supported_level: Level::KNOWN,
             seeded_bugs: SeededBugs::default(),
         };
         let store = StateMachineStore::new(group, None, deps);
@@ -52,7 +52,7 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
     let stamped = |level| {
         let at = WallMs(1);
         let command = b"a=1".as_slice().into();
-        Stamped { at, is_in_doubt: false, level: Level(level), command, upkeep: None }
+        StampedCommand { at, is_in_doubt: false, level: Level(level), command, upkeep: None }
     };
     let id = LogId::new_term_index(1, 1);
     let ((), _, store) = OnMemory.build().await.unwrap();
@@ -61,7 +61,7 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
     let next = LogId::new_term_index(1, 2);
     let refused = StateMachineStore::apply(&store, &Entry::new_normal(next, stamped(2)), true);
     assert_eq!(refused, Err(TooOld { agreed: Level(2), knows: Level(1) }));
-    assert_eq!((store.unknown(), store.fingerprint()), (Some(Level(2)), before));
+    assert_eq!((store.unsupported_level(), store.fingerprint()), (Some(Level(2)), before));
 
     let ((), _, mut store) = OnMemory.build().await.unwrap();
     let mut state = State::new(Toy::boxed(GroupId(1)), Retention::default());
@@ -72,7 +72,7 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
         .install_snapshot(&meta, state.snapshot())
         .await
         .expect_err("the feature level is too high");
-    assert_eq!((store.unknown(), store.fingerprint().0), (Some(Level(2)), 0));
+    assert_eq!((store.unsupported_level(), store.fingerprint().0), (Some(Level(2)), 0));
 }
 
 #[tokio::test]
@@ -120,19 +120,25 @@ async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote
     // Both at once and after a restart.
     let found = load(&disk.open()).unwrap().remove(&group).unwrap();
     for tail in [left, found] {
-        assert!(tail.is_left());
+        assert!(tail.is_tombstone());
         let mut again = GroupLog::new(group, journal.clone(), tail, SeededBugs::default());
         assert_eq!(again.read_vote().await.unwrap(), Some(Vote::new(4, 2)));
         let purged = again.tail.lock().purged;
         assert_eq!((again.last(), purged, again.len()), (0, None, 0));
         // It must not vote for a node with a shorter log than the removed replica had.
-        assert!(again.was_removed() && again.knew_more_than(None));
-        assert!(again.knew_more_than(Some(&id(7))) && !again.knew_more_than(Some(&id(8))));
+        assert!(again.was_removed() && again.removed_log_was_longer(None));
+        assert!(
+            again.removed_log_was_longer(Some(&id(7)))
+                && !again.removed_log_was_longer(Some(&id(8)))
+        );
         again.append([Entry::new_blank(id(0))], IOFlushed::noop()).await.unwrap();
-        assert!(again.knew_more_than(Some(&id(7))), "a partly refilled log changes nothing");
-        assert!(again.lacks(), "with it the replica may not start an election");
+        assert!(
+            again.removed_log_was_longer(Some(&id(7))),
+            "a partly refilled log changes nothing"
+        );
+        assert!(again.is_behind_removed_log(), "with it the replica may not start an election");
         again.append((1..9).map(|n| Entry::new_blank(id(n))), IOFlushed::noop()).await.unwrap();
-        assert!(!again.lacks(), "the log is as long as before");
+        assert!(!again.is_behind_removed_log(), "the log is as long as before");
     }
 }
 

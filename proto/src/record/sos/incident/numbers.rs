@@ -4,9 +4,9 @@ use serde::{Deserialize, Serialize};
 
 /// A set of numbers, as the first and last ones of its ranges in ascending order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Numbers(Vec<(u32, u32)>);
+pub struct RangeSet(Vec<(u32, u32)>);
 
-impl Numbers {
+impl RangeSet {
     /// Returns the place of the first range that does not end before a number.
     fn place(&self, n: u32) -> usize {
         self.0.partition_point(|(_, last)| *last < n)
@@ -81,7 +81,7 @@ impl Numbers {
     }
 }
 
-impl FromIterator<u32> for Numbers {
+impl FromIterator<u32> for RangeSet {
     fn from_iter<I: IntoIterator<Item = u32>>(numbers: I) -> Self {
         let mut set = Self::default();
         for n in numbers {
@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn the_highest_number_ends_a_range() {
-        let all: Numbers = [u32::MAX, u32::MAX - 1, 0].into_iter().collect();
+        let all: RangeSet = [u32::MAX, u32::MAX - 1, 0].into_iter().collect();
         assert_eq!(all.ranges(), [(0, 0), (u32::MAX - 1, u32::MAX)]);
         assert_eq!(all.without(&all), []);
         assert_eq!(all.last(), Some(u32::MAX));
@@ -115,7 +115,7 @@ mod tests {
             some in prop::collection::vec(0_u32..40, 0..40),
             others in prop::collection::vec(0_u32..40, 0..40),
         ) {
-            let mut set = Numbers::default();
+            let mut set = RangeSet::default();
             let mut plain = BTreeSet::new();
             for n in &some {
                 prop_assert_eq!(set.insert(*n), plain.insert(*n));

@@ -12,11 +12,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// How many takeovers are remembered.
-const LAST_MAX: usize = 256;
+const RECENT_TAKEOVERS_MAX: usize = 256;
 /// Gaps kept until they are read.
 const GAPS_MAX: usize = 1_024;
 /// A leader that was heard later than this after it handed over has stayed, in milliseconds.
-const HANDED_OVER_MS: u64 = 1_000;
+const HANDOVER_GRACE_MS: u64 = 1_000;
 
 /// The progress of a replica on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +25,9 @@ pub struct ReplicaProgress {
     /// The index of the last applied entry.
     pub applied: u64,
     /// The term in which this node leads the group. `None` if it does not.
-    pub led_in: Option<Term>,
+    pub leader_term: Option<Term>,
     /// The time since the last contact with a leader, in milliseconds.
-    pub unled_ms: u64,
+    pub leaderless_ms: u64,
     /// The voters of the group if this node leads it, else empty.
     pub voters: Vec<NodeId>,
 }
@@ -39,7 +39,7 @@ pub struct Health {
     pub damaged_segments: usize,
     /// The groups whose replica had another state than its leader at the last comparison.
     pub differing: Vec<GroupId>,
-    /// For how long history has been kept beyond its time, in milliseconds; see [`Keep::confirmed`](super::Keep::confirmed).
+    /// For how long history has been kept beyond its time, in milliseconds; see [`HistoryRetention::confirmed_leader_replica`](super::Keep::confirmed).
     pub overdue_ms: u64,
     /// The history of all replicas by its kind: `events`, or the name of a retention class.
     pub extents: BTreeMap<&'static str, Extent>,
@@ -78,7 +78,7 @@ impl OldLeader {
     }
 
     /// Records that the leader hands the group over, perhaps to another replica.
-    pub(super) fn hands_over(&self, now: MonoMs) {
+    pub(super) fn record_handover(&self, now: MonoMs) {
         self.handed_over_at.store(now.0, Ordering::Relaxed);
     }
 
@@ -87,7 +87,7 @@ impl OldLeader {
     fn replaced(&self, now: MonoMs) -> Option<u64> {
         let heard = self.heard_at.swap(0, Ordering::Relaxed);
         let handed_over = self.handed_over_at.swap(0, Ordering::Relaxed);
-        let planned = handed_over > 0 && heard < handed_over + HANDED_OVER_MS;
+        let planned = handed_over > 0 && heard < handed_over + HANDOVER_GRACE_MS;
         (heard > 0 && !planned).then(|| now.since(MonoMs(heard)))
     }
 }
@@ -107,7 +107,7 @@ struct Inner {
 impl Takeovers {
     fn add(&self, takeover: Takeover) {
         let Inner { last, gaps } = &mut *self.0.lock();
-        if last.len() == LAST_MAX {
+        if last.len() == RECENT_TAKEOVERS_MAX {
             last.pop_front();
         }
         if gaps.len() == GAPS_MAX {
@@ -120,10 +120,10 @@ impl Takeovers {
 
 impl Replicated {
     /// Called when a quorum has confirmed that this node leads a group.
-    pub(super) fn took_over(&self, group: GroupId, old: &OldLeader) {
+    pub(super) fn record_takeover(&self, group: GroupId, old: &OldLeader) {
         let at = self.0.clock.wall();
         if let Some(gap_ms) = old.replaced(self.0.clock.mono()) {
-            tracing::info!(%group, gap_ms, "took over a group after a failure");
+            tracing::info!(%group, gap_ms, "became Raft leader after the previous leader failed");
             self.0.takeovers.add(Takeover { group, at, gap_ms });
         }
     }
@@ -152,12 +152,13 @@ impl Replicated {
         let mut health = Health { damaged_segments, ..Health::default() };
         let keep = *self.0.keep.lock();
         for here in self.local_replicas() {
-            let state = &here.replica.store().held().state;
+            let state = &here.replica.store().lock().state;
             health.differing.extend(state.differs().then_some(here.replica.group));
-            let overdue_ms = keep.map_or(0, |keep| state.lazy().progress.swept.overdue_ms(keep));
+            let overdue_ms =
+                keep.map_or(0, |keep| state.without_write_back().progress.swept.overdue_ms(keep));
             health.overdue_ms = health.overdue_ms.max(overdue_ms);
             for track in Class::ALL.map(Track::Records).into_iter().chain([Track::Events]) {
-                let Extent { bytes, oldest } = state.lazy().archive().extent(track);
+                let Extent { bytes, oldest } = state.without_write_back().archive().extent(track);
                 let sum = health.extents.entry(track.as_str()).or_default();
                 sum.bytes += bytes;
                 sum.oldest = sum.oldest.into_iter().chain(oldest).min();
@@ -169,7 +170,7 @@ impl Replicated {
     /// Returns the number of replicas that were on the disk at the start, and have not yet applied what
     /// their groups had committed by then.
     pub fn catching_up(&self) -> usize {
-        let replicas = self.0.here.read();
+        let replicas = self.0.replicas.read();
         let behind = replicas.values().filter(|here| {
             let applied = here.replica.store().size().0;
             here.began_at > 0 && here.first_commit.get().is_some_and(|commit| applied < *commit)
@@ -189,7 +190,7 @@ impl Replicated {
             let unled_ms = now.since(MonoMs(here.led_at.load(Ordering::Relaxed)));
             let voters = led_in.into_iter().flat_map(|_| here.replica.members().voters).collect();
             let applied = here.replica.store().size().0;
-            ReplicaProgress { group, applied, led_in, unled_ms, voters }
+            ReplicaProgress { group, applied, leader_term: led_in, leaderless_ms: unled_ms, voters }
         });
         progress.collect()
     }
@@ -209,16 +210,16 @@ mod tests {
         assert_eq!(old.replaced(MonoMs(900)), Some(880));
         assert_eq!(old.replaced(MonoMs(950)), None, "this replica led before");
         old.heard(MonoMs(1_000));
-        old.hands_over(MonoMs(1_001));
+        old.record_handover(MonoMs(1_001));
         old.heard(MonoMs(1_002));
         assert_eq!(old.replaced(MonoMs(1_020)), None, "it handed over");
         // The leader could not hand over and died later.
         old.is(NodeId(1));
-        old.hands_over(MonoMs(2_000));
+        old.record_handover(MonoMs(2_000));
         old.heard(MonoMs(4_000));
         assert_eq!(old.replaced(MonoMs(5_000)), Some(1_000));
         // The leader handed over to another replica, which died at once.
-        old.hands_over(MonoMs(6_000));
+        old.record_handover(MonoMs(6_000));
         old.is(NodeId(2));
         old.heard(MonoMs(6_100));
         assert_eq!(old.replaced(MonoMs(6_600)), Some(500));
@@ -232,7 +233,10 @@ mod tests {
         }
         let inner = takeovers.0.lock();
         let first = |known: Option<&Takeover>| known.map(|it| it.gap_ms);
-        assert_eq!((inner.last.len(), first(inner.last.front())), (LAST_MAX, Some(1_744)));
+        assert_eq!(
+            (inner.last.len(), first(inner.last.front())),
+            (RECENT_TAKEOVERS_MAX, Some(1_744))
+        );
         assert_eq!((inner.gaps.len(), inner.gaps.back()), (GAPS_MAX, Some(&1_999)));
     }
 }

@@ -2,14 +2,14 @@
 //! held or responded to. Each of them takes one of the places that the fan-out allows, except for
 //! drivers whom an operator has chosen.
 
-use super::Ranked;
+use super::RankedCandidate;
 use proto::record::Offer;
 use proto::{DriverId, MonoMs, OfferId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A pending offer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Out {
+pub(super) struct PendingOffer {
     pub(super) driver: DriverId,
     /// When the booking stops waiting for the driver's response.
     pub(super) until: MonoMs,
@@ -19,30 +19,31 @@ pub(super) struct Out {
 
 /// The requests and offers under way. See the module's text.
 #[derive(Debug, Default)]
-pub(super) struct Flight {
-    claiming: BTreeMap<DriverId, Ranked>,
+pub(super) struct InFlight {
+    claiming: BTreeMap<DriverId, RankedCandidate>,
     /// Drivers whose offer is being recorded.
     starting: BTreeSet<DriverId>,
     holding: BTreeSet<OfferId>,
-    out: BTreeMap<OfferId, Out>,
+    pending_offers: BTreeMap<OfferId, PendingOffer>,
 }
 
-impl Flight {
+impl InFlight {
     /// Returns the number of pending requests. Each gets a response.
-    pub(super) fn under_way(&self) -> usize {
+    pub(super) fn pending_requests(&self) -> usize {
         self.claiming.len() + self.starting.len() + self.holding.len()
     }
 
     /// Returns the number of drivers that may still get an offer.
-    pub(super) fn not_yet_offers(&self) -> usize {
+    pub(super) fn possible_offers(&self) -> usize {
         self.claiming.len() + self.starting.len()
     }
 
     /// Returns the number of used places.
-    pub(super) fn places(&self) -> usize {
-        let ended = self.holding.iter().filter(|offer| !self.out.contains_key(offer)).count();
-        let sought = self.out.values().filter(|out| !out.chosen).count();
-        self.not_yet_offers() + sought + ended
+    pub(super) fn used_slots(&self) -> usize {
+        let ended =
+            self.holding.iter().filter(|offer| !self.pending_offers.contains_key(offer)).count();
+        let sought = self.pending_offers.values().filter(|out| !out.chosen).count();
+        self.possible_offers() + sought + ended
     }
 
     /// Returns true if the driver is being claimed, or their offer is being recorded.
@@ -50,16 +51,16 @@ impl Flight {
         self.claiming.contains_key(&driver) || self.starting.contains(&driver)
     }
 
-    pub(super) fn claim(&mut self, candidate: Ranked) {
+    pub(super) fn claim(&mut self, candidate: RankedCandidate) {
         self.claiming.insert(candidate.driver, candidate);
     }
 
     /// Removes a claim that has its response, and returns its candidate.
-    pub(super) fn claimed(&mut self, driver: DriverId) -> Option<Ranked> {
+    pub(super) fn claimed(&mut self, driver: DriverId) -> Option<RankedCandidate> {
         self.claiming.remove(&driver)
     }
 
-    pub(super) fn start(&mut self, candidate: &Ranked) {
+    pub(super) fn start(&mut self, candidate: &RankedCandidate) {
         self.starting.insert(candidate.driver);
     }
 
@@ -69,9 +70,9 @@ impl Flight {
     }
 
     /// Adds a pending offer, whose response is awaited until `until`.
-    pub(super) fn out(&mut self, offer: &Offer, until: MonoMs) {
+    pub(super) fn add_offer(&mut self, offer: &Offer, until: MonoMs) {
         let chosen = offer.rank == 0;
-        self.out.insert(offer.id, Out { driver: offer.driver, until, chosen });
+        self.pending_offers.insert(offer.id, PendingOffer { driver: offer.driver, until, chosen });
     }
 
     /// Adds a hold that the driver has not responded to.
@@ -86,38 +87,42 @@ impl Flight {
 
     /// Changes how long an offer's response is awaited.
     pub(super) fn wait_until(&mut self, offer: OfferId, until: MonoMs) {
-        if let Some(out) = self.out.get_mut(&offer) {
+        if let Some(out) = self.pending_offers.get_mut(&offer) {
             out.until = until;
         }
     }
 
     /// Removes an ended offer, and returns its driver. `None` if it was not pending.
     pub(super) fn end(&mut self, offer: OfferId) -> Option<DriverId> {
-        self.out.remove(&offer).map(|out| out.driver)
+        self.pending_offers.remove(&offer).map(|out| out.driver)
     }
 
     /// Returns true if this offer is pending.
-    pub(super) fn is_out(&self, offer: OfferId) -> bool {
-        self.out.contains_key(&offer)
+    pub(super) fn is_pending(&self, offer: OfferId) -> bool {
+        self.pending_offers.contains_key(&offer)
     }
 
     /// Returns true if no offer is pending.
-    pub(super) fn nothing_out(&self) -> bool {
-        self.out.is_empty()
+    pub(super) fn has_no_offers(&self) -> bool {
+        self.pending_offers.is_empty()
     }
 
     /// Returns the times at which the booking stops waiting for its offers.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = MonoMs> {
-        self.out.values().map(|out| out.until)
+        self.pending_offers.values().map(|out| out.until)
     }
 
     /// Returns the offers whose time has passed.
-    pub(super) fn late(&self, now: MonoMs) -> Vec<OfferId> {
-        self.out.iter().filter(|(_, out)| now >= out.until).map(|(offer, _)| *offer).collect()
+    pub(super) fn overdue_offers(&self, now: MonoMs) -> Vec<OfferId> {
+        self.pending_offers
+            .iter()
+            .filter(|(_, out)| now >= out.until)
+            .map(|(offer, _)| *offer)
+            .collect()
     }
 
     /// Removes and returns all pending offers.
-    pub(super) fn take_out(&mut self) -> BTreeMap<OfferId, Out> {
-        std::mem::take(&mut self.out)
+    pub(super) fn take_offers(&mut self) -> BTreeMap<OfferId, PendingOffer> {
+        std::mem::take(&mut self.pending_offers)
     }
 }

@@ -23,7 +23,7 @@ pub(crate) const LEFT: &str = "left";
 
 /// A live process as gossip shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Sighting {
+pub(crate) struct GossipedMember {
     /// The properties it has sent.
     pub(crate) member: Member,
     /// True if it has said goodbye.
@@ -66,7 +66,7 @@ pub(crate) fn read<'a>(
     id: NodeId,
     generation: u64,
     fact: impl Fn(&str) -> Option<&'a str>,
-) -> Option<Sighting> {
+) -> Option<GossipedMember> {
     let name = |key| fact(key).filter(|text| text.len() <= NAME_LEN_MAX).map(str::to_owned);
     let unreachable = fact(UNREACHABLE)?.split_whitespace().map(|id| id.parse().ok().map(NodeId));
     let member = Member {
@@ -81,7 +81,7 @@ pub(crate) fn read<'a>(
         split_version: fact(SPLIT)?.parse().ok()?,
         unreachable: unreachable.collect::<Option<_>>()?,
     };
-    Some(Sighting { member, left: fact(LEFT).is_some() })
+    Some(GossipedMember { member, left: fact(LEFT).is_some() })
 }
 
 #[cfg(test)]
@@ -110,7 +110,7 @@ mod tests {
         announce(&member()).into_iter().collect()
     }
 
-    fn read_from(facts: &BTreeMap<String, String>) -> Option<Sighting> {
+    fn read_from(facts: &BTreeMap<String, String>) -> Option<GossipedMember> {
         read(NodeId(4), 9, |key| facts.get(key).map(String::as_str))
     }
 
@@ -160,7 +160,7 @@ mod tests {
                 facts.insert(key, String::from_utf8_lossy(&value).into_owned());
             }
             // A parsed member must be the same after another round through text.
-            if let Some(Sighting { member, .. }) = read_from(&facts) {
+            if let Some(GossipedMember { member, .. }) = read_from(&facts) {
                 let again: BTreeMap<String, String> =
                     announce(&member).into_iter().collect();
                 let again = read_from(&again).map(|seen| seen.member);

@@ -4,7 +4,7 @@ use super::{BODY_MAX, BadFrame, Frame, HEADER_BYTES};
 
 /// A buffer with room for the longest accepted frame. Bytes are read into its free part. Frames are
 /// parsed at its front, without copying.
-pub struct Intake {
+pub struct FrameBuffer {
     bytes: Vec<u8>,
     body_max: usize,
     /// The received, unparsed bytes are `bytes[start..end]`.
@@ -12,19 +12,19 @@ pub struct Intake {
     end: usize,
 }
 
-impl Default for Intake {
+impl Default for FrameBuffer {
     fn default() -> Self {
         Self::up_to(BODY_MAX)
     }
 }
 
-impl std::fmt::Debug for Intake {
+impl std::fmt::Debug for FrameBuffer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Intake").field("waiting", &(self.end - self.start)).finish_non_exhaustive()
     }
 }
 
-impl Intake {
+impl FrameBuffer {
     /// Creates a buffer for bodies of at most `body_max` bytes, and never more than [`BODY_MAX`].
     pub fn up_to(body_max: usize) -> Self {
         let body_max = body_max.min(BODY_MAX);
@@ -32,7 +32,7 @@ impl Intake {
     }
 
     /// Accepts bodies of up to [`BODY_MAX`] bytes from now on. Unparsed bytes are kept.
-    pub fn widen(&mut self) {
+    pub fn raise_limit(&mut self) {
         let mut wide = Self::default();
         let waiting = &self.bytes[self.start..self.end];
         wide.bytes[..waiting.len()].copy_from_slice(waiting);

@@ -13,8 +13,8 @@ use crate::report::Read;
 use proto::Point;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The most edges that a rule can lead through. This bounds the search through its ways.
-const THROUGH_MAX: usize = 64;
+/// Maximum number of edges that a rule can lead through. This bounds the search through its ways.
+const VIA_EDGES_MAX: usize = 64;
 /// Length of line that determines a direction, in metres. So a kink at the end of a line does not
 /// matter.
 const HEADING_M: f64 = 15.0;
@@ -23,7 +23,7 @@ const HEADING_M: f64 = 15.0;
 pub(crate) type Sequence = Vec<u32>;
 
 /// Why a rule has no effect here.
-enum Idle {
+enum NoEffectReason {
     NotStreets,
     Impossible,
     Ambiguous,
@@ -40,19 +40,19 @@ pub(crate) fn sequences(survey: &Survey, grid: &Grid, read: &mut Read) -> BTreeS
         let known = |ways: &[i64]| ways.iter().all(|way| by_way.contains_key(way));
         let found = if known(&rule.from) && known(&rule.to) {
             match &rule.via {
-                Via::Node(id) => at_node(rule, survey.node(*id), grid),
-                Via::Ways(ways) if known(ways) => through(rule, ways, grid, &by_way),
-                Via::Ways(_) => Err(Idle::NotStreets),
+                Via::Node(id) => via_node(rule, survey.node(*id), grid),
+                Via::Ways(ways) if known(ways) => via_ways(rule, ways, grid, &by_way),
+                Via::Ways(_) => Err(NoEffectReason::NotStreets),
             }
         } else {
-            Err(Idle::NotStreets)
+            Err(NoEffectReason::NotStreets)
         };
         let before = forbidden.len();
         match found {
             Ok(paths) => {
                 for path in paths {
                     if rule.only {
-                        all_else(&path, grid, &mut forbidden);
+                        forbid_departures(&path, grid, &mut forbidden);
                     } else {
                         forbidden.insert(path);
                     }
@@ -66,17 +66,21 @@ pub(crate) fn sequences(survey: &Survey, grid: &Grid, read: &mut Read) -> BTreeS
                     read.restrictions.through_ways += u64::from(through);
                 }
             }
-            Err(Idle::NotStreets) => read.restrictions.not_streets += 1,
-            Err(Idle::Impossible) => read.restrictions.already_impossible += 1,
-            Err(Idle::Ambiguous) => read.restrictions.ambiguous += 1,
+            Err(NoEffectReason::NotStreets) => read.restrictions.not_streets += 1,
+            Err(NoEffectReason::Impossible) => read.restrictions.already_impossible += 1,
+            Err(NoEffectReason::Ambiguous) => read.restrictions.ambiguous += 1,
         }
     }
     forbidden
 }
 
 /// Returns the sequences that a rule at a junction names.
-fn at_node(rule: &Rule, junction: Option<u32>, grid: &Grid) -> Result<Vec<Sequence>, Idle> {
-    let Some(junction) = junction else { return Err(Idle::NotStreets) };
+fn via_node(
+    rule: &Rule,
+    junction: Option<u32>,
+    grid: &Grid,
+) -> Result<Vec<Sequence>, NoEffectReason> {
+    let Some(junction) = junction else { return Err(NoEffectReason::NotStreets) };
     let into: Vec<u32> = grid.into(junction).to_vec();
     let out: Vec<u32> = grid.out(junction).to_vec();
     let mut paths = Vec::new();
@@ -91,12 +95,17 @@ fn at_node(rule: &Rule, junction: Option<u32>, grid: &Grid) -> Result<Vec<Sequen
             paths.extend(pair(rule.turn, &from, &to, grid)?);
         }
     }
-    if paths.is_empty() { Err(Idle::Impossible) } else { Ok(paths) }
+    if paths.is_empty() { Err(NoEffectReason::Impossible) } else { Ok(paths) }
 }
 
 /// Returns the pairs of edges that a rule means. If a way continues through the junction, several
 /// of its edges fit. Then the direction of the turn decides.
-fn pair(turn: Turn, from: &[u32], to: &[u32], grid: &Grid) -> Result<Vec<Sequence>, Idle> {
+fn pair(
+    turn: Turn,
+    from: &[u32],
+    to: &[u32],
+    grid: &Grid,
+) -> Result<Vec<Sequence>, NoEffectReason> {
     let all = from.iter().flat_map(|f| to.iter().map(move |t| (*f, *t)));
     if turn == Turn::U {
         let back: Vec<Sequence> = all
@@ -116,31 +125,31 @@ fn pair(turn: Turn, from: &[u32], to: &[u32], grid: &Grid) -> Result<Vec<Sequenc
         Turn::Right => 90.0,
         Turn::Straight => 0.0,
         Turn::U => 180.0,
-        Turn::Any => return Err(Idle::Ambiguous),
+        Turn::Any => return Err(NoEffectReason::Ambiguous),
     };
     let off = |(f, t): &(u32, u32)| turn_deg(wanted_deg, angle_deg(grid, *f, *t)).abs();
     let nearest = all
         .filter(|(f, t)| grid.edge(*f).twin != Some(*t))
         .min_by(|a, b| off(a).total_cmp(&off(b)));
-    nearest.map(|(f, t)| vec![vec![f, t]]).ok_or(Idle::Impossible)
+    nearest.map(|(f, t)| vec![vec![f, t]]).ok_or(NoEffectReason::Impossible)
 }
 
 /// Returns the sequences that a rule through ways names.
-fn through(
+fn via_ways(
     rule: &Rule,
     ways: &[i64],
     grid: &Grid,
     by_way: &BTreeMap<i64, Vec<u32>>,
-) -> Result<Vec<Sequence>, Idle> {
+) -> Result<Vec<Sequence>, NoEffectReason> {
     let mut paths = Vec::new();
     let starts = rule.from.iter().flat_map(|way| by_way[way].iter().copied());
     for start in starts {
         paths.extend(path(start, rule, ways, grid));
     }
     match paths.len() {
-        0 => Err(Idle::Impossible),
+        0 => Err(NoEffectReason::Impossible),
         1 => Ok(paths),
-        _ if rule.only => Err(Idle::Ambiguous),
+        _ if rule.only => Err(NoEffectReason::Ambiguous),
         _ => Ok(paths),
     }
 }
@@ -151,7 +160,7 @@ fn path(start: u32, rule: &Rule, ways: &[i64], grid: &Grid) -> Option<Sequence> 
     let mut seen = BTreeSet::from([start]);
     while let Some(path) = waiting.pop_front() {
         let last = path[path.len() - 1];
-        if path.len() > THROUGH_MAX {
+        if path.len() > VIA_EDGES_MAX {
             return None;
         }
         for next in grid.out(grid.edge(last).head) {
@@ -172,7 +181,7 @@ fn path(start: u32, rule: &Rule, ways: &[i64], grid: &Grid) -> Option<Sequence> 
 }
 
 /// Forbids every departure from a path.
-fn all_else(path: &[u32], grid: &Grid, forbidden: &mut BTreeSet<Sequence>) {
+fn forbid_departures(path: &[u32], grid: &Grid, forbidden: &mut BTreeSet<Sequence>) {
     for length in 1..path.len() {
         let begun = &path[..length];
         let next = path[length];

@@ -9,9 +9,9 @@ use futures_util::future::join_all;
 use proto::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-/// How much a group can still lose, weakest first.
+/// The redundancy of a Raft group, the lowest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Strength {
+pub enum Redundancy {
     NoQuorum,
     /// A quorum has confirmed the leader, but a voter is down or missing.
     Quorum,
@@ -20,18 +20,18 @@ pub enum Strength {
 }
 
 impl Replicated {
-    /// Returns the strength of the weakest group after this call. Works on every node.
-    pub async fn strength(&self) -> Strength {
+    /// Returns the redundancy of the weakest group after this call. Works on every node.
+    pub async fn redundancy(&self) -> Redundancy {
         let slots = self.0.member.cluster.slots();
         let groups = std::iter::once(CLUSTER_GROUP).chain(slots.groups());
         let leaders = join_all(groups.map(|group| self.find_leader(group))).await.into_iter();
         let weakest = leaders.map(|found| found.map(|(_, strength)| strength)).min().flatten();
-        weakest.unwrap_or(Strength::NoQuorum)
+        weakest.unwrap_or(Redundancy::NoQuorum)
     }
 
     /// Returns the node that leads a group, confirmed by a quorum after this call.
-    pub(super) async fn find_leader(&self, group: GroupId) -> Option<(NodeId, Strength)> {
-        let mut unasked = (self.0.living)();
+    pub(super) async fn find_leader(&self, group: GroupId) -> Option<(NodeId, Redundancy)> {
+        let mut unasked = (self.0.live_nodes)();
         unasked.insert(self.0.me());
         for node in self.leader(group).into_iter().chain(Ledger::replicas(self, group)) {
             if unasked.remove(&node)
@@ -44,11 +44,11 @@ impl Replicated {
         None
     }
 
-    /// Returns the strength of a group that this node leads.
-    pub(super) async fn strength_of(&self, group: GroupId) -> Result<Strength, Refused> {
-        let voters = self.confirmed(group).await?.replica.members().voters;
+    /// Returns the redundancy of a group that this node leads.
+    pub(super) async fn redundancy_of(&self, group: GroupId) -> Result<Redundancy, Refused> {
+        let voters = self.confirmed_leader_replica(group).await?.replica.members().voters;
         let is_whole = voters.len() >= self.0.known().cluster.voters_expected()
-            && voters.is_subset(&(self.0.living)());
-        Ok(if is_whole { Strength::Whole } else { Strength::Quorum })
+            && voters.is_subset(&(self.0.live_nodes)());
+        Ok(if is_whole { Redundancy::Whole } else { Redundancy::Quorum })
     }
 }

@@ -6,12 +6,12 @@ use std::fmt::Write as _;
 
 /// The parameters of a search for nearby drivers.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Around {
+pub struct NearbyQuery {
     /// The centre of the circle.
     pub center: Point,
     /// The radius in metres. `None` for two kilometres.
     pub radius_m: Option<u32>,
-    /// The most drivers to return. `None` for twenty.
+    /// Maximum number of drivers to return. `None` for twenty.
     pub limit: Option<u16>,
     /// Only return vehicles that can replace this type.
     pub vehicle_type: Option<VehicleType>,
@@ -19,7 +19,7 @@ pub struct Around {
     pub within_s: Option<u32>,
 }
 
-impl Around {
+impl NearbyQuery {
     /// Searches for all drivers around this point.
     pub const fn point(center: Point) -> Self {
         Self { center, radius_m: None, limit: None, vehicle_type: None, within_s: None }
