@@ -25,9 +25,9 @@ groups:
 
       - alert: HansomBookingsPileUp
         expr: >
-          sum by (job, region) (hansom_shells{kind="booking"})
-          > 2 * avg_over_time(sum by (job, region) (hansom_shells{kind="booking"})[1h:1m])
-          and sum by (job, region) (hansom_shells{kind="booking"}) >= 20
+          sum by (job, region) (hansom_actors{kind="dispatch"})
+          > 2 * avg_over_time(sum by (job, region) (hansom_actors{kind="dispatch"})[1h:1m])
+          and sum by (job, region) (hansom_actors{kind="dispatch"}) >= 20
         for: 5m
         labels: { severity: page }
         annotations:
@@ -276,7 +276,7 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} has no connection to some other nodes"
+          summary: "{{ $labels.instance }} has links to other nodes that are down or too slow"
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansompeersdisconnected
           action: Check TCP 7101 between the nodes.
 
@@ -309,6 +309,14 @@ groups:
           summary: "{{ $labels.instance }} has restarted several times within an hour"
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomrestarts
           action: The last line of the log before each start says why.
+
+      - alert: HansomActorFailures
+        expr: increase(hansom_actor_failures_total[15m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "A {{ $labels.kind }} actor has panicked on {{ $labels.instance }}"
+          runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomactorfailures
+          action: Search the log for "actor failed", and report the panic as a bug.
 
       - alert: HansomSearchesPartial
         expr: sum by (job, region) (rate(hansom_searches_partial_total[5m])) > 1
@@ -389,7 +397,7 @@ groups:
         annotations:
           summary: Two regions have different people or documents, so a failover would forget bans, erasures or prices
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomregionbehind
-          action: The log has the reason in `cannot copy between regions`.
+          action: The log has the reason in `cross-region replication failed`.
 
       - alert: HansomPhoneCopiesMissing
         expr: >

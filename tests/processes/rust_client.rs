@@ -1,8 +1,12 @@
 //! The Rust client with real nodes. It reads the JSON that they write. If a node dies, the user of
 //! the client only waits for about a second.
 
+#[path = "../../api/examples/ride.rs"]
+#[expect(dead_code, reason = "the test does not call its `main`")]
+mod example;
+
 use crate::support::nodes::Cluster;
-use api::client::{Around, AttemptResult, CallAttempt, CallObserver, Client, Config, Party};
+use api::client::{AttemptResult, CallAttempt, CallObserver, Client, Config, NearbyQuery, Party};
 use api::{
     BookingStatus, Device, DriverStatus, Fix, KeyKind, NewBooking, NewDevice, NewDriver,
     NewVehicle, PushService, RecordedPosition, TripStatus,
@@ -25,8 +29,8 @@ fn client_of(cluster: &Cluster, node: u64, clock: &SystemClock) -> Client {
 struct Hops(Option<u8>);
 
 impl CallObserver for Hops {
-    fn tried(&mut self, tried: &CallAttempt<'_>) {
-        if let AttemptResult::Response { hops, .. } = tried.came {
+    fn on_result(&mut self, tried: &CallAttempt<'_>) {
+        if let AttemptResult::Response { hops, .. } = tried.result {
             self.0 = hops;
         }
     }
@@ -39,6 +43,12 @@ fn square() -> Point {
 fn dee() -> NewDriver {
     let capabilities = vec!["child_seat".to_owned()];
     NewDriver::new("dee", NewVehicle { capabilities, ..NewVehicle::new(VehicleType::SEDAN) })
+}
+
+#[tokio::test]
+async fn the_example_takes_a_ride() {
+    let cluster = Cluster::start(1, &[]).await;
+    example::take_ride(cluster.http(1).to_string()).await.unwrap();
 }
 
 #[tokio::test]
@@ -57,7 +67,7 @@ async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
     assert_eq!((online.status, online.can_accept_bookings), (DriverStatus::Online, true));
     eventually("the driver's position is found", async || {
         client.ping(dee, Fix::at(square(), clock.wall())).await.unwrap();
-        let nearby = client.nearby(&Around::point(square())).await.unwrap();
+        let nearby = client.nearby(&NearbyQuery::point(square())).await.unwrap();
         nearby.drivers.iter().any(|seen| seen.driver_id == dee).then_some(())
     })
     .await;
@@ -77,7 +87,7 @@ async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
     eventually("ten requests in a row go straight", async || {
         for _ in 0..10 {
             let mut hops = Hops::default();
-            client.booking(booking).watched(&mut hops).await.unwrap();
+            client.booking(booking).send_observed(&mut hops).await.unwrap();
             (hops.0 == Some(0)).then_some(())?;
         }
         Some(())
@@ -115,7 +125,7 @@ async fn a_ride_goes_straight_to_those_who_decide_it_and_around_one_who_dies() {
 
     let page = client.bookings(ada, None).await.unwrap();
     assert_eq!(page.bookings.iter().map(|b| b.booking_id).collect::<Vec<_>>(), [booking]);
-    let page = client.driven(dee, page.next_cursor.as_deref()).await.unwrap();
+    let page = client.past_trips(dee, page.next_cursor.as_deref()).await.unwrap();
     assert_eq!(page.bookings.iter().map(|b| b.trip_id).collect::<Vec<_>>(), [trip.trip_id]);
     // Two of three nodes run, and a node that the machine pauses is missing for a moment.
     let seen = eventually("a majority is there", async || {
