@@ -6,7 +6,7 @@ use sim_cluster::plan::schedule::{FaultWeights, Scenario, Schedule, of_kinds, us
 use sim_cluster::plan::seeded_bugs::{ALL, SeededBug};
 use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, run};
-use sim_cluster::search::report::Figures;
+use sim_cluster::search::report::SearchReport;
 use sim_cluster::search::results_file::ResultsFile;
 use sim_cluster::search::{search, work};
 use sim_cluster::world::trace::Detail;
@@ -239,9 +239,9 @@ impl Args {
             Job::random(seed, variant.apply(seed, Schedule::random(seed, &usual())), detail)
         } else {
             let random = Schedule::random(seed, &self.diet());
-            let random = if paid { random.paid() } else { random };
-            let random = if calls { random.called() } else { random };
-            let random = if map { random.watched() } else { random };
+            let random = if paid { random.with_payments() } else { random };
+            let random = if calls { random.with_emergencies() } else { random };
+            let random = if map { random.with_live_map() } else { random };
             let random = if self.cities { random.with_cities() } else { random };
             Job::random(seed, if regions { random.in_two_regions(seed) } else { random }, detail)
         };
@@ -283,7 +283,7 @@ fn main() -> ExitCode {
         (None, Some(seeds)) if args.seeded_bug().is_some() => {
             seeded_bugs(&args, &args.seeded(), seeds)
         }
-        (None, Some(seeds)) => many(&args, seeds.clone()),
+        (None, Some(seeds)) => search_seeds(&args, seeds.clone()),
         (None, None) => {
             let _closed = writeln!(
                 io::stderr(),
@@ -308,15 +308,15 @@ fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -
     let mut missed = 0;
     let seeds: Vec<u64> = seeds.clone().collect();
     for bug in wanted {
-        let (tried, found) = hunt(args.jobs(), bug, &seeds)?;
+        let (tried, found) = find_seeded_bug(args.jobs(), bug, &seeds)?;
         missed += usize::from(found.is_none());
-        let told = found.map_or("NOT FOUND".into(), |bad| {
+        let result = found.map_or("NOT FOUND".into(), |bad| {
             let invariants: BTreeSet<&str> =
                 bad.violations.iter().map(|one| one.invariant.as_str()).collect();
             let invariants: Vec<&str> = invariants.into_iter().collect();
             format!("seed {}: {}", bad.seed, invariants.join(", "))
         });
-        writeln!(io::stdout(), "{:22} {tried:>3} seeds  {told}\n    {}", bug.name, bug.what)?;
+        writeln!(io::stdout(), "{:22} {tried:>3} seeds  {result}\n    {}", bug.name, bug.what)?;
     }
     writeln!(io::stdout(), "{} of {} found", wanted.len() - missed, wanted.len())?;
     Ok(missed == 0)
@@ -324,7 +324,11 @@ fn seeded_bugs(args: &Args, wanted: &[SeededBug], seeds: &RangeInclusive<u64>) -
 
 /// Returns the first outcome that violates an invariant with the seeded bug, and none without it.
 /// Also returns the number of seeds tried.
-fn hunt(jobs: usize, bug: &SeededBug, seeds: &[u64]) -> io::Result<(usize, Option<Outcome>)> {
+fn find_seeded_bug(
+    jobs: usize,
+    bug: &SeededBug,
+    seeds: &[u64],
+) -> io::Result<(usize, Option<Outcome>)> {
     let seeded = ["--seeded-bug".to_owned(), bug.name.to_owned()];
     let mut left = seeds;
     let mut tried = 0;
@@ -334,15 +338,15 @@ fn hunt(jobs: usize, bug: &SeededBug, seeds: &[u64]) -> io::Result<(usize, Optio
         let Some(bad) = outcomes.into_iter().find(Outcome::is_bad) else {
             return Ok((tried, None));
         };
-        let sound = search(&[bad.seed], 1, &bug.sound(), |_| Ok(false))?;
-        if !sound.iter().any(Outcome::is_bad) {
+        let control = search(&[bad.seed], 1, &bug.control_flags(), |_| Ok(false))?;
+        if !control.iter().any(Outcome::is_bad) {
             return Ok((tried, Some(bad)));
         }
         left = &left[left.partition_point(|seed| *seed <= bad.seed)..];
     }
 }
 
-fn many(args: &Args, seeds: RangeInclusive<u64>) -> io::Result<bool> {
+fn search_seeds(args: &Args, seeds: RangeInclusive<u64>) -> io::Result<bool> {
     let keep = args.keep.as_ref().map(|path| ResultsFile::open(path, &args.flags())).transpose();
     let mut keep = keep.map_err(io::Error::other)?;
     let known = keep.as_ref().map(|keep| keep.known().clone()).unwrap_or_default();
@@ -354,12 +358,12 @@ fn many(args: &Args, seeds: RangeInclusive<u64>) -> io::Result<bool> {
         Ok(false)
     })?);
     outcomes.sort_by_key(|outcome| outcome.seed);
-    let figures = Figures::of(&outcomes);
-    tell(args, &figures)?;
+    let figures = SearchReport::of(&outcomes);
+    print_report(args, &figures)?;
     Ok(figures.violations.is_empty())
 }
 
-fn tell(args: &Args, figures: &Figures) -> io::Result<()> {
+fn print_report(args: &Args, figures: &SearchReport) -> io::Result<()> {
     let mut out = io::stdout().lock();
     if args.json {
         return writeln!(out, "{}", serde_json::to_string_pretty(figures)?);
@@ -374,15 +378,15 @@ fn replay(args: &Args, seed: u64) -> io::Result<bool> {
         (true, false) => Detail::Full,
         (false, false) => Detail::Excerpt,
     };
-    let told = run(&args.job(seed, detail));
+    let result = run(&args.job(seed, detail));
     if let Some(path) = &args.trace {
-        told.trace.write(path);
+        result.trace.write(path);
     }
     if !args.json {
-        excerpt(&told)?;
+        excerpt(&result)?;
     }
-    tell(args, &Figures::of(std::slice::from_ref(&told.outcome)))?;
-    Ok(!told.outcome.is_bad())
+    print_report(args, &SearchReport::of(std::slice::from_ref(&result.outcome)))?;
+    Ok(!result.outcome.is_bad())
 }
 
 fn excerpt(run: &Run) -> io::Result<()> {

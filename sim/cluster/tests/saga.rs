@@ -17,7 +17,7 @@ use domain::machine::{Machine, system};
 use domain::rides::booking::reassign::former;
 use domain::seeded_bugs::SeededBugs;
 use proto::machine::{Level, StateMachine};
-use proto::record::command::{Command, Entity, OfferFate, Outcome, TripStep};
+use proto::record::command::{Command, Entity, OfferEndCause, Outcome, TripStep};
 use proto::record::rides::attempt::ATTEMPTS_MAX;
 use proto::record::rides::booking::OfferState;
 use proto::record::rides::itinerary::{Company, Insertion, JobSpec, Placement};
@@ -160,7 +160,7 @@ impl World {
                 match state {
                     OfferState::Pending => {
                         let id = offer.id;
-                        let fate = OfferFate::Expired;
+                        let fate = OfferEndCause::Expired;
                         let end = Command::OfferEnd { booking: offer.booking, offer: id, fate };
                         if self.rng.random_bool(0.1) {
                             all.push((To::Rider, end));

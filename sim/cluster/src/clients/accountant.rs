@@ -24,7 +24,7 @@ const CITIES: [u16; 2] = [1, 2];
 const PAGE: usize = 16;
 /// How long the last row may take. A rider's partition writes it when it learns that the driver is free,
 /// and a new leader looks for such work every five seconds.
-const WITHIN: Duration = Duration::from_secs(8);
+const LAST_ROW_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Returns what is still wrong with the daybook when the time is over.
 pub async fn audit(city: &City) -> Vec<Violation> {
@@ -34,7 +34,7 @@ pub async fn audit(city: &City) -> Vec<Violation> {
         known.filter(|(_, status)| status.is_terminal()).map(|(id, _)| id).collect()
     };
     let mut phone = city.phone("accountant");
-    let until = libc_overrides::now() + WITHIN;
+    let until = libc_overrides::now() + LAST_ROW_TIMEOUT;
     loop {
         let found = compare(&mut phone, &ended).await;
         let found = found.unwrap_or_else(|| vec![Violation::new(INVARIANT, "it cannot be read")]);

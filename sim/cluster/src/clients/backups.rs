@@ -29,9 +29,9 @@ use tokio::time::sleep;
 
 /// The pause between two backups, in milliseconds.
 const PAUSE_MS: Range<u64> = 2_000..8_000;
-const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Objects in clear, by name.
+/// Decrypted objects, by name.
 type Objects = BTreeMap<String, Vec<u8>>;
 
 /// Takes backups until all faults have ended.
@@ -48,7 +48,7 @@ pub async fn run(city: Rc<City>) {
             Ok(ledger) => {
                 city.accuse(restored::check(&ledger, &before).await);
                 ledger.stop().await;
-                tracing::info!(objects = stored.len(), "a backup was restored and checked");
+                tracing::info!(objects = stored.len(), "restored and verified a backup");
             }
             Err(error) => city.accuse([Violation::new(restored::NAME, error.to_string())]),
         }
@@ -59,7 +59,7 @@ pub async fn run(city: Rc<City>) {
 async fn pull(city: &City, phone: &mut Phone, stored: &mut Objects) -> Option<BTreeSet<String>> {
     let node = phone.node();
     let begun =
-        phone.try_at(node, RESPONSE_WITHIN, ("POST", "/v1/cluster/backups", "cut", None)).await;
+        phone.try_at(node, REQUEST_TIMEOUT, ("POST", "/v1/cluster/backups", "cut", None)).await;
     let mut links = serde_json::from_value::<BackupBegun>(begun.ok()?).ok()?.objects;
     let mut names = BTreeSet::new();
     while !links.is_empty() {
@@ -68,7 +68,7 @@ async fn pull(city: &City, phone: &mut Phone, stored: &mut Objects) -> Option<BT
         let read = async |BackupLink { name, handle }| {
             let path = format!("/v1/cluster/backups/object?handle={handle}");
             let read =
-                city.phone(&name).try_at(node, RESPONSE_WITHIN, ("GET", &path, "get", None)).await;
+                city.phone(&name).try_at(node, REQUEST_TIMEOUT, ("GET", &path, "get", None)).await;
             Some((name, serde_json::from_value::<BackupObject>(read.ok()?).ok()?))
         };
         let wanted = some.into_iter().filter(|link| !stored.contains_key(&link.name));
@@ -117,12 +117,12 @@ async fn restore(objects: &Objects) -> Result<Replicated, Box<dyn Error>> {
         simulated: Some(Duration::ZERO),
         clock: Arc::new(TrueClock),
         peers: Arc::new(NoPeers),
-        living: Arc::new(move || [node].into()),
+        live_nodes: Arc::new(move || [node].into()),
         new_machine: Arc::new(|_| Box::new(Machine::default())),
     };
     let ledger = Replicated::open(Settings::default(), parts).await?;
     let mut leadership = ledger.leadership();
     let leads_all = leadership.wait_for(|led| led.len() > partitions.into());
-    tokio::time::timeout(RESPONSE_WITHIN, leads_all).await??;
+    tokio::time::timeout(REQUEST_TIMEOUT, leads_all).await??;
     Ok(ledger)
 }

@@ -6,7 +6,7 @@ use crate::world::libc_overrides;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// What is left of the run when the last events must have arrived.
+/// The last events must arrive this long before the end of the run.
 const LEFT_AT_END: Duration = Duration::from_secs(3);
 
 /// Waits for the last events, and compares what the consumer has taken with the records at the end.

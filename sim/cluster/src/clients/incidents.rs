@@ -27,26 +27,26 @@ use tokio::task::{JoinError, spawn_local};
 use tokio::time::{sleep, timeout};
 
 /// How often a caller presses the button.
-const CALL_EVERY: Duration = Duration::from_secs(1);
+const CALL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long phones and support may take to finish after the last fault.
-const FINISH_WITHIN: Duration = Duration::from_secs(20);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
 /// All nodes show the same this long after the last change.
-const MERGED_WITHIN: Duration = Duration::from_secs(5);
+const MERGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a phone waits for a response. Long before, it asks the next node.
-const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
-/// The same for support.
-const ACT_WITHIN: Duration = Duration::from_secs(1);
+const PHONE_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// How long support waits for a response.
+const SUPPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often support reads the list of each node, and looks for something to do.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-const ACT_EVERY: Duration = Duration::from_millis(50);
+const LIST_POLL_INTERVAL: Duration = Duration::from_secs(1);
+const ACTION_INTERVAL: Duration = Duration::from_millis(50);
 /// How often all nodes are checked, and how long each may take.
-const CHECK_EVERY: Duration = Duration::from_millis(250);
-const CHECK_WITHIN: Duration = Duration::from_millis(200);
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const HEALTH_CHECK_TIMEOUT: Duration = Duration::from_millis(200);
 /// A phone asks the next node after 300 ms. If more nodes than this are silent, it may need longer
 /// than the invariant allows, so the invariant does not apply.
 const SILENT_MAX: usize = 3;
-/// How long ago a phone has just broken. A response comes before most disks have synced.
-const JUST: Duration = Duration::from_millis(2);
+/// For how long a phone counts as just broken. A response comes before most disks have synced.
+const JUST_BROKEN_WINDOW: Duration = Duration::from_millis(2);
 
 /// What phones and support do.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ pub struct Emergencies {
 impl Emergencies {
     /// Whether a phone has broken right now.
     pub fn has_phone_just_broken(&self) -> bool {
-        self.broke.get().is_some_and(|at| libc_overrides::now() <= at + JUST)
+        self.broke.get().is_some_and(|at| libc_overrides::now() <= at + JUST_BROKEN_WINDOW)
     }
 
     /// Notes that a node has lost its disk right now.
@@ -75,7 +75,7 @@ impl Emergencies {
     /// Whether support may yet find that a closing is gone. A node that is alone confirms it with
     /// one disk. If that disk is lost, the incident is back in the list, and is closed again.
     fn may_reappear(&self) -> bool {
-        let noticed_within = Duration::from_millis(Agent::LOST_AFTER_MS) + 2 * LOOK_EVERY;
+        let noticed_within = Duration::from_millis(Agent::LOST_AFTER_MS) + 2 * LIST_POLL_INTERVAL;
         self.disk_lost.get().is_some_and(|at| libc_overrides::now() < at + noticed_within)
     }
 }
@@ -100,12 +100,13 @@ fn parsed<T: DeserializeOwned>(body: Value) -> T {
 
 /// Lets callers press the button until all faults have ended, and returns the violations.
 pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
-    let others = [spawn_local(check(Rc::clone(&city))), spawn_local(support(Rc::clone(&city)))];
+    let others =
+        [spawn_local(check_health(Rc::clone(&city))), spawn_local(support(Rc::clone(&city)))];
     let mut rng = SeededRng::of(city.seed, "callers");
     let mut callers = Vec::new();
     while !city.is_closing() {
         callers.push(spawn_local(call(Rc::clone(&city), callers.len(), rng.bits())));
-        sleep(CALL_EVERY).await;
+        sleep(CALL_INTERVAL).await;
     }
     for caller in callers {
         caller.await?;
@@ -114,7 +115,7 @@ pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
     for other in others {
         other.await?;
     }
-    sleep(MERGED_WITHIN).await;
+    sleep(MERGE_TIMEOUT).await;
     let seen = city.history.read();
     let at_end = IncidentsAtEnd {
         nodes: read_back(&city, &seen).await,
@@ -127,7 +128,7 @@ pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
 
 /// Whether phones and support must have finished.
 fn is_late(city: &City) -> bool {
-    libc_overrides::now() >= city.plan.heal + FINISH_WITHIN
+    libc_overrides::now() >= city.plan.heal + FINISH_TIMEOUT
 }
 
 /// Lets a caller press the button, and sends what their phone decides to send.
@@ -165,7 +166,7 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
 async fn send(node: usize, incident: IncidentId, request: SosRequest) -> (SosRequest, SosResponse) {
     let path = format!("/v1/sos/{incident}");
     let body = json!(request.upload);
-    let response = match sos_once(node, RESPONSE_WITHIN, ("POST", &path, Some(&body))).await {
+    let response = match sos_once(node, PHONE_TIMEOUT, ("POST", &path, Some(&body))).await {
         Ok((200 | 201, receipt)) => Ok(parsed(receipt)),
         Ok((_, problem)) => Err(problem["retry_after_ms"].as_u64()),
         Err(_) => Err(None),
@@ -174,14 +175,14 @@ async fn send(node: usize, incident: IncidentId, request: SosRequest) -> (SosReq
 }
 
 /// Checks all nodes that clients know, again and again.
-async fn check(city: Rc<City>) {
+async fn check_health(city: Rc<City>) {
     // For each node, when the last check began. A node without a response is missing.
     let mut since: BTreeMap<usize, u64> = BTreeMap::new();
     while !city.emergencies.over.get() {
         let sent_ms = ms();
         let known_nodes = city.lines.known_nodes();
         let responses = join_all(known_nodes.iter().map(|node| async move {
-            let response = timeout(CHECK_WITHIN, get_once(*node, "/healthz")).await;
+            let response = timeout(HEALTH_CHECK_TIMEOUT, get_once(*node, "/healthz")).await;
             matches!(response, Ok(Ok((200, _)))).then_some(*node)
         }));
         let responded: BTreeSet<usize> = responses.await.into_iter().flatten().collect();
@@ -195,14 +196,14 @@ async fn check(city: Rc<City>) {
                 }
             }
         }
-        sleep(CHECK_EVERY).await;
+        sleep(HEALTH_CHECK_INTERVAL).await;
     }
 }
 
 /// Takes over all emergencies, and closes them.
 async fn support(city: Rc<City>) {
     let mut rng = SeededRng::of(city.seed, "support");
-    let mut look_at = Duration::ZERO;
+    let mut poll_at = Duration::ZERO;
     let is_over = || {
         let is_idle = city.emergencies.agent.borrow().is_idle();
         is_late(&city) || city.emergencies.over.get() && is_idle && !city.emergencies.may_reappear()
@@ -212,17 +213,17 @@ async fn support(city: Rc<City>) {
         if city.is_closing() {
             city.emergencies.agent.borrow_mut().hurry();
         }
-        if now >= look_at {
-            look_at = now + LOOK_EVERY;
+        if now >= poll_at {
+            poll_at = now + LIST_POLL_INTERVAL;
             for node in city.lines.known_nodes().iter() {
-                spawn_local(look(Rc::clone(&city), *node));
+                spawn_local(poll_list(Rc::clone(&city), *node));
             }
         }
         while let Some((incident, act)) = next(&city) {
             let node = city.lines.any(&mut rng);
             spawn_local(perform(Rc::clone(&city), node, incident, act));
         }
-        sleep(ACT_EVERY).await;
+        sleep(ACTION_INTERVAL).await;
     }
 }
 
@@ -240,8 +241,8 @@ fn with_agent<T>(city: &City, change: impl FnOnce(&mut Agent) -> T) -> T {
 }
 
 /// Reads the list of a node.
-async fn look(city: Rc<City>, node: usize) {
-    let list = sos_once(node, ACT_WITHIN, ("GET", "/v1/sos", None)).await;
+async fn poll_list(city: Rc<City>, node: usize) {
+    let list = sos_once(node, SUPPORT_TIMEOUT, ("GET", "/v1/sos", None)).await;
     if let Ok((200, list)) = list {
         let IncidentList { incidents, .. } = parsed(list);
         with_agent(&city, |agent| {
@@ -258,7 +259,7 @@ async fn perform(city: Rc<City>, node: usize, incident: IncidentId, act: Act) {
         Act::Close(taps) => ("close".to_owned(), json!({ "taps": taps })),
     };
     let path = format!("/v1/sos/{incident}/{what}");
-    let outcome = match sos_once(node, ACT_WITHIN, ("POST", &path, Some(&body))).await {
+    let outcome = match sos_once(node, SUPPORT_TIMEOUT, ("POST", &path, Some(&body))).await {
         Ok((200 | 201, incident)) => Outcome::Done(Box::new(parsed(incident))),
         Ok(_) | Err(_) => Outcome::Failed,
     };
@@ -294,13 +295,13 @@ async fn read_one(
     incident: IncidentId,
 ) -> io::Result<Option<(IncidentId, IncidentAtEnd)>> {
     let path = format!("/v1/sos/{incident}");
-    let details = match sos_once(node, RESPONSE_WITHIN, ("GET", &path, None)).await? {
+    let details = match sos_once(node, PHONE_TIMEOUT, ("GET", &path, None)).await? {
         (200, details) => parsed::<IncidentDetails>(details),
         (404, _) => return Ok(None),
         (_, problem) => return Err(io::Error::other(problem.to_string())),
     };
     let path = format!("{path}/trail");
-    let (_, trail) = sos_once(node, RESPONSE_WITHIN, ("GET", &path, None)).await?;
+    let (_, trail) = sos_once(node, PHONE_TIMEOUT, ("GET", &path, None)).await?;
     // A page has more points than a caller sends in a minute.
     let trail = parsed::<IncidentTrail>(trail).points.iter().map(|point| point.n).collect();
     Ok(Some((incident, IncidentAtEnd::new(&details, trail))))

@@ -26,11 +26,11 @@ const SILENT_MAX: Duration = Duration::from_secs(2);
 /// 250 ms, so the car moves at any time between two of them.
 const PAUSE_MS: Range<u64> = 0..240;
 /// Timeout of a position. It is not repeated.
-const PING_WITHIN: Duration = Duration::from_millis(400);
+const PING_TIMEOUT: Duration = Duration::from_millis(400);
 /// The latitude of the car: 55 km north of the riders.
 const NORTH: f64 = CORNER.0 + 0.5;
 /// The longitudes between which it drives, 8 km apart. They have different ring keys.
-const BETWEEN: [f64; 2] = [CORNER.1 - 0.05, CORNER.1 + 0.05];
+const LONGITUDES: [f64; 2] = [CORNER.1 - 0.05, CORNER.1 + 0.05];
 /// The part of the map that is open: all cars.
 const BOX: &str = "40.6,-74.3,41.4,-73.6";
 /// After all faults have ended, nodes must have closed the map after so many of these periods.
@@ -53,12 +53,12 @@ pub async fn run(city: Rc<City>) {
         let node = phone.node();
         if let Err(error) = watch(&city, &mut phone, me, node).await {
             // The node is down, or the connection broke.
-            tracing::debug!(node, %error, "live map lost");
+            tracing::debug!(node, %error, "live map stream disconnected");
         }
         let pause = phone.rng().ms(CLOSED_MS);
         sleep(pause).await;
     }
-    closes(&city).await;
+    check_idle_after_close(&city).await;
 }
 
 fn is_over(city: &City) -> bool {
@@ -76,12 +76,12 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
         city.pictures.set(city.pictures.get() + 1);
         let pause = phone.rng().ms(PAUSE_MS);
         sleep(pause).await;
-        let lng = BETWEEN[city.pictures.get() % BETWEEN.len()];
+        let lng = LONGITUDES[city.pictures.get() % LONGITUDES.len()];
         let ping = json!({ "lat": NORTH, "lng": lng, "ts": now_ms() });
         let path = format!("/v1/drivers/{me}/location");
         let to = phone.node();
         // A lost position is no bug.
-        let _lost = phone.try_at(to, PING_WITHIN, ("POST", &path, "wanderer", Some(&ping))).await;
+        let _lost = phone.try_at(to, PING_TIMEOUT, ("POST", &path, "wanderer", Some(&ping))).await;
     }
     Ok(())
 }
@@ -110,7 +110,7 @@ pub async fn next_event(map: &mut Lines<BufReader<TcpStream>>, layer: &str) -> i
 
 /// Checks that nodes ask for nothing once the map is closed. During faults, a suspended node may
 /// not know yet that it is.
-async fn closes(city: &City) {
+async fn check_idle_after_close(city: &City) {
     for period in 1..=PERIODS_MAX {
         let before = city.cluster.map_requests();
         sleep(PERIOD).await;

@@ -1,6 +1,7 @@
 //! The clients of a simulated cluster, from its bootstrap to the evidence for the checks.
 
 pub mod accountant;
+pub mod actor_load;
 pub mod backups;
 pub mod events;
 pub mod incidents;
@@ -23,8 +24,8 @@ use crate::clients::phone::{Lines, Party, Phone, Refused, Rules, get_once};
 use crate::invariants::Violation;
 use crate::invariants::converged::{self, Unrest};
 use crate::invariants::located::{self, Probe};
-use crate::invariants::recovered::Hail;
-use crate::invariants::served::Service;
+use crate::invariants::recovered::RiderArrival;
+use crate::invariants::served::WriteAvailability;
 use crate::invariants::takeover::Takeovers;
 use crate::plan::fault::Fault;
 use crate::plan::schedule::Schedule;
@@ -55,8 +56,8 @@ use tokio::time::sleep;
 
 /// Poll interval of all waits for a state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// The most polls of one wait: 360 polls of 250 ms are a minute and a half.
-const LOOKS_MAX: u32 = 360;
+/// Maximum number of polls in one wait: 360 polls of 250 ms are a minute and a half.
+const POLLS_MAX: u32 = 360;
 
 /// How riders and drivers behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,7 +74,7 @@ pub enum Workload {
 
 /// A command for an operator.
 #[derive(Debug, Clone, Copy)]
-pub struct Order {
+pub struct DrainCommand {
     /// The fault that it belongs to.
     pub fault: usize,
     /// The machine whose node it is about.
@@ -102,13 +103,13 @@ pub struct City {
     /// The machines, for checks that clients cannot make.
     pub cluster: Rc<Cluster>,
     /// Commands that the operator has not executed yet.
-    pub orders: RefCell<VecDeque<Order>>,
+    pub drain_commands: RefCell<VecDeque<DrainCommand>>,
     /// The result of each command, by fault.
-    pub obeyed: RefCell<BTreeMap<usize, Result<(), String>>>,
+    pub drain_results: RefCell<BTreeMap<usize, Result<(), String>>>,
     /// The current cut, if it is the only one and leaves two separate sides.
     pub split: RefCell<Option<Split>>,
     /// Whether each partition serves.
-    pub service: RefCell<Service>,
+    pub service: RefCell<WriteAvailability>,
     /// Duration of takeovers.
     pub takeovers: RefCell<Takeovers>,
     /// The riders and drivers.
@@ -124,11 +125,11 @@ pub struct City {
     /// Number of pictures that the live map has shown.
     pub pictures: Cell<usize>,
     /// Checks from the two sides of cuts.
-    pub looks: RefCell<Vec<Probe>>,
+    pub position_probes: RefCell<Vec<Probe>>,
     /// All users are registered, and the cluster is at rest.
     pub opened: Cell<bool>,
     /// The riders of a rush hour.
-    pub hails: RefCell<Vec<Hail>>,
+    pub arrivals: RefCell<Vec<RiderArrival>>,
     /// The splits that were confirmed, each with the friends whose payment was.
     splits: RefCell<Vec<(proto::TripId, Vec<proto::RiderId>)>>,
     at_end: RefCell<AtEnd>,
@@ -179,8 +180,8 @@ impl City {
             workload,
             lines,
             cluster,
-            orders: RefCell::default(),
-            obeyed: RefCell::default(),
+            drain_commands: RefCell::default(),
+            drain_results: RefCell::default(),
             split: RefCell::default(),
             service: RefCell::default(),
             takeovers: RefCell::default(),
@@ -190,9 +191,9 @@ impl City {
             office: Office::default(),
             emergencies: Emergencies::default(),
             pictures: Cell::default(),
-            looks: RefCell::default(),
+            position_probes: RefCell::default(),
             opened: Cell::default(),
-            hails: RefCell::default(),
+            arrivals: RefCell::default(),
             splits: RefCell::default(),
             at_end: RefCell::default(),
             closing: Cell::default(),
@@ -243,13 +244,14 @@ impl City {
     pub fn deadline(&self) -> Duration {
         match self.workload {
             Workload::Quiet => self.lines.until,
-            Workload::Chaotic | Workload::Rush => self.plan.heal + converged::WITHIN,
+            Workload::Chaotic | Workload::Rush => self.plan.heal + converged::TIMEOUT,
         }
     }
 
     /// Waits until all riders have finished. Those who wait for too long are recorded and stopped.
     async fn wait_for(&self, riders: Vec<JoinHandle<()>>) -> turmoil::Result {
-        let ride = if self.workload == Workload::Quiet { Duration::ZERO } else { converged::RIDE };
+        let ride =
+            if self.workload == Workload::Quiet { Duration::ZERO } else { converged::RIDE_GRACE };
         while !riders.iter().all(JoinHandle::is_finished) {
             let has_moved = self.lines.traffic().have_moved;
             let deadline = self.deadline()
@@ -280,7 +282,7 @@ impl City {
         if self.workload == Workload::Chaotic {
             violations.extend(self.service.borrow().violations());
         }
-        violations.extend(located::check(&self.looks.borrow()));
+        violations.extend(located::check(&self.position_probes.borrow()));
         let seen = self.history.read();
         let at_end = self.at_end.borrow().clone();
         Evidence { seen, at_end, violations, rested: self.rested.get() }
@@ -313,7 +315,7 @@ impl City {
         if self.workload == Workload::Chaotic {
             calls = self.plan.calls.then(|| spawn_local(incidents::run(Rc::clone(&self))));
             others = write_probe::all(&self);
-            others.push(spawn_local(position_probe::scout(Rc::clone(&self))));
+            others.push(spawn_local(position_probe::run(Rc::clone(&self))));
             others.push(spawn_local(Rc::clone(&self).operate()));
             if self.plan.regions == 1 {
                 others.push(spawn_local(read_probe::run(Rc::clone(&self))));
@@ -321,6 +323,10 @@ impl City {
             if self.plan.pays && self.plan.regions == 1 {
                 others.push(spawn_local(backups::run(Rc::clone(&self))));
             }
+        }
+        if self.plan.actor_panics {
+            others.push(spawn_local(actor_load::cycle_queue(Rc::clone(&self))));
+            others.push(spawn_local(actor_load::upload_trails(Rc::clone(&self))));
         }
         if self.plan.map {
             others.push(spawn_local(live_map::run(Rc::clone(&self))));
@@ -345,12 +351,12 @@ impl City {
             Some(operators) => Some(operators.await?),
             None => None,
         };
-        self.rested.set(self.come_to_rest().await);
+        self.rested.set(self.wait_for_convergence().await);
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
             // Two riders, because one in five cancels.
             let ride = |name| Box::pin(ride_from_outskirts(&self, name));
             tokio::join!(ride("far rider 0"), ride("far rider 1"));
-            self.come_to_rest().await;
+            self.wait_for_convergence().await;
         }
         drivers.iter().for_each(JoinHandle::abort);
         let at_end = self.people.read_back().await;
@@ -386,8 +392,8 @@ impl City {
     pub async fn operate(self: Rc<Self>) {
         let mut phone = self.phone("operator");
         while !self.is_closed() {
-            let order = self.orders.borrow_mut().pop_front();
-            if let Some(Order { fault, node, drain }) = order {
+            let order = self.drain_commands.borrow_mut().pop_front();
+            if let Some(DrainCommand { fault, node, drain }) = order {
                 let what = if drain { "drain" } else { "activate" };
                 let id = self.cluster.node_id(node).unwrap_or(proto::NodeId::NONE);
                 let path = format!("/v1/cluster/nodes/{id}/{what}");
@@ -396,10 +402,10 @@ impl City {
                     node = name(node),
                     what,
                     ok = response.is_ok(),
-                    "command got its response"
+                    "operator command completed"
                 );
                 let response = response.map(drop).map_err(|refused| refused.code);
-                self.obeyed.borrow_mut().insert(fault, response);
+                self.drain_results.borrow_mut().insert(fault, response);
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -407,9 +413,9 @@ impl City {
 
     /// Waits until nothing is pending, and returns the time since the end of all faults. Reports what is
     /// still pending when the time is over.
-    async fn come_to_rest(&self) -> Option<Duration> {
+    async fn wait_for_convergence(&self) -> Option<Duration> {
         let mut phone = self.phone("inspector");
-        let until = self.deadline().max(libc_overrides::now() + converged::CLEARED);
+        let until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
         loop {
             let unrest = self.unrest(&mut phone).await;
             if unrest.is_none() {
@@ -447,7 +453,8 @@ impl City {
         // joined.
         let is_blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
         if !(is_blank && self.workload == Workload::Quiet) {
-            unrest.lacking = cluster.replicas().are_whole(&cluster.wanted(), &on).err();
+            unrest.lacking =
+                cluster.replicas().check_fully_replicated(&cluster.wanted(), &on).err();
         } else if cluster.running().len() < self.plan.initial_nodes {
             unrest.lacking = Some("the node with the blank disk has not joined yet".to_owned());
         }
@@ -514,13 +521,13 @@ async fn at_rest(node: usize) -> Option<()> {
 
 /// Polls until `look` returns `Some`. Panics after a minute and a half.
 pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..POLLS_MAX {
         if let Some(found) = look().await {
             return found;
         }
         sleep(LOOK_EVERY).await;
     }
-    panic!("waited too long until {what}");
+    panic!("timed out waiting until {what}");
 }
 
 /// The response to a request that must not be refused.

@@ -3,7 +3,7 @@
 //! only a few lines.
 
 use crate::invariants::Violation;
-use crate::invariants::responses::{self, Said};
+use crate::invariants::responses::{self, ResponseClass};
 use crate::world::libc_overrides;
 use api::client::{NoResponse, Stream, Transport};
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub struct Traffic {
     /// Number of tries that asked for a retry or got no response.
     pub retries: u64,
     /// Responses that asked for a retry, with their times.
-    pub told_to: Vec<(Duration, String)>,
+    pub retry_responses: Vec<(Duration, String)>,
     /// Responses that no node may give.
     pub violations: Vec<Violation>,
     /// Whether clients use another region than at first.
@@ -49,7 +49,7 @@ impl ClientNetwork {
     pub async fn exchange(
         &self,
         request: Request<Bytes>,
-    ) -> Result<(Response<Bytes>, Said), NoResponse> {
+    ) -> Result<(Response<Bytes>, ResponseClass), NoResponse> {
         let name = format!("{} {}", request.method(), request.uri());
         let path = (request.method() == "POST").then(|| request.uri().path().to_owned());
         let response = exchange(request).await?;
@@ -57,14 +57,16 @@ impl ClientNetwork {
         let problem = is_problem.then(|| serde_json::from_slice(response.body()).ok()).flatten();
         let problem: Value = problem.unwrap_or_default();
         let mut traffic = self.traffic.lock();
-        let said = responses::said(&name, response.status().as_u16(), &problem);
-        let said = said.map_err(|odd| traffic.violations.push(odd)).unwrap_or(Said::Retry);
-        traffic.ok += u64::from(said == Said::Ok);
-        if let (Said::Rejected, true, Some(path)) = (said, self.honest, path) {
-            let odd = responses::of_honest_client(&path, &problem, traffic.have_moved);
-            traffic.violations.extend(odd);
+        let class = responses::classify(&name, response.status().as_u16(), &problem);
+        let class = class
+            .map_err(|violation| traffic.violations.push(violation))
+            .unwrap_or(ResponseClass::Retry);
+        traffic.ok += u64::from(class == ResponseClass::Ok);
+        if let (ResponseClass::Rejected, true, Some(path)) = (class, self.honest, path) {
+            let violation = responses::of_honest_client(&path, &problem, traffic.have_moved);
+            traffic.violations.extend(violation);
         }
-        Ok((response, said))
+        Ok((response, class))
     }
 }
 
@@ -93,14 +95,15 @@ impl Transport for ClientNetwork {
             let exchanged = self.exchange(request).await;
             waiting.since = None;
             let mut traffic = self.traffic.lock();
-            traffic.retries += u64::from(matches!(exchanged, Err(_) | Ok((_, Said::Retry))));
-            let (response, said) = exchanged?;
-            if said == Said::Retry {
-                let told = format!("{name}: {}", String::from_utf8_lossy(response.body()));
-                tracing::debug!(told, "retrying");
-                traffic.told_to.push((libc_overrides::now(), told));
+            traffic.retries +=
+                u64::from(matches!(exchanged, Err(_) | Ok((_, ResponseClass::Retry))));
+            let (response, class) = exchanged?;
+            if class == ResponseClass::Retry {
+                let description = format!("{name}: {}", String::from_utf8_lossy(response.body()));
+                tracing::debug!(description, "got a retryable response");
+                traffic.retry_responses.push((libc_overrides::now(), description));
             } else {
-                traffic.rejected += u64::from(said == Said::Rejected);
+                traffic.rejected += u64::from(class == ResponseClass::Rejected);
             }
             Ok(response.map(|body| Stream::new(futures_util::stream::iter([Ok(body)]))))
         })
@@ -120,7 +123,7 @@ impl Network for ClientNetwork {
 pub async fn exchange(request: Request<Bytes>) -> Result<Response<Bytes>, NoResponse> {
     let (parts, body) = request.into_parts();
     let host = parts.uri.authority().and_then(|host| host.as_str().parse::<SocketAddr>().ok());
-    let (host, path) = host.zip(parts.uri.path_and_query()).ok_or(NoResponse::Nowhere)?;
+    let (host, path) = host.zip(parts.uri.path_and_query()).ok_or(NoResponse::NoAddress)?;
     let mut head =
         format!("{} {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n", parts.method);
     for (name, value) in &parts.headers {

@@ -32,13 +32,13 @@ const HISTORY: &str = "every version once in the history";
 /// The name of the invariant about the switch.
 const SWITCH: &str = "no surge while it is off";
 /// The name of the invariant about changes of documents.
-const SPREADS: &str = "a change reaches all nodes within two seconds";
+const PROPAGATION: &str = "a change reaches all nodes within two seconds";
 /// The name of the invariant about quotes.
 const ONE_SURGE: &str = "all nodes quote one surge, close to that of the neighbours";
 /// How long after the response to a change a node may lack it.
-const SPREADS_WITHIN: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long after a node has received the switch its prices may still have surge.
-const SURGE_ENDS_WITHIN: Duration = Duration::from_secs(2);
+const SURGE_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The meridian between the two cities. No pickup is exactly there.
 const BORDER_LNG: f64 = CORNER.1 + 0.000_005;
@@ -51,7 +51,7 @@ const PAUSE_MS: Range<u64> = 100..700;
 /// The highest surge that a policy may allow, in basis points.
 const SURGE_MAX_BP: usize = 25_000;
 /// After so many changes of prices, operators turn surge off and on.
-const SWITCHED_EVERY: usize = 3;
+const EDITS_PER_SURGE_TOGGLE: usize = 3;
 
 /// What the operators have achieved.
 #[derive(Debug, Default)]
@@ -165,7 +165,7 @@ async fn work(city: &City) -> Vec<AckedVersion> {
             let pause = phone.rng().ms(PAUSE_MS);
             sleep(pause).await;
         }
-        if acked.len().is_multiple_of(SWITCHED_EVERY) {
+        if acked.len().is_multiple_of(EDITS_PER_SURGE_TOGGLE) {
             switch(city, &mut phone).await;
         }
     }
@@ -232,7 +232,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     let node = phone.node();
     let since = libc_overrides::now();
     let Some(version) = switched_off(phone, node).await else { return };
-    sleep(SURGE_ENDS_WITHIN).await;
+    sleep(SURGE_OFF_TIMEOUT).await;
     let pickup = place(phone.rng(), 300);
     let destination = place(phone.rng(), 4_000);
     let ride = json!({ "pickup": pickup, "destination": destination });
@@ -263,13 +263,13 @@ pub async fn audit(city: &City, notes: Notes) {
     observed.audit(city);
     // Without a lowest surge, quotes show the table that was committed during the faults.
     let Some(version) = set_surge(&mut phone, 10_000, &mut acked).await else { return };
-    sleep(SPREADS_WITHIN).await;
+    sleep(PROPAGATION_TIMEOUT).await;
     let nodes = city.cluster.running();
     let versions = join_all(nodes.iter().map(|node| get_once(*node, "/v1/documents/policy"))).await;
     for (node, known) in nodes.iter().zip(versions) {
         if !known.as_ref().is_ok_and(|(_, policy)| policy["version"] == version) {
             let what = format!("{} lacks version {version}: {known:?}", name(*node));
-            city.accuse([Violation::new(SPREADS, what)]);
+            city.accuse([Violation::new(PROPAGATION, what)]);
         }
     }
     compare_quotes(city, &nodes).await;

@@ -15,7 +15,7 @@ use proto::{DriverId, Point, RiderId};
 use serde_json::json;
 use sim_harness::checker::liveness::RECOVERY_MS;
 use sim_harness::city::Request;
-use sim_harness::city::pace::CityMs;
+use sim_harness::city::clock::CityMs;
 use sim_harness::city::travel::Routes;
 use sim_harness::clients::context::Habits;
 use sim_harness::clients::counters::ClientCounters;
@@ -33,7 +33,7 @@ use tokio::time::sleep;
 pub const RIDES: usize = 2;
 /// In one of this many runs with faults, drivers are slow. A cluster that takes busy drivers for free
 /// ones then has time to show it.
-const SLOW_IN: u64 = 5;
+const SLOW_ONE_IN: u64 = 5;
 
 /// How far north of [`CORNER`] the outskirts begin and end, in degrees: 2.0 to 3.9 km. By the default
 /// policy's estimate, that is 6 to 16 minutes from every place in town.
@@ -85,7 +85,7 @@ pub(super) fn population(
         || plan.nexts
         || plan.shares
         || plan.regions > 1
-        || seed.is_multiple_of(SLOW_IN);
+        || seed.is_multiple_of(SLOW_ONE_IN);
     let slow_mps = if plan.shares { 70.0 } else { 170.0 };
     let speed_mps = if is_slow && workload == Workload::Chaotic { slow_mps } else { 600.0 };
     let setup = Setup {

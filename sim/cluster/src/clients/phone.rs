@@ -2,7 +2,7 @@
 //! those of the shipped client. It can also send a request to one node once.
 
 use super::network::{self, ClientNetwork, Traffic};
-use crate::invariants::responses::Said;
+use crate::invariants::responses::ResponseClass;
 use crate::random::SeededRng;
 use crate::world::clock::TrueClock;
 use crate::world::hosts::{MACHINES_MAX, http, sos};
@@ -33,7 +33,7 @@ pub enum Rules {
     /// Until the end of the run. The invariants need the outcome of every call.
     ToTheEnd,
     /// As the shipped client does by default, and no longer than the call is useful.
-    Sound,
+    Bounded,
     /// The seeded bug: for a minute, even if the call is useless by then.
     ForAMinute,
 }
@@ -44,7 +44,7 @@ impl Rules {
     pub const fn try_ms(self) -> u64 {
         match self {
             Self::ToTheEnd => 4_000,
-            Self::Sound | Self::ForAMinute => 600,
+            Self::Bounded | Self::ForAMinute => 600,
         }
     }
 }
@@ -122,8 +122,11 @@ impl Phone {
     /// Creates the phone of `party`.
     pub fn new(party: Party, rng: SeededRng, lines: Rc<Lines>) -> Self {
         let config = Config {
-            way: Routing::AnySeed,
-            retry_policy: RetryPolicy { try_ms: lines.rules.try_ms(), ..RetryPolicy::default() },
+            routing: Routing::AnySeed,
+            retry_policy: RetryPolicy {
+                attempt_timeout_ms: lines.rules.try_ms(),
+                ..RetryPolicy::default()
+            },
             transport: Some(Arc::new(lines.network.clone())),
             ..Config::new(lines.addresses.clone(), 0)
         };
@@ -179,14 +182,14 @@ impl Phone {
         let now = libc_overrides::now();
         let until = match self.lines.rules {
             Rules::ToTheEnd => self.lines.until,
-            Rules::Sound => useful_until,
+            Rules::Bounded => useful_until,
             Rules::ForAMinute => now + Duration::from_secs(60),
         };
         let within_ms = until.min(self.lines.until).saturating_sub(now).as_millis();
         let within_ms = within_ms.try_into().unwrap_or(u64::MAX);
         let call = self.client.request(method.parse().expect("a method"), path, Some(&body));
-        let mut call = call.keyed(Key(self.rng.bits().into()));
-        if self.lines.rules != Rules::Sound || within_ms < RetryPolicy::default().within_ms {
+        let mut call = call.with_key(Key(self.rng.bits().into()));
+        if self.lines.rules != Rules::Bounded || within_ms < RetryPolicy::default().timeout_ms {
             call = call.within_ms(within_ms);
         }
         let call = match &self.party {
@@ -227,7 +230,7 @@ impl Phone {
     ) -> Result<Value, String> {
         let request = request(&self.party, http(node), (method, path, body), key);
         let result = match timeout(within, self.lines.network.exchange(request)).await {
-            Ok(Ok((response, Said::Ok))) => Ok(json(response.body())),
+            Ok(Ok((response, ResponseClass::Ok))) => Ok(json(response.body())),
             Ok(Ok((response, _))) => {
                 Err(format!("{} {}", response.status().as_u16(), json(response.body())))
             }
@@ -259,7 +262,7 @@ pub async fn sos_once(
     sos_once_as(&Party::Nobody, node, within, sent).await
 }
 
-/// The same for a user.
+/// Like [`sos_once`], but signed in as `party`.
 pub async fn sos_once_as(
     party: &Party,
     node: usize,

@@ -14,18 +14,18 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Interval of the checks during a cut.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a started node may take until it serves, whichever nodes it can reach. It searches for
 /// leaders for 2 s, and a sync of its disk may take 1.5 s.
-const STARTS_WITHIN: Duration = Duration::from_secs(5);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of each request of a check.
-const WITHIN: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// After all faults have ended: how often a node's positions of all drivers are read until they are
 /// fresh.
-const LOOKS_MAX: u32 = 12;
+const POLLS_MAX: u32 = 12;
 
 /// Runs the checks until the city closes.
-pub async fn scout(city: Rc<City>) {
+pub async fn run(city: Rc<City>) {
     let mut phone = city.phone("scout");
     let vehicle = json!({ "type": "SEDAN" });
     let body = json!({
@@ -38,19 +38,19 @@ pub async fn scout(city: Rc<City>) {
         let split = city.split.borrow().clone();
         if let Some(split) = split {
             for side in &split.sides {
-                look(&city, &mut phone, me, &split, side).await;
+                probe_side(&city, &mut phone, me, &split, side).await;
             }
         }
-        sleep(LOOK_EVERY).await;
+        sleep(PROBE_INTERVAL).await;
     }
 }
 
-async fn look(city: &City, phone: &mut Phone, me: DriverId, split: &Split, side: &[usize]) {
+async fn probe_side(city: &City, phone: &mut Phone, me: DriverId, split: &Split, side: &[usize]) {
     let running = city.cluster.running();
     let there: Vec<usize> = side.iter().copied().filter(|node| running.contains(node)).collect();
     // A node that has not joined yet serves no clients. One that was restarted during the cut
     // serves like the others.
-    let started_by = libc_overrides::now().saturating_sub(STARTS_WITHIN);
+    let started_by = libc_overrides::now().saturating_sub(STARTUP_TIMEOUT);
     let cluster = &city.cluster;
     let serves = |node: &usize| cluster.is_on_since(*node, started_by) && cluster.belongs(*node);
     if there.is_empty() || !there.iter().all(serves) {
@@ -62,21 +62,24 @@ async fn look(city: &City, phone: &mut Phone, me: DriverId, split: &Split, side:
     ping["ts"] = json!(now_ms());
     let path = format!("/v1/drivers/{me}/location");
     let began = libc_overrides::now();
-    let taken = phone.try_at(node, WITHIN, ("POST", &path, "scout", Some(&ping))).await;
+    let taken = phone.try_at(node, REQUEST_TIMEOUT, ("POST", &path, "scout", Some(&ping))).await;
     let taken = taken.and_then(|counts| match counts["refused"].as_u64() {
         Some(0) => Ok(()),
         _ => Err(format!("{path}: {counts}")),
     });
     // A request that names a driver does not see other drivers.
-    let shown = city.phone("viewer").try_at(node, WITHIN, ("GET", &around, "", None)).await;
+    let shown =
+        city.phone("viewer").try_at(node, REQUEST_TIMEOUT, ("GET", &around, "", None)).await;
     // The cut may have ended during the check.
-    if city.split.borrow().as_ref() != Some(split) || libc_overrides::now() > began + WITHIN {
+    if city.split.borrow().as_ref() != Some(split)
+        || libc_overrides::now() > began + REQUEST_TIMEOUT
+    {
         return;
     }
     let refused = taken.err().or(shown.err()).map(|why| format!("{}: {why}", name(node)));
     let after = began.saturating_sub(split.since);
     let side = names(side.iter().copied());
-    city.looks.borrow_mut().push(Probe { at: began, after, side, refused });
+    city.position_probes.borrow_mut().push(Probe { at: began, after, side, refused });
 }
 
 /// Checks that every node shows recent positions of all drivers.
@@ -88,11 +91,11 @@ pub async fn fresh(city: &City) {
             if stale.is_empty() {
                 break;
             }
-            if tried == LOOKS_MAX {
+            if tried == POLLS_MAX {
                 city.accuse(stale);
                 break;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 }
@@ -100,7 +103,8 @@ pub async fn fresh(city: &City) {
 async fn ages(city: &City, phone: &mut Phone, node: usize) -> Vec<(String, Option<Duration>)> {
     let (lat, lng) = CORNER;
     let around = format!("/v1/nearby?lat={lat}&lng={lng}&radius_m=5000&limit=200");
-    let shown = phone.try_at(node, WITHIN, ("GET", &around, "", None)).await.unwrap_or_default();
+    let shown =
+        phone.try_at(node, REQUEST_TIMEOUT, ("GET", &around, "", None)).await.unwrap_or_default();
     let seen = shown["drivers"].as_array().cloned().unwrap_or_default();
     let age = |value: &Value| {
         let at = value["seen_at_ms"].as_u64().unwrap_or(0);

@@ -16,9 +16,9 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 const INVARIANT: &str = "no stale read";
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Timeout of each request. The former leader resigns soon after.
-const WITHIN: Duration = Duration::from_millis(400);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Probes each partition while two nodes claim to lead it, until all faults have ended.
 pub async fn run(city: Rc<City>) {
@@ -33,7 +33,7 @@ pub async fn run(city: Rc<City>) {
             Some(probe(&city, rider, leader, former))
         });
         join_all(probes).await;
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -41,11 +41,11 @@ pub async fn run(city: Rc<City>) {
 async fn probe(city: &City, rider: String, leader: usize, former: usize) {
     let body = json!({ "name": rider, "external_id": rider });
     let request = ("POST", "/v1/riders", rider.as_str(), Some(&body));
-    if city.phone(&rider).try_at(leader, WITHIN, request).await.is_err() {
+    if city.phone(&rider).try_at(leader, REQUEST_TIMEOUT, request).await.is_err() {
         return;
     }
     let path = format!("/v1/riders/{}", RiderId::of_name(&rider));
-    if let Ok(Ok((404, _))) = timeout(WITHIN, get_once(former, &path)).await {
+    if let Ok(Ok((404, _))) = timeout(REQUEST_TIMEOUT, get_once(former, &path)).await {
         let what =
             format!("{} does not know {rider}, whom {} had confirmed", name(former), name(leader));
         city.accuse([Violation::new(INVARIANT, what)]);

@@ -20,7 +20,7 @@
 use super::{City, id, place, text};
 use crate::clients::people::drive;
 use crate::clients::phone::Party;
-use crate::invariants::recovered::{Hail, PATIENCE};
+use crate::invariants::recovered::{PATIENCE, RiderArrival};
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
 use proto::BookingId;
@@ -34,9 +34,9 @@ use tokio::time::sleep;
 /// Pause between two riders, in milliseconds.
 const GAP_MS: Range<u64> = 300..700;
 /// When the last rider arrives.
-const LAST_AT: Duration = Duration::from_secs(47);
+const LAST_ARRIVAL: Duration = Duration::from_secs(47);
 /// How often a rider polls for a driver.
-const LOOK_EVERY: Duration = Duration::from_millis(700);
+const POLL_INTERVAL: Duration = Duration::from_millis(700);
 
 /// Runs the clients until the last rider has a driver or has left.
 pub async fn hour(city: &Rc<City>) {
@@ -45,7 +45,7 @@ pub async fn hour(city: &Rc<City>) {
     city.opened.set(true);
     let mut rng = SeededRng::of(city.seed, "arrivals");
     for n in 0.. {
-        if libc_overrides::now() >= LAST_AT {
+        if libc_overrides::now() >= LAST_ARRIVAL {
             break;
         }
         people.push(spawn_local(hail(Rc::clone(city), n)));
@@ -58,10 +58,10 @@ pub async fn hour(city: &Rc<City>) {
 /// A rider who needs a driver now, and leaves after [`PATIENCE`].
 async fn hail(city: Rc<City>, n: usize) {
     let at = libc_overrides::now();
-    let mine = city.hails.borrow().len();
-    city.hails.borrow_mut().push(Hail { at, took: None });
+    let mine = city.arrivals.borrow().len();
+    city.arrivals.borrow_mut().push(RiderArrival { at, took: None });
     if find_driver(&city, n, at + PATIENCE).await.is_some() {
-        city.hails.borrow_mut()[mine].took = Some(libc_overrides::now() - at);
+        city.arrivals.borrow_mut()[mine].took = Some(libc_overrides::now() - at);
     }
 }
 
@@ -81,7 +81,7 @@ async fn find_driver(city: &City, n: usize, leaves: Duration) -> Option<()> {
         let booking: BookingId = id(&booking, "booking_id");
         let mut searches = true;
         while searches && libc_overrides::now() < leaves {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let known = phone
                 .send_by(leaves, "GET", &format!("/v1/bookings/{booking}"), json!(null))
                 .await

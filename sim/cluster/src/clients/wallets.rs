@@ -56,7 +56,7 @@ pub(super) async fn split_last_fare(city: &City, phone: &mut Phone, n: usize) {
     };
     let phones = friends.iter().flat_map(|friend| [(*friend, 1), (*friend, 2)]);
     let paid: Vec<RiderId> = join_all(phones.map(pay)).await.into_iter().flatten().collect();
-    tracing::info!(%trip, payments = paid.len(), "a fare is split");
+    tracing::info!(%trip, payments = paid.len(), "split a fare");
     city.splits.borrow_mut().push((trip, paid));
 }
 

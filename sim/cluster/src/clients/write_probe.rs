@@ -13,10 +13,10 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 /// Timeout of one write. It is short because the next write follows anyway.
-const WITHIN: Duration = Duration::from_millis(400);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(400);
 /// Pause after a write that succeeded, and after one that failed.
-const CALM: Duration = Duration::from_millis(400);
-const EAGER: Duration = Duration::from_millis(30);
+const PROBE_INTERVAL: Duration = Duration::from_millis(400);
+const RETRY_DELAY: Duration = Duration::from_millis(30);
 
 /// Starts one prober for each partition.
 pub fn all(city: &Rc<City>) -> Vec<JoinHandle<()>> {
@@ -55,14 +55,15 @@ async fn probe(city: Rc<City>, group: u16, name: String) {
         // a row.
         let known_nodes = city.lines.known_nodes();
         let node = known_nodes[n % known_nodes.len()];
-        let response = phone.try_at(node, WITHIN, ("POST", &path, &key, Some(&json!({})))).await;
+        let response =
+            phone.try_at(node, WRITE_TIMEOUT, ("POST", &path, &key, Some(&json!({})))).await;
         if response.is_ok() {
             let now = libc_overrides::now();
             city.service.borrow_mut().acked(now, group);
             city.takeovers.borrow_mut().acked(requested, now, group);
-            sleep(CALM).await;
+            sleep(PROBE_INTERVAL).await;
         } else {
-            sleep(EAGER).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }

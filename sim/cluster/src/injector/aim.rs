@@ -21,13 +21,13 @@ impl FaultInjector {
         match whom {
             Whom::Leader(group) => {
                 let led = replicas.leader(GroupId(group)).map(|(index, _)| index);
-                let awake = led.filter(|index| !self.links.stands_still(*index));
+                let awake = led.filter(|index| !self.links.is_paused(*index));
                 awake.ok_or_else(|| format!("{group} has no leader"))
             }
-            Whom::Someone(n) => {
+            Whom::AnyNode(n) => {
                 let running = targets.cluster.running();
                 let awake: Vec<usize> =
-                    running.into_iter().filter(|index| !self.links.stands_still(*index)).collect();
+                    running.into_iter().filter(|index| !self.links.is_paused(*index)).collect();
                 if awake.is_empty() {
                     Err("no node runs".into())
                 } else {
@@ -59,7 +59,7 @@ impl FaultInjector {
     }
 
     /// Checks whether the state of the cluster allows this fault. The error says why not.
-    pub(in crate::injector) fn may(
+    pub(in crate::injector) fn check_preconditions(
         &self,
         targets: &Targets<'_, '_>,
         replicas: &Replicas,
@@ -74,9 +74,9 @@ impl FaultInjector {
             return Err("not all nodes have been ready yet".into());
         }
         if let Fault::Crash(_, loss) = what
-            && !cluster.is_at(victims[0], loss.moment)
+            && !cluster.is_at(victims[0], loss.disk_state)
         {
-            return Err(format!("its disk never reached this state: {:?}", loss.moment));
+            return Err(format!("its disk never reached this state: {:?}", loss.disk_state));
         }
         if what == Fault::Join && cluster.kept().len() >= self.plan.initial_nodes + GROWTH_MAX {
             return Err("the cluster has grown enough".into());
@@ -91,7 +91,7 @@ impl FaultInjector {
             if self.active.iter().any(|active| loses_a_disk(active.what)) {
                 return Err("another disk is being replaced".into());
             }
-            replicas.are_whole(&cluster.wanted(), &cluster.on())?;
+            replicas.check_fully_replicated(&cluster.wanted(), &cluster.on())?;
         }
         Ok(())
     }

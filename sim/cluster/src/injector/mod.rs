@@ -5,10 +5,10 @@
 mod aim;
 mod watch;
 
-use crate::clients::{City, Order};
+use crate::clients::{City, DrainCommand};
 use crate::invariants::Violation;
-use crate::invariants::covered::Happened;
-use crate::invariants::equal::Equality;
+use crate::invariants::covered::FaultRecord;
+use crate::invariants::equal::ReplicaComparer;
 use crate::plan::fault::{Fault, Kind, Shape, Whom};
 use crate::plan::schedule::{Due, PARTITIONS, Schedule};
 use crate::world::hosts::{name, names};
@@ -25,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 /// Interval at which waiting faults are tried, replicas are compared, and partitions are checked.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// Interval at which a flapping link changes.
-const FLAP_EVERY: Duration = Duration::from_millis(200);
+const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A fault that has begun and not ended.
 #[derive(Debug)]
@@ -46,15 +46,15 @@ pub struct FaultInjector {
     next: usize,
     waiting: BTreeSet<usize>,
     active: Vec<Active>,
-    happened: BTreeMap<usize, Happened>,
+    happened: BTreeMap<usize, FaultRecord>,
     /// Nodes that still ran when their failed disk was repaired, each with its fault and that time.
     /// They may have seen a sync fail, and may still stop.
     stopping: BTreeMap<usize, (usize, Duration)>,
-    looked: Duration,
+    last_poll: Duration,
     /// When a fault last began or ended.
-    unchanged: Duration,
+    last_change: Duration,
     healed: bool,
-    equality: Equality,
+    equality: ReplicaComparer,
     periods: Vec<FaultPeriod>,
     restarts: usize,
     forgotten: usize,
@@ -64,7 +64,7 @@ pub struct FaultInjector {
 #[derive(Debug, Default)]
 pub struct Aftermath {
     /// The result of each fault.
-    pub faults: Vec<Happened>,
+    pub faults: Vec<FaultRecord>,
     /// When which nodes were unhealthy.
     pub periods: Vec<FaultPeriod>,
     /// Replicas that differ.
@@ -96,10 +96,10 @@ impl FaultInjector {
             active: Vec::new(),
             happened: BTreeMap::new(),
             stopping: BTreeMap::new(),
-            looked: Duration::ZERO,
-            unchanged: Duration::ZERO,
+            last_poll: Duration::ZERO,
+            last_change: Duration::ZERO,
             healed: false,
-            equality: Equality::default(),
+            equality: ReplicaComparer::default(),
             periods: Vec::new(),
             restarts: 0,
             forgotten: 0,
@@ -129,12 +129,12 @@ impl FaultInjector {
             let active = self.active.swap_remove(at);
             self.end(targets, active);
         }
-        let in_time = now >= self.looked + LOOK_EVERY;
+        let is_poll_due = now >= self.last_poll + LOOK_EVERY;
         for fault in self.waiting.clone() {
             let Due { at, fault: what, .. } = self.plan.faults[fault];
-            let each_moment = matches!(what.kind(), Kind::CrashInSync | Kind::CrashUnsynced)
+            let polls_each_step = matches!(what.kind(), Kind::CrashInSync | Kind::CrashUnsynced)
                 || self.plan.calls && what.kind() == Kind::PowerLoss;
-            if !in_time && !each_moment {
+            if !is_poll_due && !polls_each_step {
                 continue;
             }
             match self.begin(targets, fault) {
@@ -143,9 +143,9 @@ impl FaultInjector {
                 Err(_) => {}
             }
         }
-        if in_time {
-            self.looked = now;
-            self.start_who_stopped_late(targets);
+        if is_poll_due {
+            self.last_poll = now;
+            self.restart_late_stoppers(targets);
             self.look(targets);
         }
         if now >= self.plan.heal && !self.healed {
@@ -160,7 +160,7 @@ impl FaultInjector {
         let kind = what.kind();
         let whom = String::new();
         tracing::info!(target: "sim_cluster::fault", fault, ?what, note, "fault skipped");
-        self.happened.insert(fault, Happened { kind, at_ms: None, whom, led: 0, aimed, note });
+        self.happened.insert(fault, FaultRecord { kind, at_ms: None, whom, led: 0, aimed, note });
     }
 
     /// Begins a fault. The error says why it must wait.
@@ -169,9 +169,9 @@ impl FaultInjector {
         let now = targets.now;
         let cluster = targets.cluster;
         if let Fault::Crash(_, loss) = what
-            && !cluster.running().into_iter().any(|index| cluster.is_at(index, loss.moment))
+            && !cluster.running().into_iter().any(|index| cluster.is_at(index, loss.disk_state))
         {
-            return Err(format!("no disk reached this state: {:?}", loss.moment));
+            return Err(format!("no disk reached this state: {:?}", loss.disk_state));
         }
         // Only disks have the entries of that phone then.
         if self.plan.calls
@@ -186,7 +186,7 @@ impl FaultInjector {
             return Err("no running node to hit".into());
         }
         let led: BTreeSet<u16> = victims.iter().flat_map(|index| replicas.led_by(*index)).collect();
-        self.may(targets, &replicas, what, &victims)?;
+        self.check_preconditions(targets, &replicas, what, &victims)?;
         let mut note = String::new();
         match what {
             Fault::Crash(_, loss) | Fault::PowerLoss(loss) | Fault::MajorityLoss(loss) => {
@@ -198,7 +198,7 @@ impl FaultInjector {
             }
             Fault::Pause(_) => {
                 self.links.hold(fault, victims[0]);
-                cluster.with_disks(victims[0], |disk| disk.stand_still(true));
+                cluster.with_disks(victims[0], |disk| disk.set_stalled(true));
             }
             Fault::Cut(shape) => {
                 let middle = victims[0];
@@ -219,8 +219,8 @@ impl FaultInjector {
             Fault::ClockAtStart(_, ms) => victims.extend(self.power_cycle(targets, victims[0], ms)),
             Fault::Join => victims = vec![Self::join(targets)],
             Fault::Drain(_) => {
-                let order = Order { fault, node: victims[0], drain: true };
-                targets.city.orders.borrow_mut().push_back(order);
+                let order = DrainCommand { fault, node: victims[0], drain: true };
+                targets.city.drain_commands.borrow_mut().push_back(order);
             }
             Fault::Wipe(_) => {
                 cluster.lose(targets.sim, victims[0]);
@@ -247,8 +247,8 @@ impl FaultInjector {
         let led_now = led.len();
         let aimed = matches!(what.whom(), Some(Whom::Leader(_)));
         let at_ms = u64::try_from(now.as_millis()).ok();
-        self.happened.insert(fault, Happened { kind, at_ms, whom, led: led_now, aimed, note });
-        if takes_leaders(what) {
+        self.happened.insert(fault, FaultRecord { kind, at_ms, whom, led: led_now, aimed, note });
+        if deposes_leaders(what) {
             let led: Vec<u16> = led.into_iter().collect();
             let clean = self.active.is_empty();
             targets.city.takeovers.borrow_mut().begin(now, fault, kind, &led, clean);
@@ -306,7 +306,7 @@ impl FaultInjector {
         else {
             return;
         };
-        if now < flapped.1 + FLAP_EVERY {
+        if now < flapped.1 + FLAP_INTERVAL {
             return;
         }
         if flapped.0 {
@@ -330,7 +330,7 @@ impl FaultInjector {
                 self.restart(targets, &victims);
                 targets.city.lines.set_known(victims[0], true);
             }
-            Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.stand_still(false)),
+            Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.set_stalled(false)),
             Fault::SlowLink(..) | Fault::JitteryLink(..) => self.latency(targets, victims[0], None),
             Fault::LossyLink(..) => {
                 self.latency(targets, victims[0], None);
@@ -347,7 +347,10 @@ impl FaultInjector {
                 } else {
                     self.stopping.insert(victims[0], (fault, targets.now));
                 }
-                self.remark(fault, if stopped { "it stopped itself" } else { "it did not stop" });
+                self.append_note(
+                    fault,
+                    if stopped { "it stopped itself" } else { "it did not stop" },
+                );
             }
             Fault::ClockJump(..) => cluster.set_clock(victims[0], 0),
             Fault::ClockAtStart(..) => {
@@ -358,16 +361,19 @@ impl FaultInjector {
                 let replicas = cluster.replicas();
                 let groups = (1..=PARTITIONS).map(GroupId);
                 let votes = groups.filter(|g| replicas.voters(*g).contains(&victims[0])).count();
-                let obeyed = targets.city.obeyed.borrow().get(&fault).cloned();
-                self.remark(fault, &format!("{obeyed:?}, then voter in {votes} partitions"));
+                let drain_results = targets.city.drain_results.borrow().get(&fault).cloned();
+                self.append_note(
+                    fault,
+                    &format!("{drain_results:?}, then voter in {votes} partitions"),
+                );
                 if cluster.kept().contains(&victims[0]) {
-                    let order = Order { fault, node: victims[0], drain: false };
-                    targets.city.orders.borrow_mut().push_back(order);
+                    let order = DrainCommand { fault, node: victims[0], drain: false };
+                    targets.city.drain_commands.borrow_mut().push_back(order);
                 }
             }
             Fault::Wipe(_) => {
                 let index = Self::join(targets);
-                self.remark(fault, &format!("replaced by {}", name(index)));
+                self.append_note(fault, &format!("replaced by {}", name(index)));
             }
             Fault::RegionLoss => {
                 cluster.leave_region();
@@ -394,26 +400,26 @@ impl FaultInjector {
 
     /// Restarts nodes that stopped themselves shortly after their failed disk was repaired. A node
     /// that stops later has another reason, and stays down.
-    fn start_who_stopped_late(&mut self, targets: &mut Targets<'_, '_>) {
-        self.stopping.retain(|_, (_, repaired)| targets.now <= *repaired + watch::STOPS_WITHIN);
+    fn restart_late_stoppers(&mut self, targets: &mut Targets<'_, '_>) {
+        self.stopping.retain(|_, (_, repaired)| targets.now <= *repaired + watch::STOP_TIMEOUT);
         for (victim, (fault, _)) in self.stopping.clone() {
             if targets.cluster.has_ended(targets.sim, victim) {
                 self.restart(targets, &[victim]);
-                self.remark(fault, "the node stopped itself after the disk was repaired");
+                self.append_note(fault, "the node stopped itself after the disk was repaired");
             }
         }
     }
 
-    fn remark(&mut self, fault: usize, remark: &str) {
+    fn append_note(&mut self, fault: usize, note: &str) {
         self.happened.entry(fault).and_modify(|happened| {
             let comma = if happened.note.is_empty() { "" } else { ", " };
-            happened.note = format!("{}{comma}{remark}", happened.note);
+            happened.note = format!("{}{comma}{note}", happened.note);
         });
     }
 
     /// Applies the changes of this fault to the network, and records the time.
     fn changed(&mut self, targets: &mut Targets<'_, '_>, fault: usize) {
-        self.unchanged = targets.now;
+        self.last_change = targets.now;
         self.links.apply(targets.sim, targets.cluster.size());
         targets.city.service.borrow_mut().changed();
         targets.city.takeovers.borrow_mut().disturbed(fault);
@@ -450,7 +456,7 @@ impl FaultInjector {
 }
 
 /// Whether the nodes that a fault hits can no longer lead.
-const fn takes_leaders(what: Fault) -> bool {
+const fn deposes_leaders(what: Fault) -> bool {
     matches!(
         what,
         Fault::Crash(..)

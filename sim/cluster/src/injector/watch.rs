@@ -14,7 +14,7 @@ use sim_harness::checker::liveness::availability::FaultPeriod;
 use std::time::Duration;
 
 /// A node must stop itself when its disk has failed for this long.
-pub(in crate::injector) const STOPS_WITHIN: Duration = Duration::from_secs(2);
+pub(in crate::injector) const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl FaultInjector {
     /// Checks that a node with a failing disk has stopped itself. A node that votes must have
@@ -33,8 +33,8 @@ impl FaultInjector {
         let since = u64::try_from(began.as_millis()).unwrap_or(u64::MAX);
         let later = self.happened.values().any(|other| other.at_ms.is_some_and(|at| at > since));
         let alone = self.active.is_empty() && !later && cluster.on().contains(&victim);
-        let calm = targets.now.saturating_sub(self.unchanged.max(began));
-        if stopped || !alone || calm < STOPS_WITHIN {
+        let calm = targets.now.saturating_sub(self.last_change.max(began));
+        if stopped || !alone || calm < STOP_TIMEOUT {
             return;
         }
         let replicas = cluster.replicas();
@@ -155,7 +155,7 @@ impl FaultInjector {
     /// that it can reach.
     fn could_have_leader(&self, running: &[usize], replicas: &Replicas, group: GroupId) -> bool {
         let mut electability = replicas.electability(group);
-        electability.retain(|node, _| running.contains(node) && !self.links.stands_still(*node));
+        electability.retain(|node, _| running.contains(node) && !self.links.is_paused(*node));
         let connected = |a, b| self.links.hears(a, b) && self.links.hears(b, a);
         able::could_have_leader(&electability, connected)
     }

@@ -12,12 +12,12 @@ use crate::world::replicas::Electability;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether one of these replicas could be elected by the others. Replicas are given by machine, and
-/// `talk` says which two can exchange messages.
+/// `connected` says which two can exchange messages.
 pub fn could_have_leader(
     electability: &BTreeMap<usize, Electability>,
     connected: impl Fn(usize, usize) -> bool,
 ) -> bool {
-    electability.iter().filter(|(_, own)| own.may_stand).any(|(node, own)| {
+    electability.iter().filter(|(_, own)| own.can_campaign).any(|(node, own)| {
         let votes = |voter: &usize| {
             let voice = electability.get(voter).filter(|voice| voice.last <= own.last);
             voice.is_some() && (voter == node || connected(*node, *voter))
@@ -35,7 +35,7 @@ mod tests {
 
     fn replica(quorums: &[&[usize]], last: (u64, u64)) -> Electability {
         let quorums = quorums.iter().map(|voters| voters.iter().copied().collect()).collect();
-        Electability { may_stand: true, quorums, last }
+        Electability { can_campaign: true, quorums, last }
     }
     fn able(all: &[(usize, Electability)], cut: &[(usize, usize)]) -> bool {
         let connected = |a, b| !cut.contains(&(a, b)) && !cut.contains(&(b, a));
@@ -70,7 +70,7 @@ mod tests {
         // need the vote of node 1.
         assert!(!able(&[of(1, (2, 1)), of(2, (1, 9))], &[(1, 2)]));
         assert!(!able(
-            &[(1, Electability { may_stand: false, ..of(1, (2, 1)).1 }), of(2, (1, 9))],
+            &[(1, Electability { can_campaign: false, ..of(1, (2, 1)).1 }), of(2, (1, 9))],
             &[]
         ));
     }

@@ -8,10 +8,10 @@ use std::time::Duration;
 /// The name of the invariant.
 pub const INVARIANT: &str = "at rest after the heal";
 /// How long it may take to come to rest.
-pub const WITHIN: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// Additional time for riders who have a driver by then: several may have queued for one of three
 /// drivers.
-pub const RIDE: Duration = Duration::from_secs(3);
+pub const RIDE_GRACE: Duration = Duration::from_secs(3);
 /// Additional time after the loss of a region. A rider's app waits this long for a phone to bring their
 /// ride back, before it books again. It can begin to wait only when the next region responds.
 pub const MISSED_RIDE: Duration = Duration::from_secs(12);
@@ -21,7 +21,7 @@ pub const PATIENT: Duration = Duration::from_secs(15);
 /// about ten seconds after its fault.
 pub const RING: Duration = Duration::from_secs(5);
 /// Additional time to clear the state of a ride that ended this late.
-pub const CLEARED: Duration = Duration::from_secs(1);
+pub const CLEANUP_GRACE: Duration = Duration::from_secs(1);
 
 /// Everything that is not at rest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

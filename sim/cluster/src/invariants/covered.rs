@@ -18,7 +18,7 @@ const BOOKINGS_MIN: usize = 10;
 
 /// The result of one planned fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Happened {
+pub struct FaultRecord {
     /// The kind of the fault.
     pub kind: Kind,
     /// When it began, in milliseconds. `None` if it was skipped.
@@ -35,7 +35,7 @@ pub struct Happened {
 
 /// What the clients achieved.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Done {
+pub struct ClientStats {
     /// Requests that succeeded.
     pub ok: u64,
     /// Requests that were finally refused.
@@ -73,11 +73,11 @@ pub struct Done {
 /// How much evidence the invariants of operators had.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checks {
-    /// Entries that whole lists had to have.
+    /// Bookings that complete listings were expected to contain.
     pub listed: usize,
     /// How often a node showed a parked car.
     pub parked: usize,
-    /// Ratings that were stored, each beside a second one.
+    /// Pairs of concurrent ratings of which exactly one was stored.
     pub ratings: usize,
     /// Nodes that quoted a surge that varies between places.
     pub slopes: usize,
@@ -93,7 +93,7 @@ impl AddAssign for Checks {
 }
 
 /// Returns why a run is invalid. Empty if it is valid.
-pub fn check(faults: &[Happened], done: Done) -> Vec<String> {
+pub fn check(faults: &[FaultRecord], done: ClientStats) -> Vec<String> {
     let mut invalid = Vec::new();
     let happened = faults.iter().filter(|fault| fault.at_ms.is_some()).count();
     if happened * 100 < faults.len() * HAPPENED_MIN {
@@ -119,7 +119,7 @@ pub fn check(faults: &[Happened], done: Done) -> Vec<String> {
 }
 
 /// The kinds that hit no leader in a whole search, though they could have.
-pub fn uncovered(faults: &[Happened]) -> Vec<Kind> {
+pub fn uncovered(faults: &[FaultRecord]) -> Vec<Kind> {
     let mut hit: BTreeMap<Kind, bool> = BTreeMap::new();
     for fault in faults {
         *hit.entry(fault.kind).or_default() |= fault.led > 0;
@@ -131,13 +131,13 @@ pub fn uncovered(faults: &[Happened]) -> Vec<Kind> {
 mod tests {
     use super::*;
 
-    fn fault(at_ms: Option<u64>, led: usize, aimed: bool) -> Happened {
+    fn fault(at_ms: Option<u64>, led: usize, aimed: bool) -> FaultRecord {
         let whom = "n1".into();
         let note = String::new();
-        Happened { kind: Kind::Crash, at_ms, whom, led, aimed, note }
+        FaultRecord { kind: Kind::Crash, at_ms, whom, led, aimed, note }
     }
 
-    const BUSY: Done = Done {
+    const BUSY: ClientStats = ClientStats {
         ok: 100,
         rejected: 5,
         retry: 30,
@@ -162,11 +162,11 @@ mod tests {
         assert_eq!(check(&good, BUSY), [""; 0]);
         assert_eq!(check(&[fault(None, 0, true)], BUSY).len(), 1);
         assert_eq!(check(&[fault(Some(5), 0, true)], BUSY).len(), 1);
-        assert_eq!(check(&good, Done { unsettled: 50, ..BUSY }).len(), 1);
-        assert_eq!(check(&good, Done::default()).len(), 3);
-        let lost = [Happened { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
+        assert_eq!(check(&good, ClientStats { unsettled: 50, ..BUSY }).len(), 1);
+        assert_eq!(check(&good, ClientStats::default()).len(), 3);
+        let lost = [FaultRecord { kind: Kind::RegionLoss, ..fault(Some(5), 8, false) }];
         assert_eq!(check(&lost, BUSY).len(), 1);
-        assert_eq!(check(&lost, Done { restored: 1, ..BUSY }), [""; 0]);
+        assert_eq!(check(&lost, ClientStats { restored: 1, ..BUSY }), [""; 0]);
     }
 
     #[test]

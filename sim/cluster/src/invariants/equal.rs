@@ -15,13 +15,13 @@ const REMEMBERED_MAX: usize = 256;
 
 /// The digests of all partitions, and the differences found.
 #[derive(Debug, Default)]
-pub struct Equality {
+pub struct ReplicaComparer {
     seen: BTreeMap<GroupId, BTreeMap<u64, (u64, usize)>>,
     differing: BTreeSet<Violation>,
     compared: u64,
 }
 
-impl Equality {
+impl ReplicaComparer {
     /// Compares the current states of all replicas.
     pub fn look(&mut self, replicas: &Replicas) {
         for (machine, all) in &replicas.0 {
@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn replicas_are_compared_at_one_entry_and_a_difference_is_named() {
-        let mut equality = Equality::default();
+        let mut equality = ReplicaComparer::default();
         equality.add(GroupId(7), 5, 0xa, 0);
         equality.add(GroupId(7), 6, 0xb, 1);
         equality.add(GroupId(8), 5, 0xc, 1);

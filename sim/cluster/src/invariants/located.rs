@@ -8,9 +8,9 @@ use std::time::Duration;
 /// The name of the invariant.
 pub const INVARIANT: &str = "location served on both sides";
 /// Time after a cut until the ring of each side contains only the nodes of that side.
-pub const SETTLED_AFTER: Duration = Duration::from_secs(4);
+pub const SETTLE_TIME: Duration = Duration::from_secs(4);
 /// After all faults have ended, no position of a driver on duty is older than this.
-pub const FRESH: Duration = Duration::from_secs(20);
+pub const POSITION_AGE_MAX: Duration = Duration::from_secs(20);
 
 /// One check from one side of a cut.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,8 +26,8 @@ pub struct Probe {
 }
 
 /// Returns a violation for each check that was refused after the ring had time to adapt.
-pub fn check(looks: &[Probe]) -> Vec<Violation> {
-    let settled = looks.iter().filter(|look| look.after >= SETTLED_AFTER);
+pub fn check(probes: &[Probe]) -> Vec<Violation> {
+    let settled = probes.iter().filter(|probe| probe.after >= SETTLE_TIME);
     settled
         .filter_map(|Probe { at, after, side, refused }| {
             let refused = refused.as_ref()?;
@@ -41,7 +41,7 @@ pub fn check(looks: &[Probe]) -> Vec<Violation> {
 /// Checks the age of the positions that a node shows of drivers on duty. The age is `None` if it
 /// does not show the driver.
 pub fn fresh(node: &str, drivers: &[(String, Option<Duration>)]) -> Vec<Violation> {
-    let stale = drivers.iter().filter(|(_, age)| age.is_none_or(|age| age > FRESH));
+    let stale = drivers.iter().filter(|(_, age)| age.is_none_or(|age| age > POSITION_AGE_MAX));
     stale
         .map(|(driver, age)| {
             let how = age.map_or("not at all".into(), |age| format!("at a position {age:?} old"));
@@ -56,14 +56,14 @@ mod tests {
 
     #[test]
     fn a_side_that_refuses_after_a_while_violates_the_invariant() {
-        let look = |after, refused: Option<&str>| Probe {
+        let probe = |after, refused: Option<&str>| Probe {
             at: Duration::from_secs(20),
             after: Duration::from_secs(after),
             side: "n1".into(),
             refused: refused.map(Into::into),
         };
-        assert_eq!(check(&[look(1, Some("503")), look(9, None)]), []);
-        assert_eq!(check(&[look(9, Some("503"))]).len(), 1);
+        assert_eq!(check(&[probe(1, Some("503")), probe(9, None)]), []);
+        assert_eq!(check(&[probe(9, Some("503"))]).len(), 1);
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub const INVARIANT: &str = "riders are served as before the faults";
 /// A rider without a driver leaves after this time.
 pub const PATIENCE: Duration = Duration::from_secs(8);
 /// How long after the last fault the backlog must be done.
-pub const SETTLED_AFTER: Duration = Duration::from_secs(10);
+pub const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Percentage of the riders who arrive after that and must get a driver. With an overload that
 /// keeps itself going, none do. The bound is low because nodes are busy for 60 % of their time, so
 /// a queue can form later and end by itself. That cost half of the riders in one of 64 runs.
@@ -23,7 +23,7 @@ const RIDERS_MIN: usize = 20;
 
 /// A rider who needs a driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Hail {
+pub struct RiderArrival {
     /// When the rider arrived.
     pub at: Duration,
     /// How long it took to get a driver. `None` if the rider got none.
@@ -39,16 +39,16 @@ pub struct Served {
 }
 
 /// Counts the riders who arrived after the backlog must be done. `repaired` is when all faults ended.
-pub fn count(hails: &[Hail], repaired: Duration) -> Served {
-    let after = hails.iter().filter(|hail| hail.at >= repaired + SETTLED_AFTER);
-    let in_time = |hail: &&Hail| hail.took.is_some_and(|took| took <= PATIENCE);
+pub fn count(arrivals: &[RiderArrival], repaired: Duration) -> Served {
+    let after = arrivals.iter().filter(|hail| hail.at >= repaired + SETTLE_TIME);
+    let in_time = |hail: &&RiderArrival| hail.took.is_some_and(|took| took <= PATIENCE);
     Served { riders: after.clone().count(), served: after.filter(in_time).count() }
 }
 
 /// Returns the violation if too few riders were served.
 pub fn check(Served { riders, served }: Served) -> Option<Violation> {
     let what =
-        format!("{served} of {riders} riders got a driver, {SETTLED_AFTER:?} after the last fault");
+        format!("{served} of {riders} riders got a driver, {SETTLE_TIME:?} after the last fault");
     (served * 100 < riders * SERVED_MIN).then(|| Violation::new(INVARIANT, what))
 }
 
@@ -64,9 +64,9 @@ mod tests {
     #[test]
     fn only_riders_count_who_came_after_the_backlog_and_were_served_in_time() {
         let s = Duration::from_secs;
-        let hail = |at, took: Option<u64>| Hail { at: s(at), took: took.map(s) };
-        let hails = [hail(25, None), hail(31, Some(2)), hail(32, Some(9)), hail(33, None)];
-        let served = count(&hails, s(20));
+        let hail = |at, took: Option<u64>| RiderArrival { at: s(at), took: took.map(s) };
+        let arrivals = [hail(25, None), hail(31, Some(2)), hail(32, Some(9)), hail(33, None)];
+        let served = count(&arrivals, s(20));
         assert_eq!(served, Served { riders: 3, served: 1 });
         assert!(invalid(served).is_some());
         assert!(check(Served { riders: 32, served: 7 }).is_some());

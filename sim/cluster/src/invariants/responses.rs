@@ -10,7 +10,7 @@ pub const INVARIANT: &str = "only OK, REJECTED or RETRY";
 
 /// The meaning of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Said {
+pub enum ResponseClass {
     /// The request succeeded.
     Ok,
     /// The request is refused, and a retry would be too.
@@ -20,13 +20,13 @@ pub enum Said {
 }
 
 /// Returns the meaning of a response. Fails if status and code do not agree, or are unknown.
-pub fn said(request: &str, status: u16, body: &Value) -> Result<Said, Violation> {
+pub fn classify(request: &str, status: u16, body: &Value) -> Result<ResponseClass, Violation> {
     let name = body["code"].as_str().unwrap_or_default();
     let code = Code::ALL.iter().find(|code| code.as_str() == name);
     match (status, code) {
-        (200..=299, _) => Ok(Said::Ok),
-        (429 | 503, Some(code)) if code.retryable() => Ok(Said::Retry),
-        (400..=499, Some(code)) if !code.retryable() => Ok(Said::Rejected),
+        (200..=299, _) => Ok(ResponseClass::Ok),
+        (429 | 503, Some(code)) if code.retryable() => Ok(ResponseClass::Retry),
+        (400..=499, Some(code)) if !code.retryable() => Ok(ResponseClass::Rejected),
         _ => Err(Violation::new(INVARIANT, format!("{request} got the response {status} {body}"))),
     }
 }
@@ -71,13 +71,13 @@ mod tests {
 
     #[test]
     fn a_response_is_one_of_three_or_violates_the_invariant() {
-        let said = |status, code: &str| said("GET /", status, &json!({ "code": code }));
-        assert_eq!(said(201, ""), Ok(Said::Ok));
-        assert_eq!(said(503, "RETRY"), Ok(Said::Retry));
-        assert_eq!(said(429, "RATE_LIMITED"), Ok(Said::Retry));
-        assert_eq!(said(409, "DRIVER_BUSY"), Ok(Said::Rejected));
+        let classify = |status, code: &str| classify("GET /", status, &json!({ "code": code }));
+        assert_eq!(classify(201, ""), Ok(ResponseClass::Ok));
+        assert_eq!(classify(503, "RETRY"), Ok(ResponseClass::Retry));
+        assert_eq!(classify(429, "RATE_LIMITED"), Ok(ResponseClass::Retry));
+        assert_eq!(classify(409, "DRIVER_BUSY"), Ok(ResponseClass::Rejected));
         for (status, code) in [(500, ""), (500, "RETRY"), (503, ""), (409, "RETRY"), (404, "X")] {
-            assert!(said(status, code).is_err(), "{status} {code}");
+            assert!(classify(status, code).is_err(), "{status} {code}");
         }
     }
 }

@@ -9,24 +9,24 @@ use std::time::Duration;
 pub const INVARIANT: &str = "a majority serves";
 /// A partition must acknowledge a write within this time after the last change, and from then on at
 /// least once in each such interval.
-pub const WITHIN: Duration = Duration::from_secs(5);
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 struct Partition {
     /// Since when it could have served.
     able: Option<Duration>,
     acked: Duration,
-    accused: bool,
+    is_reported: bool,
 }
 
 /// The observations of all partitions.
 #[derive(Debug, Default)]
-pub struct Service {
+pub struct WriteAvailability {
     partitions: BTreeMap<u16, Partition>,
     violations: Vec<Violation>,
 }
 
-impl Service {
+impl WriteAvailability {
     /// Records whether a partition can serve at this moment: it has a majority, and no fault slows
     /// it. `why` describes its state for the report.
     pub fn sample(&mut self, now: Duration, group: u16, able: bool, why: impl Fn() -> String) {
@@ -36,8 +36,8 @@ impl Service {
             return;
         }
         let since = *partition.able.get_or_insert(now);
-        let late = now.saturating_sub(since.max(partition.acked)) > WITHIN;
-        if late && !std::mem::replace(&mut partition.accused, late) {
+        let late = now.saturating_sub(since.max(partition.acked)) > WRITE_TIMEOUT;
+        if late && !std::mem::replace(&mut partition.is_reported, late) {
             let what = format!(
                 "partition {group} has had an undisturbed majority since {since:?} and acknowledged no \
                  write until {now:?}, the last at {:?}; {}",
@@ -46,7 +46,7 @@ impl Service {
             );
             self.violations.push(Violation::new(INVARIANT, what));
         } else if !late {
-            partition.accused = false;
+            partition.is_reported = false;
         }
     }
 
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     fn checked(acks: &[u64], unable: &[u64], changes: &[u64]) -> usize {
-        let mut service = Service::default();
+        let mut service = WriteAvailability::default();
         for second in 0..30 {
             let now = Duration::from_secs(second);
             if changes.contains(&second) {
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_of_a_majority_in_a_quiet_world_violates_the_invariant_once_for_each_silence() {
+    fn each_outage_of_an_undisturbed_majority_is_reported_once() {
         assert_eq!(checked(&[3, 7, 11, 15, 19, 23, 27], &[], &[]), 0);
         assert_eq!(checked(&[3, 7], &[], &[]), 1);
         assert_eq!(checked(&[3, 7, 20, 24, 28], &[], &[]), 1);
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_accused_while_the_world_changes_or_without_a_majority() {
+    fn nothing_is_reported_while_faults_change_or_without_a_majority() {
         assert_eq!(checked(&[], &[4, 8, 12, 16, 20, 24, 28], &[]), 0);
         assert_eq!(checked(&[], &[], &[4, 8, 12, 16, 20, 24, 28]), 0);
     }

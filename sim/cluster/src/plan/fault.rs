@@ -9,7 +9,7 @@ pub enum Whom {
     /// The node that leads this partition.
     Leader(u16),
     /// The running node with this index, modulo their number.
-    Someone(usize),
+    AnyNode(usize),
 }
 
 /// Which links a cut interrupts.
@@ -33,34 +33,34 @@ pub enum Shape {
 
 /// The state of the log disk that a crash waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Moment {
+pub enum DiskState {
     /// Any state.
     Any,
     /// A sync in progress: the node waits for writes that the crash loses.
     MidSync,
     /// Unsynced writes for which no sync was requested. If the node has acknowledged them, it did
     /// so too early.
-    Unasked,
+    SyncNotRequested,
 }
 
 /// What a crash does to a disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Loss {
+pub struct WriteLoss {
     /// How many of the unsynced writes survive, the first ones.
     pub kept: usize,
     /// The state of the disk that the crash waits for.
-    pub moment: Moment,
+    pub disk_state: DiskState,
 }
 
 /// One fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// A machine loses power until the fault ends.
-    Crash(Whom, Loss),
+    Crash(Whom, WriteLoss),
     /// All machines lose power.
-    PowerLoss(Loss),
+    PowerLoss(WriteLoss),
     /// A majority of the machines loses power.
-    MajorityLoss(Loss),
+    MajorityLoss(WriteLoss),
     /// A machine is suspended. What it sends and receives is delivered when the fault ends, and its
     /// disk writes complete then. Unlike under SIGSTOP, its own timers continue, so it takes
     /// decisions meanwhile that no other node receives. This is harder on the others, and easier on
@@ -201,9 +201,11 @@ impl Fault {
     /// Returns the kind of this fault.
     pub const fn kind(&self) -> Kind {
         match self {
-            Self::Crash(_, Loss { moment: Moment::Any, .. }) => Kind::Crash,
-            Self::Crash(_, Loss { moment: Moment::MidSync, .. }) => Kind::CrashInSync,
-            Self::Crash(_, Loss { moment: Moment::Unasked, .. }) => Kind::CrashUnsynced,
+            Self::Crash(_, WriteLoss { disk_state: DiskState::Any, .. }) => Kind::Crash,
+            Self::Crash(_, WriteLoss { disk_state: DiskState::MidSync, .. }) => Kind::CrashInSync,
+            Self::Crash(_, WriteLoss { disk_state: DiskState::SyncNotRequested, .. }) => {
+                Kind::CrashUnsynced
+            }
             Self::PowerLoss(_) => Kind::PowerLoss,
             Self::MajorityLoss(_) => Kind::MajorityLoss,
             Self::Pause(_) => Kind::Pause,

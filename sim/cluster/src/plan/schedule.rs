@@ -1,6 +1,6 @@
 //! The plan of a run, as a pure function of its seed.
 
-use crate::plan::fault::{Fault, Kind, Loss, Moment, Shape, Whom};
+use crate::plan::fault::{DiskState, Fault, Kind, Shape, Whom, WriteLoss};
 use crate::random::SeededRng;
 use std::fmt;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub enum Scenario {
 /// Partitions of a simulated cluster: few enough for speed, enough for each node to lead some.
 pub const PARTITIONS: u16 = 8;
 
-/// Number of nodes that found the cluster.
+/// Number of nodes in a rush hour.
 pub const RUSH_NODES: usize = 3;
 
 /// How long a request keeps a node busy.
@@ -44,36 +44,44 @@ const RUSH_END_MS: u64 = 60_000;
 const GAP_MS: std::ops::Range<u64> = 300..3_000;
 const LONG_GAP_MS: std::ops::Range<u64> = 5_000..9_000;
 /// Percentage of long pauses.
-const LONG_GAPS: u32 = 15;
+const LONG_GAP_PCT: u32 = 15;
 /// In one of this many runs, bookings often change to a better driver.
-const CHANGES_IN: u64 = 4;
+const REASSIGN_ONE_IN: u64 = 4;
 /// Seeds modulo 32 of the runs in which drivers often accept their next ride during another. Some
 /// of them have clock jumps, and others have none. None of them is a seed that once found a
 /// bug.
-const NEXTS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
+const NEXT_RIDE_SEEDS: [u64; 8] = [4, 7, 8, 10, 19, 20, 24, 26];
 /// Seeds modulo 16 of the runs in which riders pay by card. They are odd, because a clock jump of
 /// an hour makes payments overdue. None of them is a seed that once found a bug.
-const PAYS: [u64; 2] = [5, 9];
+const PAYMENT_SEEDS: [u64; 2] = [5, 9];
 /// How much longer such a run may take: a payment is looked up every 10 s.
-const PAYS_MS: u64 = 30_000;
+const PAYMENT_EXTRA_MS: u64 = 30_000;
 /// Seeds modulo 32 of the runs with two cities, in which operators change prices and offer
-/// bookings to drivers. None of them is in `NEXTS`, or a seed that once found a bug.
-const OFFICES: [u64; 4] = [2, 22, 28, 31];
+/// bookings to drivers. None of them is in `NEXT_RIDE_SEEDS`, or a seed that once found a bug.
+const OFFICE_SEEDS: [u64; 4] = [2, 22, 28, 31];
 /// How much longer such a run may take: operators compare the prices of all nodes.
-const OFFICES_MS: u64 = 10_000;
+const OFFICE_EXTRA_MS: u64 = 10_000;
 /// Seeds modulo 64 of the runs in which riders call for help. None of them is in another list, or
 /// a seed that once found a bug.
-const CALLS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
+const EMERGENCY_SEEDS: [u64; 8] = [15, 18, 32, 35, 38, 43, 46, 59];
 /// How much longer such a run may take: support closes all emergencies, and nodes merge them.
-const CALLS_MS: u64 = 20_000;
+const EMERGENCY_EXTRA_MS: u64 = 20_000;
 /// Seeds modulo 64 of the runs in which an operator opens the live map. Only the first is in
 /// another list, and none is a seed that once found a bug.
-const MAPS: [u64; 4] = [2, 48, 55, 62];
+const LIVE_MAP_SEEDS: [u64; 4] = [2, 48, 55, 62];
 /// When the first of two regions is lost, in milliseconds. Then there are trips under way, and the
 /// second region serves for at least 16 s before all faults end.
 const REGION_LOST_MS: std::ops::Range<u64> = 15_000..25_000;
 /// The error of a wall clock after a jump, in milliseconds, ahead or back.
 const JUMP_MS: i64 = 3_600_000;
+
+/// Whether a regression test or a seeded bug depends on the exact faults of this seed. Such a run
+/// has no actor panics, because they would change its course.
+fn is_pinned(seed: u64) -> bool {
+    const ABOVE_40: &[u64] =
+        &[44, 48, 50, 239, 285, 513, 1051, 1132, 1182, 1235, 1283, 1536, 9078, 87_177_597];
+    seed <= 40 || ABOVE_40.contains(&seed)
+}
 
 /// A fault with its times, since the beginning of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,7 +96,7 @@ pub struct Due {
 /// The plan of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Schedule {
-    /// Number of nodes that found the cluster of each region.
+    /// Number of nodes that bootstrap the cluster of each region.
     pub initial_nodes: usize,
     /// Number of regions. If there are two, the first one is lost.
     pub regions: usize,
@@ -117,6 +125,8 @@ pub struct Schedule {
     pub map: bool,
     /// Whether a booking searches for 20 s instead of 5 s.
     pub is_patient: bool,
+    /// Whether actors panic now and then, in addition to `faults`.
+    pub actor_panics: bool,
     /// All faults, in order of time.
     pub faults: Vec<Due>,
     /// When all faults end.
@@ -149,26 +159,27 @@ pub fn of_kinds(kinds: &[Kind]) -> FaultWeights {
 
 impl Schedule {
     /// The plan of an ordinary simulation run.
-    pub fn random(seed: u64, diet: &FaultWeights) -> Self {
+    pub fn random(seed: u64, weights: &FaultWeights) -> Self {
         let mut rng = SeededRng::of(seed, "storm");
         let initial_nodes = [3, 3, 5, 5, 7][rng.one_of(0..5)];
         // From a fast disk to a slow one.
         let sync_takes = rng.ms(2..40);
         let riders = 6 + rng.one_of(0..4);
         let drivers = 3 + rng.one_of(0..3);
+        let actor_panics = !is_pinned(seed) && *weights == usual();
         // Simulation runs with odd seeds have no clock jumps, so that records can be compared by
         // their times.
-        let diet: FaultWeights = diet
+        let weights: FaultWeights = weights
             .iter()
             .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
             .copied()
             .collect();
-        let faults = faults(&diet, FIRST_MS, HEAL_MS, &mut rng);
+        let faults = faults(&weights, FIRST_MS, HEAL_MS, &mut rng);
         let heal = Duration::from_millis(HEAL_MS);
         let end = Duration::from_millis(END_MS);
         // The seed is odd then, so there are no clock jumps.
-        let changes = seed % CHANGES_IN == 1;
-        let nexts = NEXTS.contains(&(seed % 32));
+        let changes = seed % REASSIGN_ONE_IN == 1;
+        let nexts = NEXT_RIDE_SEEDS.contains(&(seed % 32));
         let request_takes = Duration::ZERO;
         let random = Self {
             initial_nodes,
@@ -185,14 +196,18 @@ impl Schedule {
             calls: false,
             map: false,
             is_patient: false,
+            actor_panics,
             faults,
             heal,
             end,
         };
-        let random = if OFFICES.contains(&(seed % 32)) { random.with_cities() } else { random };
-        let random = if MAPS.contains(&(seed % 64)) { random.watched() } else { random };
-        let random = if CALLS.contains(&(seed % 64)) { random.called() } else { random };
-        if PAYS.contains(&(seed % 16)) { random.paid() } else { random }
+        let random =
+            if OFFICE_SEEDS.contains(&(seed % 32)) { random.with_cities() } else { random };
+        let random =
+            if LIVE_MAP_SEEDS.contains(&(seed % 64)) { random.with_live_map() } else { random };
+        let random =
+            if EMERGENCY_SEEDS.contains(&(seed % 64)) { random.with_emergencies() } else { random };
+        if PAYMENT_SEEDS.contains(&(seed % 16)) { random.with_payments() } else { random }
     }
 
     /// Whether some fault sets a wall clock.
@@ -202,26 +217,41 @@ impl Schedule {
             .any(|due| matches!(due.fault, Fault::ClockJump(..) | Fault::ClockAtStart(..)))
     }
 
+    /// When actors may panic. Like the other faults, the last panic comes a second before `heal`.
+    pub fn actor_panic_period(&self) -> Option<std::ops::Range<Duration>> {
+        self.actor_panics
+            .then(|| Duration::from_millis(FIRST_MS.end)..self.heal - Duration::from_secs(1))
+    }
+
     /// The same plan with two cities and their operators. These replace the policy, so no rider
     /// pays by card.
     pub fn with_cities(self) -> Self {
-        let end = self.end.max(Duration::from_millis(END_MS + OFFICES_MS));
+        let end = self.end.max(Duration::from_millis(END_MS + OFFICE_EXTRA_MS));
         Self { office: true, pays: false, end, ..self }
     }
 
     /// The same plan with riders who call for help.
-    pub fn called(self) -> Self {
-        Self { calls: true, end: self.end.max(Duration::from_millis(END_MS + CALLS_MS)), ..self }
+    pub fn with_emergencies(self) -> Self {
+        Self {
+            calls: true,
+            end: self.end.max(Duration::from_millis(END_MS + EMERGENCY_EXTRA_MS)),
+            ..self
+        }
     }
 
     /// The same plan with an operator who opens the live map.
-    pub fn watched(self) -> Self {
+    pub fn with_live_map(self) -> Self {
         Self { map: true, ..self }
     }
 
     /// The same plan with riders who pay by card, and without operators, who replace the policy.
-    pub fn paid(self) -> Self {
-        Self { pays: true, office: false, end: Duration::from_millis(END_MS + PAYS_MS), ..self }
+    pub fn with_payments(self) -> Self {
+        Self {
+            pays: true,
+            office: false,
+            end: Duration::from_millis(END_MS + PAYMENT_EXTRA_MS),
+            ..self
+        }
     }
 
     /// The same plan in two regions of three machines, of which the first is lost. Nothing else is
@@ -245,6 +275,7 @@ impl Schedule {
             calls: false,
             map: false,
             is_patient: false,
+            actor_panics: false,
             faults,
             end: Duration::from_millis(END_MS),
             ..self
@@ -253,10 +284,10 @@ impl Schedule {
 
     /// The plan of a rush hour: a short burst of faults, after which riders and drivers go on as
     /// before.
-    pub fn rush(seed: u64, diet: &FaultWeights) -> Self {
+    pub fn rush(seed: u64, weights: &FaultWeights) -> Self {
         let mut rng = SeededRng::of(seed, "rush");
         let sync_takes = rng.ms(2..20);
-        let faults = faults(diet, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
+        let faults = faults(weights, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
         Self {
             initial_nodes: RUSH_NODES,
             regions: 1,
@@ -272,6 +303,7 @@ impl Schedule {
             calls: false,
             map: false,
             is_patient: false,
+            actor_panics: false,
             faults,
             heal: Duration::from_millis(RUSH_HEAL_MS),
             end: Duration::from_millis(RUSH_END_MS),
@@ -301,6 +333,7 @@ impl Schedule {
             calls: false,
             map: false,
             is_patient: false,
+            actor_panics: false,
             faults,
             heal,
             end,
@@ -311,7 +344,7 @@ impl Schedule {
 /// Chooses faults by their weights. The first begins within the given range, and the last at least
 /// a second before all faults end.
 fn faults(
-    diet: &FaultWeights,
+    weights: &FaultWeights,
     first_ms: std::ops::Range<u64>,
     heal_ms: u64,
     rng: &mut SeededRng,
@@ -319,18 +352,18 @@ fn faults(
     let mut faults = Vec::new();
     let mut at = rng.ms(first_ms);
     while at < Duration::from_millis(heal_ms - 1_000) {
-        let (fault, lasts) = of_kind(chosen(diet, rng), rng);
+        let (fault, lasts) = of_kind(choose_kind(weights, rng), rng);
         faults.push(Due { at, lasts, fault });
-        let gap = if rng.percent(LONG_GAPS) { LONG_GAP_MS } else { GAP_MS };
+        let gap = if rng.percent(LONG_GAP_PCT) { LONG_GAP_MS } else { GAP_MS };
         at += rng.ms(gap);
     }
     faults
 }
 
-fn chosen(diet: &FaultWeights, rng: &mut SeededRng) -> Kind {
-    let sum: u32 = diet.iter().map(|(_, weight)| weight).sum();
+fn choose_kind(weights: &FaultWeights, rng: &mut SeededRng) -> Kind {
+    let sum: u32 = weights.iter().map(|(_, weight)| weight).sum();
     let mut left = rng.one_of(0..sum.max(1) as usize);
-    for (kind, weight) in diet {
+    for (kind, weight) in weights {
         match left.checked_sub(*weight as usize) {
             Some(rest) => left = rest,
             None => return *kind,
@@ -344,11 +377,15 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
     let whom = if rng.percent(60) {
         Whom::Leader(u16::try_from(rng.one_of(1..usize::from(PARTITIONS) + 1)).unwrap_or(1))
     } else {
-        Whom::Someone(rng.one_of(0..64))
+        Whom::AnyNode(rng.one_of(0..64))
     };
-    let moments = [(Kind::CrashInSync, Moment::MidSync), (Kind::CrashUnsynced, Moment::Unasked)];
-    let moment = moments.into_iter().find(|(of, _)| *of == kind).map_or(Moment::Any, |it| it.1);
-    let loss = Loss { kept: rng.one_of(0..3), moment };
+    let moments = [
+        (Kind::CrashInSync, DiskState::MidSync),
+        (Kind::CrashUnsynced, DiskState::SyncNotRequested),
+    ];
+    let disk_state =
+        moments.into_iter().find(|(of, _)| *of == kind).map_or(DiskState::Any, |it| it.1);
+    let loss = WriteLoss { kept: rng.one_of(0..3), disk_state };
     let mut number = |range| u64::try_from(rng.ms(range).as_millis()).unwrap_or(0);
     let (fault, lasts) = match kind {
         Kind::Crash | Kind::CrashInSync | Kind::CrashUnsynced => {
@@ -402,6 +439,9 @@ impl fmt::Display for Schedule {
             "{initial_nodes} nodes{regions}, syncs of {sync_takes:?}, {riders} riders, \
              {drivers} drivers ({may}{shares}{pays}{calls}{map}), {cities}, faults end at {heal:?}, over by {end:?}"
         )?;
+        if let Some(period) = self.actor_panic_period() {
+            writeln!(f, "  actors panic during {period:?}")?;
+        }
         for Due { at, lasts, fault } in faults {
             writeln!(f, "  {:>6} ms, for {:>5}: {fault:?}", at.as_millis(), lasts.as_millis())?;
         }
@@ -415,7 +455,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn a_plan_is_its_seeds_and_every_kind_of_fault_comes_up() {
+    fn a_seed_determines_its_plan_and_every_kind_of_fault_occurs() {
         assert_eq!(Schedule::random(7, &usual()), Schedule::random(7, &usual()));
         assert_ne!(Schedule::random(7, &usual()), Schedule::random(8, &usual()));
         let plans: Vec<Schedule> = (0..100).map(|seed| Schedule::random(seed, &usual())).collect();
@@ -476,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn a_diet_has_nothing_else() {
+    fn a_plan_has_only_the_selected_kinds_and_crashes() {
         let plan = Schedule::random(1, &of_kinds(&[Kind::Wipe]));
         let allowed = [Kind::Crash, Kind::CrashInSync, Kind::Wipe];
         assert!(plan.faults.iter().all(|due| allowed.contains(&due.fault.kind())), "{plan}");

@@ -35,7 +35,7 @@ pub struct SeededBug {
 }
 
 /// All bugs.
-pub const ALL: [SeededBug; 37] = [
+pub const ALL: [SeededBug; 38] = [
     bug("ack-before-quorum", "a leader acknowledges writes before its followers have", &[]),
     bug("ack-before-sync", "a write counts as durable before the sync", POWER),
     bug("vote-not-written", "a vote is sent but not written to disk", POWER),
@@ -52,6 +52,7 @@ pub const ALL: [SeededBug; 37] = [
     bug("short-pickup-cap", "no car is sent from more than five minutes away", &[]),
     bug("read-without-barrier", "a former leader still serves reads", CUTS),
     bug("hash-order", "a booking's offers are stored in hash order", &[]),
+    bug("trip-actor-panics", "a trip's actor panics, and its supervisor hides that", &[]),
     paid("confirm-before-commit", "a payment intent is confirmed before it is committed"),
     paid("refund-without-look-up", "a refund is repeated without a look at the provider"),
     paid("share-paid-again", "a friend who pays their share twice is debited twice"),
@@ -141,7 +142,7 @@ impl SeededBug {
         ALL.into_iter().find(|bug| bug.name == name)
     }
     /// Returns the flags of the same search without the bug.
-    pub fn sound(&self) -> Vec<String> {
+    pub fn control_flags(&self) -> Vec<String> {
         let names: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
         let only = if names.is_empty() { vec![] } else { vec!["--only".into(), names.join(",")] };
         let workload = [

@@ -93,6 +93,7 @@ impl Variant {
             riders: 4,
             drivers: 6,
             is_patient: true,
+            actor_panics: plan.actor_panics,
             faults,
             heal,
             end: plan.end + EXTRA_TIME,

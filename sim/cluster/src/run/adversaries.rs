@@ -18,7 +18,7 @@ use crate::clients::network::Traffic;
 use crate::clients::phone::{Lines, Party, Phone, Rules, get_once, sos_once, sos_once_as};
 use crate::clients::{settled, until};
 use crate::invariants::Violation;
-use crate::invariants::covered::{Done, Happened};
+use crate::invariants::covered::{ClientStats, FaultRecord};
 use crate::plan::fault::Kind;
 use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;
@@ -50,15 +50,15 @@ const DRIVERS: usize = 6;
 /// The policy's top speed: 500 m a second, so that an honest ride takes seconds.
 const TOP_SPEED_KMH: u32 = 1_800;
 /// When faults and new rides end.
-const CALM_FROM: Duration = Duration::from_secs(20);
+const FAULTS_END: Duration = Duration::from_secs(20);
 /// When phones give up.
 const END: Duration = Duration::from_secs(90);
 /// The pause between two requests of the stranger.
-const FLOOD_EVERY: Duration = Duration::from_millis(25);
+const FLOOD_INTERVAL: Duration = Duration::from_millis(25);
 /// How long a node may take to respond to an emergency.
-const SOS_WITHIN: Duration = Duration::from_millis(500);
+const SOS_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long all nodes may take to show the records of an emergency, after the last ride.
-const SHOWN_WITHIN: Duration = Duration::from_secs(15);
+const RECORDS_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A ride that its driver has ended.
 #[derive(Debug, Clone)]
@@ -115,6 +115,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         provider: Some(Arc::clone(&provider)),
         centre: None,
         sink: None,
+        actor_panics: None,
     };
     let cluster = Cluster::start(&mut sim, plan);
     let world = Rc::new(World {
@@ -149,7 +150,15 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         invalid: lacking.map(|(_, why)| why.to_owned()).collect(),
         restarts: faults.iter().filter(|fault| fault.kind == Kind::Crash).count(),
         faults,
-        done: Done { ok, rejected, retry, bookings: carried, carried, alarms, ..Done::default() },
+        done: ClientStats {
+            ok,
+            rejected,
+            retry,
+            bookings: carried,
+            carried,
+            alarms,
+            ..ClientStats::default()
+        },
         took_ms: u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX),
         ..Outcome::default()
     }
@@ -161,7 +170,7 @@ fn with_faults(
     cluster: &Cluster,
     world: &World,
     rng: &mut SeededRng,
-) -> Vec<Happened> {
+) -> Vec<FaultRecord> {
     let mut faults = Vec::new();
     let mut current = None;
     let mut next = rng.ms(4_000..9_000);
@@ -178,7 +187,7 @@ fn with_faults(
         match current.take() {
             Some((Kind::Crash, machine)) => cluster.restart(sim, machine),
             Some((_, machine)) => others(machine).for_each(|it| sim.repair(name(machine), it)),
-            None if now >= CALM_FROM => cluster.calm(),
+            None if now >= FAULTS_END => cluster.calm(),
             None => {
                 let machine = rng.one_of(0..NODES);
                 let replicas = cluster.replicas();
@@ -195,7 +204,7 @@ fn with_faults(
                 let (whom, note) = (name(machine), String::new());
                 tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
                 let at_ms = u64::try_from(now.as_millis()).ok();
-                faults.push(Happened { kind, at_ms, whom, led, aimed: false, note });
+                faults.push(FaultRecord { kind, at_ms, whom, led, aimed: false, note });
                 current = Some((kind, machine));
             }
         }
@@ -224,7 +233,8 @@ impl World {
         settled("accepting cards", operator.send("PATCH", "/v1/policy", change).await);
         for node in 0..NODES {
             until("a node accepts cards", async || {
-                let view = operator.try_at(node, SOS_WITHIN, ("GET", "/v1/policy", "", None)).await;
+                let view =
+                    operator.try_at(node, SOS_TIMEOUT, ("GET", "/v1/policy", "", None)).await;
                 (view.ok()?["policy"]["payment_methods"] == methods).then_some(())
             })
             .await;
@@ -241,14 +251,14 @@ impl World {
     /// Raises empty emergencies without a token.
     async fn flood(self: Rc<Self>) {
         let mut rng = SeededRng::of(self.seed, "stranger");
-        while libc_overrides::now() < CALM_FROM {
+        while libc_overrides::now() < FAULTS_END {
             let (node, path) = (rng.one_of(0..NODES), format!("/v1/sos/x{}", rng.bits()));
             let world = Rc::clone(&self);
             spawn_local(async move {
-                let response = sos_once(node, SOS_WITHIN, ("POST", &path, None)).await;
+                let response = sos_once(node, SOS_TIMEOUT, ("POST", &path, None)).await;
                 world.shed.update(|shed| shed + usize::from(matches!(response, Ok((429, _)))));
             });
-            sleep(FLOOD_EVERY).await;
+            sleep(FLOOD_INTERVAL).await;
         }
     }
 
@@ -260,12 +270,12 @@ impl World {
         self.calls.borrow_mut().push(Call { incident, caller });
         while libc_overrides::now() < END {
             let node = rider.node();
-            match sos_once_as(rider.party(), node, SOS_WITHIN, ("POST", &path, Some(&tap))).await {
+            match sos_once_as(rider.party(), node, SOS_TIMEOUT, ("POST", &path, Some(&tap))).await {
                 Ok((200 | 201, receipt)) if receipt["copies"] != 0 => return,
                 Ok((400..500, problem)) => {
                     return self.accuse(HEARD, format!("{incident} was refused: {problem}"));
                 }
-                Ok(_) | Err(_) => sleep(FLOOD_EVERY).await,
+                Ok(_) | Err(_) => sleep(FLOOD_INTERVAL).await,
             }
         }
     }
@@ -301,14 +311,14 @@ impl World {
 
     async fn check_calls(&self) {
         let support = Party::Bearer(token(Role::Support, "support"));
-        let until = libc_overrides::now() + SHOWN_WITHIN;
+        let until = libc_overrides::now() + RECORDS_TIMEOUT;
         let calls = self.calls.borrow().clone();
         for (Call { incident, caller }, node) in
             calls.iter().flat_map(|call| (0..NODES).map(move |node| (call, node)))
         {
             let path = format!("/v1/sos/{incident}");
             loop {
-                let shown = sos_once_as(&support, node, SOS_WITHIN, ("GET", &path, None)).await;
+                let shown = sos_once_as(&support, node, SOS_TIMEOUT, ("GET", &path, None)).await;
                 let shown = shown.map(|(_, details)| details).unwrap_or_default();
                 let fields = ["name", "trip_id", "plate"];
                 if fields.iter().all(|field| shown["caller"][field] == caller[field]) {
@@ -318,7 +328,7 @@ impl World {
                     self.accuse(HEARD, format!("{} shows {caller} as {shown}", name(node)));
                     break;
                 }
-                sleep(SOS_WITHIN).await;
+                sleep(SOS_TIMEOUT).await;
             }
         }
     }

@@ -14,7 +14,7 @@
 //!   after the last fault.
 
 use crate::invariants::Violation;
-use crate::invariants::covered::Happened;
+use crate::invariants::covered::FaultRecord;
 use crate::plan::fault::Kind;
 use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;
@@ -38,9 +38,9 @@ pub const ALL_JOIN: &str = "all machines join";
 /// When the last fault begins at the latest.
 const FAULTS_UNTIL: Duration = Duration::from_secs(16);
 /// How long the cluster may take to form after all faults have ended.
-const FORMS_WITHIN: Duration = Duration::from_secs(12);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(12);
 /// A member that has reached a seed for this long has called it: the seeds' waiting time.
-const CALLED_WITHIN: Duration = Duration::from_secs(3);
+const SEED_WAIT: Duration = Duration::from_secs(3);
 /// How often a step on some disk is followed by a fault at once, in percent.
 const AIMED_PCT: u32 = 25;
 
@@ -85,6 +85,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
         provider: None,
         centre: None,
         sink: None,
+        actor_panics: None,
     };
     let cluster = Cluster::start(&mut sim, plan);
     for _ in 0..rng.one_of(0..3) {
@@ -105,8 +106,8 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     };
     run.until_calm();
     run.until_formed();
-    for (machine, said) in run.cluster.said() {
-        run.accuse(ALL_JOIN, format!("{} ended by itself: {said}", name(machine)));
+    for (machine, error) in run.cluster.exit_errors() {
+        run.accuse(ALL_JOIN, format!("{} exited unexpectedly: {error}", name(machine)));
     }
     let took_ms = u64::try_from(run.sim.elapsed().as_millis()).unwrap_or(u64::MAX);
     Outcome { took_ms, ..run.outcome }
@@ -141,7 +142,7 @@ impl Simulation<'_> {
     }
 
     fn until_formed(&mut self) {
-        let end = self.sim.elapsed() + FORMS_WITHIN;
+        let end = self.sim.elapsed() + BOOTSTRAP_TIMEOUT;
         while self.sim.elapsed() < end {
             (0..100).for_each(|_| _ = self.step());
             if self.is_formed() {
@@ -230,7 +231,7 @@ impl Simulation<'_> {
         tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
         let at_ms = u64::try_from(now.as_millis()).ok();
         let note = String::new();
-        self.outcome.faults.push(Happened { kind, at_ms, whom, led: 0, aimed: false, note });
+        self.outcome.faults.push(FaultRecord { kind, at_ms, whom, led: 0, aimed: false, note });
     }
 
     /// Cuts most links of a machine for some seconds.
@@ -283,7 +284,7 @@ impl Simulation<'_> {
         if let Some(seed) = (0..self.seeds).find(|seed| is_old(*seed)) {
             return Some(format!("although the seed {} has a disk of {old}", name(seed)));
         }
-        let since = self.sim.elapsed().saturating_sub(CALLED_WITHIN);
+        let since = self.sim.elapsed().saturating_sub(SEED_WAIT);
         let members =
             self.member_since.iter().filter(|(it, began)| **began <= since && is_old(**it));
         let links = members.flat_map(|(member, _)| (0..self.seeds).map(|seed| (seed, *member)));

@@ -4,15 +4,16 @@ pub mod adversaries;
 pub mod bootstrap;
 
 use crate::clients::phone::Rules;
-use crate::clients::{City, Evidence, Workload};
+use crate::clients::{City, Evidence, Workload, actor_load};
 use crate::injector::{Aftermath, FaultInjector};
-use crate::invariants::covered::{self, Done, Happened};
+use crate::invariants::covered::{self, ClientStats, FaultRecord};
 use crate::invariants::recovered::{self, Served};
 use crate::invariants::takeover::Takeover;
-use crate::invariants::{Violation, regions};
+use crate::invariants::{Violation, no_panic, regions};
 use crate::plan::fault::Kind;
 use crate::plan::schedule::{Scenario, Schedule};
 use crate::plan::seeded_bugs::UNBOUNDED_RETRIES;
+use crate::world::actor_panics::{ActorPanics, PanicCounts};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
 use crate::world::libc_overrides;
 use crate::world::links::{CITY, LATENCY};
@@ -28,16 +29,17 @@ use sim_harness::checker::liveness::availability::{self, Availability};
 use sim_harness::checker::liveness::{self, Coverage, Limits};
 use sim_harness::checker::{self, check};
 use sim_harness::city::travel::Routes;
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 use tracing_subscriber::layer::SubscriberExt;
 
 /// Simulated time of one step.
 const TICK: Duration = Duration::from_millis(1);
 /// How long after its planned end a run is aborted.
-const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
+const OVERRUN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Number of log lines in an explanation.
 const EXCERPT_LINES: usize = 120;
 /// Node flags of ordinary runs: short timeouts, so that many of them pass within a minute.
@@ -71,7 +73,7 @@ fn limits() -> Limits {
 
 /// Node flags that make bookings search often for a better driver, accept small gains, and give up
 /// their current driver.
-const CHANGING: &[&str] = &[
+const REASSIGN_FLAGS: &[&str] = &[
     "--set=policy.reassign_max=2",
     "--set=policy.reassign_gain_ms=1000",
     "--set=policy.reassign_left_ms=1000",
@@ -81,7 +83,7 @@ const CHANGING: &[&str] = &[
 ];
 
 /// Node flags for next rides. Drivers cross the city in seconds, so that rides end soon.
-const NEXT: &[&str] = &[
+const NEXT_RIDE_FLAGS: &[&str] = &[
     "--set=policy.next_within_ms=2000",
     "--set=policy.next_gain_ms=0",
     // Most riders wait, and a crowded place has no next rides.
@@ -91,11 +93,11 @@ const NEXT: &[&str] = &[
 ];
 
 /// Node flags for shared rides. Riders get in and out at once.
-const SHARE: &[&str] = &["--set=policy.stop_ms=150"];
+const SHARED_RIDE_FLAGS: &[&str] = &["--set=policy.stop_ms=150"];
 
 /// Node flags for simulation runs in two regions. The keys are equal in both. Trips take seconds,
 /// so phones back them up 200 times as often as usual.
-const PHONES: &[&str] = &[
+const PHONE_BACKUP_FLAGS: &[&str] = &[
     "--seal-keys",
     concat!(env!("CARGO_MANIFEST_DIR"), "/src/world/seal_keys.json"),
     "--backups-per-minute",
@@ -103,7 +105,7 @@ const PHONES: &[&str] = &[
 ];
 
 /// Node flags for simulation runs with emergencies.
-const CENTRE: &[&str] = &["--set", SETTINGS];
+const DISPATCH_CENTRE_FLAGS: &[&str] = &["--set", SETTINGS];
 
 /// One run to execute.
 #[derive(Debug, Clone)]
@@ -167,9 +169,9 @@ pub struct Run {
     pub trace: Trace,
     pub plan: Schedule,
     /// Responses that told clients to retry, with their times.
-    pub told_to: Vec<(Duration, String)>,
+    pub retry_responses: Vec<(Duration, String)>,
     /// The errors with which nodes ended.
-    pub said: Vec<String>,
+    pub exit_errors: Vec<String>,
     /// Violations and figures.
     pub outcome: Outcome,
 }
@@ -182,14 +184,16 @@ pub struct Outcome {
     pub initial_nodes: usize,
     /// The violations.
     pub violations: Vec<Violation>,
-    /// Why the run is no evidence. Empty if it is valid.
+    /// Why too little happened for the run to prove anything. Empty if it is valid.
     pub invalid: Vec<String>,
     /// The result of each fault.
-    pub faults: Vec<Happened>,
+    pub faults: Vec<FaultRecord>,
+    /// Injected panics by actor kind.
+    pub actor_panics: BTreeMap<String, PanicCounts>,
     /// All takeovers.
     pub takeovers: Vec<Takeover>,
     /// What riders and drivers achieved.
-    pub done: Done,
+    pub done: ClientStats,
     /// How many bookings got an offer in time.
     pub availability: Availability,
     /// How often two replicas were compared.
@@ -220,11 +224,11 @@ impl Outcome {
 
 /// Only one simulation runs at a time. tokio numbers the tasks of a process, and drops them in an
 /// order that depends on the numbers.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+static SIMULATION_LOCK: Mutex<()> = Mutex::new(());
 
-/// Runs one job. A panic counts as a violation.
+/// Runs one job. Any panic that was not injected is a violation.
 pub fn run(job: &Job) -> Run {
-    let _turn = ONE_AT_A_TIME.lock();
+    let _guard = SIMULATION_LOCK.lock();
     // The first run in a process creates some state that later runs share, such as ractor's tables
     // with their hash keys. A run that does not count creates it here, or the first run would
     // differ from all others. Nodes with a dispatch centre create more of it.
@@ -237,42 +241,21 @@ pub fn run(job: &Job) -> Run {
     run
 }
 
-/// Writes each panic into the trace of its simulation. If the process ends before the trace is
-/// printed, set `DST_LIVE=1` to print everything at once.
-fn hear_panics() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let before = std::panic::take_hook();
-        std::panic::set_hook(Box::new(move |info| {
-            if libc_overrides::is_simulated() {
-                tracing::error!(target: "sim_cluster", "{info}");
-            }
-            if !libc_overrides::is_simulated() || std::env::var_os("DST_LIVE").is_some() {
-                before(info);
-            }
-        }));
-    });
-}
-
 fn on_a_fresh_thread(job: &Job) -> Run {
-    hear_panics();
     let trace = Trace::new(job.detail);
-    let kept = trace.clone();
-    let mine = job.clone();
-    let thread = std::thread::spawn(move || simulate(&mine, trace));
-    thread.join().unwrap_or_else(|panic| {
-        let why = panic.downcast_ref::<String>().map(String::as_str);
-        let why = why.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("?");
-        let said = kept.grep(&[" ERROR sim_cluster:"]).join("\n");
-        let violations = vec![Violation::new("no panic", format!("{why}\n{said}"))];
-        let seed = job.seed;
-        let initial_nodes = job.plan.initial_nodes;
-        let trace = kept.sum();
-        let outcome = Outcome { seed, initial_nodes, violations, trace, ..Outcome::default() };
-        let told_to = Vec::new();
-        let said = Vec::new();
-        Run { trace: kept, plan: job.plan.clone(), told_to, said, outcome }
-    })
+    let (finished, panics) = no_panic::check({
+        let (job, trace) = (job.clone(), trace.clone());
+        move || simulate(&job, trace)
+    });
+    let mut run = finished.unwrap_or_else(|| {
+        let (seed, initial_nodes) = (job.seed, job.plan.initial_nodes);
+        let outcome = Outcome { seed, initial_nodes, trace: trace.sum(), ..Outcome::default() };
+        let (retry_responses, exit_errors) = Default::default();
+        Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome }
+    });
+    // Panics come first, because they may have caused the other violations.
+    run.outcome.violations.splice(..0, panics);
+    run
 }
 
 /// The command that replays a seed.
@@ -293,10 +276,10 @@ impl Run {
     pub fn summary(&self) -> String {
         let Outcome { took_ms, wall_ms, trace: (hash, lines), done, faults, .. } = &self.outcome;
         let happened = faults.iter().filter(|fault| fault.at_ms.is_some()).count();
-        let Done { ok, rejected, retry, bookings, carried, .. } = done;
+        let ClientStats { ok, rejected, retry, bookings, carried, .. } = done;
         format!(
             "{took_ms} ms in {wall_ms}, {lines} lines, hash {hash:016x}, {happened} of {} faults, {ok} ok, \
-             {rejected} rejected, {retry} retries, {carried} of {bookings} bookings carried",
+             {rejected} rejected, {retry} retries, {carried} of {bookings} bookings completed",
             faults.len()
         )
     }
@@ -313,11 +296,11 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     };
     if let Some(outcome) = apart {
         let outcome = Outcome { trace: trace.sum(), ..outcome };
-        let (told_to, said) = Default::default();
-        return Run { trace, plan: job.plan.clone(), told_to, said, outcome };
+        let (retry_responses, exit_errors) = Default::default();
+        return Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome };
     }
     let plan = Rc::new(job.plan.clone());
-    let mut sim = network(job.seed, plan.end + GIVE_UP_AFTER);
+    let mut sim = network(job.seed, plan.end + OVERRUN_TIMEOUT);
     let flags = match job.workload {
         Workload::Quiet => &[],
         Workload::Chaotic | Workload::Rush => SHORT_TIMEOUTS,
@@ -330,20 +313,30 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
     let rules = match job.workload {
         Workload::Rush if of_phones => Rules::ForAMinute,
-        Workload::Rush => Rules::Sound,
+        Workload::Rush => Rules::Bounded,
         Workload::Quiet | Workload::Chaotic => Rules::ToTheEnd,
     };
-    let changing = if plan.changes { CHANGING } else { &[] };
-    let next = if plan.nexts { NEXT } else { &[] };
-    let share = if plan.shares { SHARE } else { &[] };
-    let centre = if plan.calls { CENTRE } else { &[] };
-    let phones = if plan.regions > 1 { PHONES } else { &[] };
-    let flags = flags.iter().chain(changing).chain(next).chain(share).chain(centre).chain(phones);
+    let changing = if plan.changes { REASSIGN_FLAGS } else { &[] };
+    let next = if plan.nexts { NEXT_RIDE_FLAGS } else { &[] };
+    let share = if plan.shares { SHARED_RIDE_FLAGS } else { &[] };
+    let centre = if plan.calls { DISPATCH_CENTRE_FLAGS } else { &[] };
+    let phones = if plan.regions > 1 { PHONE_BACKUP_FLAGS } else { &[] };
+    let queue = plan.actor_panics.then_some(&actor_load::QUEUE_ZONE_FLAG);
+    let flags = flags
+        .iter()
+        .chain(queue)
+        .chain(changing)
+        .chain(next)
+        .chain(share)
+        .chain(centre)
+        .chain(phones);
     let flags = flags.map(|flag| (*flag).to_owned()).chain(ttl).chain(seeded).collect();
     let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } = *plan;
     let provider = plan.pays.then(|| Arc::new(SimulatedProvider::new(job.seed)));
     let centre = plan.calls.then(|| Arc::new(SimulatedCentre::new(job.seed)));
     let sink = plan.pays.then(|| Arc::new(SimulatedSink::new(job.seed)));
+    let actor_panics =
+        plan.actor_panic_period().map(|period| Arc::new(ActorPanics::new(job.seed, period)));
     let start = Plan {
         seed: job.seed,
         initial_nodes,
@@ -355,25 +348,26 @@ fn simulate(job: &Job, trace: Trace) -> Run {
         provider,
         centre,
         sink,
+        actor_panics: actor_panics.clone(),
     };
     let cluster = Cluster::start(&mut sim, start);
     let city = City::new(job.seed, Rc::clone(&plan), (job.workload, rules), Rc::clone(&cluster));
     sim.client(CITY, Rc::clone(&city).live());
-    let mut random = FaultInjector::new(Rc::clone(&plan));
+    let mut injector = FaultInjector::new(Rc::clone(&plan));
     loop {
         libc_overrides::set_now(sim.elapsed());
         let over = sim.step().unwrap_or_else(|error| panic!("{error}"));
-        random.step(&mut sim, &cluster, &city);
-        if over && random.is_over() {
+        injector.step(&mut sim, &cluster, &city);
+        if over && injector.is_over() {
             break;
         }
     }
     let took_ms = u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let said = cluster.said().into_iter().map(|(_, said)| said).collect();
+    let exit_errors = cluster.exit_errors().into_iter().map(|(_, error)| error).collect();
     drop(sim);
-    let outcome = outcome(job, &city, random.aftermath(), took_ms, &trace);
-    let told_to = city.lines.traffic().told_to.clone();
-    Run { trace, plan: job.plan.clone(), told_to, said, outcome }
+    let outcome = outcome(job, &city, injector.aftermath(), took_ms, &trace);
+    let retry_responses = city.lines.traffic().retry_responses.clone();
+    Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome }
 }
 
 fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
@@ -407,6 +401,8 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
             // No pause between two faults is as long as the recovery from one.
             let heal_ms = u64::try_from(job.plan.heal.as_millis()).unwrap_or(u64::MAX);
             let faults = faults.iter().filter_map(|fault| Some(fault.at_ms?..heal_ms));
+            let panics = job.plan.actor_panic_period();
+            let faults = faults.chain(panics.map(|it| it.start.as_secs() * 1_000..heal_ms));
             liveness::check(&seen, &at_end, &limits(), faults.map(liveness::with_recovery))
         }
     };
@@ -424,7 +420,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
     let carried = at_end.bookings.values().filter(|b| b.is().is_some_and(|b| b.status.is_served()));
     let lines = &city.lines;
     let traffic = lines.traffic();
-    let done = Done {
+    let done = ClientStats {
         ok: traffic.ok,
         rejected: traffic.rejected,
         retry: traffic.retries,
@@ -443,7 +439,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
         restored,
     };
     let served = (job.workload == Workload::Rush)
-        .then(|| recovered::count(&city.hails.borrow(), job.plan.heal));
+        .then(|| recovered::count(&city.arrivals.borrow(), job.plan.heal));
     violations.extend(served.and_then(recovered::check));
     let invalid = match job.workload {
         Workload::Quiet => Vec::new(),
@@ -456,6 +452,7 @@ fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trac
         violations,
         invalid,
         faults,
+        actor_panics: city.cluster.actor_panics().map(ActorPanics::counts).unwrap_or_default(),
         takeovers: city.takeovers.borrow().done(),
         done,
         availability,
@@ -556,6 +553,7 @@ pub fn quiet_plan(seed: u64, flags: &[&str]) -> Plan {
         provider,
         centre,
         sink,
+        actor_panics: None,
     }
 }
 
@@ -566,8 +564,8 @@ pub fn visit_plan(
     mut step: impl FnMut(&mut turmoil::Sim<'_>, &Cluster) + Send + 'static,
     visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,
 ) -> Duration {
-    let _turn = ONE_AT_A_TIME.lock();
-    let thread = std::thread::spawn(move || {
+    let _guard = SIMULATION_LOCK.lock();
+    let (elapsed, panics) = no_panic::check(move || {
         begin(plan.seed);
         let mut sim = network(plan.seed, longest);
         let cluster = Cluster::start(&mut sim, plan);
@@ -581,7 +579,9 @@ pub fn visit_plan(
         }
         sim.elapsed()
     });
-    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let panics: Vec<String> = panics.into_iter().map(|panic| panic.what).collect();
+    assert!(panics.is_empty(), "{}", panics.join("\n"));
+    elapsed.expect("only a panic ends a run early")
 }
 
 /// Advances tokio's task ids until they have the same remainder modulo 64 in each run. That is more

@@ -5,7 +5,7 @@
 pub mod report;
 pub mod results_file;
 
-use crate::invariants::Violation;
+use crate::invariants::{Violation, no_panic};
 use crate::run::{Job, Outcome, run};
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::{self, BufRead, BufReader, Write};
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// A run that takes longer than this many seconds counts as hung.
 const RUN_MAX_S: u64 = 300;
 /// Without a terminal, progress is printed after this many outcomes.
-const LINE_EVERY: usize = 20;
+const OUTCOMES_PER_PROGRESS_LINE: usize = 20;
 
 /// Runs the jobs of the seeds that standard input gives, one a line. Returns at the end of the
 /// input.
@@ -106,7 +106,7 @@ pub fn search(
                         outcome.and_then(|worker| worker.run(seed)).unwrap_or_else(|why| {
                             worker = Worker::start(flags);
                             let what = format!("the worker process ended or hung: {why}");
-                            let violations = vec![Violation::new("no panic", what)];
+                            let violations = vec![Violation::new(no_panic::INVARIANT, what)];
                             Outcome { seed, violations, ..Outcome::default() }
                         });
                     if send.send(outcome).is_err() {
@@ -117,7 +117,7 @@ pub fn search(
         }
         drop(send);
         let mut bad = Vec::new();
-        let mut told = Ok(());
+        let mut result = Ok(());
         loop {
             match receive.recv_timeout(Duration::from_millis(500)) {
                 Ok(outcome) => {
@@ -129,12 +129,13 @@ pub fn search(
                     outcomes.push(outcome);
                     bar.set_position(outcomes.len() as u64);
                     bar.set_message(format!("{} bad: {bad:?}", bad.len()));
-                    if bar.is_hidden() && outcomes.len().is_multiple_of(LINE_EVERY) {
+                    if bar.is_hidden() && outcomes.len().is_multiple_of(OUTCOMES_PER_PROGRESS_LINE)
+                    {
                         let mut stderr = io::stderr().lock();
                         let _closed =
                             writeln!(stderr, "{} of {count} seeds, bad: {bad:?}", outcomes.len());
                     }
-                    told = enough.map(drop);
+                    result = enough.map(drop);
                     if ends {
                         next.store(count, Ordering::Relaxed);
                         break;
@@ -146,7 +147,7 @@ pub fn search(
         }
         // Workers that are still running a seed can no longer send the outcome, and end.
         drop(receive);
-        told
+        result
     })?;
     bar.finish_and_clear();
     outcomes.sort_by_key(|outcome| outcome.seed);

@@ -3,6 +3,7 @@
 use crate::invariants::covered::{self, Checks};
 use crate::plan::fault::Kind;
 use crate::run::{Outcome, replay};
+use crate::world::actor_panics::PanicCounts;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use sim_harness::checker::liveness::Coverage;
@@ -11,17 +12,17 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 /// How many seeds with violations are printed in detail.
-const SHOWN: usize = 5;
+const SEEDS_SHOWN_MAX: usize = 5;
 /// How many violations of one seed are printed.
-const SHOWN_OF_SEED: usize = 4;
+const VIOLATIONS_SHOWN_MAX: usize = 4;
 /// With fewer runs or faults, the rule of three gives no useful bound.
-const BOUND_FROM: usize = 10;
+const BOUND_SAMPLES_MIN: usize = 10;
 /// Width of the table: enough for every row. A log file has no width of its own.
 const WIDTH: u16 = 120;
 
 /// The distribution of durations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Spread {
+pub struct Percentiles {
     /// Number of values.
     pub count: usize,
     /// Median, in milliseconds.
@@ -32,7 +33,7 @@ pub struct Spread {
     pub max_ms: u64,
 }
 
-impl Spread {
+impl Percentiles {
     fn of(mut all: Vec<u64>) -> Self {
         all.sort_unstable();
         let at = |percent: usize| all.get((all.len() * percent).div_ceil(100).max(1) - 1).copied();
@@ -47,7 +48,7 @@ impl Spread {
 
 /// Figures of one kind of fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct OfKind {
+pub struct FaultStats {
     /// How often it happened.
     pub happened: usize,
     /// How often it was skipped, because the state that it waited for did not occur.
@@ -55,12 +56,12 @@ pub struct OfKind {
     /// How often it hit a leader.
     pub hit_leader: usize,
     /// Duration of takeovers after it that no other fault disturbed.
-    pub takeover: Spread,
+    pub takeover: Percentiles,
 }
 
 /// Figures of a search.
 #[derive(Debug, Clone, Default, Serialize)]
-pub struct Figures {
+pub struct SearchReport {
     /// Number of runs.
     pub seeds: usize,
     /// Invalid runs by seed, with the reasons.
@@ -76,9 +77,11 @@ pub struct Figures {
     /// Number of runs by number of initial nodes.
     pub initial_nodes: BTreeMap<usize, usize>,
     /// Faults by kind.
-    pub faults: BTreeMap<Kind, OfKind>,
+    pub faults: BTreeMap<Kind, FaultStats>,
     /// Total number of faults.
     pub happened: usize,
+    /// Injected panics by actor kind. They are not part of `happened`.
+    pub actor_panics: BTreeMap<String, PanicCounts>,
     /// Kinds that never hit a leader.
     pub uncovered: Vec<Kind>,
     /// Number of machine restarts.
@@ -122,15 +125,15 @@ pub struct Figures {
     /// How often two replicas were compared.
     pub compared: u64,
     /// Duration of takeovers that no other fault disturbed, over all kinds.
-    pub takeover: Spread,
+    pub takeover: Percentiles,
     /// Duration of the other takeovers.
-    pub disturbed: Spread,
+    pub disturbed: Percentiles,
     /// Riders who arrived after the last fault of a rush hour.
     pub hailed: usize,
     /// How many of these riders were served.
     pub served: usize,
     /// Time from the end of all faults to rest.
-    pub rest: Spread,
+    pub rest: Percentiles,
     /// If no invariant was violated: an upper bound for the share of faults that violate one, at 95
     /// % confidence (the rule of three). `None` if one was, or with too few faults.
     pub bound_per_fault: Option<f64>,
@@ -138,7 +141,7 @@ pub struct Figures {
     pub bound_per_seed: Option<f64>,
 }
 
-impl Figures {
+impl SearchReport {
     /// Computes the figures of these runs.
     pub fn of(outcomes: &[Outcome]) -> Self {
         let mut figures = Self::default();
@@ -161,15 +164,16 @@ impl Figures {
             }
         }
         for (kind, took) in by_kind {
-            figures.faults.entry(kind).or_default().takeover = Spread::of(took);
+            figures.faults.entry(kind).or_default().takeover = Percentiles::of(took);
         }
         figures.uncovered = covered::uncovered(&faults);
-        (figures.takeover, figures.disturbed) = (Spread::of(clean), Spread::of(disturbed));
-        figures.rest = Spread::of(rest);
+        (figures.takeover, figures.disturbed) =
+            (Percentiles::of(clean), Percentiles::of(disturbed));
+        figures.rest = Percentiles::of(rest);
         figures.simulated_s /= 1_000;
         figures.wall_s /= 1_000;
         #[expect(clippy::cast_precision_loss, reason = "a probability of six digits")]
-        let bound = |n: usize| (n >= BOUND_FROM).then(|| 3.0 / n as f64);
+        let bound = |n: usize| (n >= BOUND_SAMPLES_MIN).then(|| 3.0 / n as f64);
         if figures.violations.is_empty() {
             figures.bound_per_fault = bound(figures.happened);
             figures.bound_per_seed = bound(figures.seeds - figures.invalid.len());
@@ -197,6 +201,11 @@ impl Figures {
             of.skipped += 1 - happened;
             of.hit_leader += usize::from(fault.led > 0);
             self.happened += happened;
+        }
+        for (kind, counts) in &outcome.actor_panics {
+            let total = self.actor_panics.entry(kind.clone()).or_default();
+            total.before_message += counts.before_message;
+            total.after_commit += counts.after_commit;
         }
         self.simulated_s += outcome.took_ms;
         self.wall_s += outcome.wall_ms;
@@ -231,33 +240,33 @@ impl Figures {
             .load_preset(presets::UTF8_BORDERS_ONLY)
             .set_content_arrangement(ContentArrangement::Dynamic)
             .set_width(WIDTH);
-        for [name, value] in self.rows() {
+        for [name, value] in self.fault_rows().into_iter().chain(self.result_rows()) {
             table.add_row([name, value]);
         }
         let mut text = format!("{table}\n");
-        for (seed, violations) in self.violations.iter().take(SHOWN) {
+        for (seed, violations) in self.violations.iter().take(SEEDS_SHOWN_MAX) {
             let again = replay(*seed);
             let _infallible = writeln!(text, "\nseed {seed}, replay with: {again}{flags}");
-            for what in violations.iter().take(SHOWN_OF_SEED) {
+            for what in violations.iter().take(VIOLATIONS_SHOWN_MAX) {
                 let _infallible = writeln!(text, "  {what}");
             }
-            if violations.len() > SHOWN_OF_SEED {
+            if violations.len() > VIOLATIONS_SHOWN_MAX {
                 let _infallible =
-                    writeln!(text, "  ... and {} more", violations.len() - SHOWN_OF_SEED);
+                    writeln!(text, "  ... and {} more", violations.len() - VIOLATIONS_SHOWN_MAX);
             }
         }
-        if self.violations.len() > SHOWN {
+        if self.violations.len() > SEEDS_SHOWN_MAX {
             let rest: Vec<String> =
-                self.violations.keys().skip(SHOWN).map(u64::to_string).collect();
+                self.violations.keys().skip(SEEDS_SHOWN_MAX).map(u64::to_string).collect();
             let _infallible = writeln!(text, "\nalso violated in seeds {}", rest.join(" "));
         }
-        for (seed, why) in self.invalid.iter().take(SHOWN) {
+        for (seed, why) in self.invalid.iter().take(SEEDS_SHOWN_MAX) {
             let _infallible = writeln!(text, "seed {seed} is invalid: {}", why.join("; "));
         }
         text
     }
 
-    fn rows(&self) -> Vec<[String; 2]> {
+    fn fault_rows(&self) -> Vec<[String; 2]> {
         let mut rows = Vec::new();
         let mut row = |name: &str, value: String| rows.push([name.to_owned(), value]);
         let sizes: Vec<String> = self
@@ -278,7 +287,7 @@ impl Figures {
             ),
         );
         for (kind, of) in &self.faults {
-            let OfKind { happened, skipped, hit_leader, takeover } = of;
+            let FaultStats { happened, skipped, hit_leader, takeover } = of;
             let took =
                 if takeover.count == 0 { String::new() } else { format!("; {}", text(*takeover)) };
             let value =
@@ -289,6 +298,16 @@ impl Figures {
             let kinds: Vec<&str> = self.uncovered.iter().map(|kind| kind.as_str()).collect();
             row("never hit a leader", kinds.join(", "));
         }
+        for (kind, PanicCounts { before_message, after_commit }) in &self.actor_panics {
+            let value = format!("{before_message} before a message, {after_commit} after a commit");
+            row(&format!("panics of {kind} actors"), value);
+        }
+        rows
+    }
+
+    fn result_rows(&self) -> Vec<[String; 2]> {
+        let mut rows = Vec::new();
+        let mut row = |name: &str, value: String| rows.push([name.to_owned(), value]);
         row(
             "requests",
             format!(
@@ -361,8 +380,8 @@ impl Figures {
     }
 }
 
-fn text(spread: Spread) -> String {
-    let Spread { count, p50_ms, p99_ms, max_ms } = spread;
+fn text(spread: Percentiles) -> String {
+    let Percentiles { count, p50_ms, p99_ms, max_ms } = spread;
     format!("{count}: p50 {p50_ms} ms, p99 {p99_ms} ms, max {max_ms} ms")
 }
 
@@ -376,17 +395,17 @@ mod tests {
         let good = Outcome { seed: 1, ..Outcome::default() };
         let bad =
             Outcome { seed: 2, violations: vec![Violation::new("x", "y")], ..Outcome::default() };
-        let figures = Figures::of(&vec![good.clone(); 300]);
+        let figures = SearchReport::of(&vec![good.clone(); 300]);
         assert_eq!(figures.bound_per_seed, Some(0.01));
-        let figures = Figures::of(&[good, bad]);
+        let figures = SearchReport::of(&[good, bad]);
         assert_eq!((figures.bound_per_seed, figures.violations.len()), (None, 1));
         assert!(figures.table("").contains("cargo sim --seed 2"), "{}", figures.table(""));
     }
 
     #[test]
-    fn percentiles_are_of_what_there_is() {
-        assert_eq!(Spread::of(vec![]), Spread::default());
-        let spread = Spread::of((1..=100).rev().collect());
-        assert_eq!(spread, Spread { count: 100, p50_ms: 50, p99_ms: 99, max_ms: 100 });
+    fn percentiles_use_the_nearest_rank() {
+        assert_eq!(Percentiles::of(vec![]), Percentiles::default());
+        let spread = Percentiles::of((1..=100).rev().collect());
+        assert_eq!(spread, Percentiles { count: 100, p50_ms: 50, p99_ms: 99, max_ms: 100 });
     }
 }

@@ -16,7 +16,7 @@ pub const SETTINGS: &str =
     concat!("emergencies.json_file=", env!("CARGO_MANIFEST_DIR"), "/src/world/centre.json");
 
 /// How long a request travels. A node that fails meanwhile has informed nobody.
-const TRAVELS: Duration = Duration::from_millis(100);
+const REQUEST_LATENCY: Duration = Duration::from_millis(100);
 
 /// The dispatch centre.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Channel for SimulatedCentre {
             let Some(Ok(incident)) = id.map(str::parse::<IncidentId>) else {
                 return Err(Failed::Refused("the request has no incident".to_owned()));
             };
-            sleep(TRAVELS).await;
+            sleep(REQUEST_LATENCY).await;
             let now = u64::try_from(libc_overrides::now().as_millis()).unwrap_or(u64::MAX);
             let reply = self.0.lock().receive(key, incident, MonoMs(now));
             let CentreReply::Response { status, after_ms } = reply else {

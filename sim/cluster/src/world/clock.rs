@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The error of a machine's wall clock, in milliseconds. It survives the machine's crashes.
-pub type Off = Arc<AtomicI64>;
+pub type ClockOffset = Arc<AtomicI64>;
 
 /// A correct clock, and the error of the wall time.
 #[derive(Debug)]
 pub struct WrongClock {
     right: SystemClock,
-    off: Off,
+    off: ClockOffset,
 }
 
 impl WrongClock {
     /// Creates a clock that starts now. Its wall time is `wall` plus the error.
-    pub fn starting_at(wall: WallMs, off: Off) -> Self {
+    pub fn starting_at(wall: WallMs, off: ClockOffset) -> Self {
         Self { right: SystemClock::starting_at(wall), off }
     }
 }

@@ -17,7 +17,7 @@ pub const EPOCH: Duration = Duration::from_secs(1_700_000_000);
 
 thread_local! {
     /// The state of the random generator. 0 outside simulations.
-    static CHANCE: Cell<u64> = const { Cell::new(0) };
+    static RNG_STATE: Cell<u64> = const { Cell::new(0) };
     /// Time since the simulation began. `None` outside simulations.
     static NOW: Cell<Option<Duration>> = const { Cell::new(None) };
 }
@@ -27,13 +27,8 @@ thread_local! {
 pub fn begin(seed: u64) {
     // Zero would mean that there is no simulation. Multiplying by an odd number maps different
     // seeds to different states.
-    CHANCE.set(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
+    RNG_STATE.set(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
     set_now(Duration::ZERO);
-}
-
-/// Whether this thread runs a simulation.
-pub fn is_simulated() -> bool {
-    CHANCE.try_with(Cell::get).unwrap_or(0) != 0
 }
 
 /// Sets the clocks of this thread.
@@ -76,7 +71,7 @@ fn draw(state: u64) -> u64 {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint) -> isize {
     // A thread that is being torn down has no thread-locals any more, and runs no simulation.
-    let mut state = CHANCE.try_with(Cell::get).unwrap_or(0);
+    let mut state = RNG_STATE.try_with(Cell::get).unwrap_or(0);
     if state == 0 {
         // SAFETY: libc has this symbol with this signature, and the caller fulfils its contract.
         return unsafe {
@@ -89,7 +84,7 @@ unsafe extern "C" fn getrandom(buffer: *mut c_void, length: usize, flags: c_uint
         // SAFETY: n < length.
         unsafe { *buffer.cast::<u8>().add(n) = state.to_be_bytes()[0] };
     }
-    CHANCE.set(state);
+    RNG_STATE.set(state);
     isize::try_from(length).unwrap_or(isize::MAX)
 }
 

@@ -36,16 +36,16 @@ impl End {
 struct State {
     held: bool,
     /// Whether messages from the first end to the second are lost.
-    there: bool,
+    drops_forward: bool,
     /// Whether messages from the second end to the first are lost.
-    back: bool,
+    drops_backward: bool,
 }
 
 /// The effects of all active faults on links, by the number of the fault.
 #[derive(Debug, Default)]
 pub struct Links {
     /// Directed pairs: the second does not receive messages of the first.
-    deaf: BTreeMap<usize, BTreeSet<(usize, usize)>>,
+    cuts: BTreeMap<usize, BTreeSet<(usize, usize)>>,
     held: BTreeMap<usize, usize>,
     state: BTreeMap<(End, End), State>,
 }
@@ -99,7 +99,7 @@ pub const fn is_clean(shape: Shape) -> bool {
 impl Links {
     /// Cuts these directed pairs until the fault ends.
     pub fn cut(&mut self, fault: usize, pairs: BTreeSet<(usize, usize)>) {
-        self.deaf.insert(fault, pairs);
+        self.cuts.insert(fault, pairs);
     }
     /// Delays all messages from and to this machine until the fault ends.
     pub fn hold(&mut self, fault: usize, machine: usize) {
@@ -107,26 +107,26 @@ impl Links {
     }
     /// Removes the effects of a fault.
     pub fn repair(&mut self, fault: usize) {
-        self.deaf.remove(&fault);
+        self.cuts.remove(&fault);
         self.held.remove(&fault);
     }
     /// Whether a fault suspends this machine.
-    pub fn stands_still(&self, machine: usize) -> bool {
+    pub fn is_paused(&self, machine: usize) -> bool {
         self.held.values().any(|held| *held == machine)
     }
     /// Whether the second machine receives messages of the first.
     pub fn hears(&self, from: usize, to: usize) -> bool {
-        !self.deaf.values().any(|pairs| pairs.contains(&(from, to)))
+        !self.cuts.values().any(|pairs| pairs.contains(&(from, to)))
     }
 
     fn wanted(&self, a: End, b: End) -> State {
         let (End::Machine(x), y) = (a, b) else { return State::default() };
         match y {
-            End::City => State { held: self.stands_still(x), ..State::default() },
+            End::City => State { held: self.is_paused(x), ..State::default() },
             End::Machine(y) => State {
-                held: self.stands_still(x) || self.stands_still(y),
-                there: !self.hears(x, y),
-                back: !self.hears(y, x),
+                held: self.is_paused(x) || self.is_paused(y),
+                drops_forward: !self.hears(x, y),
+                drops_backward: !self.hears(y, x),
             },
         }
     }
@@ -141,7 +141,7 @@ impl Links {
                 let now = self.state.get(&pair);
                 let now = now.copied().unwrap_or_default();
                 if wanted != now {
-                    bring(sim, (&pair.0.host(), &y.host()), now, wanted);
+                    transition(sim, (&pair.0.host(), &y.host()), now, wanted);
                     self.state.insert(pair, wanted);
                 }
             }
@@ -149,7 +149,7 @@ impl Links {
     }
 }
 
-fn bring(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: State, wanted: State) {
+fn transition(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: State, wanted: State) {
     if wanted.held {
         if !now.held {
             sim.repair(a, b);
@@ -159,10 +159,12 @@ fn bring(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: State, wanted: State
     }
     if now.held {
         sim.release(a, b);
-    } else if (now.there && !wanted.there) || (now.back && !wanted.back) {
+    } else if (now.drops_forward && !wanted.drops_forward)
+        || (now.drops_backward && !wanted.drops_backward)
+    {
         sim.repair(a, b);
     }
-    match (wanted.there, wanted.back) {
+    match (wanted.drops_forward, wanted.drops_backward) {
         (true, true) => sim.partition(a, b),
         (true, false) => sim.partition_oneway(a, b),
         (false, true) => sim.partition_oneway(b, a),
@@ -175,7 +177,7 @@ mod tests {
     use super::*;
     use crate::plan::fault::Whom;
 
-    const X: Whom = Whom::Someone(0);
+    const X: Whom = Whom::AnyNode(0);
 
     fn mutual(shape: Shape, among: &[usize]) -> Vec<(usize, usize)> {
         let cut = pairs(shape, 1, among);

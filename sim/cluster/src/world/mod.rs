@@ -1,5 +1,6 @@
 //! The simulated machines: network, clocks, disks, and the nodes that run on them.
 
+pub mod actor_panics;
 pub mod centre;
 pub mod clock;
 pub mod hosts;

@@ -1,11 +1,12 @@
 //! Real nodes on simulated machines. Gossip, peer calls, router, HTTP, actors and ledger are the
 //! shipped code. Only sockets, time, randomness and disks are simulated.
 
-use crate::plan::fault::Moment;
+use crate::plan::fault::DiskState;
 use crate::plan::schedule::PARTITIONS;
 use crate::random::SeededRng;
+use crate::world::actor_panics::ActorPanics;
 use crate::world::centre::SimulatedCentre;
-use crate::world::clock::{Off, WrongClock};
+use crate::world::clock::{ClockOffset, WrongClock};
 use crate::world::hosts::{MACHINES_MAX, ip};
 pub use crate::world::hosts::{http, name};
 use crate::world::libc_overrides::{self, EPOCH};
@@ -54,7 +55,7 @@ struct CommandLine {
 pub struct Plan {
     /// The seed of the run.
     pub seed: u64,
-    /// Number of nodes that found the cluster of each region.
+    /// Number of nodes that bootstrap the cluster of each region.
     pub initial_nodes: usize,
     /// Number of regions.
     pub regions: usize,
@@ -73,6 +74,8 @@ pub struct Plan {
     pub centre: Option<Arc<SimulatedCentre>>,
     /// A sink of events. `None` if nobody wants them.
     pub sink: Option<Arc<SimulatedSink>>,
+    /// Makes actors panic. `None` if the run does not have this fault.
+    pub actor_panics: Option<Arc<ActorPanics>>,
 }
 
 fn config(index: usize, region: usize, plan: &Plan, seeds: &[usize]) -> Config {
@@ -122,7 +125,7 @@ pub struct Machine {
     /// The machines in its `--seeds`.
     seeds: Vec<usize>,
     disks: RefCell<Disks>,
-    off: Off,
+    off: ClockOffset,
     starts: Cell<u64>,
     /// When it was last started.
     began: Cell<Duration>,
@@ -135,7 +138,7 @@ pub struct Machine {
     /// Whether it is lost permanently.
     lost: Cell<bool>,
     /// The errors with which its nodes ended.
-    said: RefCell<Vec<String>>,
+    exit_errors: RefCell<Vec<String>>,
 }
 
 impl Machine {
@@ -145,7 +148,7 @@ impl Machine {
         let elapsed = turmoil::sim_elapsed().unwrap_or_default();
         self.began.set(elapsed);
         let Plan { seed, sync_takes, request_takes, .. } = *self.plan;
-        let chance = SeededRng::of(seed, &format!("n{} {generation}", self.index)).bits();
+        let rng_seed = SeededRng::of(seed, &format!("n{} {generation}", self.index)).bits();
         let wall = EPOCH + elapsed;
         let wall = WallMs(u64::try_from(wall.as_millis())?);
         let (log, snapshots, incidents) = {
@@ -159,7 +162,7 @@ impl Machine {
                 wall,
                 Arc::clone(&self.off),
             )))),
-            rng: Arc::new(SeededRandom::from_seed(chance)),
+            rng: Arc::new(SeededRandom::from_seed(rng_seed)),
             storage: Storage::Memory {
                 log,
                 snapshots,
@@ -173,6 +176,7 @@ impl Machine {
             channel: self.plan.centre.clone().map(|centre| centre as Arc<dyn Channel>),
             sinks: self.plan.sink.clone().map(SimulatedSink::target).into_iter().collect(),
             monitor: TaskMonitor::default(),
+            panic_injector: self.plan.actor_panics.clone().map(ActorPanics::injector),
         };
         let config = config(self.index, self.region, &self.plan, &self.seeds);
         let ended = match Node::start(config, environment).await {
@@ -186,14 +190,14 @@ impl Machine {
             }
             Err(why) => why,
         };
-        let mut said = ended.to_string();
+        let mut error = ended.to_string();
         let mut cause = ended.source();
         while let Some(why) = cause {
-            said += &format!(": {why}");
+            error += &format!(": {why}");
             cause = why.source();
         }
-        tracing::info!(index = self.index, said, "node ended");
-        self.said.borrow_mut().push(said);
+        tracing::info!(index = self.index, error, "node exited");
+        self.exit_errors.borrow_mut().push(error);
         Ok(())
     }
 }
@@ -248,14 +252,14 @@ impl Cluster {
             plan: Rc::clone(&self.plan),
             seeds,
             disks: RefCell::default(),
-            off: Off::default(),
+            off: ClockOffset::default(),
             starts: Cell::new(0),
             began: Cell::default(),
             ledger: RefCell::default(),
             metrics: RefCell::default(),
             on: Cell::new(true),
             lost: Cell::new(false),
-            said: RefCell::default(),
+            exit_errors: RefCell::default(),
         });
         self.machines.borrow_mut().push(Rc::clone(&machine));
         sim.host(name(index), move || Rc::clone(&machine).run());
@@ -286,6 +290,11 @@ impl Cluster {
     /// The sink that gets the events of all nodes.
     pub fn sink(&self) -> Option<&Arc<SimulatedSink>> {
         self.plan.sink.as_ref()
+    }
+
+    /// The fault that makes actors panic, if the run has it.
+    pub fn actor_panics(&self) -> Option<&ActorPanics> {
+        self.plan.actor_panics.as_deref()
     }
 
     /// Number of machines of all regions, with the lost ones.
@@ -361,13 +370,13 @@ impl Cluster {
     }
 
     /// Whether a machine's log is in the state that a crash waits for.
-    pub fn is_at(&self, index: usize, moment: Moment) -> bool {
+    pub fn is_at(&self, index: usize, disk_state: DiskState) -> bool {
         let log = self.machine(index).disks.borrow().log.clone();
         let loses = log.unsynced() > 0;
-        match moment {
-            Moment::Any => true,
-            Moment::MidSync => loses,
-            Moment::Unasked => loses && !log.is_syncing(),
+        match disk_state {
+            DiskState::Any => true,
+            DiskState::MidSync => loses,
+            DiskState::SyncNotRequested => loses && !log.is_syncing(),
         }
     }
 
@@ -429,18 +438,18 @@ impl Cluster {
     }
 
     /// The errors with which nodes ended, by machine.
-    pub fn said(&self) -> Vec<(usize, String)> {
+    pub fn exit_errors(&self) -> Vec<(usize, String)> {
         let machines = self.machines.borrow();
         let of = |machine: &Rc<Machine>| {
             let index = machine.index;
-            let said = machine.said.borrow().clone();
-            said.into_iter().map(move |said| (index, said))
+            let exit_errors = machine.exit_errors.borrow().clone();
+            exit_errors.into_iter().map(move |error| (index, error))
         };
         machines.iter().flat_map(of).collect()
     }
 
     /// Whether the state of a machine's replicas counts.
-    fn shows(&self, machine: &Machine) -> bool {
+    fn is_observed(&self, machine: &Machine) -> bool {
         machine.on.get() && machine.region == self.region.get()
     }
 
@@ -449,7 +458,7 @@ impl Cluster {
         let machines = self.machines.borrow();
         let of = |machine: &Rc<Machine>| {
             let ledger = machine.ledger.borrow();
-            let status = ledger.as_ref().filter(|_| self.shows(machine))?.replicas();
+            let status = ledger.as_ref().filter(|_| self.is_observed(machine))?.replicas();
             Some((machine.index, status.into_iter().map(|status| (status.group, status)).collect()))
         };
         Replicas(machines.iter().filter_map(of).collect(), self.machines_of_nodes())
@@ -457,7 +466,7 @@ impl Cluster {
 
     /// How often each running node has served its part of the live map since its start.
     pub fn map_requests(&self) -> BTreeMap<usize, u64> {
-        let labels = RequestLabels { ask: "GetMapView", outcome: "OK" };
+        let labels = RequestLabels { request: "GetMapView", outcome: "OK" };
         let served = |node: usize| {
             let machine = self.machine(node);
             let metrics = machine.metrics.borrow();
@@ -473,7 +482,7 @@ impl Cluster {
         let machines = self.machines.borrow();
         let known = machines.iter().filter_map(|machine| {
             let ledger = machine.ledger.borrow();
-            Some(ledger.as_ref().filter(|_| self.shows(machine))?.known().borrow().clone())
+            Some(ledger.as_ref().filter(|_| self.is_observed(machine))?.known().borrow().clone())
         });
         let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
         let plan = newest.map(|known| known.plan.clone()).unwrap_or_default();

@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// How long a node waits for a response, as with a real provider.
-const RESPONSE_WITHIN_MS: u64 = 10_000;
+const RESPONSE_TIMEOUT_MS: u64 = 10_000;
 /// How long a response takes without a fault.
 const RESPONSE_MS: u64 = 100;
 
@@ -108,9 +108,9 @@ impl SimulatedProvider {
         };
         match reply {
             Reply::Closed => lost(RESPONSE_MS).await,
-            Reply::Silence => lost(RESPONSE_WITHIN_MS).await,
-            Reply::Response { after_ms, .. } if after_ms > RESPONSE_WITHIN_MS => {
-                lost(RESPONSE_WITHIN_MS).await
+            Reply::Silence => lost(RESPONSE_TIMEOUT_MS).await,
+            Reply::Response { after_ms, .. } if after_ms > RESPONSE_TIMEOUT_MS => {
+                lost(RESPONSE_TIMEOUT_MS).await
             }
             Reply::Response { status, body, after_ms, .. } => {
                 sleep(Duration::from_millis(after_ms)).await;

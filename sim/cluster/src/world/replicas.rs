@@ -1,4 +1,4 @@
-//! What each machine says of its replicas.
+//! The replica status that each machine reports.
 
 use crate::plan::schedule::PARTITIONS;
 use crate::world::hosts::{MACHINES_MAX, name};
@@ -57,19 +57,19 @@ impl Replicas {
     /// What decides elections in a partition, by machine.
     pub fn electability(&self, group: GroupId) -> BTreeMap<usize, Electability> {
         let of = |(index, all): (&usize, &BTreeMap<GroupId, ReplicaStatus>)| {
-            let ReplicaStatus { quorums, may_stand, last, .. } = all.get(&group)?;
+            let ReplicaStatus { quorums, can_campaign, last, .. } = all.get(&group)?;
             let members =
                 |voters: &BTreeSet<NodeId>| voters.iter().map(|node| self.1.of(*node)).collect();
             let quorums = quorums.iter().map(members).collect();
             let last = (last.0.0, last.1);
-            Some((*index, Electability { may_stand: *may_stand, quorums, last }))
+            Some((*index, Electability { can_campaign: *can_campaign, quorums, last }))
         };
         self.0.iter().filter_map(of).collect()
     }
 
     /// Checks that group 0 and all partitions have all wanted replicas, on running machines, and
     /// that these are almost caught up. The error names the first replica that is missing or late.
-    pub fn are_whole(
+    pub fn check_fully_replicated(
         &self,
         wanted: &BTreeMap<GroupId, BTreeSet<usize>>,
         on: &[usize],
@@ -109,7 +109,7 @@ impl Replicas {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Electability {
     /// Whether it may become a candidate.
-    pub may_stand: bool,
+    pub can_campaign: bool,
     /// The sets of voters that its log contains, by machine.
     pub quorums: Vec<BTreeSet<usize>>,
     /// Term and index of the last entry of its log.

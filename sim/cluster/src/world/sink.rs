@@ -16,13 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The most messages of one delivery.
+/// Maximum number of messages in one delivery.
 const BATCH_MAX: usize = 5;
 /// How long a response takes, in milliseconds. The longest is later than any node waits.
 const RESPONSE_MS: std::ops::Range<u64> = 1..50;
 const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 /// The share of deliveries with each fault, in percent.
-const FAULTS: u32 = 10;
+const FAULT_PCT: u32 = 10;
 
 struct State {
     rng: SeededRng,
@@ -71,7 +71,7 @@ impl SimulatedSink {
     fn store(&self, messages: &[Event]) -> (Duration, Result<(), SinkError>) {
         let mut state = self.0.lock();
         let State { rng, calm, received } = &mut *state;
-        let mut fault = || !*calm && rng.percent(FAULTS);
+        let mut fault = || !*calm && rng.percent(FAULT_PCT);
         let is_lost = fault();
         let is_partial = fault();
         let has_no_response = fault();

@@ -17,20 +17,20 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::registry::LookupSpan;
 
 /// Number of lines shown before and after the first difference of two traces.
-const CONTEXT: usize = 8;
+const CONTEXT_LINES: usize = 8;
 /// Only this many characters of a line are kept. The hash covers all of it.
-const SHOWN_MAX: usize = 240;
+const LINE_CHARS_MAX: usize = 240;
 
 /// Targets that are never recorded. tokio logs its own polls and wakers, which would be nine lines
 /// of ten and contain ids that this subscriber assigns. ractor's lines contain numbers that differ
 /// between processes. The effects of both are visible in the lines of other targets.
-const UNHEARD: &[&str] = &["tokio", "runtime", "ractor"];
+const IGNORED_TARGETS: &[&str] = &["tokio", "runtime", "ractor"];
 /// Targets of which only warnings and errors are recorded. openraft logs a thousand lines a second
 /// about the state of each partition. Its messages are in turmoil's lines, byte by byte.
-const RETICENT: &[&str] = &["openraft"];
+const WARN_ONLY_TARGETS: &[&str] = &["openraft"];
 
 /// Targets whose events are part of the explanation: the simulation itself, membership, and errors.
-const TOLD: &[&str] = &["sim_cluster", "membership", "ledger", "node"];
+const EXCERPT_TARGETS: &[&str] = &["sim_cluster", "membership", "ledger", "node"];
 /// Number of explanation lines that are kept, the last ones.
 const EXCERPT_MAX: usize = 4_000;
 
@@ -77,7 +77,7 @@ impl Trace {
         }
         let mut lines = self.lines.lock();
         lines.hash = lines.hash.rotate_left(7) ^ frozen_hash(line.as_bytes());
-        if let Some((cut, _)) = line.char_indices().nth(SHOWN_MAX) {
+        if let Some((cut, _)) = line.char_indices().nth(LINE_CHARS_MAX) {
             line.truncate(cut);
         }
         let hash = lines.hash;
@@ -108,7 +108,7 @@ impl Trace {
     }
 
     /// Shows where two traces differ first, with the lines before. `None` if they are equal.
-    pub fn parting(&self, other: &Self) -> Option<String> {
+    pub fn first_difference(&self, other: &Self) -> Option<String> {
         if self.sum() == other.sum() {
             return None;
         }
@@ -117,11 +117,11 @@ impl Trace {
         let both = ours.lines.iter().zip(&theirs.lines);
         let same = both.take_while(|(a, b)| a.0 == b.0).count();
         let mut text = format!("equal for {same} lines\n");
-        for (_, line) in ours.lines.range(same.saturating_sub(CONTEXT)..same) {
+        for (_, line) in ours.lines.range(same.saturating_sub(CONTEXT_LINES)..same) {
             let _ = writeln!(text, "    {line}");
         }
         for (sign, lines) in [('<', &ours.lines), ('>', &theirs.lines)] {
-            for (_, line) in lines.iter().skip(same).take(CONTEXT) {
+            for (_, line) in lines.iter().skip(same).take(CONTEXT_LINES) {
                 let _ = writeln!(text, "  {sign} {line}");
             }
         }
@@ -140,11 +140,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
             if metadata.is_span() {
                 return metadata.name() == "node";
             }
-            let told = *metadata.level() <= Level::INFO && of(TOLD);
-            return told || (*metadata.level() <= Level::WARN && !of(UNHEARD));
+            let is_in_excerpt = *metadata.level() <= Level::INFO && of(EXCERPT_TARGETS);
+            return is_in_excerpt || (*metadata.level() <= Level::WARN && !of(IGNORED_TARGETS));
         }
-        let thoughts = self.detail == Detail::Deep && *metadata.level() <= Level::DEBUG;
-        !of(UNHEARD) && (thoughts || *metadata.level() <= Level::WARN || !of(RETICENT))
+        let is_deep_debug = self.detail == Detail::Deep && *metadata.level() <= Level::DEBUG;
+        !of(IGNORED_TARGETS)
+            && (is_deep_debug || *metadata.level() <= Level::WARN || !of(WARN_ONLY_TARGETS))
     }
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {

@@ -29,8 +29,8 @@ const RIDES: u32 = 20;
 /// Each ride gets this time, and so does each of as many periods of rest.
 const RIDE_TIME: Duration = Duration::from_secs(2);
 /// The driver looks for the offer once, after this time.
-const OFFERED_WITHIN: Duration = Duration::from_millis(600);
-const LONGEST: Duration = Duration::from_secs(200);
+const OFFER_DELAY: Duration = Duration::from_millis(600);
+const TEST_TIMEOUT: Duration = Duration::from_secs(200);
 
 struct People {
     rider: Phone,
@@ -66,7 +66,7 @@ impl People {
             "pickup": { "lat": 40.75, "lng": -73.98 }, "destination": { "lat": 40.75, "lng": -73.97 },
         });
         settled("booking", self.rider.post("/v1/bookings", way).await);
-        sleep(OFFERED_WITHIN).await;
+        sleep(OFFER_DELAY).await;
         let offers = self.driver.get(&format!("{}/offers", self.path)).await;
         let yes = json!({ "offer_id": settled("reading", offers)["offers"][0]["offer_id"] });
         let trip = text(&self.post("/v1/trips/accept", yes).await, "trip_id");
@@ -102,11 +102,11 @@ async fn counters() -> Counters {
 
 #[test]
 fn a_plain_ride_stays_within_its_budget() {
-    visit(1, &[], LONGEST, || {
+    visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
             let mut people =
-                People::register(&Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd)).await;
+                People::register(&Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd)).await;
             people.ping().await;
             people.ride().await; // the first one starts actors and connections
             sleep(RIDE_TIME).await;

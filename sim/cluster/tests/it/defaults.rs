@@ -12,7 +12,7 @@ use tokio::task::spawn_local;
 use tokio::time::sleep;
 
 /// The longest simulated duration of a test.
-const LONGEST: Duration = Duration::from_secs(200);
+const TEST_TIMEOUT: Duration = Duration::from_secs(200);
 const PING_INTERVAL: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -31,10 +31,10 @@ fn ride_with(field: &str, value: Value) -> Value {
 }
 
 fn in_town(flags: &'static [&'static str], story: impl AsyncFnOnce(Town) + Send + 'static) {
-    visit(1, flags, LONGEST, || {
+    visit(1, flags, TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            story(Town(Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd))).await;
+            story(Town(Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd))).await;
             Ok(())
         })
     });

@@ -9,14 +9,14 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The longest simulated duration of the test.
-const LONGEST: Duration = Duration::from_secs(120);
+const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[test]
 fn a_booking_without_a_car_expires_and_frees_its_rider() {
-    visit(1, &[], LONGEST, || {
+    visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let lines = Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd);
+            let lines = Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd);
             let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, "ada"), lines);
             let rider = phone.post("/v1/riders", json!({ "name": "ada" })).await;
             let rider = text(&settled("registering", rider), "rider_id");

@@ -10,7 +10,7 @@ const PICTURES_MIN: usize = 8;
 #[test]
 fn the_map_shows_each_car_once_and_costs_nothing_while_it_is_closed() {
     let seed = number("SIM_SEED").unwrap_or(1);
-    let run = run(&Job::quiet(seed, Schedule::quiet(seed, None).watched()));
+    let run = run(&Job::quiet(seed, Schedule::quiet(seed, None).with_live_map()));
     let outcome = &run.outcome;
     assert!(
         outcome.violations.is_empty(),

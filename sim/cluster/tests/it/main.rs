@@ -8,6 +8,7 @@
 //! * `RACES=1000 cargo t-sim --test it races` runs each race that often.
 //! * `SIM_TRACES=<dir> ...` writes traces that differ to that folder, for `diff`.
 
+mod actor_panics;
 mod budget;
 mod cell_replicas;
 mod clocks;
@@ -26,7 +27,7 @@ mod surge;
 
 use sim_cluster::clients::Workload;
 use sim_cluster::clients::people::RIDES;
-use sim_cluster::plan::fault::{Fault, Loss, Moment, Whom};
+use sim_cluster::plan::fault::{DiskState, Fault, Whom, WriteLoss};
 use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
 use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
@@ -73,7 +74,7 @@ const FOUND: &[(u64, &str)] = &[
     ),
 ];
 /// How long after a crash the other nodes must serve everything that the machine led.
-const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(4);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Set if this binary started itself: the seed whose trace to print.
 const TRACE_OF: &str = "SIM_TRACE_OF";
 
@@ -112,23 +113,29 @@ fn check(seed: u64, run: &Run, workload: Workload) {
 }
 
 #[test]
-fn on_a_calm_day_every_booking_is_carried_and_nobody_retries() {
+fn without_faults_every_booking_completes_and_nobody_retries() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let run = quiet(seed, None);
     check(seed, &run, Workload::Quiet);
-    assert_eq!(run.outcome.done.retry, 0, "seed {seed}: {:?}\n{}", run.told_to, run.excerpt());
+    assert_eq!(
+        run.outcome.done.retry,
+        0,
+        "seed {seed}: {:?}\n{}",
+        run.retry_responses,
+        run.excerpt()
+    );
 }
 
 #[test]
 fn a_machine_that_loses_power_while_it_syncs_costs_nothing_that_was_acked() {
     for seed in seeds(SEEDS) {
-        let loss = Loss { kept: usize::from(seed % 5 == 0), moment: Moment::MidSync };
+        let loss = WriteLoss { kept: usize::from(seed % 5 == 0), disk_state: DiskState::MidSync };
         let whom = usize::try_from(seed).expect("a small seed");
         let down = Duration::from_millis(1_000 + seed * 7_919 % 14_000);
-        let run = quiet(seed, Some((Fault::Crash(Whom::Someone(whom), loss), down)));
+        let run = quiet(seed, Some((Fault::Crash(Whom::AnyNode(whom), loss), down)));
         check(seed, &run, Workload::Quiet);
         check_takeover(seed, &run, down);
-        assert_eq!(run.said, [""; 0], "seed {seed}: a node ended by itself");
+        assert_eq!(run.exit_errors, [""; 0], "seed {seed}: a node ended by itself");
         assert!(run.outcome.faults[0].at_ms.is_some(), "seed {seed}: its disk was never writing");
     }
 }
@@ -137,11 +144,11 @@ fn a_machine_that_loses_power_while_it_syncs_costs_nothing_that_was_acked() {
 /// and before the machine was back.
 fn check_takeover(seed: u64, run: &Run, down: Duration) {
     let began = run.outcome.faults[0].at_ms.map_or(Duration::MAX, Duration::from_millis);
-    let late = began + TAKEN_OVER_WITHIN..began.saturating_add(down);
-    let late: Vec<_> = run.told_to.iter().filter(|(at, _)| late.contains(at)).collect();
+    let late = began + TAKEOVER_TIMEOUT..began.saturating_add(down);
+    let late: Vec<_> = run.retry_responses.iter().filter(|(at, _)| late.contains(at)).collect();
     assert!(
         late.is_empty(),
-        "seed {seed}: not taken over within {TAKEN_OVER_WITHIN:?}: {late:#?}\n{}\n{}",
+        "seed {seed}: not taken over within {TAKEOVER_TIMEOUT:?}: {late:#?}\n{}\n{}",
         run.excerpt(),
         replay(seed),
     );
@@ -153,7 +160,7 @@ fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_t
     let down = Duration::from_secs(5);
     let run = quiet(seed, Some((Fault::Blank(Whom::Leader(1)), down)));
     check(seed, &run, Workload::Quiet);
-    assert_eq!(run.said, [""; 0], "seed {seed}: a node ended by itself");
+    assert_eq!(run.exit_errors, [""; 0], "seed {seed}: a node ended by itself");
     let joins = run.trace.grep(&["joined a cluster"]);
     assert!(matches!(&joins[..], [join] if join.contains("n4")), "seed {seed}: {joins:?}");
 }
@@ -193,8 +200,8 @@ fn a_node_whose_disk_fails_stops_itself() {
     let fault = Fault::FailingDisk(Whom::Leader(1));
     let run = quiet(seed, Some((fault, Duration::from_secs(3))));
     check(seed, &run, Workload::Quiet);
-    let stopped = matches!(&run.said[..], [said] if said.contains("write-ahead log"));
-    assert!(stopped, "seed {seed}: {:?}\n{}", run.said, replay(seed));
+    let stopped = matches!(&run.exit_errors[..], [error] if error.contains("write-ahead log"));
+    assert!(stopped, "seed {seed}: {:?}\n{}", run.exit_errors, replay(seed));
 }
 
 #[test]
@@ -237,14 +244,14 @@ fn random(seed: u64, detail: Detail) -> Run {
     run(&Job::random(seed, plan, detail))
 }
 
-fn parting(a: &Trace, b: &Trace) -> Option<String> {
+fn first_difference(a: &Trace, b: &Trace) -> Option<String> {
     if let Ok(directory) = std::env::var("SIM_TRACES")
         && a.sum() != b.sum()
     {
         a.write(&Path::new(&directory).join("a"));
         b.write(&Path::new(&directory).join("b"));
     }
-    a.parting(b)
+    a.first_difference(b)
 }
 
 #[test]
@@ -253,8 +260,8 @@ fn one_seed_is_one_trace() {
     let first = random(seed, Detail::Full);
     let again = random(seed, Detail::Full);
     println!("seed {seed}: {}", first.summary());
-    if let Some(parting) = parting(&first.trace, &again.trace) {
-        panic!("seed {seed} gave two traces in one process\n{parting}\n{}", replay(seed));
+    if let Some(first_difference) = first_difference(&first.trace, &again.trace) {
+        panic!("seed {seed} gave two traces in one process\n{first_difference}\n{}", replay(seed));
     }
     let elsewhere = trace_in_another_process(seed);
     assert_eq!(first.trace.sum(), elsewhere, "seed {seed} gave another trace in another process");
@@ -267,18 +274,18 @@ fn one_seed_is_one_trace() {
 
 fn trace_in_another_process(seed: u64) -> (u64, usize) {
     let this = std::env::current_exe().expect("this binary has a path");
-    let told = Command::new(this)
+    let output = Command::new(this)
         .args(["--exact", "this_binary_run_by_itself_tells_a_trace", "--nocapture"])
         .env(TRACE_OF, seed.to_string())
         .output()
         .expect("this binary runs");
-    let told = String::from_utf8(told.stdout).expect("text");
-    let sum = told.lines().find_map(|line| {
+    let output = String::from_utf8(output.stdout).expect("text");
+    let sum = output.lines().find_map(|line| {
         let (_, sum) = line.split_once("trace ")?;
         let (hash, lines) = sum.split_once(' ')?;
         Some((hash.parse().ok()?, lines.parse().ok()?))
     });
-    sum.unwrap_or_else(|| panic!("the other process printed no trace:\n{told}"))
+    sum.unwrap_or_else(|| panic!("the other process printed no trace:\n{output}"))
 }
 
 #[test]

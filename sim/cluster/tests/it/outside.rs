@@ -26,7 +26,7 @@ fn sample(seed: Option<u64>) -> String {
 }
 
 #[test]
-fn chance_and_time_below_every_crate_are_the_seeds() {
+fn the_seed_determines_randomness_and_time_in_every_crate() {
     let sample =
         |seed| std::thread::spawn(move || sample(seed)).join().expect("the thread ends well");
     assert_eq!(sample(Some(1)), sample(Some(1)));

@@ -24,7 +24,7 @@ const PAIRS: u64 = 10;
 /// Each of the two requests is delayed by up to this many milliseconds.
 const HEAD_START_MS: u64 = 120;
 /// How soon the loser of a race must be free again.
-const FREE_WITHIN: Duration = Duration::from_secs(1);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Lifetime of offers in races against the clock, in milliseconds.
 const TTL_MS: u64 = 1_500;
 
@@ -93,7 +93,7 @@ struct Town {
     drivers: [(Phone, String); 2],
 }
 
-fn told(response: &Result<Value, Refused>) -> String {
+fn response_code(response: &Result<Value, Refused>) -> String {
     response.as_ref().map_or_else(|refused| refused.code.clone(), |_| "ok".into())
 }
 
@@ -248,7 +248,7 @@ fn race_a_driver_and_rider_cancel_at_once_and_one_cancel_counts() {
             assert_eq!(next["replaces"], booking);
         }
         town.rest().await;
-        (town, (told(&driver), told(&rider)))
+        (town, (response_code(&driver), response_code(&rider)))
     });
     only(&seen, &[("ok", "TRIP_CANCELLED"), ("TRIP_CANCELLED", "ok")]);
 }
@@ -268,7 +268,7 @@ fn race_b_a_start_and_a_cancel_never_both_happen() {
             settled("ending", town.drivers[0].0.post(&end, json!({})).await);
         }
         town.rest().await;
-        (town, (told(&driver), told(&rider)))
+        (town, (response_code(&driver), response_code(&rider)))
     });
     only(&seen, &[("ok", "CANNOT_CANCEL_IN_PROGRESS"), ("TRIP_CANCELLED", "ok")]);
 }
@@ -307,7 +307,7 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
             settled("reading", town.rider.get(&format!("/v1/trips/{trip}/receipt")).await);
         assert_eq!(receipt["total_minor"], now["fare"]["total_minor"], "{receipt}");
         town.rest().await;
-        (town, (told(&one), told(&two)))
+        (town, (response_code(&one), response_code(&two)))
     });
     only(&seen, &[("ok", "TRIP_ALREADY_ENDED"), ("TRIP_ALREADY_ENDED", "ok")]);
 }
@@ -341,7 +341,7 @@ fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
         })
         .await;
         assert!(
-            libc_overrides::now() - decided < FREE_WITHIN + Duration::from_millis(500),
+            libc_overrides::now() - decided < RELEASE_TIMEOUT + Duration::from_millis(500),
             "freed late"
         );
         let known = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
@@ -349,7 +349,7 @@ fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
         let cancel = format!("/v1/trips/{}/cancel", text(&known, "trip_id"));
         settled("cancelling", town.rider.post(&cancel, json!({})).await);
         town.rest().await;
-        (town, (told(&one), told(&two)))
+        (town, (response_code(&one), response_code(&two)))
     });
     only(&seen, &[("ok", "OFFER_TAKEN"), ("OFFER_TAKEN", "ok")]);
 }
@@ -395,7 +395,7 @@ fn race_e_a_driver_who_accepts_two_offers_has_the_one_that_stands() {
         let cancel = format!("/v1/bookings/{gone_booking}/cancel");
         settled("cancelling", town.other.post(&cancel, json!({})).await);
         town.rest().await;
-        (town, (told(&one), told(&two)))
+        (town, (response_code(&one), response_code(&two)))
     });
     only(&seen, &[("ok", "DRIVER_BUSY"), ("ok", "OFFER_EXPIRED")]);
 }
@@ -436,7 +436,7 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
             }
         };
         town.rest().await;
-        (town, (told(&accepted), end.into()))
+        (town, (response_code(&accepted), end.into()))
     });
     only(&seen, &[("ok", "assigned"), ("OFFER_EXPIRED", "still looking")]);
 }

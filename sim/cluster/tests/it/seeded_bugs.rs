@@ -6,14 +6,14 @@
 use std::process::Command;
 
 /// The seeds in which each bug must be detected.
-const WITHIN: &str = "1..40";
+const SEEDS: &str = "1..40";
 
 #[test]
 fn each_seeded_bug_is_found_by_a_run_that_finds_nothing_without_it() {
     let command = env!("CARGO_BIN_EXE_sim-cluster");
-    let told = Command::new(command).args(["--seeded-bug", "all", "--seeds", WITHIN]).output();
-    let told = told.expect("the command runs");
-    let text = String::from_utf8_lossy(&told.stdout);
+    let output = Command::new(command).args(["--seeded-bug", "all", "--seeds", SEEDS]).output();
+    let output = output.expect("the command runs");
+    let text = String::from_utf8_lossy(&output.stdout);
     println!("{text}");
-    assert!(told.status.success(), "{text}{}", String::from_utf8_lossy(&told.stderr));
+    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The longest simulated duration of the test.
-const LONGEST: Duration = Duration::from_secs(300);
+const TEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Interval between the positions of the driver who sends them.
-const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 /// When a driver must be off duty after the last position, in seconds.
 const OFF_DUTY_S: std::ops::Range<u64> = 120..200;
 
@@ -51,16 +51,16 @@ impl OnDuty {
 
 #[test]
 fn a_driver_without_positions_goes_off_duty_and_one_with_positions_stays() {
-    visit(1, &[], LONGEST, || {
+    visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let lines = Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd);
+            let lines = Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd);
             let mut parked = OnDuty::begin("parked", &lines).await;
             let mut silent = OnDuty::begin("silent", &lines).await;
             let began = libc_overrides::now();
             while silent.status().await == "online" {
                 parked.ping().await;
-                sleep(PING_EVERY).await;
+                sleep(PING_INTERVAL).await;
             }
             let after_s = (libc_overrides::now() - began).as_secs();
             assert!(OFF_DUTY_S.contains(&after_s), "off duty after {after_s} s");

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 const NODES: [usize; 3] = [0, 1, 2];
 /// The longest simulated duration of the test.
-const LONGEST: Duration = Duration::from_secs(700);
+const TEST_TIMEOUT: Duration = Duration::from_secs(700);
 /// When riders begin to book. The nodes' counts are complete after five minutes.
 const BOOKED_AT: Duration = Duration::from_secs(281);
 /// Number of riders without a car.
@@ -28,9 +28,9 @@ const CRASHED_AT: Duration = Duration::from_secs(503);
 /// How long each of them is off, in seconds.
 const OFF_S: u64 = 7;
 /// How long nodes may show the surge of the last minute.
-const CHANGES_WITHIN: Duration = Duration::from_secs(1);
+const SURGE_UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long after the switch prices may have surge.
-const ENDS_WITHIN: Duration = Duration::from_secs(2);
+const SURGE_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn ride() -> Value {
     let (lat, lng) = CORNER;
@@ -77,15 +77,15 @@ fn off(now: Duration) -> Option<usize> {
 
 /// Waits until all nodes must have the surge of the next minute.
 async fn next_minute() {
-    sleep(Duration::from_millis(60_000 - now_ms() % 60_000) + CHANGES_WITHIN).await;
+    sleep(Duration::from_millis(60_000 - now_ms() % 60_000) + SURGE_UPDATE_TIMEOUT).await;
 }
 
 #[test]
 fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
-    visit_with_crashes(1, &[], LONGEST, off, || {
+    visit_with_crashes(1, &[], TEST_TIMEOUT, off, || {
         Box::pin(async move {
             open(&NODES).await;
-            let lines = Lines::to(NODES.into(), LONGEST, Rules::ToTheEnd);
+            let lines = Lines::to(NODES.into(), TEST_TIMEOUT, Rules::ToTheEnd);
             let mut operator =
                 Phone::new(Party::Nobody, SeededRng::of(1, "ann"), Rc::clone(&lines));
             let policy = json!({ "version": 0, "body": { "base": { "surge_max_bp": 20_000 } } });
@@ -118,7 +118,7 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
 
             let off = json!({ "body": true });
             settled("turning surge off", operator.put("/v1/documents/off.surge", off).await);
-            sleep(ENDS_WITHIN).await;
+            sleep(SURGE_OFF_TIMEOUT).await;
             let line = surges(&mut late).await;
             assert!(line.iter().all(|surge| *surge == 1.0), "{line:?}");
             assert_eq!(book(&mut late, &quote).await, 1.0);

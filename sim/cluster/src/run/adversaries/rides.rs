@@ -1,7 +1,7 @@
 //! One driver's shift with its riders and the office. Each driver works in a town of their own, so
 //! that they get the rides of their own riders.
 
-use super::{CALM_FROM, END, Ride, World};
+use super::{END, FAULTS_END, Ride, World};
 use crate::clients::phone::Phone;
 use crate::clients::{id, now_ms, settled, text};
 use crate::world::libc_overrides;
@@ -16,9 +16,9 @@ use tokio::time::sleep;
 const RIDE_M: u32 = 1_000;
 /// An honest ride has this many positions, and this time between two of them.
 const POSITIONS: u32 = 8;
-const EVERY: Duration = Duration::from_millis(500);
+const POSITION_INTERVAL: Duration = Duration::from_millis(500);
 /// The percentage of riders who press the emergency button.
-const CALLING: u32 = 50;
+const SOS_PCT: u32 = 50;
 
 /// What a driver does with a ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub(super) async fn work(world: &World, number: usize) {
     for ride in 0.. {
         shift.ride(ride).await;
         shift.settle().await;
-        if libc_overrides::now() >= CALM_FROM {
+        if libc_overrides::now() >= FAULTS_END {
             return;
         }
     }
@@ -124,7 +124,7 @@ impl Shift<'_> {
         }
         let caller =
             json!({ "name": name, "trip_id": trip.to_string(), "plate": plate(self.number) });
-        if rider.rng().percent(CALLING) {
+        if rider.rng().percent(SOS_PCT) {
             self.world.call(&mut rider, caller).await;
         }
         self.drive(trip, drive).await;
@@ -187,7 +187,7 @@ impl Shift<'_> {
                 "ASSIGNED" => return Some((rider, who, id(&now, "trip_id"))),
                 _ => return None,
             }
-            sleep(EVERY / 2).await;
+            sleep(POSITION_INTERVAL / 2).await;
         }
         None
     }
@@ -196,8 +196,8 @@ impl Shift<'_> {
     async fn drive(&mut self, trip: TripId, drive: Drive) {
         let (way_m, every) = match drive {
             Drive::AtOnce => return,
-            Drive::Honest => (RIDE_M, EVERY),
-            Drive::Invented => (10 * RIDE_M, EVERY / 2),
+            Drive::Honest => (RIDE_M, POSITION_INTERVAL),
+            Drive::Invented => (10 * RIDE_M, POSITION_INTERVAL / 2),
             Drive::FromTheFuture => (10 * RIDE_M, Duration::ZERO),
         };
         let mut locations = Vec::new();

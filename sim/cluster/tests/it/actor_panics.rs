@@ -1,0 +1,59 @@
+//! The fault "an actor panics", and the invariant "no panic".
+
+use crate::{FOUND, check};
+use actors::ActorKind;
+use sim_cluster::clients::Workload;
+use sim_cluster::plan::schedule::{Schedule, usual};
+use sim_cluster::run::{Job, Run, run};
+use sim_cluster::search::report::SearchReport;
+use sim_cluster::world::trace::Detail;
+
+/// Runs with card payments and frequent changes of driver, so that every kind of actor has work.
+/// Panics are the only fault of the nodes.
+fn run_with_panics(seed: u64, detail: Detail) -> Run {
+    let plan = Schedule {
+        initial_nodes: 3,
+        drivers: 10,
+        changes: true,
+        faults: Vec::new(),
+        ..Schedule::random(seed, &usual()).with_payments()
+    };
+    let run = run(&Job::random(seed, plan, detail));
+    check(seed, &run, Workload::Chaotic);
+    run
+}
+
+#[test]
+fn every_kind_of_actor_panics_at_every_fail_point_and_no_invariant_breaks() {
+    let outcomes = [101, 105].map(|seed| run_with_panics(seed, Detail::Excerpt).outcome);
+    let all = SearchReport::of(&outcomes).actor_panics;
+    for kind in ActorKind::ALL {
+        let counts = all[kind.as_str()];
+        assert!(counts.before_message > 0, "{kind}: {all:#?}");
+        assert_eq!(counts.after_commit > 0, kind != ActorKind::Supply, "{kind}: {all:#?}");
+    }
+}
+
+#[test]
+fn a_seed_with_actor_panics_replays() {
+    let [first, second] = [117; 2].map(|seed| run_with_panics(seed, Detail::Full).trace);
+    if let Some(difference) = crate::first_difference(&first, &second) {
+        panic!("one seed gave two traces\n{difference}");
+    }
+}
+
+#[test]
+fn fresh_seeds_have_actor_panics_and_regression_seeds_have_none() {
+    let has_panics = |seed| Schedule::random(seed, &usual()).actor_panics;
+    assert!((70_001..=70_060).all(has_panics));
+    assert!(!FOUND.iter().map(|(seed, _)| *seed).any(has_panics));
+}
+
+#[cfg(feature = "seeded-bugs")]
+#[test]
+fn a_panic_that_the_supervisor_hides_from_clients_is_a_violation() {
+    let seeded_bug = Some("trip-actor-panics".to_owned());
+    let outcome = run(&Job { seeded_bug, ..Job::quiet(1, Schedule::quiet(1, None)) }).outcome;
+    assert!(outcome.done.carried > 0 && outcome.is_bad(), "{outcome:#?}");
+    assert!(outcome.violations.iter().all(|it| it.invariant == "no panic"), "{outcome:#?}");
+}
