@@ -1,7 +1,7 @@
 //! The links that the cluster gives to people. Their secret is in the fragment, which browsers send
 //! to no server and no log.
 //!
-//! A tracking link is a sealed [`Tracked`]. So any node makes one without a log entry, and none is
+//! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
 //! stored. It is no JWT, so it opens no other endpoint.
 
 use crate::backup::SealKeys;
@@ -23,18 +23,19 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
 
-/// What a sealed link is for. Nothing else that these keys seal opens as one.
-const ABOUT: &str = "links/tracking";
+/// The associated data of sealed links. Nothing else that these keys seal opens as one.
+const SEAL_CONTEXT: &str = "links/tracking";
 /// The longest token that is opened, in characters. One has about 90.
-const TOKEN_MAX: usize = 160;
+const TOKEN_LEN_MAX: usize = 160;
 /// Requests a second with one link. A page polls every three seconds, so 15 people can share it.
-const PER_LINK: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
-/// The same for all links of a booking or incident. A rider can make any number of links.
-const PER_TRACKED: NonZeroU32 = NonZeroU32::new(25).expect("it is not zero");
+const RATE_PER_LINK: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
+/// Requests per second for all links of one booking or incident together. A rider can make any
+/// number of links.
+const RATE_PER_TARGET: NonZeroU32 = NonZeroU32::new(25).expect("it is not zero");
 
 /// What a tracking link shows. It is revoked once the record has a higher generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Tracked {
+pub(crate) enum TrackingTarget {
     Booking(BookingId, u32),
     Incident {
         id: IncidentId,
@@ -44,14 +45,14 @@ pub(crate) enum Tracked {
     },
 }
 
-impl Tracked {
+impl TrackingTarget {
     pub(crate) fn booking(booking: &Booking) -> Self {
         Self::Booking(booking.id, booking.link_generation.unwrap_or(0))
     }
 }
 
 /// Returns the refusal of every link that is forged, revoked or ended, so that none tells which.
-pub(crate) fn ended() -> Refusal {
+pub(crate) fn invalid_link() -> Refusal {
     Refusal::new(Code::NoSuchPath, "this link is not valid, or has ended")
 }
 
@@ -60,29 +61,29 @@ pub(crate) struct Links {
     config: Arc<Config>,
     /// The address of this node for clients, once it listens.
     http: OnceLock<SocketAddr>,
-    vault: Arc<SealKeys>,
+    seal_keys: Arc<SealKeys>,
     /// Seals the links of a cluster without seal keys. They do not open in other regions.
     fallback: Seal,
     rng: Arc<SeededRandom>,
-    of_links: Limiter<u64>,
-    of_tracked: Limiter<Tracked>,
+    link_limiter: Limiter<u64>,
+    target_limiter: Limiter<TrackingTarget>,
 }
 
 impl Links {
     pub(crate) fn new(
         config: Arc<Config>,
-        (vault, fallback): (Arc<SealKeys>, KeyRing),
+        (seal_keys, fallback): (Arc<SealKeys>, KeyRing),
         rng: Arc<SeededRandom>,
         clock: &Arc<dyn Clock>,
     ) -> Self {
         Self {
-            fallback: Seal::with_keys(&format!("{}/{ABOUT}", config.cluster), fallback),
+            fallback: Seal::with_keys(&format!("{}/{SEAL_CONTEXT}", config.cluster), fallback),
             config,
             http: OnceLock::new(),
-            vault,
+            seal_keys,
             rng,
-            of_links: Limiter::new(Quota::per_second(PER_LINK), clock),
-            of_tracked: Limiter::new(Quota::per_second(PER_TRACKED), clock),
+            link_limiter: Limiter::new(Quota::per_second(RATE_PER_LINK), clock),
+            target_limiter: Limiter::new(Quota::per_second(RATE_PER_TARGET), clock),
         }
     }
 
@@ -92,7 +93,7 @@ impl Links {
 
     /// Returns the link to a page. No header of a request has a part in it, so no caller can have an
     /// invitation lead to their own host.
-    pub(crate) fn to(&self, page: &str, fragment: &str) -> String {
+    pub(crate) fn page_url(&self, page: &str, fragment: &str) -> String {
         let Config { public_url, http, http_advertised, tls, .. } = &*self.config;
         let own = || {
             let bound = *self.http.get().unwrap_or(http);
@@ -104,32 +105,32 @@ impl Links {
     }
 
     /// Returns a new tracking link.
-    pub(crate) fn tracking(&self, tracked: Tracked) -> String {
+    pub(crate) fn tracking(&self, tracked: TrackingTarget) -> String {
         let message = codec::encode(&tracked);
-        let sealed = self.vault.seal_bytes(ABOUT.as_bytes(), &message);
+        let sealed = self.seal_keys.seal_bytes(SEAL_CONTEXT.as_bytes(), &message);
         let sealed = sealed.unwrap_or_else(|| self.fallback.seal(&mut self.rng.fork(), &message));
-        self.to("track", &BASE64.encode(sealed))
+        self.page_url("track", &BASE64.encode(sealed))
     }
 
     /// Returns a tracking link for a message. `None` without `public_url`, because no phone may
     /// reach the address of this node.
-    pub(crate) fn public(&self, tracked: Tracked) -> Option<String> {
+    pub(crate) fn public_tracking(&self, tracked: TrackingTarget) -> Option<String> {
         self.config.public_url.as_ref().map(|_| self.tracking(tracked))
     }
 
     /// Opens the token of a tracking link, and counts the request. Its record says whether the link is
     /// still valid.
-    pub(crate) fn open(&self, token: Option<&str>) -> Result<Tracked, Refusal> {
-        let token = token.filter(|token| token.len() <= TOKEN_MAX).ok_or_else(ended)?;
-        let sealed = BASE64.decode(token).map_err(|_| ended())?;
-        let message = match self.vault.has_keys() {
-            true => self.vault.open_bytes(ABOUT.as_bytes(), &sealed),
+    pub(crate) fn open(&self, token: Option<&str>) -> Result<TrackingTarget, Refusal> {
+        let token = token.filter(|token| token.len() <= TOKEN_LEN_MAX).ok_or_else(invalid_link)?;
+        let sealed = BASE64.decode(token).map_err(|_| invalid_link())?;
+        let message = match self.seal_keys.has_keys() {
+            true => self.seal_keys.open_bytes(SEAL_CONTEXT.as_bytes(), &sealed),
             false => self.fallback.open(&sealed),
         };
-        let tracked = message.and_then(|it| codec::decode(&it).ok()).ok_or_else(ended)?;
+        let tracked = message.and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid_link)?;
         let too_many = "this link has sent too many requests";
-        self.of_links.admit_one(&frozen_hash(&sealed), too_many)?;
-        self.of_tracked.admit_one(&tracked, too_many)?;
+        self.link_limiter.admit_one(&frozen_hash(&sealed), too_many)?;
+        self.target_limiter.admit_one(&tracked, too_many)?;
         Ok(tracked)
     }
 }
@@ -147,8 +148,9 @@ mod tests {
 
     #[test]
     fn tracking_links_keep_their_bytes() {
-        let incident = Tracked::Incident { id: IncidentId::from_raw(7), generation: 2, round: 3 };
-        let links = vec![Tracked::Booking(BookingId::from_raw(7), 2), incident];
+        let incident =
+            TrackingTarget::Incident { id: IncidentId::from_raw(7), generation: 2, round: 3 };
+        let links = vec![TrackingTarget::Booking(BookingId::from_raw(7), 2), incident];
         check("node/tracking_link.hex", each_variant(links));
     }
 }

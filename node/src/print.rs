@@ -12,9 +12,9 @@ use std::process::ExitCode;
 /// Data could not be written.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot write to stdout: {0}")]
-pub struct Unwritten(io::Error);
+pub struct WriteError(io::Error);
 
-impl Unwritten {
+impl WriteError {
     /// Returns true if the reader has closed the pipe, and so needs no more data.
     pub fn is_closed(&self) -> bool {
         self.0.kind() == ErrorKind::BrokenPipe
@@ -22,10 +22,10 @@ impl Unwritten {
 }
 
 /// Prints data, one line or several. Characters that a terminal would obey are escaped.
-pub fn data(text: impl Display) -> Result<(), Unwritten> {
+pub fn data(text: impl Display) -> Result<(), WriteError> {
     let text = text.to_string();
     let mut out = io::stdout().lock();
-    writeln!(out, "{}", printable(&text)).and_then(|()| out.flush()).map_err(Unwritten)
+    writeln!(out, "{}", printable(&text)).and_then(|()| out.flush()).map_err(WriteError)
 }
 
 /// Ends a command: prints its result, or its error.

@@ -9,11 +9,11 @@ use rand::{Rng, SeedableRng, TryRng as _};
 
 /// A ChaCha8 generator behind a lock. Each number takes about ten nanoseconds.
 #[derive(Debug)]
-pub struct SeededRandom(Mutex<ChaCha8Rng>, Secrets);
+pub struct SeededRandom(Mutex<ChaCha8Rng>, SecretSource);
 
 /// Where secrets come from. The state of a generator reveals all that it has produced before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Secrets {
+enum SecretSource {
     FromSystem,
     /// A simulation must replay them.
     FromSeed,
@@ -22,11 +22,12 @@ enum Secrets {
 impl SeededRandom {
     /// Returns a generator that the operating system has seeded.
     pub fn from_os() -> Result<Self, SysError> {
-        ChaCha8Rng::try_from_rng(&mut SysRng).map(|rng| Self(Mutex::new(rng), Secrets::FromSystem))
+        ChaCha8Rng::try_from_rng(&mut SysRng)
+            .map(|rng| Self(Mutex::new(rng), SecretSource::FromSystem))
     }
     /// Returns a generator with a given seed, for simulations and tests.
     pub fn from_seed(seed: u64) -> Self {
-        Self(Mutex::new(ChaCha8Rng::seed_from_u64(seed)), Secrets::FromSeed)
+        Self(Mutex::new(ChaCha8Rng::seed_from_u64(seed)), SecretSource::FromSeed)
     }
     /// Returns a new generator, seeded by this one.
     pub(crate) fn fork(&self) -> ChaCha8Rng {
@@ -41,7 +42,7 @@ impl SeededRandom {
     /// Fills `bytes` with a secret. Outside simulations it comes from the operating system, so that
     /// a later copy of this process's memory does not reveal it.
     pub fn fill_secret(&self, bytes: &mut [u8]) {
-        if self.1 == Secrets::FromSeed || SysRng.try_fill_bytes(bytes).is_err() {
+        if self.1 == SecretSource::FromSeed || SysRng.try_fill_bytes(bytes).is_err() {
             self.fill(bytes);
         }
     }

@@ -24,17 +24,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
 
 /// Rows of incidents in one object. An entry has at most a few kilobytes.
-const INCIDENT_ROWS: usize = 128;
+const INCIDENT_ROWS_PER_OBJECT: usize = 128;
 
-/// What a handle says: where an object is, and with which key its backup is encrypted.
+/// The decoded handle of an object: its location, and the key that encrypts its backup.
 #[derive(Debug, Serialize, Deserialize)]
-struct Handle {
+struct ObjectHandle {
     key: Option<KeyId>,
-    source: Source,
+    source: ObjectSource,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum Source {
+enum ObjectSource {
     Ledger(ObjectId),
     /// The rows after a key.
     Incidents {
@@ -44,23 +44,25 @@ enum Source {
     },
 }
 
-impl Handle {
+impl ObjectHandle {
     /// Returns the name of the object. It ends with the key, so that no backup needs two.
     fn name(&self) -> String {
         let name = match &self.source {
-            Source::Ledger(id) => id.name(),
-            Source::Incidents { cut, number, .. } => format!("incidents/{cut:016x}/{number:06}"),
+            ObjectSource::Ledger(id) => id.name(),
+            ObjectSource::Incidents { cut, number, .. } => {
+                format!("incidents/{cut:016x}/{number:06}")
+            }
         };
         format!("{name}.{}", self.key.map_or_else(|| "clear".to_owned(), |key| key.to_string()))
     }
 }
 
-fn links(key: Option<KeyId>, sources: impl Iterator<Item = Source>) -> Vec<BackupLink> {
-    let link = |it: Handle| BackupLink {
+fn links(key: Option<KeyId>, sources: impl Iterator<Item = ObjectSource>) -> Vec<BackupLink> {
+    let link = |it: ObjectHandle| BackupLink {
         name: it.name(),
         handle: URL_SAFE_NO_PAD.encode(codec::encode(&it)),
     };
-    sources.map(|source| link(Handle { key, source })).collect()
+    sources.map(|source| link(ObjectHandle { key, source })).collect()
 }
 
 /// Begins a backup.
@@ -74,28 +76,28 @@ fn links(key: Option<KeyId>, sources: impl Iterator<Item = Source>) -> Vec<Backu
     responses((status = 200, description = "The backup", body = BackupBegun), openapi::Operations),
 )]
 pub(crate) async fn begin_backup(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().backs_up()?;
-    let ledger = &app.facts.ledger;
+    call.identity().require_backup_access()?;
+    let ledger = &app.cluster_info.ledger;
     let cut = app.rng.random();
     let begun = ledger.cut(cut).await;
     let Cut { at, roots } = begun.map_err(|error| Refusal::new(Code::Retry, error.to_string()))?;
-    let incidents = Source::Incidents { cut, number: 0, after: Vec::new() };
+    let incidents = ObjectSource::Incidents { cut, number: 0, after: Vec::new() };
     let key = app.storage_keys.first();
     let recovery = ledger.known().borrow().cluster.recovery;
     let begun = BackupBegun {
-        cluster: app.facts.discovery.cluster().to_owned(),
+        cluster: app.cluster_info.discovery.cluster().to_owned(),
         cluster_id: ledger.member().cluster_id.to_string(),
         replaces: recovery.map(|recovery| recovery.replaces.to_string()),
         at_ms: at.0,
         storage_key: key.map(|KeyId(id)| id),
-        objects: links(key, roots.into_iter().map(Source::Ledger).chain([incidents])),
+        objects: links(key, roots.into_iter().map(ObjectSource::Ledger).chain([incidents])),
     };
     Ok(Json(begun).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct WantedObject {
+pub(crate) struct ObjectQuery {
     /// The handle of the object, from an earlier response.
     handle: String,
 }
@@ -107,17 +109,17 @@ pub(crate) struct WantedObject {
     get,
     path = "/v1/cluster/backups/object",
     tag = "cluster",
-    params(WantedObject),
+    params(ObjectQuery),
     responses((status = 200, description = "The object", body = BackupObject), openapi::BackupObject),
 )]
 pub(crate) async fn backup_object(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(wanted): QueryParams<WantedObject>,
+    QueryParams(wanted): QueryParams<ObjectQuery>,
 ) -> Reply {
-    call.identity().backs_up()?;
+    call.identity().require_backup_access()?;
     let handle = URL_SAFE_NO_PAD.decode(wanted.handle).ok();
-    let handle = handle.and_then(|bytes| codec::decode::<Handle>(&bytes).ok());
+    let handle = handle.and_then(|bytes| codec::decode::<ObjectHandle>(&bytes).ok());
     let handle = handle.ok_or(Refusal::from(Code::BackupExpired))?;
     let (bytes, more) = read(&app, &handle.source).await?;
     let sealed = app.storage_keys.seal(handle.name().as_bytes(), &bytes);
@@ -131,19 +133,20 @@ pub(crate) async fn backup_object(
 }
 
 /// Returns an object in clear, and the objects that it names.
-async fn read(app: &App, source: &Source) -> Result<(Bytes, Vec<Source>), Refusal> {
+async fn read(app: &App, source: &ObjectSource) -> Result<(Bytes, Vec<ObjectSource>), Refusal> {
     match source {
-        Source::Ledger(id) => {
-            let object = app.facts.ledger.object(id).await.map_err(refusal)?;
+        ObjectSource::Ledger(id) => {
+            let object = app.cluster_info.ledger.object(id).await.map_err(refusal)?;
             let Object { bytes, more } = object.ok_or(Code::BackupExpired)?;
-            Ok((bytes, more.into_iter().map(Source::Ledger).collect()))
+            Ok((bytes, more.into_iter().map(ObjectSource::Ledger).collect()))
         }
-        Source::Incidents { cut, number, after } => {
-            let rows = app.emergencies.sos.rows_after(after.clone(), INCIDENT_ROWS).await;
+        ObjectSource::Incidents { cut, number, after } => {
+            let rows =
+                app.emergencies.sos.rows_after(after.clone(), INCIDENT_ROWS_PER_OBJECT).await;
             let rows = rows.map_err(|error| Refusal::new(Code::Retry, error.to_string()))?;
-            let last = rows.get(INCIDENT_ROWS - 1).map(|(key, _)| key.clone());
+            let last = rows.get(INCIDENT_ROWS_PER_OBJECT - 1).map(|(key, _)| key.clone());
             let number = number.saturating_add(1);
-            let next = last.map(|after| Source::Incidents { cut: *cut, number, after });
+            let next = last.map(|after| ObjectSource::Incidents { cut: *cut, number, after });
             Ok((codec::encode(&rows).into(), next.into_iter().collect()))
         }
     }
@@ -165,8 +168,8 @@ pub(crate) async fn record_backup(
     call: RequestContext,
     sent: JsonBody<BackupStored>,
 ) -> Reply {
-    call.identity().backs_up()?;
-    app.facts.ledger.backed_up(WallMs(sent.value.at_ms)).await.map_err(refusal)?;
+    call.identity().require_backup_access()?;
+    app.cluster_info.ledger.backed_up(WallMs(sent.value.at_ms)).await.map_err(refusal)?;
     Ok(Json(Empty {}).into_response())
 }
 
@@ -176,8 +179,8 @@ mod tests {
 
     #[test]
     fn handles_keep_their_bytes() {
-        let source = Source::Incidents { cut: 77, number: 2, after: b"key".into() };
-        let handle = Handle { key: Some(KeyId(70_000)), source };
+        let source = ObjectSource::Incidents { cut: 77, number: 2, after: b"key".into() };
+        let handle = ObjectHandle { key: Some(KeyId(70_000)), source };
         samples::frozen::check_one("node/backup_handle.hex", handle);
     }
 }

@@ -1,8 +1,8 @@
 //! The members of the cluster and what each of them owns, for operators.
 
-pub mod figures;
 pub mod partitions;
 pub mod state;
+pub mod stats;
 pub mod warnings;
 
 use crate::peer::discovery::Discovery;
@@ -24,10 +24,10 @@ use std::sync::Arc;
 
 /// A node whose replicas all have no leader for longer is not ready, in milliseconds. An election
 /// takes about a second.
-const UNLED_MAX_MS: u64 = 3_000;
+const LEADERLESS_MAX_MS: u64 = 3_000;
 
 /// What this node knows of its cluster.
-pub struct Facts {
+pub struct ClusterInfo {
     pub cluster: String,
     /// The live members.
     pub membership: Membership,
@@ -40,7 +40,7 @@ pub struct Facts {
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-impl Facts {
+impl ClusterInfo {
     /// Returns `Ok` if new clients should use this node, or else the reason.
     pub fn ready(&self) -> Result<(), String> {
         if self.ledger.has_resigned() {
@@ -53,11 +53,11 @@ impl Facts {
         }
         // Dead members may be listed for a while. But if a quorum has just confirmed this node as
         // its leader, the node is on the majority side of a network partition.
-        if !self.leads() {
-            self.sees_majority()?;
-            self.hears_a_leader()?;
+        if !self.leads_any_partition() {
+            self.check_majority_live()?;
+            self.check_leader_known()?;
         }
-        self.serves()?;
+        self.check_serving()?;
         if let behind @ 1.. = self.ledger.catching_up() {
             return Err(format!("is catching up with {behind} partitions"));
         }
@@ -70,14 +70,14 @@ impl Facts {
     /// partition decides what is durable.
     ///
     /// A node that restarts during a network partition serves as well.
-    pub fn serves(&self) -> Result<(), String> {
+    pub fn check_serving(&self) -> Result<(), String> {
         self.membership.view().ready().map_err(|why| why.to_string())?;
-        if self.router.serves() { Ok(()) } else { Err("is starting or stopping".to_owned()) }
+        if self.router.is_serving() { Ok(()) } else { Err("is starting or stopping".to_owned()) }
     }
 
     /// Refuses new bookings and people while the disk is nearly full. A full disk stops the node, and the
     /// disks of all nodes fill alike. So the last space is kept for the rides under way, and for emergencies.
-    pub(crate) fn has_room(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_disk_space(&self) -> Result<(), Refusal> {
         let disk = self.data_dir.as_ref().and_then(|dir| rustix::fs::statvfs(dir).ok());
         let is_full = disk.is_some_and(|disk| {
             is_nearly_full(disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)
@@ -87,16 +87,16 @@ impl Facts {
     }
 
     /// Returns true if a quorum of some partition confirms this node as its leader.
-    fn leads(&self) -> bool {
+    fn leads_any_partition(&self) -> bool {
         !self.ledger.leadership().borrow().is_empty()
     }
 
     /// Checks that some replica of this node has a leader. Gossip can see all members over links
     /// that are too slow for Raft, or that only one side can dial.
-    fn hears_a_leader(&self) -> Result<(), String> {
+    fn check_leader_known(&self) -> Result<(), String> {
         let replicas = self.ledger.progress();
-        match replicas.iter().map(|replica| replica.unled_ms).min() {
-            Some(unled_ms) if unled_ms > UNLED_MAX_MS => Err(format!(
+        match replicas.iter().map(|replica| replica.leaderless_ms).min() {
+            Some(unled_ms) if unled_ms > LEADERLESS_MAX_MS => Err(format!(
                 "has heard of no leader for {} s; check the TCP connections between peer ports",
                 unled_ms / 1_000
             )),
@@ -106,7 +106,7 @@ impl Facts {
 
     /// Checks that a majority of the active nodes is live. The error names the missing ones, and
     /// what is wrong with the seeds.
-    fn sees_majority(&self) -> Result<(), String> {
+    fn check_majority_live(&self) -> Result<(), String> {
         let view = self.membership.view();
         let (seen, missing): (Vec<NodeId>, Vec<NodeId>) =
             self.ledger.active_nodes().into_iter().partition(|id| view.member(*id).is_some());
@@ -129,8 +129,8 @@ impl Facts {
     /// # Errors
     ///
     /// `NOT_READY` until every node knows that level. The client repeats the request.
-    pub fn require(&self, needed: Level) -> Result<(), Refusal> {
-        reaches(self.ledger.known().borrow().cluster.level, needed)
+    pub fn require_level(&self, needed: Level) -> Result<(), Refusal> {
+        check_level(self.ledger.known().borrow().cluster.level, needed)
     }
 
     /// Returns the cluster as this node knows it.
@@ -169,27 +169,27 @@ impl Facts {
     /// Returns the owner of an id or a coordinate, or why the text is neither.
     pub fn lookup(&self, key: &str) -> Result<Lookup, String> {
         match parse(key)? {
-            Wanted::Slot(kind, slot) => {
+            LookupKey::Slot(kind, slot) => {
                 let group = self.router.partitions().map(|all| all.group(slot).0);
-                let found = self.located(key, kind, Route::Slot(slot));
+                let found = self.lookup_response(key, kind, Route::Slot(slot));
                 Ok(Lookup { slot: Some(slot.0), group, ..found })
             }
-            Wanted::At(point) => {
+            LookupKey::At(point) => {
                 let view = self.membership.view();
                 let cell = view.ring_key(cell_of(point));
                 let text = CellIndex::try_from(cell).map_or(String::new(), |cell| cell.to_string());
-                let found = self.located(key, KeyKind::Cell, Route::Cell(cell));
+                let found = self.lookup_response(key, KeyKind::Cell, Route::Cell(cell));
                 Ok(Lookup { ring_key: Some(text), ..found })
             }
         }
     }
 
-    fn located(&self, key: &str, kind: KeyKind, route: Route) -> Lookup {
+    fn lookup_response(&self, key: &str, kind: KeyKind, route: Route) -> Lookup {
         let view = self.membership.view();
         let (owner, at) = match self.router.owner(route) {
             Owner::Me => (Some(view.me()), view.member(view.me()).map(|me| me.peer)),
             Owner::Other { id, at } => (Some(id), at),
-            Owner::Nobody | Owner::Unknown => (None, None),
+            Owner::NoLeader | Owner::Unknown => (None, None),
         };
         Lookup {
             key: key.to_owned(),
@@ -224,12 +224,12 @@ fn split_cells(view: &View, agreed: &Splits) -> Vec<SplitCell> {
         .collect()
 }
 
-enum Wanted {
+enum LookupKey {
     Slot(KeyKind, Slot),
     At(Point),
 }
 
-fn parse(key: &str) -> Result<Wanted, String> {
+fn parse(key: &str) -> Result<LookupKey, String> {
     fn id<T: FromStr<Err = IdError>>(text: &str) -> Result<T, String> {
         text.parse().map_err(|error: IdError| error.to_string())
     }
@@ -238,15 +238,15 @@ fn parse(key: &str) -> Result<Wanted, String> {
         let (Ok(lat), Ok(lng)) = (degrees(lat), degrees(lng)) else {
             return Err("a coordinate must be two numbers, as in 40.75,-73.98".to_owned());
         };
-        return Point::from_degrees(lat, lng).map(Wanted::At).map_err(|error| error.to_string());
+        return Point::from_degrees(lat, lng).map(LookupKey::At).map_err(|error| error.to_string());
     }
     Ok(match key.get(..4) {
-        Some("bkg_") => Wanted::Slot(KeyKind::Booking, id::<BookingId>(key)?.slot()),
-        Some("trp_") => Wanted::Slot(KeyKind::Trip, id::<TripId>(key)?.slot()),
-        Some("off_") => Wanted::Slot(KeyKind::Offer, id::<OfferId>(key)?.slot()),
-        Some("drv_") => Wanted::Slot(KeyKind::Driver, id::<DriverId>(key)?.slot()),
-        Some("rdr_") => Wanted::Slot(KeyKind::Rider, id::<RiderId>(key)?.slot()),
-        Some("zon_") => Wanted::Slot(KeyKind::Zone, id::<ZoneId>(key)?.slot()),
+        Some("bkg_") => LookupKey::Slot(KeyKind::Booking, id::<BookingId>(key)?.slot()),
+        Some("trp_") => LookupKey::Slot(KeyKind::Trip, id::<TripId>(key)?.slot()),
+        Some("off_") => LookupKey::Slot(KeyKind::Offer, id::<OfferId>(key)?.slot()),
+        Some("drv_") => LookupKey::Slot(KeyKind::Driver, id::<DriverId>(key)?.slot()),
+        Some("rdr_") => LookupKey::Slot(KeyKind::Rider, id::<RiderId>(key)?.slot()),
+        Some("zon_") => LookupKey::Slot(KeyKind::Zone, id::<ZoneId>(key)?.slot()),
         _ => {
             return Err(
                 "must be an id (bkg_, trp_, off_, drv_, rdr_, zon_) or a coordinate, lat,lng"
@@ -256,7 +256,7 @@ fn parse(key: &str) -> Result<Wanted, String> {
     })
 }
 
-fn reaches(agreed: Level, needed: Level) -> Result<(), Refusal> {
+fn check_level(agreed: Level, needed: Level) -> Result<(), Refusal> {
     if agreed >= needed {
         return Ok(());
     }
@@ -272,7 +272,10 @@ mod tests {
 
     #[test]
     fn a_new_feature_is_refused_for_a_retry_until_the_cluster_has_its_level() {
-        assert!(reaches(Level(1), Level(2)).is_err_and(|refusal| refusal.code.retryable()));
-        assert_eq!((reaches(Level(2), Level(2)), reaches(Level(3), Level(2))), (Ok(()), Ok(())));
+        assert!(check_level(Level(1), Level(2)).is_err_and(|refusal| refusal.code.retryable()));
+        assert_eq!(
+            (check_level(Level(2), Level(2)), check_level(Level(3), Level(2))),
+            (Ok(()), Ok(()))
+        );
     }
 }

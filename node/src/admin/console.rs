@@ -36,15 +36,15 @@ pub(crate) const PAGES: [&str; 4] = ["console", "ride", "drive", "track"];
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/console_files.rs"));
 /// The first script. It loads the page again if the others are of another build, so each build
 /// serves it for all.
-const START: &str = "start.js";
+const ENTRY_SCRIPT: &str = "start.js";
 /// For files whose path changes with their contents.
-const FOR_EVER: &str = "public, max-age=31536000, immutable";
+const CACHE_IMMUTABLE: &str = "public, max-age=31536000, immutable";
 
-/// What the pages depend on.
+/// Configuration of the web pages.
 pub(crate) struct Site {
     build: String,
     /// True if the API needs tokens. The pages then ask their users to sign in.
-    tokens: bool,
+    requires_tokens: bool,
     /// The folder that replaces the files in the binary.
     directory: Option<PathBuf>,
     /// The template of the URLs of raster tiles, if they replace the base map.
@@ -61,7 +61,7 @@ impl Site {
         let hashes: Vec<u8> = parts.flat_map(|part| frozen_hash(part).to_be_bytes()).collect();
         Self {
             build: format!("{:08x}", frozen_hash(&hashes) >> 32),
-            tokens: config.auth_keys.is_some(),
+            requires_tokens: config.auth_keys.is_some(),
             directory: config.console_dir.clone(),
             tiles: config.map.tiles.clone(),
             fallbacks: Box::new(Vec::new),
@@ -89,16 +89,17 @@ impl Site {
     fn serve(&self, page: &str, whole_path: &str) -> Reply {
         let path = whole_path.splitn(3, '/').nth(2).unwrap_or_default();
         let found = match path.split_once('/') {
-            Some((build, path)) if build == self.build => self.file(path, FOR_EVER),
-            Some((_, START)) => self.file(START, "no-store"),
+            Some((build, path)) if build == self.build => self.file(path, CACHE_IMMUTABLE),
+            Some((_, ENTRY_SCRIPT)) => self.file(ENTRY_SCRIPT, "no-store"),
             Some(_) => None,
             None if path == "config.json" => Some(self.config()),
-            None => self.entry(page, if path.is_empty() { "index.html" } else { path }),
+            None => self.entry_point(page, if path.is_empty() { "index.html" } else { path }),
         };
         let missing = || Refusal::new(Code::NoSuchPath, format!("there is no file {whole_path}"));
         let mut response = found.ok_or_else(missing)?;
         let headers = response.headers_mut();
-        let policy = HeaderValue::try_from(self.policy(page)).map_err(|_| missing())?;
+        let policy =
+            HeaderValue::try_from(self.content_security_policy(page)).map_err(|_| missing())?;
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
         headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
         headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
@@ -106,15 +107,14 @@ impl Site {
     }
 
     fn config(&self) -> Response {
-        let Self { build, tokens, .. } = self;
+        let Self { build, requires_tokens, .. } = self;
         // The proxy of `hansom demo` changes `demo`.
-        let config =
-            json!({ "build": build, "tokens": tokens, "demo": false, "files": self.paths() });
+        let config = json!({ "build": build, "tokens": requires_tokens, "demo": false, "files": self.paths() });
         ([(header::CACHE_CONTROL, "no-store")], Json(config)).into_response()
     }
 
     /// Returns a file whose path is the same in all builds.
-    fn entry(&self, page: &str, name: &str) -> Option<Response> {
+    fn entry_point(&self, page: &str, name: &str) -> Option<Response> {
         let bytes = self.read(&format!("{page}/{name}")).or_else(|| self.read(name))?;
         let named = str::from_utf8(&bytes).ok().map(|text| text.replace("BUILD", &self.build));
         Some(respond(name, "no-cache", named.map_or(bytes, Bytes::from)))
@@ -144,10 +144,10 @@ impl Site {
 
     /// Returns the content security policy. A page may contact only configured hosts. Browsers refuse
     /// text as HTML, so that the name of a rider cannot become code.
-    fn policy(&self, page: &str) -> String {
+    fn content_security_policy(&self, page: &str) -> String {
         let is_phone = matches!(page, "ride" | "drive");
-        let fallbacks = sources(if is_phone { (self.fallbacks)() } else { Vec::new() }, true);
-        let tiles = sources(self.tiles.clone(), false);
+        let fallbacks = csp_sources(if is_phone { (self.fallbacks)() } else { Vec::new() }, true);
+        let tiles = csp_sources(self.tiles.clone(), false);
         format!(
             "default-src 'none'; script-src 'self'; style-src 'self'; worker-src 'self'; \
              manifest-src 'self'; connect-src 'self'{fallbacks}; img-src 'self'{tiles}; \
@@ -158,7 +158,7 @@ impl Site {
 }
 
 /// Returns the origins of URLs for a policy, each after a space, and maybe those of their WebSockets.
-fn sources(urls: impl IntoIterator<Item = String>, with_sockets: bool) -> String {
+fn csp_sources(urls: impl IntoIterator<Item = String>, with_sockets: bool) -> String {
     let origin = |url: String| Some(Url::parse(&url).ok()?.origin().ascii_serialization());
     let origins = urls.into_iter().filter_map(origin).filter(|it| !it.contains([';', ',']));
     let listed = origins.filter_map(|origin| {
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn a_policy_gets_origins_and_nothing_else_of_a_url() {
         let urls = ["https://two.example.com/a b", "data:x", "http://a;script-src/", "nothing"];
-        let listed = sources(urls.map(str::to_owned), true);
+        let listed = csp_sources(urls.map(str::to_owned), true);
         assert_eq!(listed, " https://two.example.com wss://two.example.com");
     }
 

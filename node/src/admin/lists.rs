@@ -19,7 +19,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use proto::record::admin::list::{ListQuery, ListRow, Listed};
+use proto::record::admin::list::{ListKind, ListQuery, ListRow};
 use proto::rpc::ListRecords;
 use proto::{GroupId, Slot};
 use serde::Deserialize;
@@ -27,18 +27,18 @@ use std::str::FromStr;
 use utoipa::IntoParams;
 
 /// The default number of entries in a page.
-const PAGE: u16 = 50;
-/// The highest number of entries in a page.
-const PAGE_MAX: u16 = 200;
+const DEFAULT_PAGE_SIZE: u16 = 50;
+/// Maximum number of entries in a page.
+const PAGE_SIZE_MAX: u16 = 200;
 /// After this time, a page ends where it is, in milliseconds.
-const PAGE_WITHIN_MS: u64 = 1_000;
+const PAGE_TIMEOUT_MS: u64 = 1_000;
 /// Timeout for one partition, in milliseconds. Then the page is partial.
-const PARTITION_WITHIN_MS: u32 = 400;
+const PARTITION_TIMEOUT_MS: u32 = 400;
 
 /// The requested page.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct ListIn {
+pub(crate) struct ListParams {
     /// Only entries of this city. Payments have no city, so their list refuses it.
     city: Option<u16>,
     /// Only entries that have had their status for at least this time, in seconds.
@@ -52,12 +52,12 @@ pub(crate) struct ListIn {
 
 /// Where a page begins: at an id in a partition.
 #[derive(Debug, Clone, Copy)]
-struct Position {
+struct PageCursor {
     group: GroupId,
     id: u128,
 }
 
-impl FromStr for Position {
+impl FromStr for PageCursor {
     type Err = &'static str;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let wrong = "must be the next_cursor of a page";
@@ -77,17 +77,19 @@ struct Page {
 async fn page(
     app: &App,
     call: &RequestContext,
-    wanted: &ListIn,
-    of: Listed,
+    wanted: &ListParams,
+    of: ListKind,
 ) -> Result<Page, Problem> {
-    call.identity().operates()?;
-    let limit = wanted.limit.unwrap_or(PAGE);
-    if !(1..=PAGE_MAX).contains(&limit) {
-        return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
+    call.identity().require_staff()?;
+    let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
+    if !(1..=PAGE_SIZE_MAX).contains(&limit) {
+        return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
     }
     let begins = match &wanted.cursor {
-        Some(text) => text.parse::<Position>().map_err(|error| Problem::bad("cursor", error))?,
-        None => Position { group: GroupId(0), id: 0 },
+        Some(text) => {
+            text.parse::<PageCursor>().map_err(|error| Problem::bad_request("cursor", error))?
+        }
+        None => PageCursor { group: GroupId(0), id: 0 },
     };
     let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
     let mut query = ListQuery {
@@ -105,14 +107,14 @@ async fn page(
     for group in partitions.groups().skip_while(|group| *group < begins.group) {
         query.slot = partitions.first_slot(group);
         query.from = if group == begins.group { begins.id } else { 0 };
-        let late = app.clock.mono().since(began) >= PAGE_WITHIN_MS;
+        let late = app.clock.mono().since(began) >= PAGE_TIMEOUT_MS;
         if query.max == 0 || late {
             page.next_cursor = cursor(group, query.from);
             break;
         }
-        let context = call.context().within_ms(PARTITION_WITHIN_MS);
+        let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
         let request = ListRecords { query: query.clone() };
-        match app.router.served(request, context).await.result {
+        match app.router.send(request, context).await.result {
             Ok(found) => {
                 let count = u16::try_from(found.rows.len()).unwrap_or(u16::MAX);
                 query.max = query.max.saturating_sub(count);
@@ -128,16 +130,16 @@ async fn page(
     Ok(page)
 }
 
-fn of_bookings(state: Option<BookingStatus>) -> Listed {
-    Listed::Bookings(state.map(booking_phase).into_iter().collect())
+fn booking_filter(state: Option<BookingStatus>) -> ListKind {
+    ListKind::Bookings(state.map(booking_phase).into_iter().collect())
 }
 
-fn of_trips(state: Option<TripStatus>) -> Listed {
-    Listed::Trips(state.map(trip_state).into_iter().collect())
+fn trip_filter(state: Option<TripStatus>) -> ListKind {
+    ListKind::Trips(state.map(trip_state).into_iter().collect())
 }
 
-fn of_drivers(state: Option<DriverStatus>) -> Listed {
-    Listed::Drivers(state.map(driver_statuses).unwrap_or_default())
+fn driver_filter(state: Option<DriverStatus>) -> ListKind {
+    ListKind::Drivers(state.map(driver_statuses).unwrap_or_default())
 }
 
 /// Defines the filter and the handler of each list.
@@ -162,13 +164,13 @@ macro_rules! lists {
             path = $path,
             operation_id = $operation,
             tag = $tag,
-            params($filter, ListIn),
+            params($filter, ListParams),
             responses((status = 200, description = "A page", body = $list), openapi::Operations),
         )]
         pub(crate) async fn $name(
             State(app): State<App>,
             call: RequestContext,
-            QueryParams(wanted): QueryParams<ListIn>,
+            QueryParams(wanted): QueryParams<ListParams>,
             QueryParams(filter): QueryParams<$filter>,
         ) -> Reply {
             let of = $listed(filter.state);
@@ -186,21 +188,21 @@ lists! {
     /// requested, or none. `GET /v1/daybook` lists bookings by date.
     bookings "/v1/bookings" "list_bookings" "bookings"
         BookingsIn "Only bookings with this status." BookingStatus
-        of_bookings => BookingList bookings listed_bookings;
+        booking_filter => BookingList bookings listed_bookings;
     /// Lists trips of all drivers.
     ///
     /// For operators. The list has all current trips, and most that ended within the last ten
     /// minutes. A page may have fewer entries than requested, or none.
     trips "/v1/trips" "list_trips" "trips"
         TripsIn "Only trips with this status." TripStatus
-        of_trips => TripList trips listed_trips;
+        trip_filter => TripList trips listed_trips;
     /// Lists drivers.
     ///
     /// For operators. `older_than_s` leaves out drivers who are offline. A page may have fewer
     /// entries than requested, or none.
     drivers "/v1/drivers" "list_drivers" "drivers"
         DriversIn "Only drivers with this status." DriverStatus
-        of_drivers => DriverList drivers listed_drivers;
+        driver_filter => DriverList drivers listed_drivers;
 }
 
 /// Lists the earnings that drivers can't be paid yet.
@@ -213,15 +215,15 @@ lists! {
     path = "/v1/holds",
     operation_id = "list_holds",
     tag = "payments",
-    params(ListIn),
+    params(ListParams),
     responses((status = 200, description = "A page", body = HoldList), openapi::Operations),
 )]
 pub(crate) async fn holds(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(wanted): QueryParams<ListIn>,
+    QueryParams(wanted): QueryParams<ListParams>,
 ) -> Reply {
-    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Holds).await?;
+    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, ListKind::Holds).await?;
     Ok(Json(HoldList { holds: listed_holds(rows), next_cursor, partial }).into_response())
 }
 
@@ -234,17 +236,18 @@ pub(crate) async fn holds(
     path = "/v1/payments",
     operation_id = "list_unpaid_payments",
     tag = "payments",
-    params(ListIn),
+    params(ListParams),
     responses((status = 200, description = "A page", body = PaymentList), openapi::Operations),
 )]
 pub(crate) async fn payments(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(wanted): QueryParams<ListIn>,
+    QueryParams(wanted): QueryParams<ListParams>,
 ) -> Reply {
     if wanted.city.is_some() {
-        return Err(Problem::bad("city", "payments have no city; leave it out"));
+        return Err(Problem::bad_request("city", "payments have no city; leave it out"));
     }
-    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, Listed::Payments).await?;
+    let Page { rows, next_cursor, partial } =
+        page(&app, &call, &wanted, ListKind::Payments).await?;
     Ok(Json(PaymentList { payments: listed_payments(rows), next_cursor, partial }).into_response())
 }

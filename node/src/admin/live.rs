@@ -5,17 +5,17 @@
 //! third all that show the state of the cluster. A task ends when its last tab has closed, so a node
 //! without tabs queries no member. Each event is complete. Only the newest one waits for a slow tab.
 //!
-//! `merge`: one picture from several responses. `frame`, `nodes`, `extent`, `jobs`: their JSON. `pace`: how
+//! `merge`: one picture from several responses. `frame`, `nodes`, `extent`, `jobs`: their JSON. `intervals`: how
 //! often each event is sent. All of these are pure.
 
 mod extent;
 mod frame;
+mod intervals;
 mod jobs;
 mod merge;
 mod nodes;
-mod pace;
 
-use crate::admin::cluster::Facts;
+use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::state::ClusterState;
 use api::{LiveExtent, LiveJobs};
 use arc_swap::ArcSwap;
@@ -25,9 +25,9 @@ use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
 use futures_util::future::join_all;
 use h3o::CellIndex;
+use intervals::TickTimer;
 use ledger::restarted;
 use membership::View;
-use pace::Rhythm;
 use parking_lot::Mutex;
 use proto::record::CityId;
 use proto::record::admin::desk::JobQuery;
@@ -49,20 +49,20 @@ pub(crate) const TABS_MAX: usize = 64;
 /// Maximum number of those that show a map. Each box costs queries of its own, four times a second.
 pub(crate) const MAPS_MAX: usize = 8;
 /// How long a partition has for its jobs, in milliseconds. Its leader first confirms that it leads.
-const JOBS_WITHIN_MS: u32 = 900;
+const JOBS_TIMEOUT_MS: u32 = 900;
 /// How long the members have for their responses, in milliseconds.
-const RESPONSE_WITHIN_MS: u32 = 200;
+const RESPONSE_TIMEOUT_MS: u32 = 200;
 /// How long the extent of the map is valid, in milliseconds.
-const EXTENT_MS: u64 = 2_000;
+const EXTENT_TTL_MS: u64 = 2_000;
 /// The coarsest H3 cells of the map.
-const COARSEST: u8 = 5;
+const COARSEST_RESOLUTION: u8 = 5;
 /// A picture with at most this many cars and bookings, and without H3 cells, is drawn at once. It
 /// takes less than 100 us. A simulation can replay only such pictures, because the operating system
 /// decides when another thread ends.
-const FEW: usize = 100;
+const INLINE_RENDER_MAX: usize = 100;
 
 /// The text of an event. `None` before the first event.
-type Data = Option<Bytes>;
+type EventText = Option<Bytes>;
 
 /// What a tab shows.
 #[derive(Debug, Clone, Copy, Default)]
@@ -84,15 +84,15 @@ enum Topic {
 }
 
 /// The live map of this node.
-pub struct Live {
-    facts: Facts,
+pub struct LiveMap {
+    cluster_info: ClusterInfo,
     policy: Arc<ArcSwap<Rulebook>>,
     clock: Arc<dyn Clock>,
     /// Returns how long work waits in this node, in milliseconds.
     lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
     seeded_bugs: SeededBugs,
-    places: Arc<Semaphore>,
-    map_places: Arc<Semaphore>,
+    tab_permits: Arc<Semaphore>,
+    map_permits: Arc<Semaphore>,
     /// The running tasks.
     feeds: Mutex<BTreeMap<(Scope, Topic), Arc<Feed>>>,
     extent: tokio::sync::Mutex<BTreeMap<Scope, (MonoMs, LiveExtent)>>,
@@ -101,11 +101,11 @@ pub struct Live {
 /// The newest event of each kind.
 #[derive(Debug, Default)]
 struct Feed {
-    cars: watch::Sender<Data>,
-    bookings: watch::Sender<Data>,
-    cells: watch::Sender<Data>,
-    nodes: watch::Sender<Data>,
-    jobs: watch::Sender<Data>,
+    cars: watch::Sender<EventText>,
+    bookings: watch::Sender<EventText>,
+    cells: watch::Sender<EventText>,
+    nodes: watch::Sender<EventText>,
+    jobs: watch::Sender<EventText>,
 }
 
 impl Feed {
@@ -116,14 +116,14 @@ impl Feed {
 }
 
 /// Returns a receiver that begins with the newest event.
-fn subscribed(sender: &watch::Sender<Data>) -> watch::Receiver<Data> {
+fn subscribe_from_latest(sender: &watch::Sender<EventText>) -> watch::Receiver<EventText> {
     let mut receiver = sender.subscribe();
     receiver.mark_changed();
     receiver
 }
 
 /// Writes an event once for all tabs.
-fn set(sender: &watch::Sender<Data>, name: &str, data: &impl Serialize) {
+fn publish(sender: &watch::Sender<EventText>, name: &str, data: &impl Serialize) {
     let last = sender.borrow().as_ref().map_or(0, Bytes::len);
     // The next event is about as long as the last one.
     sender.send_replace(Some(event(name, data, last + last / 8)));
@@ -142,12 +142,12 @@ pub(crate) fn event(name: &str, data: &impl Serialize, capacity: usize) -> Bytes
 /// An open tab. Closes when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Tab {
-    cars: Option<watch::Receiver<Data>>,
-    bookings: Option<watch::Receiver<Data>>,
-    cells: Option<watch::Receiver<Data>>,
-    nodes: Option<watch::Receiver<Data>>,
-    jobs: Option<watch::Receiver<Data>>,
-    _places: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
+    cars: Option<watch::Receiver<EventText>>,
+    bookings: Option<watch::Receiver<EventText>>,
+    cells: Option<watch::Receiver<EventText>>,
+    nodes: Option<watch::Receiver<EventText>>,
+    jobs: Option<watch::Receiver<EventText>>,
+    _permits: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
 }
 
 impl Tab {
@@ -155,17 +155,17 @@ impl Tab {
     pub(crate) async fn next(&mut self) -> Bytes {
         let Self { cars, bookings, cells, nodes, jobs, .. } = self;
         tokio::select! {
-            data = newest(cars) => data,
-            data = newest(bookings) => data,
-            data = newest(cells) => data,
-            data = newest(nodes) => data,
-            data = newest(jobs) => data,
+            data = next_event(cars) => data,
+            data = next_event(bookings) => data,
+            data = next_event(cells) => data,
+            data = next_event(nodes) => data,
+            data = next_event(jobs) => data,
         }
     }
 }
 
 /// Waits for a new event. Never returns if the tab does not show this layer.
-async fn newest(receiver: &mut Option<watch::Receiver<Data>>) -> Bytes {
+async fn next_event(receiver: &mut Option<watch::Receiver<EventText>>) -> Bytes {
     let Some(receiver) = receiver else { return pending().await };
     while receiver.changed().await.is_ok() {
         let data = receiver.borrow_and_update().clone();
@@ -177,33 +177,33 @@ async fn newest(receiver: &mut Option<watch::Receiver<Data>>) -> Bytes {
 }
 
 /// The responses of the members.
-struct Responses {
+struct MemberResponses {
     views: BTreeMap<NodeId, MapView>,
     /// The owners of cells that did not respond.
-    silent: BTreeSet<NodeId>,
+    unresponsive: BTreeSet<NodeId>,
 }
 
-impl Live {
+impl LiveMap {
     /// Creates the live map of a node, without tabs.
     pub(crate) fn new(
-        facts: Facts,
+        cluster_info: ClusterInfo,
         policy: Arc<ArcSwap<Rulebook>>,
         clock: Arc<dyn Clock>,
         lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
         seeded_bugs: SeededBugs,
     ) -> Arc<Self> {
-        let places = Arc::new(Semaphore::new(TABS_MAX));
-        let map_places = Arc::new(Semaphore::new(MAPS_MAX));
+        let tab_permits = Arc::new(Semaphore::new(TABS_MAX));
+        let map_permits = Arc::new(Semaphore::new(MAPS_MAX));
         let feeds = Mutex::default();
         let extent = tokio::sync::Mutex::default();
         Arc::new(Self {
-            facts,
+            cluster_info,
             policy,
             clock,
             lag_ms,
             seeded_bugs,
-            places,
-            map_places,
+            tab_permits,
+            map_permits,
             feeds,
             extent,
         })
@@ -219,8 +219,8 @@ impl Live {
         layers: Layers,
     ) -> Option<Tab> {
         let within = within.filter(|_| layers.cars || layers.bookings || layers.cells);
-        let place = Arc::clone(&self.places).try_acquire_owned().ok()?;
-        let map_place = within.map(|_| Arc::clone(&self.map_places).try_acquire_owned());
+        let place = Arc::clone(&self.tab_permits).try_acquire_owned().ok()?;
+        let map_place = within.map(|_| Arc::clone(&self.map_permits).try_acquire_owned());
         let places = (place, map_place.transpose().ok()?);
         let mut feeds = self.feeds.lock();
         let mut feed = |shows: Topic| {
@@ -240,12 +240,12 @@ impl Live {
         let desk = layers.jobs.then(|| feed(Topic::Jobs(city)));
         let on_map = |wanted: bool| map.as_ref().filter(|_| wanted);
         Some(Tab {
-            cars: on_map(layers.cars).map(|feed| subscribed(&feed.cars)),
-            bookings: on_map(layers.bookings).map(|feed| subscribed(&feed.bookings)),
-            cells: on_map(layers.cells).map(|feed| subscribed(&feed.cells)),
-            nodes: cluster.map(|feed| subscribed(&feed.nodes)),
-            jobs: desk.map(|feed| subscribed(&feed.jobs)),
-            _places: places,
+            cars: on_map(layers.cars).map(|feed| subscribe_from_latest(&feed.cars)),
+            bookings: on_map(layers.bookings).map(|feed| subscribe_from_latest(&feed.bookings)),
+            cells: on_map(layers.cells).map(|feed| subscribe_from_latest(&feed.cells)),
+            nodes: cluster.map(|feed| subscribe_from_latest(&feed.nodes)),
+            jobs: desk.map(|feed| subscribe_from_latest(&feed.jobs)),
+            _permits: places,
         })
     }
 
@@ -254,7 +254,7 @@ impl Live {
         let mut known = self.extent.lock().await;
         let now = self.clock.mono();
         if let Some((at, extent)) = known.get(&scope).copied()
-            && now.since(at) < EXTENT_MS
+            && now.since(at) < EXTENT_TTL_MS
         {
             return extent;
         }
@@ -273,39 +273,40 @@ impl Live {
     pub(crate) async fn cluster_state(&self) -> ClusterState {
         let query = MapQuery { figures: true, ..MapQuery::default() };
         let views = self.query_members(Scope::All, &query).await.views.into_iter();
-        self.facts.state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
+        self.cluster_info
+            .state(views.filter_map(|(node, view)| Some((node, view.figures?))).collect())
     }
 
     /// Returns the jobs of the partitions that respond in time.
     async fn jobs(&self, scope: Scope, city: Option<CityId>) -> LiveJobs {
-        let router = &self.facts.router;
+        let router = &self.cluster_info.router;
         let mut slots = Vec::new();
         if let Some(partitions) = router.partitions() {
             slots.extend(partitions.groups().map(|group| partitions.first_slot(group)));
         }
-        let max = jobs::per_partition(slots.len());
-        let context = router.own_context(JOBS_WITHIN_MS);
+        let max = jobs::limit_per_partition(slots.len());
+        let context = router.internal_context(JOBS_TIMEOUT_MS);
         let requests = slots.into_iter().map(|slot| async move {
             let served =
-                router.served(ListJobs { query: JobQuery { slot, scope, city, max } }, context);
-            timeout(Duration::from_millis(JOBS_WITHIN_MS.into()), served).await.ok()?.result.ok()
+                router.send(ListJobs { query: JobQuery { slot, scope, city, max } }, context);
+            timeout(Duration::from_millis(JOBS_TIMEOUT_MS.into()), served).await.ok()?.result.ok()
         });
         let pages = join_all(requests).await;
         jobs::jobs(pages, &self.policy.load(), self.clock.wall())
     }
 
-    /// Queries all members, and waits for [`RESPONSE_WITHIN_MS`] at most.
-    async fn query_members(&self, scope: Scope, query: &MapQuery) -> Responses {
-        let view = self.facts.membership.view();
-        let context = self.facts.router.own_context(RESPONSE_WITHIN_MS);
+    /// Queries all members, and waits for [`RESPONSE_TIMEOUT_MS`] at most.
+    async fn query_members(&self, scope: Scope, query: &MapQuery) -> MemberResponses {
+        let view = self.cluster_info.membership.view();
+        let context = self.cluster_info.router.internal_context(RESPONSE_TIMEOUT_MS);
         let requests = view.members().iter().map(|member| {
             let request = GetMapView { node: member.id, scope, query: query.clone() };
-            let served = self.facts.router.served(request, context);
-            timeout(Duration::from_millis(RESPONSE_WITHIN_MS.into()), served)
+            let served = self.cluster_info.router.send(request, context);
+            timeout(Duration::from_millis(RESPONSE_TIMEOUT_MS.into()), served)
         });
         let responses = join_all(requests).await;
         let mut views = BTreeMap::new();
-        let mut silent = BTreeSet::new();
+        let mut unresponsive = BTreeSet::new();
         for (member, response) in view.members().iter().zip(responses) {
             match response.map(|served| served.result) {
                 Ok(Ok(view)) => {
@@ -314,36 +315,36 @@ impl Live {
                 // A member without a share of the ring owns no cells.
                 Ok(Err(_)) | Err(_) if member.weight == 0 => {}
                 Ok(Err(_)) | Err(_) => {
-                    silent.insert(member.id);
+                    unresponsive.insert(member.id);
                 }
             }
         }
-        Responses { views, silent }
+        MemberResponses { views, unresponsive }
     }
 
     /// Sends the events of a feed until its last tab has closed.
     async fn run(self: Arc<Self>, scope: Scope, shows: Topic, feed: Arc<Feed>) {
-        let mut ticks = interval(pace::TICK);
+        let mut ticks = interval(intervals::TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut picture = None;
-        let mut rhythm = Rhythm::default();
+        let mut viewport = None;
+        let mut rhythm = TickTimer::default();
         loop {
             ticks.tick().await;
-            if self.closes((scope, shows), &feed) {
+            if self.remove_if_unused((scope, shows), &feed) {
                 return;
             }
             let lag_ms = (self.lag_ms)();
             match shows {
                 Topic::Map(within) => {
-                    let picture = picture.get_or_insert_with(|| Picture::new(within));
-                    self.show_map(scope, picture, &feed, lag_ms).await;
+                    let viewport = viewport.get_or_insert_with(|| Viewport::new(within));
+                    self.publish_map(scope, viewport, &feed, lag_ms).await;
                 }
-                Topic::Cluster if rhythm.is_due(true, pace::nodes_ticks(lag_ms)) => {
+                Topic::Cluster if rhythm.is_due(true, intervals::nodes_ticks(lag_ms)) => {
                     let state = self.cluster_state().await;
-                    set(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
+                    publish(&feed.nodes, "nodes", &nodes::nodes(&state, self.clock.wall()));
                 }
-                Topic::Jobs(city) if rhythm.is_due(true, pace::JOBS_TICKS) => {
-                    set(&feed.jobs, "jobs", &self.jobs(scope, city).await);
+                Topic::Jobs(city) if rhythm.is_due(true, intervals::JOBS_TICKS) => {
+                    publish(&feed.jobs, "jobs", &self.jobs(scope, city).await);
                 }
                 Topic::Cluster | Topic::Jobs(_) => {}
             }
@@ -351,7 +352,7 @@ impl Live {
     }
 
     /// Removes a feed that no tab uses. A new tab then starts another task.
-    fn closes(&self, shows: (Scope, Topic), feed: &Feed) -> bool {
+    fn remove_if_unused(&self, shows: (Scope, Topic), feed: &Feed) -> bool {
         let mut feeds = self.feeds.lock();
         let unused = feed.is_unused();
         if unused {
@@ -361,88 +362,98 @@ impl Live {
     }
 
     /// Sends those events of a box that are due.
-    async fn show_map(&self, scope: Scope, picture: &mut Picture, feed: &Arc<Feed>, lag_ms: u32) {
-        let view = self.facts.membership.view();
-        let Some(area) = picture.due(feed, &view, lag_ms).await else { return };
+    async fn publish_map(
+        &self,
+        scope: Scope,
+        viewport: &mut Viewport,
+        feed: &Arc<Feed>,
+        lag_ms: u32,
+    ) {
+        let view = self.cluster_info.membership.view();
+        let Some(area) = viewport.due(feed, &view, lag_ms).await else { return };
         let due = area.clone();
         let query = MapQuery { area: Some(area), ..MapQuery::default() };
-        let Responses { views, silent } = self.query_members(scope, &query).await;
-        picture.heard(&silent, due.cells.is_some());
+        let MemberResponses { views, unresponsive } = self.query_members(scope, &query).await;
+        viewport.record_unresponsive(&unresponsive, due.cells.is_some());
         let views: Vec<MapView> = views.into_values().collect();
         let now = self.clock.wall();
         let feed = Arc::clone(feed);
-        let touching = picture.touching.get().cloned().flatten();
+        let touching = viewport.covering_cells.get().cloned().flatten();
         let parts: usize = views.iter().map(|view| view.cars.len() + view.bookings.len()).sum();
-        let is_small = parts <= FEW && due.cells.is_none();
+        let is_small = parts <= INLINE_RENDER_MAX && due.cells.is_none();
         let seeded_bugs = self.seeded_bugs;
         let draw = move || {
             let within = &due.within;
-            let partial = !silent.is_empty();
+            let partial = !unresponsive.is_empty();
             let cars = due.cars.map(|_| {
                 let cars = merge::cars(&views, seeded_bugs);
-                set(&feed.cars, "cars", &frame::cars(within, &cars, partial));
+                publish(&feed.cars, "cars", &frame::cars(within, &cars, partial));
                 cars.total
             });
             if due.bookings {
                 let (bookings, more) = merge::bookings(&views);
                 let bookings = frame::bookings(within, &bookings, partial || more, now);
-                set(&feed.bookings, "bookings", &bookings);
+                publish(&feed.bookings, "bookings", &bookings);
             }
             if due.cells.is_some() {
                 let touching = touching.as_deref().map(Vec::as_slice);
                 let sums = merge::cells(&views);
-                set(&feed.cells, "cells", &frame::cells(within, touching, &sums, &view, &silent));
+                publish(
+                    &feed.cells,
+                    "cells",
+                    &frame::cells(within, touching, &sums, &view, &unresponsive),
+                );
             }
             cars
         };
         // 10,000 cars take some milliseconds.
         let drawn = if is_small { draw() } else { spawn_blocking(draw).await.ok().flatten() };
         if let Some(total) = drawn {
-            picture.cars = total;
+            viewport.cars = total;
         }
     }
 }
 
-/// What the task of a box remembers between two events.
-struct Picture {
+/// The state that is kept between two events for one visible map area.
+struct Viewport {
     within: MapBox,
     /// The H3 cells that touch the box, or `None` if they are too many. Not set until a tab shows
     /// them.
-    touching: OnceCell<Option<Arc<Vec<CellIndex>>>>,
-    cars_rhythm: Rhythm,
-    bookings_rhythm: Rhythm,
-    cells_rhythm: Rhythm,
+    covering_cells: OnceCell<Option<Arc<Vec<CellIndex>>>>,
+    cars_timer: TickTimer,
+    bookings_timer: TickTimer,
+    cells_timer: TickTimer,
     /// The number of cars in the box.
     cars: u32,
     /// The versions of the ring and of the split cells.
     ring: (u64, u64),
     /// The owners of cells that did not respond to the last request.
-    silent: BTreeSet<NodeId>,
+    unresponsive: BTreeSet<NodeId>,
 }
 
-impl Picture {
+impl Viewport {
     fn new(within: MapBox) -> Self {
-        let rhythm = Rhythm::default();
+        let rhythm = TickTimer::default();
         Self {
             within,
-            touching: OnceCell::new(),
-            cars_rhythm: rhythm,
-            bookings_rhythm: rhythm,
-            cells_rhythm: rhythm,
+            covering_cells: OnceCell::new(),
+            cars_timer: rhythm,
+            bookings_timer: rhythm,
+            cells_timer: rhythm,
             cars: 0,
             ring: (0, 0),
-            silent: BTreeSet::new(),
+            unresponsive: BTreeSet::new(),
         }
     }
 
-    /// Notes which owners did not respond. After a change, the next event with cells is due at
+    /// Records which owners did not respond. After a change, the next event with cells is due at
     /// once, unless the current one has `cells` already. Otherwise the cells of a killed node would
     /// get their next owner before anyone has seen that they had none.
-    fn heard(&mut self, silent: &BTreeSet<NodeId>, cells: bool) {
-        if self.silent != *silent {
-            self.silent.clone_from(silent);
+    fn record_unresponsive(&mut self, silent: &BTreeSet<NodeId>, cells: bool) {
+        if self.unresponsive != *silent {
+            self.unresponsive.clone_from(silent);
             if !cells {
-                self.cells_rhythm.hurry();
+                self.cells_timer.expire();
             }
         }
     }
@@ -451,13 +462,13 @@ impl Picture {
     async fn due(&mut self, feed: &Feed, view: &View, lag_ms: u32) -> Option<MapArea> {
         let ring = (view.ring_version(), view.split_version());
         if std::mem::replace(&mut self.ring, ring) != ring {
-            self.cells_rhythm.hurry();
+            self.cells_timer.expire();
         }
-        let wanted = |sender: &watch::Sender<Data>| sender.receiver_count() > 0;
-        let often = pace::cars_ticks(self.cars, lag_ms);
-        let cars = self.cars_rhythm.is_due(wanted(&feed.cars), often);
-        let bookings = self.bookings_rhythm.is_due(wanted(&feed.bookings), often);
-        let cells = self.cells_rhythm.is_due(wanted(&feed.cells), pace::cells_ticks(lag_ms));
+        let wanted = |sender: &watch::Sender<EventText>| sender.receiver_count() > 0;
+        let often = intervals::cars_ticks(self.cars, lag_ms);
+        let cars = self.cars_timer.is_due(wanted(&feed.cars), often);
+        let bookings = self.bookings_timer.is_due(wanted(&feed.bookings), often);
+        let cells = self.cells_timer.is_due(wanted(&feed.cells), intervals::cells_ticks(lag_ms));
         if !(cars || bookings || cells) {
             return None;
         }
@@ -478,9 +489,9 @@ impl Picture {
             let cells = spawn_blocking(move || map::cells(&within)).await;
             cells.ok().flatten().map(Arc::new)
         };
-        let touching = self.touching.get_or_init(find).await;
+        let touching = self.covering_cells.get_or_init(find).await;
         let first = touching.as_ref().and_then(|cells| cells.first());
-        first.map_or(COARSEST, |cell| cell.resolution().into())
+        first.map_or(COARSEST_RESOLUTION, |cell| cell.resolution().into())
     }
 }
 
@@ -493,7 +504,7 @@ mod tests {
     const ME: NodeId = NodeId(1);
 
     /// Returns a cluster of one node, which owns all cells.
-    fn alone() -> View {
+    fn single_node_view() -> View {
         View::of(ME, vec![Member::at(ME, "127.0.0.1:1".parse().unwrap())])
     }
 
@@ -505,7 +516,7 @@ mod tests {
     #[test]
     fn all_tabs_get_the_same_copy_of_an_event() {
         let feed = Feed::default();
-        set(&feed.nodes, "nodes", &[1, 2]);
+        publish(&feed.nodes, "nodes", &[1, 2]);
         let tabs = [feed.nodes.subscribe(), feed.nodes.subscribe()];
         let [one, other] = tabs.each_ref().map(|tab| tab.borrow().clone().unwrap());
         assert_eq!(one, "event: nodes\ndata: [1,2]\n\n");
@@ -514,7 +525,7 @@ mod tests {
 
     #[test]
     fn a_cell_has_no_owner_while_that_node_is_silent() {
-        let view = alone();
+        let view = single_node_view();
         let touching = map::cells(&town()).unwrap();
         for (silent, owner) in [(BTreeSet::new(), Some(ME)), (BTreeSet::from([ME]), None)] {
             let live = frame::cells(&town(), Some(&touching), &BTreeMap::new(), &view, &silent);
@@ -527,14 +538,14 @@ mod tests {
     async fn cells_are_sent_at_once_when_an_owner_falls_silent_and_when_it_responds_again() {
         let feed = Feed::default();
         let _tab = [feed.cars.subscribe(), feed.cells.subscribe()];
-        let view = alone();
-        let mut picture = Picture::new(town());
+        let view = single_node_view();
+        let mut viewport = Viewport::new(town());
         let mut sent = String::new();
         for response in "yes yes no no no yes yes".split(' ') {
-            let area = picture.due(&feed, &view, 0).await.expect("cars are always due");
+            let area = viewport.due(&feed, &view, 0).await.expect("cars are always due");
             sent.push(if area.cells.is_some() { 'x' } else { '.' });
             let silent = if response == "no" { BTreeSet::from([ME]) } else { BTreeSet::new() };
-            picture.heard(&silent, area.cells.is_some());
+            viewport.record_unresponsive(&silent, area.cells.is_some());
         }
         assert_eq!(sent, "x..x..x");
     }

@@ -6,7 +6,7 @@ use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::http::sse::{BEAT_EVERY, COME_BACK, over};
+use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, wait_for_expiry};
 use crate::input::area::map_box;
 use axum::body::Body;
 use axum::extract::State;
@@ -26,7 +26,7 @@ use utoipa::IntoParams;
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Shown {
+pub(crate) struct LiveQuery {
     /// The south, west, north and east of the map in degrees, separated by commas. Without it, the
     /// stream has only `extent`, `nodes` and `jobs`.
     #[serde(rename = "box")]
@@ -59,7 +59,7 @@ pub(crate) struct Shown {
     get,
     path = "/v1/live",
     tag = "cluster",
-    params(Shown),
+    params(LiveQuery),
     responses(
         (status = 200, description = "Events", body = String, content_type = "text/event-stream"),
         openapi::Operations,
@@ -68,11 +68,11 @@ pub(crate) struct Shown {
 pub(crate) async fn live(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(shown): QueryParams<Shown>,
+    QueryParams(shown): QueryParams<LiveQuery>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let within = shown.within.as_deref().map(map_box).transpose()?;
-    let mut layers = layers(shown.layers.as_deref())?;
+    let mut layers = parse_layers(shown.layers.as_deref())?;
     layers.nodes &= call.scope() == Scope::All;
     let tab = app.live.open(call.scope(), within, shown.city.map(CityId), layers).ok_or_else(|| {
         let detail = format!(
@@ -81,26 +81,26 @@ pub(crate) async fn live(
         Refusal::new(Code::Overloaded, detail)
     })?;
     let extent = app.live.extent(call.scope()).await;
-    let retry = Bytes::from(format!("retry: {}\n", COME_BACK.as_millis()));
+    let retry = Bytes::from(format!("retry: {}\n", RECONNECT_DELAY.as_millis()));
     let events = stream::unfold(tab, |mut tab| async move {
-        let event = or_beat(tab.next()).await;
+        let event = event_or_heartbeat(tab.next()).await;
         Some((event, tab))
     });
     let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
     let events = events.map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(over(app, call.caller())));
+    let events = events.take_until(Box::pin(wait_for_expiry(app, call.caller())));
     // axum's `Sse` would copy each event for each tab.
     let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
     Ok((headers, Body::from_stream(events)).into_response())
 }
 
-/// Waits for an event. Returns a comment if none comes for [`BEAT_EVERY`].
-async fn or_beat(next: impl Future<Output = Bytes>) -> Bytes {
-    timeout(BEAT_EVERY, next).await.unwrap_or(Bytes::from_static(b":\n\n"))
+/// Waits for an event. Returns a comment if none comes for [`HEARTBEAT_INTERVAL`].
+async fn event_or_heartbeat(next: impl Future<Output = Bytes>) -> Bytes {
+    timeout(HEARTBEAT_INTERVAL, next).await.unwrap_or(Bytes::from_static(b":\n\n"))
 }
 
 /// Reads the names of the wanted events.
-fn layers(names: Option<&str>) -> Result<Layers, Problem> {
+fn parse_layers(names: Option<&str>) -> Result<Layers, Problem> {
     let Some(names) = names else {
         return Ok(Layers { cars: true, bookings: true, cells: true, nodes: true, jobs: false });
     };
@@ -114,7 +114,7 @@ fn layers(names: Option<&str>) -> Result<Layers, Problem> {
             "jobs" => layers.jobs = true,
             _ => {
                 let known = "must be names of events: cars, bookings, cells, nodes or jobs";
-                return Err(Problem::bad("layers", known));
+                return Err(Problem::bad_request("layers", known));
             }
         }
     }
@@ -128,14 +128,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_tab_without_events_gets_comments() {
-        assert_eq!(or_beat(pending()).await, ":\n\n");
-        assert_eq!(or_beat(async { event("nodes", &1, 0) }).await, "event: nodes\ndata: 1\n\n");
+        assert_eq!(event_or_heartbeat(pending()).await, ":\n\n");
+        assert_eq!(
+            event_or_heartbeat(async { event("nodes", &1, 0) }).await,
+            "event: nodes\ndata: 1\n\n"
+        );
     }
 
     #[test]
     fn a_tab_names_its_layers_or_gets_all_but_the_jobs() {
         let shown = |names| {
-            let Layers { cars, bookings, cells, nodes, jobs } = layers(names).ok()?;
+            let Layers { cars, bookings, cells, nodes, jobs } = parse_layers(names).ok()?;
             Some([cars, bookings, cells, nodes, jobs])
         };
         assert_eq!(shown(None), Some([true, true, true, true, false]));

@@ -16,14 +16,14 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(lists::bookings))
         .routes(routes!(lists::trips))
         .routes(routes!(lists::drivers))
         .routes(routes!(lists::holds))
         .routes(routes!(lists::payments))
         .routes(routes!(search::search));
-    let operated = OpenApiRouter::new()
+    let admin = OpenApiRouter::new()
         .routes(routes!(operations::cluster))
         .routes(routes!(operations::lookup))
         .routes(routes!(operations::partitions))
@@ -35,9 +35,9 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(operations::activate))
         .routes(routes!(operations::remove_node))
         .routes(routes!(operations::acknowledge_loss));
-    let open = OpenApiRouter::new()
+    let public = OpenApiRouter::new()
         .routes(routes!(operations::healthz))
         .routes(routes!(operations::readyz))
         .routes(routes!(operations::metrics));
-    Routes { served, operated, open, ..Routes::default() }
+    Routes { client, admin, public, ..Routes::default() }
 }

@@ -30,7 +30,7 @@ use utoipa::{IntoParams, ToSchema};
     security(()),
 )]
 pub(crate) async fn healthz(State(app): State<App>) -> String {
-    match app.facts.ledger.known().borrow().cluster.lossy {
+    match app.cluster_info.ledger.known().borrow().cluster.lossy {
         0 => "alive\n".to_owned(),
         times => format!("alive\nlossy: continued {times} times without a majority of disks\n"),
     }
@@ -48,7 +48,7 @@ pub(crate) async fn healthz(State(app): State<App>) -> String {
     security(()),
 )]
 pub(crate) async fn readyz(State(app): State<App>) -> Response {
-    let (status, reasons) = match app.facts.ready() {
+    let (status, reasons) = match app.cluster_info.ready() {
         Ok(()) => (StatusCode::OK, vec![]),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, vec![why]),
     };
@@ -75,22 +75,22 @@ pub(crate) async fn readyz(State(app): State<App>) -> Response {
     security(()),
 )]
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Reply {
-    if app.metrics_at.is_some() {
+    if app.metrics_address.is_some() {
         // Anyone may read this, so it does not name the address.
         let detail = "the metrics are at another address, see --metrics";
         return Err(Refusal::new(Code::NoSuchPath, detail).into());
     }
     let caller = identify(&app, &headers).await?;
-    caller.identity.scrapes()?;
+    caller.identity.require_metrics_access()?;
     if caller.scope != Scope::All {
         return Err(platform_only().into());
     }
-    Ok(exposed(&app))
+    Ok(metrics_response(&app))
 }
 
 /// Returns the metrics as a response.
-pub(crate) fn exposed(app: &App) -> Response {
-    (app.refresh)();
+pub(crate) fn metrics_response(app: &App) -> Response {
+    (app.refresh_metrics)();
     let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, kind)], app.metrics.text()).into_response()
 }
@@ -121,8 +121,8 @@ pub(crate) async fn cluster(
     State(app): State<App>,
     call: RequestContext,
 ) -> Json<ClusterOrAddresses> {
-    let all = app.facts.cluster();
-    Json(match call.caller().sees_cluster() {
+    let all = app.cluster_info.cluster();
+    Json(match call.caller().may_see_cluster() {
         true => ClusterOrAddresses::Cluster(all),
         false => ClusterOrAddresses::Addresses(all.into()),
     })
@@ -141,8 +141,8 @@ pub(crate) async fn cluster(
     ),
 )]
 pub(crate) async fn partitions(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().oversees()?;
-    Ok(Json(app.facts.partitions()).into_response())
+    call.identity().require_gateway_or_staff()?;
+    Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
 /// A node id, with or without the leading `n`.
@@ -172,9 +172,9 @@ pub(crate) async fn drain(
     call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().operates()?;
-    app.facts.stand(node.0, true).await?;
-    Ok(Json(app.facts.partitions()).into_response())
+    call.identity().require_staff()?;
+    app.cluster_info.set_node_status(node.0, true).await?;
+    Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
 /// Puts a drained node back into service.
@@ -192,9 +192,9 @@ pub(crate) async fn activate(
     call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().operates()?;
-    app.facts.stand(node.0, false).await?;
-    Ok(Json(app.facts.partitions()).into_response())
+    call.identity().require_staff()?;
+    app.cluster_info.set_node_status(node.0, false).await?;
+    Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
 /// Deletes a node that was drained or replaced from the list of nodes.
@@ -213,9 +213,9 @@ pub(crate) async fn remove_node(
     call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().operates()?;
-    app.facts.remove(node.0, &app.live.cluster_state().await).await?;
-    Ok(Json(app.facts.partitions()).into_response())
+    call.identity().require_staff()?;
+    app.cluster_info.remove(node.0, &app.live.cluster_state().await).await?;
+    Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
 /// Ends the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has raised.
@@ -228,14 +228,14 @@ pub(crate) async fn remove_node(
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Operations),
 )]
 pub(crate) async fn acknowledge_loss(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().operates()?;
-    app.facts.acknowledge_loss().await?;
-    Ok(Json(app.facts.partitions()).into_response())
+    call.identity().require_staff()?;
+    app.cluster_info.acknowledge_loss().await?;
+    Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Wanted {
+pub(crate) struct LookupQuery {
     /// An id, or a latitude and a longitude with a comma between them.
     key: String,
 }
@@ -247,15 +247,18 @@ pub(crate) struct Wanted {
     get,
     path = "/v1/cluster/lookup",
     tag = "cluster",
-    params(Wanted),
+    params(LookupQuery),
     responses((status = 200, description = "The owner", body = Lookup), openapi::Operations),
 )]
 pub(crate) async fn lookup(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(wanted): QueryParams<Wanted>,
+    QueryParams(wanted): QueryParams<LookupQuery>,
 ) -> Reply {
-    call.identity().oversees()?;
-    let found = app.facts.lookup(&wanted.key).map_err(|problem| Problem::bad("key", problem))?;
+    call.identity().require_gateway_or_staff()?;
+    let found = app
+        .cluster_info
+        .lookup(&wanted.key)
+        .map_err(|problem| Problem::bad_request("key", problem))?;
     Ok(Json(found).into_response())
 }

@@ -30,12 +30,12 @@ use proto::{DriverId, GroupId, RiderId};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The fewest characters of the text, and the most. Whole names such as Li have two.
-const TEXT_MIN: usize = 2;
-const TEXT_MAX: usize = 256;
+/// Minimum and maximum length of a query, in characters. Whole names such as Li have two.
+const QUERY_LEN_MIN: usize = 2;
+const QUERY_LEN_MAX: usize = 256;
 /// Timeout for one node, in milliseconds. A node copies its records, and then scans them for up to
 /// a second.
-const NODE_WITHIN_MS: u32 = 1_600;
+const NODE_TIMEOUT_MS: u32 = 1_600;
 
 /// Searches for riders, drivers, bookings and trips.
 ///
@@ -56,8 +56,8 @@ pub(crate) async fn search(
     call: RequestContext,
     sent: JsonBody<NewSearch>,
 ) -> Reply {
-    call.identity().operates()?;
-    let text = checked(&sent.value)?;
+    call.identity().require_staff()?;
+    let text = validate_query(&sent.value)?;
     let results = match by_id(&app, &call, text).await? {
         Some(results) => results,
         None => by_text(&app, &call, text).await?,
@@ -66,11 +66,11 @@ pub(crate) async fn search(
 }
 
 /// Returns the text without the spaces around it. The error does not repeat the text.
-fn checked(NewSearch { text }: &NewSearch) -> Result<&str, Problem> {
+fn validate_query(NewSearch { text }: &NewSearch) -> Result<&str, Problem> {
     let trimmed = text.trim();
-    if trimmed.chars().count() < TEXT_MIN || text.chars().count() > TEXT_MAX {
-        let detail = format!("must have {TEXT_MIN} to {TEXT_MAX} characters");
-        return Err(Problem::bad("text", detail));
+    if trimmed.chars().count() < QUERY_LEN_MIN || text.chars().count() > QUERY_LEN_MAX {
+        let detail = format!("must have {QUERY_LEN_MIN} to {QUERY_LEN_MAX} characters");
+        return Err(Problem::bad_request("text", detail));
     }
     Ok(trimmed)
 }
@@ -81,7 +81,7 @@ async fn by_id(
     call: &RequestContext,
     text: &str,
 ) -> Result<Option<SearchResults>, Problem> {
-    let bad = |error: IdError| Problem::bad("text", error);
+    let bad = |error: IdError| Problem::bad_request("text", error);
     let found = |kind, id: String, label: String| {
         let matched = MatchedBy::Id;
         Some(SearchResult { kind, id, label, matched })
@@ -101,14 +101,15 @@ async fn by_id(
             let request = GetBooking { booking: text.parse().map_err(bad)? };
             let show = |it: Booking| {
                 let status = booking_status(BookingPhase::from(&it.state));
-                found(ResultKind::Booking, it.id.to_string(), word(&status))
+                found(ResultKind::Booking, it.id.to_string(), status_name(&status))
             };
             read(app, call, request, show).await
         }
         Some("trp_") => {
             let request = GetTrip { trip: text.parse().map_err(bad)? };
-            let show =
-                |it: Trip| found(ResultKind::Trip, it.id.to_string(), word(&trip_status(it.state)));
+            let show = |it: Trip| {
+                found(ResultKind::Trip, it.id.to_string(), status_name(&trip_status(it.state)))
+            };
             read(app, call, request, show).await
         }
         Some(_) | None => return Ok(None),
@@ -166,7 +167,7 @@ async fn read<A: Rpc>(
     request: A,
     view: impl FnOnce(A::Response) -> Option<SearchResult>,
 ) -> SearchResults {
-    match app.router.served(request, call.context()).await.result {
+    match app.router.send(request, call.context()).await.result {
         Ok(record) => SearchResults { partial: false, results: Vec::from_iter(view(record)) },
         Err(refusal) => {
             let partial = status(refusal.code) != StatusCode::NOT_FOUND;
@@ -180,12 +181,12 @@ async fn read<A: Rpc>(
 async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchResults, Refusal> {
     let partitions = app.router.partitions().ok_or(Code::NotReady)?;
     let mut missing: BTreeSet<GroupId> = partitions.groups().collect();
-    let context = call.context().within_ms(NODE_WITHIN_MS);
+    let context = call.context().within_ms(NODE_TIMEOUT_MS);
     let view = app.membership.view();
     let requests = view.members().iter().map(|member| {
         let request =
             FindPeople { node: member.id, scope: call.scope(), text: SearchText(text.to_owned()) };
-        app.router.served(request, context)
+        app.router.send(request, context)
     });
     let mut all = FoundPeople::default();
     let mut overloaded = None;
@@ -204,12 +205,12 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
         Some(refusal) if all.people.is_empty() => Err(refusal),
         Some(_) | None => Ok(SearchResults {
             partial: all.more || !missing.is_empty(),
-            results: all.people.into_iter().map(shown).collect(),
+            results: all.people.into_iter().map(search_result).collect(),
         }),
     }
 }
 
-fn shown(FoundPerson { matched, name, person }: FoundPerson) -> SearchResult {
+fn search_result(FoundPerson { matched, name, person }: FoundPerson) -> SearchResult {
     let (kind, id) = match person {
         Party::Rider(id) => (ResultKind::Rider, id.to_string()),
         Party::Driver(id) => (ResultKind::Driver, id.to_string()),
@@ -223,7 +224,7 @@ fn shown(FoundPerson { matched, name, person }: FoundPerson) -> SearchResult {
 }
 
 /// Returns a status as JSON shows it.
-fn word(status: &impl Serialize) -> String {
+fn status_name(status: &impl Serialize) -> String {
     let word = serde_json::to_value(status).unwrap_or_default();
     word.as_str().unwrap_or_default().to_owned()
 }

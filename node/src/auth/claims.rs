@@ -1,6 +1,7 @@
-//! Whom a token is for and who its holder is, by its claims. Issuers name the claims differently.
+//! Derives the audience and the identity of a token from its claims. Issuers name the claims
+//! differently.
 
-use super::{BadToken, Identity, Job, Role};
+use super::{Identity, Role, StaffRole, TokenError};
 use clap::ValueEnum as _;
 use clap::builder::NonEmptyStringValueParser;
 use proto::{DriverId, RiderId, Scope};
@@ -83,7 +84,7 @@ pub struct TokenRules {
     pub auth_role_claim: ClaimPath,
 
     /// Role of tokens that have none: rider or driver [default: they are refused]
-    #[arg(long, env = "HANSOM_AUTH_ROLE_DEFAULT", value_name = "ROLE", value_parser = role_default)]
+    #[arg(long, env = "HANSOM_AUTH_ROLE_DEFAULT", value_name = "ROLE", value_parser = parse_default_role)]
     pub auth_role_default: Option<Role>,
 
     /// Claim with the id of the rider or driver in the tokens of your issuer. Any text that is not
@@ -99,7 +100,7 @@ pub struct TokenRules {
 
 /// Parses the role of tokens without one. The other roles act for others, so nobody gets them by
 /// default.
-fn role_default(text: &str) -> Result<Role, String> {
+fn parse_default_role(text: &str) -> Result<Role, String> {
     match Role::from_str(text, true) {
         Ok(role @ (Role::Rider | Role::Driver)) => Ok(role),
         Ok(_) | Err(_) => Err("it must be rider or driver".to_owned()),
@@ -108,7 +109,7 @@ fn role_default(text: &str) -> Result<Role, String> {
 
 impl TokenRules {
     /// Returns the rules for tokens that `hansom token` creates.
-    pub fn own(cluster: &str, hours_max: u32) -> Self {
+    pub fn for_own_tokens(cluster: &str, hours_max: u32) -> Self {
         Self {
             token_hours_max: hours_max,
             auth_audience: vec![cluster.to_owned()],
@@ -122,7 +123,7 @@ impl TokenRules {
     }
 
     /// Returns the holder of a token with these claims.
-    pub(super) fn identity(&self, scope: Scope, claims: &Value) -> Result<Identity, BadToken> {
+    pub(super) fn identity(&self, scope: Scope, claims: &Value) -> Result<Identity, TokenError> {
         identity(scope, self.role(claims)?, self.subject(claims))
     }
 
@@ -137,7 +138,7 @@ impl TokenRules {
     }
 
     /// Returns the role in the claim. Issuers list roles of other systems beside it.
-    fn role(&self, claims: &Value) -> Result<Role, BadToken> {
+    fn role(&self, claims: &Value) -> Result<Role, TokenError> {
         let texts = match self.auth_role_claim.find(claims) {
             Some(Value::Array(texts)) => texts.as_slice(),
             Some(text) => std::slice::from_ref(text),
@@ -147,34 +148,34 @@ impl TokenRules {
         let mut roles = named().filter(|role| self.auth_roles.contains(role));
         let Some(role) = roles.next() else {
             let missing = || match named().next() {
-                Some(role) => BadToken::NotGranted(role),
-                None => BadToken::NoRole(self.auth_role_claim.to_string()),
+                Some(role) => TokenError::RoleNotAllowed(role),
+                None => TokenError::NoRole(self.auth_role_claim.to_string()),
             };
             return self.auth_role_default.ok_or_else(missing);
         };
         match roles.all(|other| other == role) {
             true => Ok(role),
-            false => Err(BadToken::ManyRoles(self.auth_role_claim.to_string())),
+            false => Err(TokenError::ManyRoles(self.auth_role_claim.to_string())),
         }
     }
 }
 
 /// Returns the identity of a token's holder. Their subject is an id, or the operator's own key for
 /// them (`external_id`). The id is then its hash, within the scope.
-pub fn identity(scope: Scope, role: Role, subject: &str) -> Result<Identity, BadToken> {
+pub fn identity(scope: Scope, role: Role, subject: &str) -> Result<Identity, TokenError> {
     // A shortened id, or the id of another role, must not become another person.
     let is_like_id = ["rdr_", "drv_"].iter().any(|prefix| subject.starts_with(prefix));
     let external = || Some(subject).filter(|text| !text.is_empty() && !is_like_id);
     let rider = || subject.parse().ok().or_else(|| Some(RiderId::of_name_in(scope, external()?)));
     let driver = || subject.parse().ok().or_else(|| Some(DriverId::of_name_in(scope, external()?)));
     match role {
-        Role::Rider => rider().map(Identity::Rider).ok_or(BadToken::Nobody),
-        Role::Driver => driver().map(Identity::Driver).ok_or(BadToken::Nobody),
+        Role::Rider => rider().map(Identity::Rider).ok_or(TokenError::InvalidSubject),
+        Role::Driver => driver().map(Identity::Driver).ok_or(TokenError::InvalidSubject),
         Role::Gateway => Ok(Identity::Gateway),
         Role::Operator => Ok(Identity::Operator),
-        Role::Dispatcher => Ok(Identity::Staff(Job::Dispatcher)),
-        Role::Support => Ok(Identity::Staff(Job::Support)),
-        Role::Accountant => Ok(Identity::Staff(Job::Accountant)),
+        Role::Dispatcher => Ok(Identity::Staff(StaffRole::Dispatcher)),
+        Role::Support => Ok(Identity::Staff(StaffRole::Support)),
+        Role::Accountant => Ok(Identity::Staff(StaffRole::Accountant)),
         Role::Service => Ok(Identity::Service),
         Role::Backup => Ok(Identity::Backup),
     }
@@ -190,7 +191,7 @@ mod tests {
         TokenRules {
             auth_role_claim: role_claim.parse().unwrap(),
             auth_subject_claim: subject_claim.parse().unwrap(),
-            ..TokenRules::own("city", 24)
+            ..TokenRules::for_own_tokens("city", 24)
         }
     }
 
@@ -240,8 +241,8 @@ mod tests {
             rules.identity(Scope::All, &json!({ "realm": { "roles": roles }, "sub": "ada" }))
         };
         let ada = Identity::Rider(RiderId::of_name("ada"));
-        let none = Err(BadToken::NoRole("realm.roles".into()));
-        let many = Err(BadToken::ManyRoles("realm.roles".into()));
+        let none = Err(TokenError::NoRole("realm.roles".into()));
+        let many = Err(TokenError::ManyRoles("realm.roles".into()));
         let without = [json!([]), json!(["admin"]), json!("Operator"), json!(7), json!(null)];
         assert_eq!(who(&rules, json!(["rider", "rider"])), Ok(ada));
         assert_eq!(who(&rules, json!(["rider", "operator"])), many);
@@ -277,14 +278,14 @@ mod tests {
         for subject in ["", &driver.to_string(), &shortened] {
             assert_eq!(
                 identity(Scope::All, Role::Rider, subject),
-                Err(BadToken::Nobody),
+                Err(TokenError::InvalidSubject),
                 "{subject}"
             );
         }
         for subject in ["", &rider.to_string()] {
             assert_eq!(
                 identity(Scope::All, Role::Driver, subject),
-                Err(BadToken::Nobody),
+                Err(TokenError::InvalidSubject),
                 "{subject}"
             );
         }
@@ -292,10 +293,10 @@ mod tests {
 
     #[test]
     fn the_default_role_acts_for_nobody_else() {
-        assert_eq!(role_default("Rider"), Ok(Role::Rider));
-        assert_eq!(role_default("driver"), Ok(Role::Driver));
+        assert_eq!(parse_default_role("Rider"), Ok(Role::Rider));
+        assert_eq!(parse_default_role("driver"), Ok(Role::Driver));
         for text in ["gateway", "operator", "support", "admin", ""] {
-            assert!(role_default(text).is_err(), "{text}");
+            assert!(parse_default_role(text).is_err(), "{text}");
         }
     }
 
@@ -315,7 +316,7 @@ mod tests {
             TokenRules { auth_roles: vec![Role::Rider, Role::Driver], ..rules("roles", "sub") };
         let who =
             |roles: Value| rules.identity(Scope::All, &json!({ "roles": roles, "sub": "ada" }));
-        assert_eq!(who(json!(["operator"])), Err(BadToken::NotGranted(Role::Operator)));
+        assert_eq!(who(json!(["operator"])), Err(TokenError::RoleNotAllowed(Role::Operator)));
         assert_eq!(who(json!(["operator", "rider"])), Ok(Identity::Rider(RiderId::of_name("ada"))));
     }
 

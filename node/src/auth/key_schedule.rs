@@ -3,12 +3,12 @@
 use proto::MonoMs;
 
 /// The interval between two reads.
-const EVERY_MS: u64 = 600_000;
+const REFRESH_INTERVAL_MS: u64 = 600_000;
 /// The interval after a failure.
-const AGAIN_MS: u64 = 60_000;
+const RETRY_DELAY_MS: u64 = 60_000;
 /// The shortest interval between two reads for tokens with unknown keys. Anyone can send such a
 /// token.
-const UNKNOWN_EVERY_MS: u64 = 60_000;
+const UNKNOWN_KEY_COOLDOWN_MS: u64 = 60_000;
 
 /// Decides when the keys are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,13 +16,13 @@ pub(super) struct KeySchedule {
     /// When the next read starts. It stays in the past until that read ends.
     next: MonoMs,
     /// From when on an unknown key may start a read.
-    unknown_from: MonoMs,
+    cooldown_until: MonoMs,
 }
 
 impl KeySchedule {
     /// Plans the first read for `now`.
     pub(super) const fn new(now: MonoMs) -> Self {
-        Self { next: now, unknown_from: now }
+        Self { next: now, cooldown_until: now }
     }
 
     /// Returns the milliseconds until the next read; 0 if it is due.
@@ -41,17 +41,17 @@ impl KeySchedule {
         if self.wait_ms(now) == 0 {
             return true;
         }
-        if now < self.unknown_from {
+        if now < self.cooldown_until {
             return false;
         }
-        self.unknown_from = now.plus_ms(UNKNOWN_EVERY_MS);
+        self.cooldown_until = now.plus_ms(UNKNOWN_KEY_COOLDOWN_MS);
         self.next = now;
         true
     }
 
     /// Plans the next read after one that has ended.
-    pub(super) const fn ended(&mut self, now: MonoMs, succeeded: bool) {
-        self.next = now.plus_ms(if succeeded { EVERY_MS } else { AGAIN_MS });
+    pub(super) const fn on_read_finished(&mut self, now: MonoMs, succeeded: bool) {
+        self.next = now.plus_ms(if succeeded { REFRESH_INTERVAL_MS } else { RETRY_DELAY_MS });
     }
 }
 
@@ -70,11 +70,11 @@ mod tests {
     fn keys_are_read_every_ten_minutes_and_a_minute_after_a_failure() {
         let mut schedule = KeySchedule::new(START);
         assert_eq!(schedule.wait_ms(START), 0);
-        schedule.ended(after(100), true);
+        schedule.on_read_finished(after(100), true);
         assert_eq!(schedule.wait_ms(after(100)), 600_000);
         assert_eq!(schedule.wait_ms(after(600_099)), 1);
         assert_eq!(schedule.wait_ms(after(600_100)), 0);
-        schedule.ended(after(610_000), false);
+        schedule.on_read_finished(after(610_000), false);
         assert_eq!(schedule.wait_ms(after(610_000)), 60_000);
     }
 
@@ -82,11 +82,11 @@ mod tests {
     fn an_unknown_key_starts_a_read_at_most_once_a_minute() {
         let mut schedule = KeySchedule::new(START);
         assert!(schedule.read_for_unknown_key(START), "it waits for the first read");
-        schedule.ended(after(100), true);
+        schedule.on_read_finished(after(100), true);
         assert!(schedule.read_for_unknown_key(after(200)), "it starts a read");
         assert_eq!(schedule.wait_ms(after(200)), 0);
         assert!(schedule.read_for_unknown_key(after(300)), "it waits for that read");
-        schedule.ended(after(400), true);
+        schedule.on_read_finished(after(400), true);
         assert!(!schedule.read_for_unknown_key(after(60_199)));
         assert_eq!(schedule.wait_ms(after(400)), 600_000);
         assert!(schedule.read_for_unknown_key(after(60_200)));
@@ -95,11 +95,11 @@ mod tests {
     #[test]
     fn an_operator_starts_a_read_at_any_time() {
         let mut schedule = KeySchedule::new(START);
-        schedule.ended(after(100), true);
+        schedule.on_read_finished(after(100), true);
         schedule.read_now(after(200));
         assert_eq!(schedule.wait_ms(after(200)), 0);
         schedule.read_now(after(300));
-        schedule.ended(after(400), true);
+        schedule.on_read_finished(after(400), true);
         assert_eq!(schedule.wait_ms(after(400)), 600_000);
     }
 
@@ -115,9 +115,9 @@ mod tests {
                 schedule.read_for_unknown_key(now);
                 if schedule.wait_ms(now) == 0 {
                     reads += 1;
-                    schedule.ended(now, succeeded);
+                    schedule.on_read_finished(now, succeeded);
                 }
-                prop_assert!(schedule.wait_ms(now) <= EVERY_MS);
+                prop_assert!(schedule.wait_ms(now) <= REFRESH_INTERVAL_MS);
             }
             // One a minute for unknown keys, one a minute after failures, and the first.
             prop_assert!(reads <= 2 * (now.since(START) / 60_000 + 1) + 1, "{reads} reads");

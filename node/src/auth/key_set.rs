@@ -14,11 +14,11 @@ use std::path::{Path, PathBuf};
 /// Identifies one key of the set, by a hash of its id and its numbers. It becomes invalid when the
 /// key is removed or changed. Issuers renew the certificate beside a key, which changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeyMark(u64);
+pub struct KeyFingerprint(u64);
 
 /// Why keys can't be used.
 #[derive(Debug, thiserror::Error)]
-pub enum BadKeys {
+pub enum KeySetError {
     /// The file can't be read.
     #[error("cannot read {path}: {source}")]
     File { path: PathBuf, source: std::io::Error },
@@ -58,8 +58,8 @@ pub(super) struct Key {
     pub(super) algorithm: Algorithm,
     pub(super) key: DecodingKey,
     /// The same key for signing, if it is a shared secret.
-    pub(super) signs: Option<EncodingKey>,
-    pub(super) mark: KeyMark,
+    pub(super) signing_key: Option<EncodingKey>,
+    pub(super) fingerprint: KeyFingerprint,
 }
 
 #[derive(Deserialize)]
@@ -68,26 +68,30 @@ struct KeySet {
 }
 
 /// Reads all keys of a file with a JWK set, including unsupported ones.
-pub fn read_keys(path: &Path) -> Result<Vec<Value>, BadKeys> {
-    let bytes =
-        std::fs::read(path).map_err(|source| BadKeys::File { path: path.to_owned(), source })?;
+pub fn read_keys(path: &Path) -> Result<Vec<Value>, KeySetError> {
+    let bytes = std::fs::read(path)
+        .map_err(|source| KeySetError::File { path: path.to_owned(), source })?;
     parse(&bytes, &path.display().to_string())
 }
 
 /// Returns all keys of a JWK set, including unsupported ones. `from` is for errors.
-pub(super) fn parse(bytes: &[u8], from: &str) -> Result<Vec<Value>, BadKeys> {
+pub(super) fn parse(bytes: &[u8], from: &str) -> Result<Vec<Value>, KeySetError> {
     let set: KeySet = serde_json::from_slice(bytes)
-        .map_err(|source| BadKeys::Syntax { from: from.to_owned(), source })?;
+        .map_err(|source| KeySetError::Syntax { from: from.to_owned(), source })?;
     Ok(set.keys)
 }
 
 /// Returns the usable keys. If there is none, returns what is wrong with the first one.
-pub(super) fn usable(values: &[Value], origin: Origin, from: &str) -> Result<Vec<Key>, BadKeys> {
+pub(super) fn usable_keys(
+    values: &[Value],
+    origin: Origin,
+    from: &str,
+) -> Result<Vec<Key>, KeySetError> {
     let mut keys: Vec<Key> = Vec::new();
     let mut skipped = None;
     for (at, value) in values.iter().enumerate() {
         let kid = value["kid"].as_str().map_or_else(|| format!("number {}", at + 1), str::to_owned);
-        let bad = |why: String| BadKeys::Key { from: from.to_owned(), kid: kid.clone(), why };
+        let bad = |why: String| KeySetError::Key { from: from.to_owned(), kid: kid.clone(), why };
         match read_key(value, origin) {
             Ok(key) => {
                 // Keys of different types may have the same id (RFC 7517, section 4.5).
@@ -98,13 +102,13 @@ pub(super) fn usable(values: &[Value], origin: Origin, from: &str) -> Result<Vec
                 keys.push(key);
             }
             Err(why) => {
-                tracing::warn!(from, kid, why, "skipped a token key");
+                tracing::warn!(from, kid, reason = why, "skipped unusable token key");
                 skipped.get_or_insert_with(|| bad(why));
             }
         }
     }
     match keys.is_empty() {
-        true => Err(skipped.unwrap_or_else(|| BadKeys::Key {
+        true => Err(skipped.unwrap_or_else(|| KeySetError::Key {
             from: from.to_owned(),
             kid: String::new(),
             why: "the set is empty".into(),
@@ -120,7 +124,9 @@ fn read_key(value: &Value, origin: Origin) -> Result<Key, String> {
         return Err("has no `kid`".to_owned());
     };
     let mut operations = jwk.common.key_operations.iter().flatten();
-    if jwk.common.public_key_use == Some(PublicKeyUse::Encryption) || operations.any(encrypts) {
+    if jwk.common.public_key_use == Some(PublicKeyUse::Encryption)
+        || operations.any(is_encryption_op)
+    {
         return Err("is for encryption".to_owned());
     }
     let algorithm = algorithm(&jwk)?;
@@ -129,16 +135,16 @@ fn read_key(value: &Value, origin: Origin) -> Result<Key, String> {
     }
     let numbers =
         serde_json::to_string(&(&kid, &jwk.algorithm)).map_err(|error| error.to_string())?;
-    let mark = KeyMark(frozen_hash(numbers.as_bytes()));
+    let fingerprint = KeyFingerprint(frozen_hash(numbers.as_bytes()));
     let key = DecodingKey::from_jwk(&jwk).map_err(|error| error.to_string())?;
     let secret = value["k"].as_str().filter(|_| algorithm == Algorithm::HS256);
     let secret = secret.and_then(|text| URL_SAFE_NO_PAD.decode(text).ok());
-    let signs = secret.map(|secret| EncodingKey::from_secret(&secret));
-    Ok(Key { kid, origin, algorithm, key, signs, mark })
+    let signing_key = secret.map(|secret| EncodingKey::from_secret(&secret));
+    Ok(Key { kid, origin, algorithm, key, signing_key, fingerprint })
 }
 
 /// Returns true if a key for this operation is not for signatures (RFC 7517, section 4.3).
-const fn encrypts(operation: &KeyOperations) -> bool {
+const fn is_encryption_op(operation: &KeyOperations) -> bool {
     match operation {
         KeyOperations::Encrypt
         | KeyOperations::Decrypt
@@ -152,7 +158,7 @@ const fn encrypts(operation: &KeyOperations) -> bool {
 
 /// Returns the key that a token's header names. An issuer with only one key need not name it
 /// (OpenID Connect Core 1.0, section 10.1).
-pub(super) fn named<'a>(keys: &'a [Key], header: &Header) -> Option<&'a Key> {
+pub(super) fn find_by_kid<'a>(keys: &'a [Key], header: &Header) -> Option<&'a Key> {
     let Some(kid) = &header.kid else {
         return keys.first().filter(|_| keys.len() == 1);
     };

@@ -17,28 +17,28 @@ pub struct KeySources {
 
 /// Why a text does not name sources of keys.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadSources {
+pub enum KeySourcesError {
     /// Nothing is named.
     #[error("name a file, a URL, or both with a comma between them")]
     None,
     /// Two sources of one kind are named.
     #[error("at most one file and one URL are possible")]
-    Many,
+    Duplicate,
     /// The URL has a syntax error.
     #[error("`{0}` is not a URL: {1}")]
     Syntax(String, String),
-    /// Others on the way could replace the keys.
+    /// The URL has no TLS, so an attacker on the network could replace the keys.
     #[error("the URL must begin with https://; http:// is possible on this machine only")]
-    Open,
+    Insecure,
     /// The URL contains a name or a password, which `--print-config` and the log would show.
     #[error("the URL must not contain a name or a password")]
-    Secret,
+    HasCredentials,
 }
 
 impl FromStr for KeySources {
-    type Err = BadSources;
+    type Err = KeySourcesError;
 
-    fn from_str(text: &str) -> Result<Self, BadSources> {
+    fn from_str(text: &str) -> Result<Self, KeySourcesError> {
         let mut sources = Self { file: None, url: None };
         for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
             let taken = match item.contains("://") {
@@ -46,11 +46,11 @@ impl FromStr for KeySources {
                 false => sources.file.replace(item.into()).is_some(),
             };
             if taken {
-                return Err(BadSources::Many);
+                return Err(KeySourcesError::Duplicate);
             }
         }
         match sources {
-            Self { file: None, url: None } => Err(BadSources::None),
+            Self { file: None, url: None } => Err(KeySourcesError::None),
             some => Ok(some),
         }
     }
@@ -64,11 +64,11 @@ impl fmt::Display for KeySources {
     }
 }
 
-fn url(text: &str) -> Result<Url, BadSources> {
-    let url =
-        Url::parse(text).map_err(|error| BadSources::Syntax(text.to_owned(), error.to_string()))?;
+fn url(text: &str) -> Result<Url, KeySourcesError> {
+    let url = Url::parse(text)
+        .map_err(|error| KeySourcesError::Syntax(text.to_owned(), error.to_string()))?;
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(BadSources::Secret);
+        return Err(KeySourcesError::HasCredentials);
     }
     let host = url.host_str().unwrap_or_default();
     let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
@@ -76,7 +76,7 @@ fn url(text: &str) -> Result<Url, BadSources> {
     match url.scheme() {
         "https" => Ok(url),
         "http" if is_here => Ok(url),
-        _ => Err(BadSources::Open),
+        _ => Err(KeySourcesError::Insecure),
     }
 }
 
@@ -105,17 +105,17 @@ mod tests {
     #[test]
     fn urls_whose_response_others_could_replace_are_refused() {
         for (text, why) in [
-            ("", BadSources::None),
-            ("a.json,b.json", BadSources::Many),
-            ("https://a/,https://b/", BadSources::Many),
-            ("http://example.com/keys", BadSources::Open),
-            ("http://127.0.0.1.example.com/keys", BadSources::Open),
-            ("http://localhost.example.com/keys", BadSources::Open),
-            ("file:///etc/keys.json", BadSources::Open),
-            ("https://me:secret@example.com/keys", BadSources::Secret),
+            ("", KeySourcesError::None),
+            ("a.json,b.json", KeySourcesError::Duplicate),
+            ("https://a/,https://b/", KeySourcesError::Duplicate),
+            ("http://example.com/keys", KeySourcesError::Insecure),
+            ("http://127.0.0.1.example.com/keys", KeySourcesError::Insecure),
+            ("http://localhost.example.com/keys", KeySourcesError::Insecure),
+            ("file:///etc/keys.json", KeySourcesError::Insecure),
+            ("https://me:secret@example.com/keys", KeySourcesError::HasCredentials),
         ] {
             assert_eq!(text.parse::<KeySources>(), Err(why), "{text}");
         }
-        assert!(matches!("https://".parse::<KeySources>(), Err(BadSources::Syntax(..))));
+        assert!(matches!("https://".parse::<KeySources>(), Err(KeySourcesError::Syntax(..))));
     }
 }

@@ -25,7 +25,7 @@
 //! claim `member`, and are valid only while the document `staff` gives their subject that role.
 //!
 //! Riders and drivers act for themselves. A gateway acts for any rider or driver. Dispatchers, support
-//! and accountants may call the endpoints of their [`Job`]. An operator may do everything. Without keys, the headers `X-User-ID`
+//! and accountants may call the endpoints of their [`StaffRole`]. An operator may do everything. Without keys, the headers `X-User-ID`
 //! and `X-Driver-ID` are trusted. That is for development only, and the node logs a warning.
 
 mod claims;
@@ -40,8 +40,8 @@ mod tenant;
 
 pub use claims::{BadClaim, ClaimPath, TokenRules, identity};
 pub(crate) use key_reader::KeyReader;
-pub use key_set::{BadKeys, KeyMark, read_keys};
-pub use key_sources::{BadSources, KeySources};
+pub use key_set::{KeyFingerprint, KeySetError, read_keys};
+pub use key_sources::{KeySources, KeySourcesError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use base64::Engine as _;
@@ -62,14 +62,14 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-/// The most tokens in the cache of verified ones. When it is full, it is cleared, and tokens are
-/// verified again.
-const CACHED_MAX: usize = 16_384;
+/// Maximum number of tokens in the cache of verified ones. When it is full, it is cleared, and
+/// tokens are verified again.
+const CACHE_CAPACITY: usize = 16_384;
 /// The longest token, in bytes.
-const TOKEN_MAX: usize = 4_096;
+const TOKEN_LEN_MAX: usize = 4_096;
 /// The longest subject of an operator, in characters (OpenID Connect Core 1.0, section 2). The rest
 /// is cut off.
-const SUBJECT_MAX: usize = 255;
+const SUBJECT_LEN_MAX: usize = 255;
 /// The greatest difference between clocks, in milliseconds.
 const LEEWAY_MS: u64 = 30_000;
 
@@ -123,8 +123,8 @@ impl fmt::Display for Role {
 /// The identity of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Identity {
-    /// The one in the headers, which are trusted because there are no keys.
-    Believed,
+    /// The node has no token keys, so it trusts the identity headers.
+    AuthDisabled,
     /// This rider.
     Rider(RiderId),
     /// This driver.
@@ -134,7 +134,7 @@ pub enum Identity {
     /// An operator, who may do everything.
     Operator,
     /// A person who may do what their job needs.
-    Staff(Job),
+    Staff(StaffRole),
     /// A system that consumes events or metrics, and may do nothing else.
     Service,
     /// A job that reads backups, and may do nothing else.
@@ -147,7 +147,7 @@ impl Identity {
         match self {
             Self::Rider(rider) => Some(Party::Rider(rider)),
             Self::Driver(driver) => Some(Party::Driver(driver)),
-            Self::Believed
+            Self::AuthDisabled
             | Self::Gateway
             | Self::Operator
             | Self::Staff(_)
@@ -157,9 +157,9 @@ impl Identity {
     }
 }
 
-/// The job of a person in the office. `http::jobs` lists the endpoints of each.
+/// The role of a staff member. `http::staff_roles` lists the endpoints of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Job {
+pub enum StaffRole {
     /// Books for callers, and gets rides going.
     Dispatcher,
     /// Handles emergencies and complaints.
@@ -192,7 +192,7 @@ pub struct Claims {
 
 /// The claims that all issuers name alike (RFC 7519, section 4.1).
 #[derive(Debug, Deserialize)]
-struct Said {
+struct RegisteredClaims {
     aud: Audience,
     #[serde(default)]
     iss: Option<Value>,
@@ -224,7 +224,7 @@ impl Audience {
 }
 
 /// Converts a NumericDate to milliseconds.
-fn ms(seconds: f64) -> u64 {
+fn numeric_date_to_ms(seconds: f64) -> u64 {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -252,7 +252,7 @@ pub struct VerifiedToken {
     /// When the token stops being accepted.
     pub until: WallMs,
     /// The key that signed the token.
-    pub key: KeyMark,
+    pub key: KeyFingerprint,
     /// True if the token depends on the document `staff`.
     pub is_member: bool,
     /// The key of its holder in the document `revoked`.
@@ -263,7 +263,7 @@ pub struct VerifiedToken {
 
 /// Why a token is refused. The messages never repeat the token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadToken {
+pub enum TokenError {
     /// The request has no token.
     #[error("send a token: Authorization: Bearer <JWT>")]
     Missing,
@@ -275,7 +275,7 @@ pub enum BadToken {
     UnknownKey,
     /// A claim is missing or has another type.
     #[error("the token's claims are wrong: {0}")]
-    Claims(String),
+    InvalidClaims(String),
     /// The token is for another cluster.
     #[error("the token's `aud` does not name this cluster")]
     OtherCluster,
@@ -284,20 +284,20 @@ pub enum BadToken {
     OtherIssuer,
     /// The token has a role that its issuer may not grant.
     #[error("the token's issuer may not grant the role {0} (--auth-roles)")]
-    NotGranted(Role),
+    RoleNotAllowed(Role),
     /// The token has expired.
     #[error("the token has run out")]
     Expired,
     /// The token is not valid yet.
     #[error("the token is not valid yet")]
-    Early,
+    NotYetValid,
     /// The lifetime of the token is too long.
     #[error("the token is valid for more than {0} hours; use a shorter one (--token-hours-max)")]
-    Long(u32),
+    LifetimeTooLong(u32),
     /// The header of the token has a `crit` that this node does not support (RFC 7515, section
     /// 4.1.11).
     #[error("the token's header has `crit`, which this cluster does not support")]
-    Critical,
+    UnsupportedCritHeader,
     /// The claim for the role has none, and there is no default.
     #[error("the token's claim `{0}` has no role of this cluster, such as rider or driver")]
     NoRole(String),
@@ -306,7 +306,7 @@ pub enum BadToken {
     ManyRoles(String),
     /// The role of the token requires a rider or driver as its subject.
     #[error("the token's subject is neither an id of its role nor an external_id")]
-    Nobody,
+    InvalidSubject,
     /// The cluster has tenants, and the token names none.
     #[error("the token has no claim `tenant`, which this cluster needs (--auth-tenant-claim)")]
     NoTenant,
@@ -321,7 +321,7 @@ pub enum BadToken {
     KeyRemoved,
     /// The holder has left the staff, or has another role by now.
     #[error("the document staff no longer gives the token's subject this role")]
-    NoMember,
+    NotStaffMember,
     /// The tokens of the holder were revoked, and this one is older, or has no `iat`.
     #[error("the token was revoked; sign in again")]
     Revoked,
@@ -332,9 +332,9 @@ pub struct Verifier {
     file: Option<PathBuf>,
     url: Option<Arc<KeyUrl>>,
     /// The rules for tokens that are signed with a shared secret.
-    own: TokenRules,
+    own_rules: TokenRules,
     /// The rules for all other tokens.
-    issuer: TokenRules,
+    issuer_rules: TokenRules,
     keys: RwLock<Vec<Key>>,
     verified: Mutex<BTreeMap<String, VerifiedToken>>,
     staff: OnceLock<Arc<ArcSwapOption<staff::Staff>>>,
@@ -351,7 +351,7 @@ impl fmt::Debug for Verifier {
 }
 
 /// Returns true if the header of a token has `crit`, which the JWT library ignores.
-fn is_critical(token: &str) -> bool {
+fn has_crit_header(token: &str) -> bool {
     let header = token.split('.').next().and_then(|part| URL_SAFE_NO_PAD.decode(part).ok());
     let header = header.and_then(|bytes| serde_json::from_slice::<serde_json::Value>(&bytes).ok());
     header.is_some_and(|header| header.get("crit").is_some())
@@ -364,18 +364,18 @@ impl Verifier {
         rules: &TokenRules,
         cluster: &str,
         clock: Arc<dyn Clock>,
-    ) -> Result<Self, BadKeys> {
-        let own = TokenRules::own(cluster, rules.token_hours_max);
-        let mut issuer = rules.clone();
-        if issuer.auth_audience.is_empty() {
-            issuer.auth_audience.clone_from(&own.auth_audience);
+    ) -> Result<Self, KeySetError> {
+        let own_rules = TokenRules::for_own_tokens(cluster, rules.token_hours_max);
+        let mut issuer_rules = rules.clone();
+        if issuer_rules.auth_audience.is_empty() {
+            issuer_rules.auth_audience.clone_from(&own_rules.auth_audience);
         }
         let url = sources.url.clone().map(|url| Arc::new(KeyUrl::new(url, clock.mono())));
         let verifier = Self {
             file: sources.file.clone(),
             url,
-            own,
-            issuer,
+            own_rules,
+            issuer_rules,
             keys: RwLock::default(),
             verified: Mutex::default(),
             staff: OnceLock::new(),
@@ -390,15 +390,15 @@ impl Verifier {
 
     /// Reads the file again, and lets the `KeyReader` read the URL. Returns the number of keys in
     /// use. After an error, the old keys of the file stay in use.
-    pub fn reload(&self) -> Result<usize, BadKeys> {
-        self.prepare()?();
+    pub fn reload(&self) -> Result<usize, KeySetError> {
+        self.prepare_reload()?();
         Ok(self.keys.read().len())
     }
 
     /// Reads the file. The rest of [`Self::reload`] happens once the result is called.
-    pub(crate) fn prepare(&self) -> Result<impl FnOnce() + use<'_>, BadKeys> {
+    pub(crate) fn prepare_reload(&self) -> Result<impl FnOnce() + use<'_>, KeySetError> {
         let read = |path: &PathBuf| {
-            key_set::usable(&read_keys(path)?, Origin::File, &path.display().to_string())
+            key_set::usable_keys(&read_keys(path)?, Origin::File, &path.display().to_string())
         };
         let keys = self.file.as_ref().map(read).transpose()?;
         Ok(move || {
@@ -428,17 +428,17 @@ impl Verifier {
 
     /// Returns true if a key is still in the set. Connections end when the key of their token is
     /// removed.
-    pub fn has(&self, key: KeyMark) -> bool {
+    pub fn has_key(&self, key: KeyFingerprint) -> bool {
         let keys = self.keys.read();
-        keys.iter().any(|known| known.mark == key)
+        keys.iter().any(|known| known.fingerprint == key)
     }
 
     /// Verifies a token, and returns its holder. If its key is unknown, this waits for a read of
     /// the URL, because issuers sign with a new key at once.
-    pub async fn identify_or_read(&self, token: &str) -> Result<VerifiedToken, BadToken> {
+    pub async fn identify_or_refresh_keys(&self, token: &str) -> Result<VerifiedToken, TokenError> {
         let result = self.identify(token);
         if let Some(url) = &self.url
-            && result == Err(BadToken::UnknownKey)
+            && result == Err(TokenError::UnknownKey)
             && url.read_for_unknown_key(self.clock.mono()).await
         {
             return self.identify(token);
@@ -447,10 +447,10 @@ impl Verifier {
     }
 
     /// Verifies a token with the known keys, and returns its holder.
-    pub fn identify(&self, token: &str) -> Result<VerifiedToken, BadToken> {
-        let held = self.held(token)?;
+    pub fn identify(&self, token: &str) -> Result<VerifiedToken, TokenError> {
+        let held = self.verify_ignoring_expiry(token)?;
         if held.until < self.clock.trusted() {
-            return Err(BadToken::Expired);
+            return Err(TokenError::Expired);
         }
         self.check_revoked(&held)?;
         self.check_member(&held)?;
@@ -458,12 +458,12 @@ impl Verifier {
     }
 
     /// Checks whether a verified token is still valid. Long connections call this every few seconds.
-    pub(crate) fn check_again(&self, token: &VerifiedToken) -> Result<(), BadToken> {
+    pub(crate) fn revalidate(&self, token: &VerifiedToken) -> Result<(), TokenError> {
         if token.until < self.clock.trusted() {
-            return Err(BadToken::Expired);
+            return Err(TokenError::Expired);
         }
-        if !self.has(token.key) {
-            return Err(BadToken::KeyRemoved);
+        if !self.has_key(token.key) {
+            return Err(TokenError::KeyRemoved);
         }
         self.check_revoked(token)?;
         self.check_member(token)
@@ -473,7 +473,7 @@ impl Verifier {
     /// renew its token then, so theirs counts for a week after its end, and also after a revocation.
     /// `None` if it is not valid.
     pub fn identify_in_emergency(&self, token: &str) -> Option<(Identity, Scope)> {
-        let held = self.held(token).ok()?;
+        let held = self.verify_ignoring_expiry(token).ok()?;
         let VerifiedToken { identity, scope, until, .. } = held;
         let grace_ms = if identity.party().is_some() {
             EMERGENCY_GRACE_MS
@@ -485,8 +485,8 @@ impl Verifier {
         (self.clock.trusted() <= until.plus_ms(grace_ms)).then_some((identity, scope))
     }
 
-    /// Returns the holder of a token, whenever it expires.
-    fn held(&self, token: &str) -> Result<VerifiedToken, BadToken> {
+    /// Verifies a token without checking its expiry.
+    fn verify_ignoring_expiry(&self, token: &str) -> Result<VerifiedToken, TokenError> {
         let known = self.verified.lock().get(token).cloned();
         if let Some(known) = known {
             return Ok(known);
@@ -498,50 +498,51 @@ impl Verifier {
         let keys = self.keys.read();
         let verified = self.verify(&keys, token, now)?;
         let mut cache = self.verified.lock();
-        if cache.len() >= CACHED_MAX {
+        if cache.len() >= CACHE_CAPACITY {
             cache.clear();
         }
         cache.insert(token.to_owned(), verified.clone());
         Ok(verified)
     }
 
-    fn verify(&self, keys: &[Key], token: &str, now: WallMs) -> Result<VerifiedToken, BadToken> {
-        let forged = |error: jsonwebtoken::errors::Error| BadToken::Forged(error.to_string());
-        if token.len() > TOKEN_MAX {
-            return Err(BadToken::Forged(format!("it is longer than {TOKEN_MAX} bytes")));
+    fn verify(&self, keys: &[Key], token: &str, now: WallMs) -> Result<VerifiedToken, TokenError> {
+        let forged = |error: jsonwebtoken::errors::Error| TokenError::Forged(error.to_string());
+        if token.len() > TOKEN_LEN_MAX {
+            return Err(TokenError::Forged(format!("it is longer than {TOKEN_LEN_MAX} bytes")));
         }
         let header = jsonwebtoken::decode_header(token).map_err(forged)?;
-        if is_critical(token) {
-            return Err(BadToken::Critical);
+        if has_crit_header(token) {
+            return Err(TokenError::UnsupportedCritHeader);
         }
-        let Key { algorithm, key, mark, .. } =
-            key_set::named(keys, &header).ok_or(BadToken::UnknownKey)?;
-        let rules = if *algorithm == Algorithm::HS256 { &self.own } else { &self.issuer };
+        let Key { algorithm, key, fingerprint, .. } =
+            key_set::find_by_kid(keys, &header).ok_or(TokenError::UnknownKey)?;
+        let rules =
+            if *algorithm == Algorithm::HS256 { &self.own_rules } else { &self.issuer_rules };
         // Times are compared below, with this node's own clock.
         let mut validation = Validation::new(*algorithm);
         validation.validate_exp = false;
         validation.validate_aud = false;
         validation.required_spec_claims.clear();
         let claims: Value = jsonwebtoken::decode(token, key, &validation).map_err(forged)?.claims;
-        let said =
-            Said::deserialize(&claims).map_err(|error| BadToken::Claims(error.to_string()))?;
-        if !said.aud.has_any(&rules.auth_audience) {
-            return Err(BadToken::OtherCluster);
+        let registered = RegisteredClaims::deserialize(&claims)
+            .map_err(|error| TokenError::InvalidClaims(error.to_string()))?;
+        if !registered.aud.has_any(&rules.auth_audience) {
+            return Err(TokenError::OtherCluster);
         }
         if rules
             .auth_issuer
             .as_deref()
-            .is_some_and(|own| said.iss.as_ref().is_none_or(|iss| iss != own))
+            .is_some_and(|own| registered.iss.as_ref().is_none_or(|iss| iss != own))
         {
-            return Err(BadToken::OtherIssuer);
+            return Err(TokenError::OtherIssuer);
         }
-        if said.nbf.is_some_and(|nbf| ms(nbf) > now.0 + LEEWAY_MS) {
-            return Err(BadToken::Early);
+        if registered.nbf.is_some_and(|nbf| numeric_date_to_ms(nbf) > now.0 + LEEWAY_MS) {
+            return Err(TokenError::NotYetValid);
         }
         let scope = self.scope(rules.tenant(&claims))?;
         let identity = rules.identity(scope, &claims)?;
         if identity.party().is_some_and(|party| self.tenancy.scope_of(party.slot()) != scope) {
-            return Err(BadToken::OtherTenant);
+            return Err(TokenError::OtherTenant);
         }
         let hours_max = match identity {
             Identity::Gateway | Identity::Service | Identity::Backup => {
@@ -551,20 +552,30 @@ impl Verifier {
             | Identity::Driver(_)
             | Identity::Operator
             | Identity::Staff(_)
-            | Identity::Believed => rules.token_hours_max,
+            | Identity::AuthDisabled => rules.token_hours_max,
         };
-        let until = WallMs(ms(said.exp)).plus_ms(LEEWAY_MS);
+        let until = WallMs(numeric_date_to_ms(registered.exp)).plus_ms(LEEWAY_MS);
         // Twice the tolerance, because the issuer's clock may be ahead.
         if until.since(now) > u64::from(hours_max) * 3_600_000 + 2 * LEEWAY_MS {
-            return Err(BadToken::Long(hours_max));
+            return Err(TokenError::LifetimeTooLong(hours_max));
         }
         let subject = rules.subject(&claims);
         let named = identity.party().is_none() && !subject.is_empty();
-        let operator = named.then(|| subject.chars().take(SUBJECT_MAX).collect::<String>().into());
-        let is_member = *algorithm == Algorithm::HS256 && claims[issue::MEMBER] == true;
-        let holder = revoked::holder(identity, scope, subject).into();
-        let since = WallMs(said.auth_time.or(said.iat).map_or(0, ms));
-        Ok(VerifiedToken { identity, scope, operator, until, key: *mark, is_member, holder, since })
+        let operator =
+            named.then(|| subject.chars().take(SUBJECT_LEN_MAX).collect::<String>().into());
+        let is_member = *algorithm == Algorithm::HS256 && claims[issue::STAFF_MEMBER_CLAIM] == true;
+        let holder = revoked::holder_key(identity, scope, subject).into();
+        let since = WallMs(registered.auth_time.or(registered.iat).map_or(0, numeric_date_to_ms));
+        Ok(VerifiedToken {
+            identity,
+            scope,
+            operator,
+            until,
+            key: *fingerprint,
+            is_member,
+            holder,
+            since,
+        })
     }
 }
 

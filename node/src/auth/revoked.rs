@@ -3,7 +3,7 @@
 //! It maps each holder to two times in milliseconds. Tokens from before the first are refused. At the second,
 //! all of those have expired, and the entry may go. Both only grow, so regions merge their documents by union.
 
-use super::{BadToken, GATEWAY_HOURS_MAX, Identity, LEEWAY_MS, VerifiedToken, Verifier};
+use super::{GATEWAY_HOURS_MAX, Identity, LEEWAY_MS, TokenError, VerifiedToken, Verifier};
 use arc_swap::ArcSwap;
 use proto::code::{Code, Refusal};
 use proto::record::logins::Person;
@@ -15,10 +15,10 @@ use std::sync::Arc;
 
 /// The name of the document.
 pub(crate) const NAME: &str = "revoked";
-/// The most revocations in force. Each takes up to 55 bytes, so they fit into a document.
+/// Maximum number of revocations in force. Each takes up to 55 bytes, so they fit into a document.
 const REVOCATIONS_MAX: usize = 1_000;
 /// How many of them the staff of one tenant may use for its riders and drivers.
-const OF_TENANT_MAX: usize = 100;
+const REVOCATIONS_PER_TENANT_MAX: usize = 100;
 
 /// The document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +26,7 @@ pub(crate) struct Revoked(BTreeMap<String, (WallMs, WallMs)>);
 
 /// Returns the key of a holder in the document. For a rider or driver, it is their id. For all others, it is a
 /// hash of tenant and subject, so a revocation covers each role that they have had.
-pub(crate) fn holder(identity: Identity, scope: Scope, subject: &str) -> String {
+pub(crate) fn holder_key(identity: Identity, scope: Scope, subject: &str) -> String {
     let staff = || Person::staff(&json!([scope, subject]).to_string());
     identity.party().map_or_else(staff, Person::Party).to_string()
 }
@@ -38,7 +38,7 @@ impl Revoked {
     }
 
     /// Counts the riders and drivers of a scope. The keys of staff show no tenant, but only the platform adds staff.
-    fn parties_of(&self, scope: Scope) -> usize {
+    fn count_parties(&self, scope: Scope) -> usize {
         let slot = |key: &String| {
             let of_rider = key.parse::<RiderId>().map(|id| id.slot()).ok();
             of_rider.or_else(|| key.parse::<DriverId>().map(|id| id.slot()).ok())
@@ -52,16 +52,18 @@ impl Revoked {
     /// `TOO_MANY_REVOCATIONS` if a further holder has no room. Known holders can always be revoked again.
     pub(crate) fn with(self, new: Self, by: Scope, now: WallMs) -> Result<Self, Refusal> {
         let known = self.union(Self::default(), now);
-        let (holders, parties) = (known.0.len(), known.parties_of(by));
+        let (holders, parties) = (known.0.len(), known.count_parties(by));
         let all = known.union(new, now);
         let detail = if all.0.len() > holders.max(REVOCATIONS_MAX) {
             format!(
                 "{REVOCATIONS_MAX} revocations are in force, so these tokens stay valid; rotate the \
                  key of the tokens to end them"
             )
-        } else if by != Scope::All && all.parties_of(by) > parties.max(OF_TENANT_MAX) {
+        } else if by != Scope::All
+            && all.count_parties(by) > parties.max(REVOCATIONS_PER_TENANT_MAX)
+        {
             format!(
-                "{OF_TENANT_MAX} revocations of this tenant are in force, so these tokens stay valid; \
+                "{REVOCATIONS_PER_TENANT_MAX} revocations of this tenant are in force, so these tokens stay valid; \
                  ask the platform to revoke them"
             )
         } else {
@@ -95,19 +97,19 @@ impl Verifier {
     }
 
     /// Returns how long a token that a holder has now can last, in milliseconds.
-    pub(crate) fn longest_ms(&self, identity: Identity) -> u64 {
+    pub(crate) fn token_lifetime_max_ms(&self, identity: Identity) -> u64 {
         let hours = match identity.party() {
-            Some(_) => self.own.token_hours_max,
-            None => self.own.token_hours_max.max(GATEWAY_HOURS_MAX),
+            Some(_) => self.own_rules.token_hours_max,
+            None => self.own_rules.token_hours_max.max(GATEWAY_HOURS_MAX),
         };
         u64::from(hours) * 3_600_000 + 2 * LEEWAY_MS
     }
 
-    pub(super) fn check_revoked(&self, token: &VerifiedToken) -> Result<(), BadToken> {
+    pub(super) fn check_revoked(&self, token: &VerifiedToken) -> Result<(), TokenError> {
         let entry = self.revoked.get().and_then(|all| all.load().0.get(&*token.holder).copied());
         match entry {
             Some((before, until)) if token.since < before && self.clock.trusted() < until => {
-                Err(BadToken::Revoked)
+                Err(TokenError::Revoked)
             }
             Some(_) | None => Ok(()),
         }

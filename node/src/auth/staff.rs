@@ -8,10 +8,10 @@ use std::collections::BTreeSet;
 
 /// The name of the document.
 pub(crate) const NAME: &str = "staff";
-/// The most members. Each request of staff searches the list.
+/// Maximum number of members. Each request of staff searches the list.
 const MEMBERS_MAX: usize = 500;
 /// The longest id, in bytes.
-const ID_MAX: usize = 32;
+const ID_LEN_MAX: usize = 32;
 
 /// The document.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -38,9 +38,9 @@ pub(crate) struct Member {
 
 /// Returns true if a text can be the id of a member. It has no underscore, as those of riders and
 /// drivers do.
-pub(crate) fn is_id(text: &str) -> bool {
+pub(crate) fn is_valid_id(text: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    text.len() <= ID_MAX
+    text.len() <= ID_LEN_MAX
         && text.starts_with(is_plain)
         && text.chars().all(|c| is_plain(c) || matches!(c, '.' | '-'))
 }
@@ -57,9 +57,9 @@ impl Staff {
         }
         let mut ids = BTreeSet::new();
         for (n, Member { id, role, tenant, .. }) in self.members.iter().enumerate() {
-            if !is_id(id) || !ids.insert(id) {
+            if !is_valid_id(id) || !ids.insert(id) {
                 return Err(format!(
-                    "members[{n}].id: must be unique, and have 1 to {ID_MAX} lower-case letters, \
+                    "members[{n}].id: must be unique, and have 1 to {ID_LEN_MAX} lower-case letters, \
                      digits, dots and hyphens"
                 ));
             }

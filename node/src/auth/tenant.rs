@@ -1,6 +1,6 @@
 //! The claim `tenant`. In a cluster with tenants every token needs it, and other clusters ignore it.
 
-use super::{BadToken, Verifier};
+use super::{TokenError, Verifier};
 use arc_swap::ArcSwap;
 use domain::policy::tenants::{PLATFORM, Tenants};
 use proto::{Scope, Tenancy};
@@ -20,13 +20,13 @@ impl Verifier {
 
     /// Returns the scope that a claim names. A name keeps its number for ever, so the result may be
     /// cached.
-    pub(super) fn scope(&self, tenant: Option<&str>) -> Result<Scope, BadToken> {
+    pub(super) fn scope(&self, tenant: Option<&str>) -> Result<Scope, TokenError> {
         match (self.tenancy, tenant) {
             (Tenancy::Single, _) | (Tenancy::Multi, Some(PLATFORM)) => Ok(Scope::All),
-            (Tenancy::Multi, None) => Err(BadToken::NoTenant),
+            (Tenancy::Multi, None) => Err(TokenError::NoTenant),
             (Tenancy::Multi, Some(name)) => {
                 let known = self.tenants.get().and_then(|tenants| tenants.load().named(name));
-                known.ok_or(BadToken::UnknownTenant)
+                known.ok_or(TokenError::UnknownTenant)
             }
         }
     }

@@ -4,7 +4,7 @@ use crate::App;
 use crate::backup::{validate, views};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use api::{BackupOrders, NewBackup, PhoneBackup};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,7 +13,7 @@ use proto::rpc::GetPhone;
 
 /// How long to wait for an exchange, in milliseconds. One that brings a trip back takes two log
 /// entries and some requests between nodes.
-const EXCHANGE_WITHIN_MS: u32 = 3_000;
+const EXCHANGE_TIMEOUT_MS: u32 = 3_000;
 
 /// Compares the copies of trips on a driver's phone with the trips of this region.
 ///
@@ -34,11 +34,11 @@ pub(crate) async fn back_up(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewBackup>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    app.rates.admit_backup(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
+    app.rate_limits.admit_backup(driver)?;
     let request = validate::backup(driver, sent.value)?;
-    let context = call.context().within_ms(EXCHANGE_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(request, context).await, views::backup_orders)
+    let context = call.context().within_ms(EXCHANGE_TIMEOUT_MS);
+    json_reply(StatusCode::OK, app.router.send(request, context).await, views::backup_orders)
 }
 
 /// Returns which copies a driver's phone had at its last exchange.
@@ -56,7 +56,7 @@ pub(crate) async fn phone_backup(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.identity().operates()?;
-    let served = app.router.served(GetPhone { driver }, call.context()).await;
-    show(StatusCode::OK, served, |phone| views::phone_backup(driver, phone))
+    call.identity().require_staff()?;
+    let served = app.router.send(GetPhone { driver }, call.context()).await;
+    json_reply(StatusCode::OK, served, |phone| views::phone_backup(driver, phone))
 }

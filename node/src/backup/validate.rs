@@ -9,47 +9,55 @@ use proto::{DriverId, TripId};
 use std::collections::BTreeMap;
 
 /// The longest name and version of an app, in characters.
-const APP_MAX: usize = 64;
+const APP_VERSION_LEN_MAX: usize = 64;
 
 /// Checks the keys and values of a phone.
 pub(crate) fn backup(driver: DriverId, new: api::NewBackup) -> Result<BackUp, Problem> {
     let api::NewBackup { app, keys, values } = new;
-    if !(1..=APP_MAX).contains(&app.chars().count()) || app.chars().any(char::is_control) {
-        return Err(Problem::bad("app", format!("must have 1 to {APP_MAX} characters")));
+    if !(1..=APP_VERSION_LEN_MAX).contains(&app.chars().count())
+        || app.chars().any(char::is_control)
+    {
+        return Err(Problem::bad_request(
+            "app",
+            format!("must have 1 to {APP_VERSION_LEN_MAX} characters"),
+        ));
     }
-    few("keys", keys.len())?;
-    few("values", values.len())?;
+    check_count("keys", keys.len())?;
+    check_count("values", values.len())?;
     let keys = keys.iter().map(|text| key("keys", text)).collect::<Result<Vec<_>, _>>()?;
     if let Some(ended) = keys.iter().find(|key| key.over) {
         let what = format!("{ended} has ended; send only keys of trips under way");
-        return Err(Problem::bad("keys", what));
+        return Err(Problem::bad_request("keys", what));
     }
     let mut sealed = BTreeMap::new();
     for (trip, values) in values {
-        let trip: TripId = trip.parse().map_err(|error| Problem::bad("values", error))?;
-        few("values", values.len())?;
+        let trip: TripId = trip.parse().map_err(|error| Problem::bad_request("values", error))?;
+        check_count("values", values.len())?;
         let values = values.iter().map(|(text, value)| self::value(trip, text, value));
         sealed.insert(trip, values.collect::<Result<_, _>>()?);
     }
     Ok(BackUp { driver, app, keys, values: sealed })
 }
 
-fn few(field: &str, count: usize) -> Result<(), Problem> {
+fn check_count(field: &str, count: usize) -> Result<(), Problem> {
     if count <= KEYS_MAX {
         Ok(())
     } else {
-        Err(Problem::bad(field, format!("may have at most {KEYS_MAX} entries")))
+        Err(Problem::bad_request(field, format!("may have at most {KEYS_MAX} entries")))
     }
 }
 
 fn key(field: &str, text: &str) -> Result<BackupKey, Problem> {
-    text.parse().map_err(|error| Problem::bad(field, error))
+    text.parse().map_err(|error| Problem::bad_request(field, error))
 }
 
 fn value(trip: TripId, text: &str, value: &str) -> Result<(BackupKey, Vec<u8>), Problem> {
     let key = key("values", text)?;
     if key.trip != trip {
-        return Err(Problem::bad("values", format!("{key} belongs to another trip than {trip}")));
+        return Err(Problem::bad_request(
+            "values",
+            format!("{key} belongs to another trip than {trip}"),
+        ));
     }
     let bytes = BASE64.decode(value).ok().filter(|bytes| bytes.len() <= VALUE_LEN_MAX);
     // A damaged copy of one trip must not cost the other trips of the request. So it is passed on
@@ -94,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn an_error_names_the_invalid_field() {
         let key = format!("{TRIP}@1.2");
         let other = "trp_0G000000000000000000000001@1.2";
         let many: Vec<String> = (1..=17).map(|step| format!("{TRIP}@1.{step}")).collect();

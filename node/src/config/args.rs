@@ -3,7 +3,7 @@
 
 use super::{
     ClusterKeys, Config, ConfigError, Limits, Settings, SplitsArgs, TracesArgs, WebOrigin,
-    name_among_nodes,
+    qualified_name,
 };
 use crate::auth::{KeySources, TokenRules};
 use crate::config::log::LogFormat;
@@ -26,14 +26,14 @@ const LOOPBACK_SECRET: &str = "hansom on loopback, known to all";
 /// The default log filter. tarpc's span around each call costs more than the call. openraft logs
 /// every error that it returns, and the ledger decides which of them matter. openraft also logs
 /// each heartbeat that was under way when a replica stopped.
-const LOG: &str = "info,tarpc=warn,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
+const DEFAULT_LOG_FILTER: &str = "info,tarpc=warn,chitchat=warn,fjall=warn,lsm_tree=warn,rskafka=error,\
                    openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
 /// The peer port of a cluster of one node, and the first in the documentation's examples.
 const PEER_PORT: u16 = 7101;
-/// The most seeds. Three or five are usual, and a probe must hold the whole list.
+/// Maximum number of seeds. Three or five are usual, and a probe must hold the whole list.
 const SEEDS_MAX: usize = 64;
 /// The difference between the default port for emergencies and the port for clients.
-const SOS_PORT_STEP: u16 = 1_000;
+const SOS_PORT_OFFSET: u16 = 1_000;
 
 /// Run a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -132,7 +132,7 @@ pub(super) struct Flags {
     /// Networks of your proxies and load balancers, as in 10.0.0.0/8. Only these may say with
     /// X-Forwarded-For where a request comes from. Without them, all anonymous emergencies through
     /// a proxy share the limit of its address [default: none]
-    #[arg(long, env = "HANSOM_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', value_parser = network)]
+    #[arg(long, env = "HANSOM_TRUSTED_PROXIES", value_name = "CIDR,...", value_delimiter = ',', value_parser = parse_network)]
     trusted_proxies: Vec<IpNet>,
 
     /// Directory for durable state and the node's id [default: hansom-data/PORT, where PORT is that of
@@ -259,7 +259,7 @@ pub(super) struct Flags {
     traces: TracesArgs,
 
     /// Filter for log lines, as in RUST_LOG: level, or target=level, ...
-    #[arg(long, env = "HANSOM_LOG", default_value = LOG, value_name = "FILTER")]
+    #[arg(long, env = "HANSOM_LOG", default_value = DEFAULT_LOG_FILTER, value_name = "FILTER")]
     log: String,
 
     /// Format of log lines. They go to stderr.
@@ -326,10 +326,10 @@ impl Flags {
     pub(super) fn into_config(self, settings: Settings) -> Result<Config, ConfigError> {
         let seeds = self.seeds()?;
         let (peer, peer_advertised) = self.peer_addresses(&seeds);
-        advertisable("--http", self.http, self.http_advertised.as_ref())?;
+        check_advertisable("--http", self.http, self.http_advertised.as_ref())?;
         // With seeds, the node finds its own address.
         if seeds.is_empty() || peer_advertised.is_some() {
-            advertisable("--peer", peer, peer_advertised.as_ref())?;
+            check_advertisable("--peer", peer, peer_advertised.as_ref())?;
         }
         let key_is_public = self.cluster_key.is_none() && self.cluster_keys.is_none();
         let addresses = [peer.into()];
@@ -340,7 +340,7 @@ impl Flags {
                 ClusterKeys::derive(&self.cluster, &[secret])?
             }
         };
-        let name = name_among_nodes(&self.cluster, self.region);
+        let name = qualified_name(&self.cluster, self.region);
         if self.cluster.is_empty() || name.len() > membership::config::NAME_LEN_MAX {
             let sentence = "--cluster must have 1 to 64 bytes, and at most 51 with a --region";
             return Err(ConfigError::new(sentence));
@@ -387,7 +387,7 @@ impl Flags {
                 (path, roads::Settings { time_pct, ..roads::Settings::default() })
             }),
             map: super::map::MapSettings::read(&settings)?,
-            sos: self.sos.unwrap_or_else(|| beside(self.http)),
+            sos: self.sos.unwrap_or_else(|| default_sos_address(self.http)),
             sos_is_default: self.sos.is_none(),
             seal_keys: self.seal_keys,
             storage_keys: self.storage_keys,
@@ -533,7 +533,7 @@ fn public_url(text: &str) -> Result<WebOrigin, &'static str> {
 }
 
 /// Reads a network, or a single address.
-fn network(text: &str) -> Result<IpNet, String> {
+fn parse_network(text: &str) -> Result<IpNet, String> {
     let single = |_| text.parse::<std::net::IpAddr>().map(IpNet::from);
     text.parse()
         .or_else(single)
@@ -541,7 +541,7 @@ fn network(text: &str) -> Result<IpNet, String> {
 }
 
 /// Checks that other machines can connect to the address that this node advertises: not 0.0.0.0.
-fn advertisable(
+fn check_advertisable(
     flag: &str,
     bound: SocketAddr,
     advertised: Option<&Address>,
@@ -559,19 +559,19 @@ fn advertisable(
 }
 
 /// Returns the default address for emergencies: the one for clients with another port.
-fn beside(http: SocketAddr) -> SocketAddr {
-    let port = http.port().checked_add(SOS_PORT_STEP).filter(|_| http.port() > 0);
+fn default_sos_address(http: SocketAddr) -> SocketAddr {
+    let port = http.port().checked_add(SOS_PORT_OFFSET).filter(|_| http.port() > 0);
     SocketAddr::new(http.ip(), port.unwrap_or(0))
 }
 
 /// Splits the value of a flag at commas. Skips empty items.
-pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+pub(super) fn split_commas(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 fn parse_seeds(list: &str) -> Result<Vec<Address>, ConfigError> {
     let mut seeds: Vec<Address> = Vec::new();
-    for item in items(list) {
+    for item in split_commas(list) {
         let wrong = |problem: &dyn Display| ConfigError::new(format!("--seeds: {problem}"));
         let seed: Address = item.parse().map_err(|error| wrong(&error))?;
         if seed.port() == 0 || seed.ip().is_some_and(|at| at.ip().is_unspecified()) {

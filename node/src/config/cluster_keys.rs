@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 /// The shortest secret in a set: 32 bytes in base64url.
 const SECRET_CHARS_MIN: usize = 43;
-/// The most keys of a set. A node tries each one on what a stranger sends.
+/// Maximum number of keys of a set. A node tries each one on what a stranger sends.
 const KEYS_MAX: usize = 4;
 
 /// The keys for each purpose. Clones share them.
@@ -17,7 +17,7 @@ pub struct ClusterKeys {
     pub(super) file: Option<PathBuf>,
     cluster: String,
     /// For the handshake of connections between nodes.
-    pub hello: KeyRing,
+    pub handshake: KeyRing,
     /// For the quotes that clients hold.
     pub quote: KeyRing,
 }
@@ -33,7 +33,7 @@ impl ClusterKeys {
         Ok(Self {
             file: None,
             cluster: cluster.to_owned(),
-            hello: derive(Purpose::Hello)?,
+            handshake: derive(Purpose::Hello)?,
             quote: derive(Purpose::Quote)?,
         })
     }
@@ -58,11 +58,11 @@ impl ClusterKeys {
     }
 
     /// Reads the set again. Its keys are used once the result is called.
-    pub(crate) fn prepare(&self) -> Result<impl FnOnce() + use<'_>, ConfigError> {
+    pub(crate) fn prepare_reload(&self) -> Result<impl FnOnce() + use<'_>, ConfigError> {
         let new = self.file.as_ref().map(|file| Self::read(&self.cluster, file)).transpose()?;
         Ok(move || {
             if let Some(new) = new {
-                self.hello.replace_by(&new.hello);
+                self.handshake.replace_by(&new.handshake);
                 self.quote.replace_by(&new.quote);
             }
         })

@@ -6,12 +6,12 @@ use clap::{Arg, ArgAction, Command};
 
 /// Applies these rules to the variables of a command and of its subcommands.
 pub fn lenient(command: Command) -> Command {
-    command.mut_args(lenient_arg).mut_subcommands(lenient)
+    command.mut_args(normalize_arg).mut_subcommands(lenient)
 }
 
 /// A switch that a variable turns off counts as not given. Otherwise it would conflict with the
 /// flags that exclude it.
-fn lenient_arg(arg: Arg) -> Arg {
+fn normalize_arg(arg: Arg) -> Arg {
     let Some(value) = arg.get_env().and_then(std::env::var_os) else { return arg };
     if value.is_empty() {
         return arg.env(None::<&str>);

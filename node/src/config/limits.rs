@@ -14,7 +14,7 @@ pub struct Limits {
 
     /// Longest time for which a busy node lets work collect, in milliseconds, 0 to 30. A change takes
     /// four to five times as long. Less gives faster responses for more CPU. A quiet node never waits.
-    #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::USUAL_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
+    #[arg(long, env = "HANSOM_PACE_MAX_MS", default_value_t = ledger::Pace::DEFAULT_MAX_MS, value_name = "MS", value_parser = clap::value_parser!(u8).range(..=30))]
     pub pace_max_ms: u8,
 
     /// Let the kernel use huge pages (2 MiB). This saves nearly a tenth of the CPU under load, and takes
@@ -52,7 +52,7 @@ pub struct Limits {
 }
 
 /// The largest configurable body. Its content must still fit in a frame between peers.
-const BODY_MAX_MAX: usize = proto::envelope::PAYLOAD_MAX / 2;
+const BODY_LIMIT_MAX: usize = proto::envelope::PAYLOAD_MAX / 2;
 
 impl Limits {
     /// Returns the number of threads for clients and dispatch. The default regards the CPU quota of a
@@ -65,8 +65,8 @@ impl Limits {
 
     /// Checks the limits.
     pub(super) fn checked(self) -> Result<Self, ConfigError> {
-        if !(1024..=BODY_MAX_MAX).contains(&self.http_body_max_bytes) {
-            let sentence = format!("--http-body-max-bytes must be 1024 to {BODY_MAX_MAX}");
+        if !(1024..=BODY_LIMIT_MAX).contains(&self.http_body_max_bytes) {
+            let sentence = format!("--http-body-max-bytes must be 1024 to {BODY_LIMIT_MAX}");
             return Err(ConfigError::new(sentence));
         }
         let Self { connections_max, in_flight_max, .. } = self;

@@ -23,7 +23,7 @@ pub enum LogError {
     NoTarget,
     /// This process has a logger already.
     #[error("this process has a logger already")]
-    Twice,
+    AlreadyInitialized,
     /// The operating system has no thread or file handle left.
     #[error("cannot start the writer of the log: {0}")]
     Writer(#[from] io::Error),

@@ -24,7 +24,7 @@ pub use limits::Limits;
 pub use map::MapSettings;
 pub use settings::Settings;
 pub use source::{Args, FileArgs};
-pub use splits::{Adaptive, SplitsArgs, Switch};
+pub use splits::{AdaptiveSplitting, SplitsArgs, Switch};
 pub use traces::{Collector, TracesArgs};
 pub use web_origin::{BadOrigin, WebOrigin};
 
@@ -91,7 +91,7 @@ pub struct Config {
     pub timers: Timers,
     /// `None` if the flag is not given. Then the node takes the value of its cluster.
     pub partitions: Option<u16>,
-    /// The same for the number of nodes that store each partition.
+    /// The number of nodes that store each partition; `None` if the flag is not given.
     pub replicas: Option<u8>,
     /// Whether the cluster has tenants. Tokens are read before the cluster is known, so each node has it.
     pub tenancy: Tenancy,
@@ -104,7 +104,7 @@ pub struct Config {
     /// The cells that are split from the start and never merged.
     pub splits: SplitTable,
     /// The rules that split and merge other cells by their load; `None` if that is off.
-    pub adaptive: Option<Adaptive>,
+    pub adaptive: Option<AdaptiveSplitting>,
     pub keys: ClusterKeys,
     /// True if the keys come from the built-in secret, which is public.
     pub key_is_public: bool,
@@ -143,7 +143,7 @@ pub struct Config {
     pub policy: PolicyBody,
     /// Faults that are injected on purpose; none in the shipped binary.
     pub seeded_bugs: SeededBugs,
-    /// The same for the ledger.
+    /// Seeded bugs of the ledger.
     pub ledger_bugs: LedgerBugs,
     /// The limits for clients.
     pub limits: Limits,
@@ -158,7 +158,7 @@ pub struct Config {
 impl Config {
     /// Returns the settings without which this node can't keep a promise, each with what follows.
     /// The log and `hansom ring` show them.
-    pub(crate) fn lacks(&self) -> impl Iterator<Item = &'static str> {
+    pub(crate) fn missing_settings(&self) -> impl Iterator<Item = &'static str> {
         let settings = [
             (
                 self.has_emergencies.load(Ordering::Relaxed),
@@ -194,17 +194,17 @@ const LAYOUT_DEFAULT: Layout = Layout { partitions: 12, replicas: 3, tenancy: Te
     "the cluster was bootstrapped with {0}, which cannot change; nothing was changed; start this \
      node with these values, or without the two flags; --tenants is for all nodes or none"
 )]
-pub struct OtherLayout(Layout);
+pub struct LayoutMismatch(Layout);
 
 impl Config {
     /// Returns the name under which nodes and data directories know this cluster.
-    pub(crate) fn name_among_nodes(&self) -> String {
-        name_among_nodes(&self.cluster, self.region)
+    pub(crate) fn qualified_name(&self) -> String {
+        qualified_name(&self.cluster, self.region)
     }
 
     /// Returns the text that gossip and calls carry, so that only members of one cluster talk.
-    pub fn name_among_members(&self, id: ClusterId) -> String {
-        format!("{} #{id}", self.name_among_nodes())
+    pub fn qualified_name_with_id(&self, id: ClusterId) -> String {
+        format!("{} #{id}", self.qualified_name())
     }
 
     /// Returns the layout with which this node would bootstrap a cluster.
@@ -213,8 +213,8 @@ impl Config {
     }
 
     /// Checks the flags against the layout of a cluster that exists.
-    pub(crate) fn check_layout(&self, fixed: Layout) -> Result<(), OtherLayout> {
-        if self.layout_or(fixed) == fixed { Ok(()) } else { Err(OtherLayout(fixed)) }
+    pub(crate) fn check_layout(&self, fixed: Layout) -> Result<(), LayoutMismatch> {
+        if self.layout_or(fixed) == fixed { Ok(()) } else { Err(LayoutMismatch(fixed)) }
     }
 
     fn layout_or(&self, other: Layout) -> Layout {
@@ -229,7 +229,7 @@ impl Config {
 /// Returns the name under which nodes and data directories know a cluster. From region 2 on, it has
 /// the region. A node with another `--region` would count its steps as those of another region, so
 /// it must neither join nor open the data. Clients and seal keys need the same name in all regions.
-fn name_among_nodes(cluster: &str, region: RegionId) -> String {
+fn qualified_name(cluster: &str, region: RegionId) -> String {
     if region == RegionId::FIRST {
         cluster.to_owned()
     } else {

@@ -31,7 +31,9 @@ fn replace(
         match (values.get_mut(&name), new) {
             (Some(Value::Object(old)), Value::Object(new)) => replace(settings, &path, old, new)?,
             (Some(old), new) => *old = new,
-            (None, _) => return Err(settings.unknown(&path, values.keys().map(String::as_str))),
+            (None, _) => {
+                return Err(settings.unknown_key_error(&path, values.keys().map(String::as_str)));
+            }
         }
     }
     Ok(())

@@ -26,7 +26,7 @@ pub struct PolicyBody {
 /// A body as an operator sends it.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct PolicyIn {
+struct PolicyInput {
     base: Map<String, Value>,
     #[serde(default)]
     rules: Vec<Rule>,
@@ -35,12 +35,12 @@ struct PolicyIn {
 impl PolicyBody {
     /// Returns the body with some values of the base replaced.
     pub(crate) fn with(self, set: Map<String, Value>) -> Result<Self, Refusal> {
-        Ok(Self { base: changed(values(&self.base), set)?, ..self })
+        Ok(Self { base: with_overrides(values(&self.base), set)?, ..self })
     }
 
     /// Returns true if the base already has these values.
     pub(crate) fn has(&self, set: &Map<String, Value>) -> bool {
-        changed(values(&self.base), set.clone()).is_ok_and(|base| base == self.base)
+        with_overrides(values(&self.base), set.clone()).is_ok_and(|base| base == self.base)
     }
 
     /// Returns the policy of every booking. The error names what is invalid.
@@ -51,12 +51,12 @@ impl PolicyBody {
 
 /// Checks a body. Values that its base does not name are those of `configured`.
 pub(crate) fn check(configured: &Policy, body: Value) -> Result<Value, Refusal> {
-    let bad_body = |error: serde_json::Error| bad("body", &error.to_string());
-    let PolicyIn { base, rules } = read(body)?;
-    let body = PolicyBody { base: changed(values(configured), base)?, rules };
-    body.compile(Arc::default()).map_err(|problem| bad("rules", &problem))?;
+    let bad_body = |error: serde_json::Error| bad_request("body", &error.to_string());
+    let PolicyInput { base, rules } = read(body)?;
+    let body = PolicyBody { base: with_overrides(values(configured), base)?, rules };
+    body.compile(Arc::default()).map_err(|problem| bad_request("rules", &problem))?;
     for (number, rule) in (1..).zip(&body.rules) {
-        let named = |problem: String| bad("rules", &format!("rule {number}: {problem}"));
+        let named = |problem: String| bad_request("rules", &format!("rule {number}: {problem}"));
         rule.check_new().map_err(named)?;
     }
     serde_json::to_value(body).map_err(bad_body)
@@ -103,14 +103,16 @@ pub(crate) fn read<T: DeserializeOwned>(body: Value) -> Result<T, Refusal> {
         match in_rule.and_then(|(index, field)| Some((index.parse::<usize>().ok()?, field))) {
             Some((index, field)) => {
                 let place = format!("rule {}{}", index + 1, field.replacen('.', ", ", 1));
-                bad(&place, &error.inner().to_string())
+                bad_request(&place, &error.inner().to_string())
             }
-            None => bad(if path == "." { "body" } else { &path }, &error.inner().to_string()),
+            None => {
+                bad_request(if path == "." { "body" } else { &path }, &error.inner().to_string())
+            }
         }
     })
 }
 
-fn bad(field: &str, problem: &str) -> Refusal {
+fn bad_request(field: &str, problem: &str) -> Refusal {
     Refusal::new(Code::BadRequest, format!("{field}: {problem}"))
 }
 
@@ -123,12 +125,15 @@ pub(crate) fn values(policy: &Policy) -> Map<String, Value> {
 }
 
 /// Returns the policy with some values replaced.
-fn changed(mut values: Map<String, Value>, set: Map<String, Value>) -> Result<Policy, Refusal> {
+fn with_overrides(
+    mut values: Map<String, Value>,
+    set: Map<String, Value>,
+) -> Result<Policy, Refusal> {
     for (name, value) in set {
         let known: Vec<String> = values.keys().cloned().collect();
         let Some(old) = values.get_mut(&name) else {
             let known = known.join(", ");
-            return Err(bad(
+            return Err(bad_request(
                 &name,
                 &format!("is not a value of the policy; the values are {known}"),
             ));
@@ -138,7 +143,7 @@ fn changed(mut values: Map<String, Value>, set: Map<String, Value>) -> Result<Po
         if !unknown.is_empty() {
             let known = missing_names(old, &Value::Object(Map::new())).join(", ");
             let problem = format!("has no {}; its values are {known}", unknown.join(", "));
-            return Err(bad(&name, &problem));
+            return Err(bad_request(&name, &problem));
         }
         *old = value;
         // One value at a time, so that the refusal names the one that is not valid.
@@ -147,13 +152,13 @@ fn changed(mut values: Map<String, Value>, set: Map<String, Value>) -> Result<Po
                 true => error.to_string(),
                 false => format!("is replaced as a whole, so it also needs {}", missing.join(", ")),
             };
-            return Err(bad(&name, &problem));
+            return Err(bad_request(&name, &problem));
         }
     }
     let policy: Policy = serde_json::from_value(Value::Object(values))
-        .map_err(|error| bad("set", &error.to_string()))?;
+        .map_err(|error| bad_request("set", &error.to_string()))?;
     let checked = policy.check().and_then(|()| policy.check_new());
-    checked.map_err(|error| bad(error.field, &error.problem))?;
+    checked.map_err(|error| bad_request(error.field, &error.problem))?;
     Ok(policy)
 }
 

@@ -3,8 +3,8 @@
 
 use super::Config;
 use super::args::Flags;
-use super::settings::{HIDDEN, TABLES, hidden};
-use super::source::anchor_flag;
+use super::settings::{REDACTED, TABLES, redact};
+use super::source::resolve_flag_paths;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::path::Path;
@@ -12,7 +12,7 @@ use std::path::Path;
 /// The width of comments, in characters.
 const COLUMNS: usize = 100;
 
-const ABOUT_TABLES: &str = "The tables are [[payments]] (docs/guides/operators/payments.md), [channels] \
+const TABLES_HELP: &str = "The tables are [[payments]] (docs/guides/operators/payments.md), [channels] \
     (docs/guides/operators/notifications.md), [[sinks]] (docs/guides/operators/events.md), [emergencies] (docs/guides/operators/emergencies.md), \
     [map] and [geocoder] (docs/guides/operators/map.md), and \
     [policy] (docs/reference/policy.md). In them, { file = \"PATH\" } stands for the text of a file, and \
@@ -46,9 +46,11 @@ impl fmt::Display for Config {
             let help = flag.get_long_help().or(flag.get_help()).map(ToString::to_string);
             comment(f, &help.unwrap_or_default())?;
             match (values.get(key).cloned(), flag.get_default_values().first()) {
-                (Some(_), _) if flag.is_hide_env_values_set() => writeln!(f, "# {key} = {HIDDEN}"),
+                (Some(_), _) if flag.is_hide_env_values_set() => {
+                    writeln!(f, "# {key} = {REDACTED}")
+                }
                 (Some(mut value), _) => {
-                    anchor_flag(flag, &mut value, Path::new(""));
+                    resolve_flag_paths(flag, &mut value, Path::new(""));
                     writeln!(f, "{key} = {}", literal(&value)?)
                 }
                 (None, _) if !flag.get_action().takes_values() => writeln!(f, "# {key} = false"),
@@ -62,9 +64,9 @@ impl fmt::Display for Config {
             }?;
             writeln!(f)?;
         }
-        comment(f, ABOUT_TABLES)?;
+        comment(f, TABLES_HELP)?;
         let table =
-            |name: &str| Some((name.to_owned(), hidden("", name, values.get(name)?.clone())));
+            |name: &str| Some((name.to_owned(), redact("", name, values.get(name)?.clone())));
         let tables: Map<String, Value> = TABLES.into_iter().filter_map(table).collect();
         f.write_str(&toml::to_string(&tables).map_err(|_| fmt::Error)?)
     }

@@ -15,18 +15,18 @@ use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 use toml::de::{DeTable, DeValue};
 
-/// The settings that are no flags.
+/// The settings that are TOML tables and have no flag.
 pub(super) const TABLES: [&str; 7] =
     ["payments", "channels", "sinks", "emergencies", "map", "geocoder", "policy"];
 /// The tables that a reload does not read again.
-const FIXED: [&str; 3] = ["map", "geocoder", "policy"];
+const RESTART_ONLY_TABLES: [&str; 3] = ["map", "geocoder", "policy"];
 /// What `--print-config` shows in the place of a secret.
-pub(super) const HIDDEN: &str = "(hidden)";
+pub(super) const REDACTED: &str = "(hidden)";
 /// The keys in tables whose values are paths.
-const PATHS: [&str; 4] = ["file", "json_file", "credentials", "token_file"];
+const PATH_KEYS: [&str; 4] = ["file", "json_file", "credentials", "token_file"];
 /// The keys in tables whose values are secret or personal. So is the `url` of `mail`, which has a
 /// password.
-const SECRETS: [&str; 5] = ["api_key", "webhook_secrets", "private_key", "auth_token", "phone"];
+const SECRET_KEYS: [&str; 5] = ["api_key", "webhook_secrets", "private_key", "auth_token", "phone"];
 
 /// Settings by name, which are not checked yet.
 #[derive(Clone, Default)]
@@ -39,7 +39,7 @@ pub struct Settings {
 
 impl fmt::Debug for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Settings").field("file", &self.file).field("values", &HIDDEN).finish()
+        f.debug_struct("Settings").field("file", &self.file).field("values", &REDACTED).finish()
     }
 }
 
@@ -56,20 +56,20 @@ impl Settings {
         let values = toml::from_str(&text).map_err(syntax)?;
         let mut settings = Self { file: Some(file.to_owned()), values, lines: BTreeMap::new() };
         let top = DeValue::Table(DeTable::parse(&text).map_err(syntax)?.into_inner());
-        settings.note_lines(&text, "", &top);
-        settings.values.values_mut().for_each(|value| anchor(value, settings_folder(file)));
+        settings.record_line_numbers(&text, "", &top);
+        settings.values.values_mut().for_each(|value| resolve_paths(value, settings_folder(file)));
         Ok(settings)
     }
 
-    fn note_lines(&mut self, text: &str, path: &str, value: &DeValue<'_>) {
+    fn record_line_numbers(&mut self, text: &str, path: &str, value: &DeValue<'_>) {
         for (key, inner) in value.as_table().into_iter().flatten() {
             let dot = if path.is_empty() { "" } else { "." };
             let path = format!("{path}{dot}{}", key.get_ref());
-            self.note_lines(text, &path, inner.get_ref());
+            self.record_line_numbers(text, &path, inner.get_ref());
             self.lines.insert(path, line_at(text, key.span().start));
         }
         for (index, inner) in value.as_array().into_iter().flatten().enumerate() {
-            self.note_lines(text, &format!("{path}[{index}]"), inner.get_ref());
+            self.record_line_numbers(text, &format!("{path}[{index}]"), inner.get_ref());
         }
     }
 
@@ -88,7 +88,7 @@ impl Settings {
     }
 
     /// Returns true if a table exists, or a reload could bring it.
-    pub(crate) fn may_have(&self, table: &str) -> bool {
+    pub(crate) fn may_have_table(&self, table: &str) -> bool {
         self.file.is_some() || self.values.contains_key(table)
     }
 
@@ -100,7 +100,7 @@ impl Settings {
     }
 
     fn expand(&self, path: &str, value: &mut Value) -> Result<(), ConfigError> {
-        if let Some((kind, file)) = reference(value) {
+        if let Some((kind, file)) = file_reference(value) {
             let unusable = |why: String| self.error(path, format_args!("{file}: {why}"));
             let text = secret_file(file).map_err(unusable)?.secret.0;
             if kind == "file" {
@@ -110,7 +110,7 @@ impl Settings {
             // An error of the syntax has only its place.
             let mut json: Value =
                 serde_json::from_str(&text).map_err(|error| unusable(error.to_string()))?;
-            anchor(&mut json, settings_folder(Path::new(file)));
+            resolve_paths(&mut json, settings_folder(Path::new(file)));
             *value = json;
             return Ok(());
         }
@@ -121,7 +121,7 @@ impl Settings {
             Value::Array(list) => (0..)
                 .zip(list)
                 .try_for_each(|(index, inner)| self.expand(&format!("{path}[{index}]"), inner)),
-            Value::String(text) if text == HIDDEN => {
+            Value::String(text) if text == REDACTED => {
                 Err(self.error(path, "--print-config has hidden this value; write it here again"))
             }
             Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => Ok(()),
@@ -143,7 +143,7 @@ impl Settings {
             let message = error.inner().to_string();
             match message.rsplit_once(", expected ") {
                 Some((start, names)) if start.starts_with("unknown field") => {
-                    self.unknown(&path, names.split('`').skip(1).step_by(2))
+                    self.unknown_key_error(&path, names.split('`').skip(1).step_by(2))
                 }
                 Some((_quotes_the_value, expected)) => {
                     self.error(&path, format_args!("expected {expected}"))
@@ -154,7 +154,7 @@ impl Settings {
     }
 
     /// Returns the error for a key that is none of `known`.
-    pub(super) fn unknown<'a>(
+    pub(super) fn unknown_key_error<'a>(
         &self,
         path: &str,
         known: impl Iterator<Item = &'a str>,
@@ -179,7 +179,7 @@ impl Settings {
     pub(crate) fn needs_restart<'a>(&'a self, new: &'a Self) -> Vec<&'a str> {
         let added = new.values.keys().filter(|key| !self.values.contains_key(*key));
         let keys = self.values.keys().chain(added).map(String::as_str);
-        keys.filter(|key| FIXED.contains(key) || !TABLES.contains(key))
+        keys.filter(|key| RESTART_ONLY_TABLES.contains(key) || !TABLES.contains(key))
             .filter(|key| self.values.get(*key) != new.values.get(*key))
             .collect()
     }
@@ -187,14 +187,14 @@ impl Settings {
     /// Returns the files with the secrets of tables. That is this one, if it has some itself.
     pub(super) fn secret_files(&self) -> Vec<PathBuf> {
         fn collect(value: &Value, files: &mut Vec<PathBuf>) {
-            files.extend(reference(value).map(|(_, file)| file.into()));
+            files.extend(file_reference(value).map(|(_, file)| file.into()));
             let inner = value.as_object().into_iter().flat_map(Map::values);
             inner.chain(value.as_array().into_iter().flatten()).for_each(|it| collect(it, files));
         }
         let all = Value::Object(self.values.clone());
         let mut files = Vec::new();
         collect(&all, &mut files);
-        files.extend(self.file.clone().filter(|_| hidden("", "", all.clone()) != all));
+        files.extend(self.file.clone().filter(|_| redact("", "", all.clone()) != all));
         files
     }
 }
@@ -208,7 +208,7 @@ fn line_at(text: &str, offset: usize) -> usize {
 }
 
 /// Returns the key and the path, if a value refers to a file.
-fn reference(value: &Value) -> Option<(&str, &str)> {
+fn file_reference(value: &Value) -> Option<(&str, &str)> {
     let (key, path) = value.as_object().filter(|table| table.len() == 1)?.iter().next()?;
     Some((key.as_str(), path.as_str()?)).filter(|(key, _)| matches!(*key, "file" | "json_file"))
 }
@@ -220,26 +220,26 @@ pub(super) fn absolute(folder: &Path, path: &str) -> String {
 }
 
 /// Makes the paths in a table absolute.
-pub(super) fn anchor(value: &mut Value, folder: &Path) {
+pub(super) fn resolve_paths(value: &mut Value, folder: &Path) {
     for (key, inner) in value.as_object_mut().into_iter().flatten() {
-        match inner.as_str().filter(|_| PATHS.contains(&key.as_str())) {
+        match inner.as_str().filter(|_| PATH_KEYS.contains(&key.as_str())) {
             Some(path) => *inner = absolute(folder, path).into(),
-            None => anchor(inner, folder),
+            None => resolve_paths(inner, folder),
         }
     }
-    value.as_array_mut().into_iter().flatten().for_each(|inner| anchor(inner, folder));
+    value.as_array_mut().into_iter().flatten().for_each(|inner| resolve_paths(inner, folder));
 }
 
 /// Returns the value of `key` in the table `parent`, without its secrets.
-pub(super) fn hidden(parent: &str, key: &str, value: Value) -> Value {
+pub(super) fn redact(parent: &str, key: &str, value: Value) -> Value {
     match value {
-        Value::String(_) if SECRETS.contains(&key) || (parent, key) == ("mail", "url") => {
-            HIDDEN.into()
+        Value::String(_) if SECRET_KEYS.contains(&key) || (parent, key) == ("mail", "url") => {
+            REDACTED.into()
         }
-        Value::Array(list) => list.into_iter().map(|inner| hidden(parent, key, inner)).collect(),
+        Value::Array(list) => list.into_iter().map(|inner| redact(parent, key, inner)).collect(),
         Value::Object(table) => table
             .into_iter()
-            .map(|(name, inner)| (name.clone(), hidden(key, &name, inner)))
+            .map(|(name, inner)| (name.clone(), redact(key, &name, inner)))
             .collect(),
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => value,
     }

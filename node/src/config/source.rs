@@ -5,7 +5,7 @@
 
 use super::args::Flags;
 use super::log::LogFormat;
-use super::settings::{Settings, TABLES, absolute, anchor};
+use super::settings::{Settings, TABLES, absolute, resolve_paths};
 use super::{Config, ConfigError};
 use clap::builder::Resettable;
 use clap::error::{ContextKind, ErrorKind};
@@ -17,7 +17,8 @@ use std::any::TypeId;
 use std::path::{Path, PathBuf};
 
 /// The flags that `--help` shows: those for a first start. `--print-config` shows all.
-const SHOWN: [&str; 7] = ["single", "seeds", "http", "peer", "data_dir", "partitions", "tenants"];
+const BASIC_FLAGS: [&str; 7] =
+    ["single", "seeds", "http", "peer", "data_dir", "partitions", "tenants"];
 
 /// The configuration file, and changes of its tables.
 #[derive(Debug, Clone, clap::Args)]
@@ -48,14 +49,14 @@ impl FileArgs {
             let parsed = toml::from_str::<Value>(&format!("value = {text}"));
             settings.set(key, parsed.map_or_else(|_| text.into(), |mut line| line["value"].take()));
         }
-        settings.values.values_mut().for_each(|value| anchor(value, Path::new("")));
+        settings.values.values_mut().for_each(|value| resolve_paths(value, Path::new("")));
         Ok(settings)
     }
 }
 
 /// What the command line has besides the settings.
 #[derive(Debug, Clone, clap::Args)]
-struct OwnArgs {
+struct CommandArgs {
     #[command(flatten)]
     file: FileArgs,
 
@@ -67,7 +68,7 @@ struct OwnArgs {
 /// The command line and the environment of `hansom node`.
 #[derive(Debug, Clone)]
 pub struct Args {
-    own: OwnArgs,
+    own: CommandArgs,
     /// The settings that a flag or a variable gives.
     given: Settings,
 }
@@ -75,9 +76,9 @@ pub struct Args {
 impl clap::Args for Args {
     fn augment_args(command: Command) -> Command {
         let flags = Flags::command();
-        Flags::augment_args(OwnArgs::augment_args(command)).mut_args(|arg| {
+        Flags::augment_args(CommandArgs::augment_args(command)).mut_args(|arg| {
             let is_flag = flags.get_arguments().any(|flag| flag.get_id() == arg.get_id());
-            let is_hidden = is_flag && !SHOWN.contains(&arg.get_id().as_str());
+            let is_hidden = is_flag && !BASIC_FLAGS.contains(&arg.get_id().as_str());
             // What a flag requires may be in the file, so that is checked later.
             arg.hide(is_hidden).hide_env(true).requires(Resettable::<Id>::Reset)
         })
@@ -109,7 +110,7 @@ impl FromArgMatches for Args {
                 given.set(key, texts.ok_or_else(not_text)?.join(",").into());
             }
         }
-        Ok(Self { own: OwnArgs::from_arg_matches(matches)?, given })
+        Ok(Self { own: CommandArgs::from_arg_matches(matches)?, given })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -144,7 +145,7 @@ impl Args {
             .find(|key| flag(key).is_none() && !TABLES.contains(&key.as_str()))
         {
             let flags = command.get_arguments().map(|flag| flag.get_id().as_str());
-            return Err(settings.unknown(key, flags.chain(TABLES)));
+            return Err(settings.unknown_key_error(key, flags.chain(TABLES)));
         }
         let folder =
             settings.file.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned();
@@ -155,7 +156,7 @@ impl Args {
             } else if is_excluded(&command, flag, &self.given.values) {
                 settings.values.remove(key);
             } else if let Some(value) = settings.values.get_mut(key) {
-                anchor_flag(flag, value, &folder);
+                resolve_flag_paths(flag, value, &folder);
             }
         }
         parse(command, &settings)?.into_config(settings)
@@ -173,14 +174,14 @@ fn is_excluded(command: &Command, flag: &Arg, given: &Map<String, Value>) -> boo
 }
 
 /// Makes the paths in the value of a flag absolute.
-pub(super) fn anchor_flag(flag: &Arg, value: &mut Value, folder: &Path) {
+pub(super) fn resolve_flag_paths(flag: &Arg, value: &mut Value, folder: &Path) {
     let Some(text) = text(value) else { return };
     if flag.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
         *value = absolute(folder, &text).into();
     } else if flag.get_id() == "auth_keys" {
         let source =
             |it: &str| if it.contains("://") { it.to_owned() } else { absolute(folder, it) };
-        *value = super::args::items(&text).map(source).collect::<Vec<_>>().join(",").into();
+        *value = super::args::split_commas(&text).map(source).collect::<Vec<_>>().join(",").into();
     }
 }
 

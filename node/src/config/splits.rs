@@ -1,7 +1,7 @@
 //! The flags that decide which cells are split.
 
 use super::ConfigError;
-use super::args::items;
+use super::args::split_commas;
 use h3o::{CellIndex, Resolution};
 use membership::SplitTable;
 use membership::split::plan::Rules;
@@ -44,16 +44,18 @@ pub enum Switch {
 
 /// The automatic splitting of cells by their load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Adaptive {
+pub struct AdaptiveSplitting {
     /// The rules of the planner.
     pub rules: Rules,
     /// The interval between measurements.
-    pub every: Duration,
+    pub interval: Duration,
 }
 
 impl SplitsArgs {
     /// Checks the cells and the numbers.
-    pub(super) fn into_splits(self) -> Result<(SplitTable, Option<Adaptive>), ConfigError> {
+    pub(super) fn into_splits(
+        self,
+    ) -> Result<(SplitTable, Option<AdaptiveSplitting>), ConfigError> {
         let Self { split_cells, adaptive_cells, split_above, split_every_ms } = self;
         if split_above == 0 {
             return Err(ConfigError::new("--split-above must be 1 or more"));
@@ -62,7 +64,7 @@ impl SplitsArgs {
             return Err(ConfigError::new("--split-every-ms must be 100 to 3600000, an hour"));
         }
         let rules = Rules { floor: split_above, ..Rules::default() };
-        let adaptive = Adaptive { rules, every: Duration::from_millis(split_every_ms) };
+        let adaptive = AdaptiveSplitting { rules, interval: Duration::from_millis(split_every_ms) };
         Ok((parse(&split_cells)?, (adaptive_cells == Switch::On).then_some(adaptive)))
     }
 }
@@ -70,7 +72,7 @@ impl SplitsArgs {
 fn parse(list: &str) -> Result<SplitTable, ConfigError> {
     let splittable =
         |cell: &CellIndex| matches!(cell.resolution(), Resolution::Six | Resolution::Seven);
-    let cells = items(list)
+    let cells = split_commas(list)
         .map(|item| {
             item.parse().ok().filter(splittable).ok_or_else(|| {
                 ConfigError::new(format!(

@@ -31,7 +31,7 @@ pub struct Collector {
     /// The share of the traces that are sent, from 0 to 1.
     pub ratio: f64,
     /// A trace is sent if the number in its last bits is below this one.
-    below: u128,
+    sample_threshold: u128,
 }
 
 impl TracesArgs {
@@ -67,13 +67,13 @@ impl Collector {
             clippy::cast_sign_loss,
             reason = "a share from 0 to 1 was checked above"
         )]
-        let below = (ratio * (1_u64 << RANDOM_BITS) as f64) as u128;
-        Ok(Self { url, ratio, below })
+        let sample_threshold = (ratio * (1_u64 << RANDOM_BITS) as f64) as u128;
+        Ok(Self { url, ratio, sample_threshold })
     }
 
     /// Returns true if the spans of a trace are sent. All nodes decide by the same bits.
     pub(crate) const fn samples(&self, trace: u128) -> bool {
-        trace & ((1 << RANDOM_BITS) - 1) < self.below
+        trace & ((1 << RANDOM_BITS) - 1) < self.sample_threshold
     }
 }
 

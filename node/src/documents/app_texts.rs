@@ -35,5 +35,5 @@ pub(crate) async fn texts(
         Refusal::new(Code::DocumentNotFound, format!("there are no texts for {locale}"))
     })?;
     let (locale, texts) = found;
-    etag::show(&headers, &Texts { locale: locale.to_owned(), texts: texts.clone() })
+    etag::conditional_json(&headers, &Texts { locale: locale.to_owned(), texts: texts.clone() })
 }

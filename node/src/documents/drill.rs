@@ -2,7 +2,7 @@
 //! no part of the document `regions`, whose history has only what people have changed. A plain
 //! value without I/O.
 
-use crate::documents::regions::Round;
+use crate::documents::regions::DrillRound;
 use api::Drill;
 use proto::WallMs;
 use proto::rpc::DrillCounts;
@@ -15,36 +15,36 @@ pub(crate) const NAME: &str = "drill";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastDrill {
     /// `None` before the first drill.
-    round: Option<Round>,
+    round: Option<DrillRound>,
     /// `None` until the drill is done.
     counts: Option<DrillCounts>,
 }
 
 impl LastDrill {
     /// Returns the round of the last drill.
-    pub(crate) const fn round(&self) -> Option<Round> {
+    pub(crate) const fn round(&self) -> Option<DrillRound> {
         self.round
     }
 
     /// Returns the round of the drill that is not done yet.
-    pub(crate) fn running(&self) -> Option<Round> {
+    pub(crate) fn running(&self) -> Option<DrillRound> {
         self.round.filter(|_| self.counts.is_none())
     }
 
     /// Returns the round in which nodes take part: that of a running drill, or else the newer one
     /// of the last drill and of the last move of a city.
-    pub(crate) fn or_move(&self, moved: Option<Round>) -> Option<Round> {
+    pub(crate) fn current_round(&self, moved: Option<DrillRound>) -> Option<DrillRound> {
         let newest = || self.round.into_iter().chain(moved).max_by_key(|round| round.began_at);
         self.running().or_else(newest)
     }
 
     /// Starts a drill. One that is running ends without a result.
     pub(crate) fn start(&mut self, now: WallMs, phones_ms: u32) {
-        *self = Self { round: Some(Round { began_at: now, phones_ms }), counts: None };
+        *self = Self { round: Some(DrillRound { began_at: now, phones_ms }), counts: None };
     }
 
     /// Stores the result of a drill, unless it has one.
-    pub(crate) fn finish(&mut self, round: Round, counts: DrillCounts) {
+    pub(crate) fn finish(&mut self, round: DrillRound, counts: DrillCounts) {
         if self.running() == Some(round) {
             self.counts = Some(counts);
         }
@@ -67,17 +67,20 @@ mod tests {
     #[test]
     fn a_drill_has_one_result_and_no_other_round_disturbs_it() {
         let mut drill = LastDrill::default();
-        assert_eq!((drill.view(), drill.or_move(None)), (None, None));
+        assert_eq!((drill.view(), drill.current_round(None)), (None, None));
         drill.start(WallMs(1), 1_000);
         drill.start(NOW, 60_000);
         let round = drill.running().unwrap();
-        assert!(round.requests(NOW.plus_ms(59_999)) && !round.requests(NOW.plus_ms(60_000)));
+        assert!(
+            round.is_collecting_copies(NOW.plus_ms(59_999))
+                && !round.is_collecting_copies(NOW.plus_ms(60_000))
+        );
         assert_eq!(round.ends_at(), NOW.plus_ms(62_000));
-        let moved = Some(Round { began_at: NOW.plus_ms(5), phones_ms: 0 });
-        assert_eq!(drill.or_move(moved), Some(round));
+        let moved = Some(DrillRound { began_at: NOW.plus_ms(5), phones_ms: 0 });
+        assert_eq!(drill.current_round(moved), Some(round));
 
         let counts = DrillCounts { trips: 9, stored: 8, restored: 7 };
-        drill.finish(Round { began_at: WallMs(1), phones_ms: 1_000 }, counts);
+        drill.finish(DrillRound { began_at: WallMs(1), phones_ms: 1_000 }, counts);
         assert_eq!(drill.running(), Some(round));
         assert_eq!(drill.view().map(|view| (view.done, view.trips)), Some((false, 0)));
         drill.finish(round, counts);
@@ -85,7 +88,7 @@ mod tests {
         let done = drill.view().unwrap();
         assert_eq!((done.done, done.trips, done.restored), (true, 9, 7));
         assert_eq!((drill.running(), drill.round()), (None, Some(round)));
-        assert_eq!(drill.or_move(moved), moved, "the move is newer");
-        assert_eq!(drill.or_move(None), Some(round));
+        assert_eq!(drill.current_round(moved), moved, "the move is newer");
+        assert_eq!(drill.current_round(None), Some(round));
     }
 }

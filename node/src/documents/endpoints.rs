@@ -2,10 +2,10 @@
 
 use crate::App;
 use crate::auth::{revoked, staff};
-use crate::documents::{Edit, for_operators, not_found, vehicles};
+use crate::documents::{Edit, not_found, reject_internal, vehicles};
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
+use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::tenants::platform_only;
@@ -104,12 +104,12 @@ pub(crate) struct DryRun {
 }
 
 /// Checks whether the caller may use a document. That of the staff has their phone numbers, and gives
-/// roles, so it is closed to all jobs whatever `http::jobs` admits.
-fn may_use(app: &App, call: &RequestContext, name: &str) -> Result<(), Problem> {
+/// roles, so it is closed to all other staff whatever `http::staff_roles` admits.
+fn check_access(app: &App, call: &RequestContext, name: &str) -> Result<(), Problem> {
     match name {
-        staff::NAME => call.identity().administers("use the document staff")?,
-        revoked::NAME => call.identity().administers("use the document revoked")?,
-        _ => call.identity().operates()?,
+        staff::NAME => call.identity().require_operator("use the document staff")?,
+        revoked::NAME => call.identity().require_operator("use the document revoked")?,
+        _ => call.identity().require_staff()?,
     }
     if is_in_scope(app, call, name) {
         return Ok(());
@@ -134,7 +134,7 @@ fn is_in_scope(app: &App, call: &RequestContext, name: &str) -> bool {
     responses((status = 200, description = "The documents", body = DocumentsView), openapi::Operations),
 )]
 pub(crate) async fn documents(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let all = app.documents.all()?.into_iter();
     let documents =
         all.filter(|(name, _)| is_in_scope(&app, &call, name)).map(DocumentEntry::from).collect();
@@ -158,8 +158,8 @@ pub(crate) async fn document(
 ) -> Reply {
     match name.as_str() {
         // The cars of all tenants have these classes.
-        vehicles::NAME => call.identity().operates()?,
-        _ => may_use(&app, &call, &name)?,
+        vehicles::NAME => call.identity().require_staff()?,
+        _ => check_access(&app, &call, &name)?,
     }
     Ok(Json(DocumentView::of(&name, app.documents.get(&name)?)).into_response())
 }
@@ -196,8 +196,8 @@ pub(crate) async fn set_document(
     QueryParams(DryRun { dry_run }): QueryParams<DryRun>,
     sent: JsonBody<DocumentIn>,
 ) -> Reply {
-    may_use(&app, &call, &name)?;
-    for_operators(&name)?;
+    check_access(&app, &call, &name)?;
+    reject_internal(&name)?;
     app.tenant_limits.admit_document(call.scope())?;
     let DocumentIn { version, why, body } = sent.value;
     let edit = Edit { version, by: call.author().to_owned(), why, body };
@@ -215,16 +215,16 @@ pub(crate) async fn set_document(
     get,
     path = "/v1/documents/{name}/history",
     tag = "cluster",
-    params(("name" = String, Path), PageIn),
+    params(("name" = String, Path), PageQuery),
     responses((status = 200, description = "A page", body = VersionsPage), openapi::ReadDocument),
 )]
 pub(crate) async fn versions(
     State(app): State<App>,
     call: RequestContext,
     Id(name): Id<String>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    may_use(&app, &call, &name)?;
+    check_access(&app, &call, &name)?;
     let before = page.cursor::<u64>()?;
     let found = app.documents.history(&name, before, page.limit()?)?;
     let next_cursor = found.last().filter(|last| last.version > 1).map(|it| it.version.to_string());

@@ -31,7 +31,7 @@ use proto::{DriverId, RiderId};
     post,
     path = "/ofrep/v1/evaluate/flags",
     tag = "apps",
-    params(openapi::ByEither),
+    params(openapi::PartyHeaders),
     request_body = FlagRequest,
     responses(
         (status = 200, description = "The flags", body = EvaluatedFlags),
@@ -48,8 +48,10 @@ pub(crate) async fn flags(
 ) -> Reply {
     let book = app.documents.current().policy.load_full();
     match subject_of(&app, &book, call, sent) {
-        Ok((subject, person)) => etag::show(&headers, &all(book.flags(), &subject, person)),
-        Err(problem) => invalid(None, problem),
+        Ok((subject, person)) => {
+            etag::conditional_json(&headers, &evaluate_all(book.flags(), &subject, person))
+        }
+        Err(problem) => invalid_request(None, problem),
     }
 }
 
@@ -58,7 +60,7 @@ pub(crate) async fn flags(
     post,
     path = "/ofrep/v1/evaluate/flags/{key}",
     tag = "apps",
-    params(("key" = String, Path), openapi::ByEither),
+    params(("key" = String, Path), openapi::PartyHeaders),
     request_body = FlagRequest,
     responses(
         (status = 200, description = "The flag", body = EvaluatedFlag),
@@ -76,9 +78,9 @@ pub(crate) async fn flag(
     let book = app.documents.current().policy.load_full();
     let (subject, person) = match subject_of(&app, &book, call, sent) {
         Ok(requested) => requested,
-        Err(problem) => return invalid(Some(key), problem),
+        Err(problem) => return invalid_request(Some(key), problem),
     };
-    let Some(response) = book.flags().respond(&key, &subject, person) else {
+    let Some(response) = book.flags().evaluate(&key, &subject, person) else {
         let error_details = format!("there is no flag {key}");
         let error_code = FlagError::FlagNotFound;
         let failure = FlagFailure { key: Some(key), error_code, error_details };
@@ -106,7 +108,9 @@ fn subject_of(
     let pickup = match (lat, lng) {
         (Some(lat), Some(lng)) => Some(place::point("context.lat, lng", lat, lng)?),
         (None, None) => None,
-        (..) => return Err(Problem::bad("context.lat, lng", "must both be there, or neither")),
+        (..) => {
+            return Err(Problem::bad_request("context.lat, lng", "must both be there, or neither"));
+        }
     };
     let city = pickup.and_then(|place| book.cities().at(call.scope(), place));
     let subject = Subject {
@@ -119,21 +123,25 @@ fn subject_of(
     let person = match party {
         Ok(Party::Rider(rider)) => Some(rider.to_raw()),
         Ok(Party::Driver(driver)) => Some(driver.to_raw()),
-        Err(_) => targeting_key.filter(|key| !key.is_empty()).map(|key| person(&key)),
+        Err(_) => targeting_key.filter(|key| !key.is_empty()).map(|key| person_hash(&key)),
     };
     Ok((subject, person))
 }
 
 /// Returns the hash of a person's id. A rider has the same one by id, `external_id` and token.
-fn person(key: &str) -> u64 {
+fn person_hash(key: &str) -> u64 {
     let rider = key.parse::<RiderId>().map(RiderId::to_raw);
     let known = rider.or_else(|_| key.parse::<DriverId>().map(DriverId::to_raw));
     known.unwrap_or_else(|_| RiderId::of_name(key).to_raw())
 }
 
 /// Returns the values of all flags.
-pub(crate) fn all(flags: &Flags, subject: &Subject, person: Option<u64>) -> EvaluatedFlags {
-    let one = |key: &str| Some(result(key, flags.respond(key, subject, person)?));
+pub(crate) fn evaluate_all(
+    flags: &Flags,
+    subject: &Subject,
+    person: Option<u64>,
+) -> EvaluatedFlags {
+    let one = |key: &str| Some(result(key, flags.evaluate(key, subject, person)?));
     EvaluatedFlags { flags: flags.keys().filter_map(one).collect() }
 }
 
@@ -163,7 +171,7 @@ fn result(key: &str, response: Result<Evaluation<'_>, Missing>) -> FlagResult {
 }
 
 /// Returns the error of the protocol for an invalid request. Other problems stay as they are.
-fn invalid(key: Option<String>, problem: Problem) -> Reply {
+fn invalid_request(key: Option<String>, problem: Problem) -> Reply {
     if status(problem.refusal.code) != StatusCode::BAD_REQUEST {
         return Err(problem);
     }
@@ -181,9 +189,9 @@ mod tests {
     #[test]
     fn a_person_has_one_hash_by_each_of_their_ids() {
         let rider = RiderId::of_name("auth0|5f7c8e");
-        assert_eq!(person("auth0|5f7c8e"), rider.to_raw());
-        assert_eq!(person(&rider.to_string()), rider.to_raw());
-        assert_eq!(person(&DriverId::from_raw(7).to_string()), 7);
+        assert_eq!(person_hash("auth0|5f7c8e"), rider.to_raw());
+        assert_eq!(person_hash(&rider.to_string()), rider.to_raw());
+        assert_eq!(person_hash(&DriverId::from_raw(7).to_string()), 7);
     }
 
     #[test]
@@ -202,7 +210,7 @@ mod tests {
         .unwrap();
         let book = Rulebook::from(domain::policy::Policy::default());
         let subject = book.subject_at(None, proto::WallMs(0));
-        let response = serde_json::to_value(all(&flags, &subject, None)).unwrap();
+        let response = serde_json::to_value(evaluate_all(&flags, &subject, None)).unwrap();
         let details = "this flag depends on the person, and no person is named";
         let expected = json!({ "flags": [
             { "key": "chat", "value": true, "variant": "on", "reason": "TARGETING_MATCH" },

@@ -1,4 +1,4 @@
-//! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`Current`] for its
+//! The kinds of documents. To add one, add a row to [`KINDS`], and a field to [`CurrentDocuments`] for its
 //! value.
 
 use crate::auth::revoked::{self, Revoked};
@@ -30,7 +30,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 /// The longest name of a document, in bytes.
-const NAME_MAX: usize = 100;
+const NAME_LEN_MAX: usize = 100;
 
 /// The switches, without `off.`. A feature adds the switch that it reads. Names that end with a dot
 /// need the number of a city or the key of a flag.
@@ -45,17 +45,17 @@ const SWITCHES: &[&str] = &[
     "surge",
     "traces",
 ];
-/// The most switches that a refusal lists. A cluster can have 512 cities.
-const LISTED_MAX: usize = 20;
+/// Maximum number of switches that a refusal lists. A cluster can have 512 cities.
+const LISTED_SWITCHES_MAX: usize = 20;
 
 /// The current values of all documents, checked and ready to use.
 #[derive(Debug)]
-pub struct Current {
+pub struct CurrentDocuments {
     /// The policy of every booking, the cities and the flags. The actors read it for their
     /// decisions.
     pub policy: Arc<ArcSwap<Rulebook>>,
     /// The policy that this node was started with. It applies until there is a document.
-    pub(super) configured: PolicyBody,
+    pub(super) startup_policy: PolicyBody,
     /// The policy document in force.
     body: ArcSwap<PolicyBody>,
     cities: ArcSwap<Cities>,
@@ -75,20 +75,20 @@ pub struct Current {
     pub(crate) revoked: Arc<ArcSwap<Revoked>>,
     pub(super) retention: ArcSwap<Retention>,
     /// The switches of the features that are off, without `off.`.
-    pub off: Arc<ArcSwap<BTreeSet<String>>>,
+    pub disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
 }
 
-impl Current {
+impl CurrentDocuments {
     /// Returns the values of a node that has no documents yet.
-    pub(super) fn new(configured: PolicyBody) -> Self {
+    pub(super) fn new(startup_policy: PolicyBody) -> Self {
         // The configuration has been checked, so it compiles.
-        let book = configured.compile(Arc::default());
-        let book = book.unwrap_or_else(|_| configured.base.clone().into());
+        let book = startup_policy.compile(Arc::default());
+        let book = book.unwrap_or_else(|_| startup_policy.base.clone().into());
         let policy = Arc::new(ArcSwap::from_pointee(book));
-        let body = ArcSwap::from_pointee(configured.clone());
+        let body = ArcSwap::from_pointee(startup_policy.clone());
         Self {
             policy,
-            configured,
+            startup_policy,
             body,
             cities: ArcSwap::default(),
             flags: ArcSwap::default(),
@@ -102,12 +102,16 @@ impl Current {
             staff: Arc::default(),
             revoked: Arc::default(),
             retention: ArcSwap::default(),
-            off: Arc::default(),
+            disabled_features: Arc::default(),
         }
     }
 
-    /// Takes a policy and cities into use together. After an error, the previous ones stay.
-    fn take(&self, body: PolicyBody, cities: Arc<Cities>) -> Result<(), serde_json::Error> {
+    /// Applies a policy and cities together. After an error, the previous ones stay.
+    fn set_policy_and_cities(
+        &self,
+        body: PolicyBody,
+        cities: Arc<Cities>,
+    ) -> Result<(), serde_json::Error> {
         let book = body.compile(Arc::clone(&cities)).map_err(serde_json::Error::custom)?;
         self.policy.store(Arc::new(book.with_flags(self.flags.load_full())));
         self.body.store(Arc::new(body));
@@ -115,19 +119,19 @@ impl Current {
         Ok(())
     }
 
-    /// Takes tenants into use, so that cities can name them.
-    pub(super) fn take_tenants(&self, tenants: Tenants) -> Result<(), serde_json::Error> {
+    /// Applies the tenants, so that cities can refer to them.
+    pub(super) fn set_tenants(&self, tenants: Tenants) -> Result<(), serde_json::Error> {
         self.tenants.store(Arc::new(tenants));
         let cities = Cities::clone(&self.cities.load()).with_tenants(self.tenants());
-        self.take(PolicyBody::clone(&self.body.load()), Arc::new(cities))
+        self.set_policy_and_cities(PolicyBody::clone(&self.body.load()), Arc::new(cities))
     }
 
-    /// Takes flags into use, with the defaults of those that are off.
-    fn take_flags(&self, flags: Flags) -> Result<(), serde_json::Error> {
-        let off = self.off.load();
+    /// Applies the feature flags. Disabled flags have their default values.
+    fn set_flags(&self, flags: Flags) -> Result<(), serde_json::Error> {
+        let off = self.disabled_features.load();
         let off = off.iter().filter_map(|switch| Some(switch.strip_prefix("flag.")?.to_owned()));
         self.flags.store(Arc::new(flags.with_off(off.collect())));
-        self.take(PolicyBody::clone(&self.body.load()), self.cities.load_full())
+        self.set_policy_and_cities(PolicyBody::clone(&self.body.load()), self.cities.load_full())
     }
 
     /// Returns the texts of all languages.
@@ -169,7 +173,7 @@ impl Current {
         if let Some(city) = split(name, "city.").or_else(|| split(name, "off.bookings.")) {
             return city.parse().map_or(Scope::All, |id| self.cities.load().scope(CityId(id)));
         }
-        let tenant = split(name, places::OF_TENANT);
+        let tenant = split(name, places::TENANT_PREFIX);
         tenant.and_then(|name| self.tenants().named(name)).unwrap_or(Scope::All)
     }
 
@@ -189,8 +193,8 @@ impl Current {
     }
 
     /// Refuses a city that another region serves.
-    pub(crate) fn serves_city(&self, city: CityId) -> Result<(), Refusal> {
-        let elsewhere = self.regions.load().elsewhere(self.region, city);
+    pub(crate) fn check_serves_city(&self, city: CityId) -> Result<(), Refusal> {
+        let elsewhere = self.regions.load().other_serving_region(self.region, city);
         elsewhere.map_or(Ok(()), |region| {
             let city = city.0;
             let detail =
@@ -201,14 +205,15 @@ impl Current {
 
     /// Returns true if the drivers of a city may be in another region: it serves the city, or an
     /// operator has moved the city lately.
-    pub(crate) fn may_have_left(&self, city: CityId, now: WallMs) -> bool {
+    pub(crate) fn drivers_may_be_elsewhere(&self, city: CityId, now: WallMs) -> bool {
         let regions = self.regions.load();
-        regions.elsewhere(self.region, city).is_some() || regions.moving(now).contains(&city)
+        regions.other_serving_region(self.region, city).is_some()
+            || regions.recently_moved(now).contains(&city)
     }
 
     /// Returns true while an operator has this feature off, such as `surge`.
     pub fn is_off(&self, switch: &str) -> bool {
-        self.off.load().contains(switch)
+        self.disabled_features.load().contains(switch)
     }
 }
 
@@ -218,68 +223,122 @@ pub(super) struct Kind {
     /// with a dot, and the id follows.
     name: &'static str,
     /// The most documents of this kind.
-    pub(super) most: u16,
+    pub(super) count_max: u16,
     /// True if a change names the version that it replaces.
     pub(super) has_versions: bool,
     /// Checks the body of the document with this id. Returns it as it is stored.
-    pub(super) check: fn(&Current, &str, Value) -> Result<Value, Refusal>,
-    /// Takes a stored body into use. After an error, the previous value stays.
-    pub(super) take: fn(&Current, &str, Value) -> Result<(), serde_json::Error>,
+    pub(super) check: fn(&CurrentDocuments, &str, Value) -> Result<Value, Refusal>,
+    /// Applies a stored body. After an error, the previous value stays.
+    pub(super) apply: fn(&CurrentDocuments, &str, Value) -> Result<(), serde_json::Error>,
 }
 
 const KINDS: &[Kind] = &[
-    Kind { name: "policy", most: 1, has_versions: true, check: check_policy, take: take_policy },
-    Kind { name: "city.", most: 512, has_versions: true, check: check_city, take: take_city },
-    Kind { name: "flags", most: 1, has_versions: true, check: check_flags, take: take_flags },
-    Kind { name: "texts.", most: 32, has_versions: true, check: check_texts, take: take_texts },
+    Kind {
+        name: "policy",
+        count_max: 1,
+        has_versions: true,
+        check: check_policy,
+        apply: apply_policy,
+    },
+    Kind {
+        name: "city.",
+        count_max: 512,
+        has_versions: true,
+        check: check_city,
+        apply: apply_city,
+    },
+    Kind {
+        name: "flags",
+        count_max: 1,
+        has_versions: true,
+        check: check_flags,
+        apply: apply_flags,
+    },
+    Kind {
+        name: "texts.",
+        count_max: 32,
+        has_versions: true,
+        check: check_texts,
+        apply: apply_texts,
+    },
     Kind {
         name: places::NAME,
-        most: 1,
+        count_max: 1,
         has_versions: true,
         check: check_places,
-        take: take_places,
+        apply: apply_places,
     },
     Kind {
-        name: places::OF_TENANT,
-        most: Tenant::COUNT as u16,
+        name: places::TENANT_PREFIX,
+        count_max: Tenant::COUNT as u16,
         has_versions: true,
         check: check_places,
-        take: take_places,
+        apply: apply_places,
     },
-    Kind { name: "regions", most: 1, has_versions: true, check: check_regions, take: take_regions },
-    Kind { name: "tenants", most: 1, has_versions: true, check: check_tenants, take: take_tenants },
-    Kind { name: staff::NAME, most: 1, has_versions: true, check: check_staff, take: take_staff },
+    Kind {
+        name: "regions",
+        count_max: 1,
+        has_versions: true,
+        check: check_regions,
+        apply: apply_regions,
+    },
+    Kind {
+        name: "tenants",
+        count_max: 1,
+        has_versions: true,
+        check: check_tenants,
+        apply: apply_tenants,
+    },
+    Kind {
+        name: staff::NAME,
+        count_max: 1,
+        has_versions: true,
+        check: check_staff,
+        apply: apply_staff,
+    },
     Kind {
         name: revoked::NAME,
-        most: 1,
+        count_max: 1,
         has_versions: true,
         check: check_revoked,
-        take: take_revoked,
+        apply: apply_revoked,
     },
-    Kind { name: drill::NAME, most: 1, has_versions: true, check: check_drill, take: take_drill },
+    Kind {
+        name: drill::NAME,
+        count_max: 1,
+        has_versions: true,
+        check: check_drill,
+        apply: apply_drill,
+    },
     Kind {
         name: retention::NAME,
-        most: 1,
+        count_max: 1,
         has_versions: true,
         check: check_retention,
-        take: take_retention,
+        apply: apply_retention,
     },
     Kind {
         name: vehicles::NAME,
-        most: 1,
+        count_max: 1,
         has_versions: true,
         check: check_vehicles,
-        take: take_vehicles,
+        apply: apply_vehicles,
     },
     // Switches are for emergencies, so no other change may delay one. A switch keeps its name for
     // ever. There can be one for each of 512 cities and 256 flags.
-    Kind { name: "off.", most: 1_024, has_versions: false, check: check_switch, take: take_switch },
+    Kind {
+        name: "off.",
+        count_max: 1_024,
+        has_versions: false,
+        check: check_switch,
+        apply: apply_switch,
+    },
 ];
 
 /// Returns the kind and the id of a document. `None` if no document can have this name.
 pub(super) fn find(name: &str) -> Option<(&'static Kind, &str)> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if name.len() > NAME_MAX || !name.bytes().all(plain) {
+    if name.len() > NAME_LEN_MAX || !name.bytes().all(plain) {
         return None;
     }
     KINDS.iter().find_map(|kind| Some((kind, split(name, kind.name)?)))
@@ -290,41 +349,57 @@ fn split<'a>(name: &'a str, first: &str) -> Option<&'a str> {
     name.strip_prefix(first).filter(|id| id.is_empty() != first.ends_with('.'))
 }
 
-pub(super) fn bad(problem: impl Display) -> Refusal {
+pub(super) fn bad_request(problem: impl Display) -> Refusal {
     Refusal::new(Code::BadRequest, format!("body: {problem}"))
 }
 
-fn check_retention(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    policy_document::read::<Retention>(body.clone())?.check().map_err(bad)?;
+fn check_retention(_: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+    policy_document::read::<Retention>(body.clone())?.check().map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_retention(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_retention(
+    current: &CurrentDocuments,
+    _: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     current.retention.store(Arc::new(serde_json::from_value(body)?));
     Ok(())
 }
 
-fn check_vehicles(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    current.vehicles.load().check_next(&policy_document::read(body.clone())?).map_err(bad)?;
+fn check_vehicles(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+    current
+        .vehicles
+        .load()
+        .check_replacement(&policy_document::read(body.clone())?)
+        .map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_vehicles(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_vehicles(
+    current: &CurrentDocuments,
+    _: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     current.vehicles.store(Arc::new(Catalog(serde_json::from_value(body)?)));
     Ok(())
 }
 
 /// Refuses a list of names in a document if one of them is no vehicle class.
-fn check_classes(current: &Current, field: &str, names: Option<&Value>) -> Result<(), Refusal> {
+fn check_classes(
+    current: &CurrentDocuments,
+    field: &str,
+    names: Option<&Value>,
+) -> Result<(), Refusal> {
     let names = names.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
     let catalog = current.vehicles.load();
     names
         .map(|name| name.parse().ok())
-        .try_for_each(|kind| catalog.knows(field, kind))
+        .try_for_each(|kind| catalog.check_known(field, kind))
         .map_err(|it| it.refusal)
 }
 
-fn check_classes_of_rules(current: &Current, body: &Value) -> Result<(), Refusal> {
+fn check_classes_of_rules(current: &CurrentDocuments, body: &Value) -> Result<(), Refusal> {
     for (number, rule) in (1..).zip(body["rules"].as_array().into_iter().flatten()) {
         let named = |field| format!("rule {number}: {field}");
         check_classes(current, &named("vehicles"), rule.pointer("/where/vehicles"))?;
@@ -350,9 +425,9 @@ fn check_lists(rules: Option<&Value>) -> Result<(), String> {
     Ok(())
 }
 
-fn check_policy(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    check_lists(body.get("rules")).map_err(bad)?;
-    let body = policy_document::check(&current.configured.base, body)?;
+fn check_policy(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+    check_lists(body.get("rules")).map_err(bad_request)?;
+    let body = policy_document::check(&current.startup_policy.base, body)?;
     check_classes(current, "also_vehicles", body.pointer("/base/also_vehicles"))?;
     check_classes_of_rules(current, &body)?;
     let PolicyBody { base, rules } = policy_document::read(body.clone())?;
@@ -363,7 +438,9 @@ fn check_policy(current: &Current, _: &str, body: Value) -> Result<Value, Refusa
         None => zone.queue && tenants.tenancy() == Tenancy::Multi,
     };
     if let Some(QueueZone { name, .. }) = base.queue_zones.iter().find(is_ownerless) {
-        return Err(bad(format!("the zone `{name}` must name a tenant of the document `tenants`")));
+        return Err(bad_request(format!(
+            "the zone `{name}` must name a tenant of the document `tenants`"
+        )));
     }
     Ok(body)
 }
@@ -374,16 +451,16 @@ fn check_conditions(rules: &[Rule], flags: &Flags) -> Result<(), Refusal> {
         let condition = rule.conditions.flag.as_deref().map(|text| flags.check_condition(text));
         condition
             .transpose()
-            .map_err(|problem| bad(format!("policy, rule {number}: {problem}")))?;
+            .map_err(|problem| bad_request(format!("policy, rule {number}: {problem}")))?;
     }
     Ok(())
 }
 
-fn take_policy(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
-    current.take(serde_json::from_value(body)?, current.cities.load_full())
+fn apply_policy(current: &CurrentDocuments, _: &str, body: Value) -> Result<(), serde_json::Error> {
+    current.set_policy_and_cities(serde_json::from_value(body)?, current.cities.load_full())
 }
 
-fn check_city(current: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
+fn check_city(current: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Refusal> {
     // Another spelling of the number would be another document of the same city.
     let known = id.parse().ok().filter(|city: &u16| *city > 0 && city.to_string() == id);
     let Some(city) = known else {
@@ -392,50 +469,55 @@ fn check_city(current: &Current, id: &str, body: Value) -> Result<Value, Refusal
     };
     let about: City = policy_document::read(body.clone())?;
     let (city, mut cities) = (CityId(city), Cities::clone(&current.cities.load()));
-    cities.set(city, about).map_err(bad)?;
+    cities.set(city, about).map_err(bad_request)?;
     check_classes(current, "classes", body.get("classes"))?;
-    check_lists(body.get("rules")).map_err(bad)?;
-    current.policy.load().check_city(cities.scope(city), cities.rules(city)).map_err(bad)?;
+    check_lists(body.get("rules")).map_err(bad_request)?;
+    current
+        .policy
+        .load()
+        .check_city(cities.scope(city), cities.rules(city))
+        .map_err(bad_request)?;
     check_classes_of_rules(current, &body)?;
     Ok(body)
 }
 
-fn take_city(current: &Current, id: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_city(current: &CurrentDocuments, id: &str, body: Value) -> Result<(), serde_json::Error> {
     let id = id.parse().map_err(serde_json::Error::custom)?;
     let mut cities = Cities::clone(&current.cities.load());
     cities.set(CityId(id), serde_json::from_value(body)?).map_err(serde_json::Error::custom)?;
-    current.take(PolicyBody::clone(&current.body.load()), Arc::new(cities))
+    current.set_policy_and_cities(PolicyBody::clone(&current.body.load()), Arc::new(cities))
 }
 
-fn check_flags(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_flags(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
     let flags: BTreeMap<String, Flag> = policy_document::read(body.clone())?;
-    let flags = Flags::new(flags).map_err(bad)?;
+    let flags = Flags::new(flags).map_err(bad_request)?;
     for (key, flag) in body.as_object().into_iter().flatten() {
-        check_lists(flag.get("rules")).map_err(|problem| bad(format!("{key}: {problem}")))?;
+        check_lists(flag.get("rules"))
+            .map_err(|problem| bad_request(format!("{key}: {problem}")))?;
     }
     // A flag that a rule needs cannot be removed.
     check_conditions(&current.body.load().rules, &flags)?;
     Ok(body)
 }
 
-fn take_flags(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_flags(current: &CurrentDocuments, _: &str, body: Value) -> Result<(), serde_json::Error> {
     let flags = Flags::new(serde_json::from_value(body)?).map_err(serde_json::Error::custom)?;
-    current.take_flags(flags)
+    current.set_flags(flags)
 }
 
-fn check_texts(_: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
+fn check_texts(_: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Refusal> {
     // Another spelling of the tag would be another document of the same language.
     let spelled = Language::parse(id).map_or_else(|| "pt-BR".to_owned(), |it| it.to_string());
     if spelled != id || !(2..=35).contains(&id.len()) || id.contains(['.', '_']) {
         let detail = format!("texts.{id} must end with the tag of a language, such as en or pt-BR");
         return Err(Refusal::new(Code::DocumentNotFound, detail));
     }
-    let table = texts::check(body.clone()).map_err(bad)?;
-    notifications::check(&table).map_err(bad)?;
+    let table = texts::check(body.clone()).map_err(bad_request)?;
+    notifications::check(&table).map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_texts(current: &Current, id: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_texts(current: &CurrentDocuments, id: &str, body: Value) -> Result<(), serde_json::Error> {
     let mut texts = Texts::clone(&current.texts.load());
     texts.set(id, texts::check(body).map_err(serde_json::Error::custom)?);
     current.texts.store(Arc::new(texts));
@@ -443,19 +525,23 @@ fn take_texts(current: &Current, id: &str, body: Value) -> Result<(), serde_json
 }
 
 /// Returns whose places a document has. The id is the name of a tenant, or empty for all.
-fn scope_of_places(current: &Current, id: &str) -> Result<Scope, Refusal> {
+fn scope_of_places(current: &CurrentDocuments, id: &str) -> Result<Scope, Refusal> {
     let scope = if id.is_empty() { Some(Scope::All) } else { current.tenants().named(id) };
     let detail = || format!("places.{id} must end with the name of a tenant");
     scope.ok_or_else(|| Refusal::new(Code::DocumentNotFound, detail()))
 }
 
-fn check_places(current: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
+fn check_places(current: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Refusal> {
     scope_of_places(current, id)?;
-    policy_document::read::<Places>(body.clone())?.index().map_err(bad)?;
+    policy_document::read::<Places>(body.clone())?.index().map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_places(current: &Current, id: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_places(
+    current: &CurrentDocuments,
+    id: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     let index = serde_json::from_value::<Places>(body)?.index();
     let scope = scope_of_places(current, id).map_err(serde_json::Error::custom)?;
     let mut places = BTreeMap::clone(&current.places.load());
@@ -464,71 +550,84 @@ fn take_places(current: &Current, id: &str, body: Value) -> Result<(), serde_jso
     Ok(())
 }
 
-fn check_regions(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_regions(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
     let table: RegionTable = policy_document::read(body.clone())?;
-    table.check(current.region).map_err(bad)?;
+    table.check(current.region).map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_regions(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_regions(
+    current: &CurrentDocuments,
+    _: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     current.regions.store(Arc::new(serde_json::from_value(body)?));
     Ok(())
 }
 
-fn check_tenants(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    current.tenants().next(policy_document::read(body.clone())?).map_err(bad)?;
+fn check_tenants(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+    current.tenants().next(policy_document::read(body.clone())?).map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_tenants(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_tenants(
+    current: &CurrentDocuments,
+    _: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     let next = current.tenants().next(serde_json::from_value(body)?);
-    current.take_tenants(next.map_err(serde_json::Error::custom)?)
+    current.set_tenants(next.map_err(serde_json::Error::custom)?)
 }
 
-fn check_staff(current: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_staff(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
     let staff: Staff = policy_document::read(body.clone())?;
-    staff.check(&current.tenants()).map_err(bad)?;
+    staff.check(&current.tenants()).map_err(bad_request)?;
     for (n, member) in staff.members.into_iter().enumerate() {
         let checked = text::name(member.name).and_then(|_| text::phone(member.phone));
-        checked.map_err(|problem| bad(format!("members[{n}].{}", problem.refusal.detail)))?;
+        checked
+            .map_err(|problem| bad_request(format!("members[{n}].{}", problem.refusal.detail)))?;
     }
     Ok(body)
 }
 
-fn take_staff(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_staff(current: &CurrentDocuments, _: &str, body: Value) -> Result<(), serde_json::Error> {
     current.staff.store(Some(Arc::new(serde_json::from_value(body)?)));
     Ok(())
 }
 
-fn check_revoked(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
-    let _valid: Revoked = serde_json::from_value(body.clone()).map_err(bad)?;
+fn check_revoked(_: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+    let _valid: Revoked = serde_json::from_value(body.clone()).map_err(bad_request)?;
     Ok(body)
 }
 
-fn take_revoked(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_revoked(
+    current: &CurrentDocuments,
+    _: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     current.revoked.store(Arc::new(serde_json::from_value(body)?));
     Ok(())
 }
 
-fn check_drill(_: &Current, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_drill(_: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
     let _valid: LastDrill = policy_document::read(body.clone())?;
     Ok(body)
 }
 
-fn take_drill(current: &Current, _: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_drill(current: &CurrentDocuments, _: &str, body: Value) -> Result<(), serde_json::Error> {
     current.drill.store(Arc::new(serde_json::from_value(body)?));
     Ok(())
 }
 
-fn check_switch(current: &Current, id: &str, body: Value) -> Result<Value, Refusal> {
-    let known = switches_like(current, id);
+fn check_switch(current: &CurrentDocuments, id: &str, body: Value) -> Result<Value, Refusal> {
+    let known = similar_switches(current, id);
     // A flag can be removed while it is off. Its switch can still be turned on.
     if !known.iter().any(|known| known == id) && !current.is_off(id) {
-        let listed = known.iter().take(LISTED_MAX).map(String::as_str).collect::<Vec<_>>();
+        let listed = known.iter().take(LISTED_SWITCHES_MAX).map(String::as_str).collect::<Vec<_>>();
         let listed = listed.join(", ");
         let known = match known.len() {
             0 => "there are no flags".to_owned(),
-            1..=LISTED_MAX => format!("the switches are {listed}"),
+            1..=LISTED_SWITCHES_MAX => format!("the switches are {listed}"),
             count => format!("the first of {count} are {listed}"),
         };
         let detail = format!("there is no switch off.{id}; {known}");
@@ -544,7 +643,7 @@ fn check_switch(current: &Current, id: &str, body: Value) -> Result<Value, Refus
 }
 
 /// Returns the switches that `id` could mean: those of all cities, all flags or all features.
-fn switches_like(current: &Current, id: &str) -> Vec<String> {
+fn similar_switches(current: &CurrentDocuments, id: &str) -> Vec<String> {
     if id.starts_with("bookings.") {
         let cities = current.cities.load().ids(Scope::All);
         cities.iter().map(|CityId(city)| format!("bookings.{city}")).collect()
@@ -555,18 +654,22 @@ fn switches_like(current: &Current, id: &str) -> Vec<String> {
     }
 }
 
-fn take_switch(current: &Current, id: &str, body: Value) -> Result<(), serde_json::Error> {
+fn apply_switch(
+    current: &CurrentDocuments,
+    id: &str,
+    body: Value,
+) -> Result<(), serde_json::Error> {
     let is_off: bool = serde_json::from_value(body)?;
     // Only one task takes documents into use, so no other change gets lost.
-    let mut off = BTreeSet::clone(&current.off.load());
+    let mut off = BTreeSet::clone(&current.disabled_features.load());
     if is_off {
         off.insert(id.to_owned());
     } else {
         off.remove(id);
     }
-    current.off.store(Arc::new(off));
+    current.disabled_features.store(Arc::new(off));
     match id.starts_with("flag.") {
-        true => current.take_flags(Flags::clone(&current.flags.load())),
+        true => current.set_flags(Flags::clone(&current.flags.load())),
         false => Ok(()),
     }
 }
@@ -582,7 +685,7 @@ mod tests {
         assert_eq!(found("policy"), Some(("policy", "")));
         assert_eq!(found("off.surge"), Some(("off.", "surge")));
         assert_eq!(found("off.a.b"), Some(("off.", "a.b")));
-        let long = format!("off.{}", "x".repeat(NAME_MAX));
+        let long = format!("off.{}", "x".repeat(NAME_LEN_MAX));
         for name in ["", "off", "off.", "policy.a", "polic", "off.a/b", "off.a\0", &long] {
             assert_eq!(found(name), None, "{name}");
         }
@@ -590,11 +693,11 @@ mod tests {
 
     #[test]
     fn a_feature_is_off_until_its_switch_is_false() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         let (kind, id) = find("off.surge").unwrap();
         for (body, is_off) in [(true, true), (true, true), (false, false), (false, false)] {
             let body = (kind.check)(&current, id, json!(body)).unwrap();
-            (kind.take)(&current, id, body).unwrap();
+            (kind.apply)(&current, id, body).unwrap();
             assert_eq!(current.is_off("surge"), is_off);
             assert!(!current.is_off("penalties"));
         }
@@ -608,7 +711,7 @@ mod tests {
 
     #[test]
     fn a_switch_without_a_feature_is_refused_with_the_list_unless_it_is_off() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         let flag = json!({
             "variants": { "on": true, "off": false }, "default": "off", "owner": "apps",
             "expires": "2027-12-31",
@@ -628,16 +731,16 @@ mod tests {
     }
 
     /// Sets a document as an operator does.
-    fn set(current: &Current, name: &str, body: Value) -> Result<(), Refusal> {
+    fn set(current: &CurrentDocuments, name: &str, body: Value) -> Result<(), Refusal> {
         let (kind, id) = find(name).unwrap();
         let body = (kind.check)(current, id, body)?;
-        (kind.take)(current, id, body).unwrap();
+        (kind.apply)(current, id, body).unwrap();
         Ok(())
     }
 
     #[test]
     fn a_rule_follows_its_flag_and_the_switch_of_the_flag() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         let flag = json!({
             "variants": { "on": true, "off": false }, "default": "off", "owner": "dispatch",
             "expires": "2027-12-31", "by": "city-hour", "rules": [{ "variant": "on" }],
@@ -663,7 +766,7 @@ mod tests {
 
     #[test]
     fn a_rule_does_not_apply_to_all_cities_after_the_last_one_has_left_its_list() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         let rule = json!({ "where": { "cities": [] }, "set": { "seats": 6 } });
         let refused = set(&current, "policy", json!({ "base": {}, "rules": [rule] })).unwrap_err();
         assert!(refused.detail.contains("rule 1: cities is an empty list"), "{refused}");
@@ -677,9 +780,9 @@ mod tests {
 
     #[test]
     fn texts_have_one_document_for_each_language() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         set(&current, "texts.pt-BR", json!({ "hello": "Oi, {name}" })).unwrap();
-        assert_eq!(current.texts().accepted("pt-BR", "hello"), Some("Oi, {name}"));
+        assert_eq!(current.texts().in_accepted_language("pt-BR", "hello"), Some("Oi, {name}"));
         let code = |name, body| set(&current, name, body).map_err(|refusal| refusal.code);
         for name in ["texts.pt-br", "texts.p", "texts.a_b", "texts.PT"] {
             assert_eq!(code(name, json!({})), Err(Code::DocumentNotFound), "{name}");
@@ -690,40 +793,45 @@ mod tests {
 
     #[test]
     fn a_city_that_another_region_serves_is_refused_with_that_region() {
-        let current = Current::new(PolicyBody::default());
-        assert_eq!(current.serves_city(CityId(1)), Ok(()));
+        let current = CurrentDocuments::new(PolicyBody::default());
+        assert_eq!(current.check_serves_city(CityId(1)), Ok(()));
         let place = json!({ "nodes": ["10.1.0.11:8001"] });
         let regions = json!({ "1": place, "2": place });
         set(&current, "regions", json!({ "regions": regions, "cities": { "1": [2, 1] } })).unwrap();
-        let refused = current.serves_city(CityId(1)).unwrap_err();
+        let refused = current.check_serves_city(CityId(1)).unwrap_err();
         assert_eq!((refused.code, refused.region), (Code::WrongRegion, RegionId::new(2)));
-        assert_eq!(current.serves_city(CityId(7)), Ok(()));
+        assert_eq!(current.check_serves_city(CityId(7)), Ok(()));
         let now = WallMs(1_700_000_000_000);
-        assert_eq!([1, 7].map(|city| current.may_have_left(CityId(city), now)), [true, false]);
+        assert_eq!(
+            [1, 7].map(|city| current.drivers_may_be_elsewhere(CityId(city), now)),
+            [true, false]
+        );
         let other = set(&current, "regions", json!({ "regions": { "2": place } })).unwrap_err();
         assert!(other.detail.contains("this is region 1"), "{other}");
     }
 
     #[test]
     fn an_unreadable_policy_leaves_the_previous_one_in_force() {
-        let current = Current::new(PolicyBody::default());
+        let current = CurrentDocuments::new(PolicyBody::default());
         let (kind, id) = find("policy").unwrap();
-        (kind.take)(&current, id, json!({ "base": { "pickup_cap_ms": 120_000 } })).unwrap();
-        assert!((kind.take)(&current, id, json!({ "base": { "pickup_cap_ms": "soon" } })).is_err());
-        assert!((kind.take)(&current, id, json!({ "base": {}, "rules": [{}] })).is_err());
+        (kind.apply)(&current, id, json!({ "base": { "pickup_cap_ms": 120_000 } })).unwrap();
+        assert!(
+            (kind.apply)(&current, id, json!({ "base": { "pickup_cap_ms": "soon" } })).is_err()
+        );
+        assert!((kind.apply)(&current, id, json!({ "base": {}, "rules": [{}] })).is_err());
         assert_eq!(current.policy.load().pickup_cap_ms, 120_000);
     }
 
     #[test]
-    fn a_city_is_taken_into_use_with_the_policy() {
-        let current = Current::new(PolicyBody::default());
+    fn a_city_is_applied_together_with_the_policy() {
+        let current = CurrentDocuments::new(PolicyBody::default());
         let city = json!({
             "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
             "currency": "USD", "languages": ["en"], "time_zone": "America/New_York",
         });
         let (kind, id) = find("city.7").unwrap();
         let body = (kind.check)(&current, id, city.clone()).unwrap();
-        (kind.take)(&current, id, body).unwrap();
+        (kind.apply)(&current, id, body).unwrap();
         assert!(current.policy.load().cities().has(Scope::All, CityId(7)));
         let code = |id, body| (kind.check)(&current, id, body).map_err(|refusal| refusal.code);
         assert_eq!(code("07", city.clone()), Err(Code::DocumentNotFound));

@@ -7,10 +7,10 @@ use serde::Deserialize;
 
 pub(super) const NAME: &str = "places";
 /// How the name of a tenant's own document begins. The name of the tenant follows.
-pub(super) const OF_TENANT: &str = "places.";
+pub(super) const TENANT_PREFIX: &str = "places.";
 const PLACES_MAX: usize = 2_000;
 /// The longest name or address, in characters. Together they fit into the address of a booking.
-const TEXT_MAX: usize = 120;
+const TEXT_LEN_MAX: usize = 120;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,11 +44,11 @@ impl Places {
             let wrong = |what: &str| format!("places[{number}]: {what}");
             let aliases = aliases.join(";");
             let is_line = |text: &&String| {
-                text.chars().count() <= TEXT_MAX && !text.chars().any(char::is_control)
+                text.chars().count() <= TEXT_LEN_MAX && !text.chars().any(char::is_control)
             };
             if name.trim().is_empty() || ![&name, &address, &aliases].iter().all(is_line) {
                 return Err(wrong(&format!(
-                    "needs a name; name, address and aliases are one line of at most {TEXT_MAX} \
+                    "needs a name; name, address and aliases are one line of at most {TEXT_LEN_MAX} \
                      characters each"
                 )));
             }

@@ -21,7 +21,7 @@ use utoipa::IntoParams;
 /// The bookings whose policy to show.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Bookings {
+pub(crate) struct PolicyQuery {
     /// The latitude of the pickup.
     #[param(minimum = -90, maximum = 90)]
     lat: f64,
@@ -44,22 +44,22 @@ pub(crate) struct Bookings {
     get,
     path = "/v1/policy/at",
     tag = "cluster",
-    params(Bookings),
+    params(PolicyQuery),
     responses((status = 200, description = "The settings", body = PolicyAt), openapi::PolicyAt),
 )]
 pub(crate) async fn policy_at(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(bookings): QueryParams<Bookings>,
+    QueryParams(bookings): QueryParams<PolicyQuery>,
 ) -> Reply {
-    call.identity().operates()?;
-    let Bookings { lat, lng, vehicle_type, tier } = bookings;
+    call.identity().require_staff()?;
+    let PolicyQuery { lat, lng, vehicle_type, tier } = bookings;
     let pickup = place::point("lat, lng", lat, lng)?;
     let tier = ride::tier(tier.unwrap_or(0))?;
     let book = app.documents.current().policy.load_full();
     let city =
         book.cities().at(call.scope(), pickup).ok_or_else(|| Refusal::from(Code::NotServed))?;
-    app.documents.current().vehicles().knows("vehicle_type", vehicle_type)?;
+    app.documents.current().vehicles().check_known("vehicle_type", vehicle_type)?;
     let need = Need { city, ..Need::seat(vehicle_type.unwrap_or(VehicleType::SEDAN)) };
     let subject = book.subject(&need, pickup, tier, app.clock.wall());
     let currency = book.cities().about(city).and_then(|about| about.currency);
@@ -85,7 +85,7 @@ pub(crate) async fn policy_at(
     responses((status = 200, description = "The policy", body = Policy), openapi::Operations),
 )]
 pub(crate) async fn policy(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().oversees()?;
+    call.identity().require_gateway_or_staff()?;
     let (version, mut policy) = app.documents.policy()?;
     policy.queue_zones = policy.queue_zones.seen_by(call.scope());
     Ok(Json(Policy { version, policy: policy_document::values(&policy) }).into_response())
@@ -108,7 +108,7 @@ pub(crate) async fn set_policy(
     call: RequestContext,
     sent: JsonBody<PolicyChange>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let changed = app.documents.change_policy(sent.value, call.author().to_owned()).await?;
     Ok(Json(changed).into_response())
 }

@@ -14,20 +14,20 @@ use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most regions. Each one reads all others every few seconds.
+/// Maximum number of regions. Each one reads all others every few seconds.
 const REGIONS_MAX: usize = 64;
-/// The most addresses in a list of a region.
+/// Maximum number of addresses in a list of a region.
 const ADDRESSES_MAX: usize = 32;
 /// The longest address, in bytes.
 const ADDRESS_LEN_MAX: usize = 255;
 /// How long phones have to send the copies that were requested last, in milliseconds.
-const LAST_COPIES_MS: u64 = 2_000;
+const COPY_GRACE_MS: u64 = 2_000;
 /// How long after a move some rides may still be under way in the region before, in milliseconds.
-const MOVING_MS: u64 = 2 * 60 * 60 * 1_000;
+const MOVE_TRANSITION_MS: u64 = 2 * 60 * 60 * 1_000;
 
 /// Why the document is not valid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum BadRegions {
+pub(crate) enum RegionsError {
     #[error("regions: there are {0}, at most {max} are possible", max = REGIONS_MAX)]
     TooMany(usize),
     #[error("regions: {0} is not the number of a region; use 1 to {max}", max = RegionId::MAX)]
@@ -50,23 +50,24 @@ pub(crate) enum BadRegions {
     Serves { region: u16, city: u16 },
 }
 
-/// A round: the leaders of all drivers' partitions tell the next region of the trips under way.
+/// One round of a drill: the leader of each partition reports its drivers' active trips to the
+/// fallback region.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Round {
+pub(crate) struct DrillRound {
     /// When it began. No other round has the same time.
     pub(crate) began_at: WallMs,
     /// How long copies are requested from phones, in milliseconds. 0 if none are requested.
     pub(crate) phones_ms: u32,
 }
 
-impl Round {
+impl DrillRound {
     /// Returns true while copies are requested from phones.
-    pub(crate) fn requests(self, now: WallMs) -> bool {
+    pub(crate) fn is_collecting_copies(self, now: WallMs) -> bool {
         now.since(self.began_at) < u64::from(self.phones_ms)
     }
     /// Returns when the leaders send their requests.
     pub(crate) fn ends_at(self) -> WallMs {
-        self.began_at.plus_ms(u64::from(self.phones_ms) + LAST_COPIES_MS)
+        self.began_at.plus_ms(u64::from(self.phones_ms) + COPY_GRACE_MS)
     }
 }
 
@@ -83,7 +84,7 @@ pub(crate) struct RegionTable {
     moved: BTreeMap<u16, ServedCity>,
     /// The round after the last move of a city.
     #[serde(default)]
-    round: Option<Round>,
+    round: Option<DrillRound>,
     /// Versions before the document `drill` have the last drill here.
     #[serde(default, rename = "drill", skip_serializing)]
     _drill: Option<Drill>,
@@ -110,35 +111,35 @@ pub(crate) fn wrong_region(region: RegionId, detail: String) -> Refusal {
 
 impl RegionTable {
     /// Checks the document for a region. An empty one is valid: the cluster is then alone.
-    pub(super) fn check(&self, own: RegionId) -> Result<(), BadRegions> {
+    pub(super) fn check(&self, own: RegionId) -> Result<(), RegionsError> {
         let Self { regions, cities, moved, .. } = self;
         if regions.is_empty() && cities.is_empty() && moved.is_empty() {
             return Ok(());
         }
         if regions.len() > REGIONS_MAX {
-            return Err(BadRegions::TooMany(regions.len()));
+            return Err(RegionsError::TooMany(regions.len()));
         }
         for (number, place) in regions {
-            RegionId::new(*number).ok_or(BadRegions::Number(*number))?;
+            RegionId::new(*number).ok_or(RegionsError::Number(*number))?;
             check_place(*number, place)?;
             if !place.copies_to.iter().flatten().all(|to| regions.contains_key(to)) {
-                return Err(BadRegions::CopiesTo(*number));
+                return Err(RegionsError::CopiesTo(*number));
             }
         }
         if !regions.contains_key(&own.get()) {
-            return Err(BadRegions::OwnMissing(own));
+            return Err(RegionsError::OwnMissing(own));
         }
         for (city, list) in cities {
             let each: BTreeSet<u16> = list.iter().copied().collect();
             let is_known = |region: &u16| regions.contains_key(region);
             let valid = !each.is_empty() && each.len() == list.len() && each.iter().all(is_known);
             if *city == 0 || !valid {
-                return Err(BadRegions::City(*city));
+                return Err(RegionsError::City(*city));
             }
         }
         for (city, ServedCity { region, .. }) in moved {
             if !cities.get(city).is_some_and(|list| list.contains(region)) {
-                return Err(BadRegions::Serves { region: *region, city: *city });
+                return Err(RegionsError::Serves { region: *region, city: *city });
             }
         }
         Ok(())
@@ -149,7 +150,7 @@ impl RegionTable {
         !self.regions.is_empty()
     }
     /// Returns the round after the last move of a city.
-    pub(crate) const fn round(&self) -> Option<Round> {
+    pub(crate) const fn round(&self) -> Option<DrillRound> {
         self.round
     }
     /// Returns the URLs at which phones reach the regions.
@@ -170,13 +171,13 @@ impl RegionTable {
         self.regions.get(&region.get())
     }
     /// Returns true if the region `to` may store the people who were registered in `home`.
-    pub(crate) fn copies(&self, home: RegionId, to: RegionId) -> bool {
+    pub(crate) fn may_copy(&self, home: RegionId, to: RegionId) -> bool {
         let listed = self.place(home).and_then(|place| place.copies_to.as_ref());
         home == to || listed.is_none_or(|listed| listed.contains(&to.get()))
     }
     /// Returns the regions whose people `to` may not store.
-    pub(crate) fn closed_to(&self, to: RegionId) -> Vec<RegionId> {
-        self.others(to).map(|(home, _)| home).filter(|home| !self.copies(*home, to)).collect()
+    pub(crate) fn regions_withheld_from(&self, to: RegionId) -> Vec<RegionId> {
+        self.others(to).map(|(home, _)| home).filter(|home| !self.may_copy(*home, to)).collect()
     }
 
     /// Returns who serves a city. `None` if the file does not list it.
@@ -186,20 +187,20 @@ impl RegionTable {
         Some(moved.unwrap_or(ServedCity { epoch: 0, region: first }))
     }
     /// Returns the region that serves a city instead of this one. `None` if this one serves it.
-    pub(crate) fn elsewhere(&self, own: RegionId, city: CityId) -> Option<RegionId> {
+    pub(crate) fn other_serving_region(&self, own: RegionId, city: CityId) -> Option<RegionId> {
         let served = RegionId::new(self.served_by(city.0)?.region)?;
         (served != own).then_some(served)
     }
     /// Returns the cities that an operator has moved within the last two hours. Their rides and
     /// drivers may be in several regions.
-    pub(crate) fn moving(&self, now: WallMs) -> BTreeSet<CityId> {
-        let is_new = |served: &ServedCity| now.since(WallMs(served.epoch)) < MOVING_MS;
+    pub(crate) fn recently_moved(&self, now: WallMs) -> BTreeSet<CityId> {
+        let is_new = |served: &ServedCity| now.since(WallMs(served.epoch)) < MOVE_TRANSITION_MS;
         let moved = self.moved.iter().filter(|(_, served)| is_new(served));
         moved.map(|(city, _)| CityId(*city)).collect()
     }
     /// Returns the other regions of a city. The first one comes after this one in the list, and
     /// takes the city if this one fails.
-    pub(crate) fn after(&self, own: RegionId, city: CityId) -> Vec<RegionId> {
+    pub(crate) fn fallback_regions(&self, own: RegionId, city: CityId) -> Vec<RegionId> {
         let all: Vec<u16> = match self.cities.get(&city.0) {
             Some(list) => list.clone(),
             None => self.regions.keys().copied().collect(),
@@ -233,7 +234,12 @@ impl RegionTable {
 
     /// Lets this region serve a city from now on. The leaders then also query the next region for
     /// which of their trips have ended there.
-    pub(crate) fn take(&mut self, own: RegionId, city: u16, now: WallMs) -> Result<(), Refusal> {
+    pub(crate) fn take_over_city(
+        &mut self,
+        own: RegionId,
+        city: u16,
+        now: WallMs,
+    ) -> Result<(), Refusal> {
         let list = self.cities.get(&city);
         if !list.is_some_and(|list| list.contains(&own.get())) {
             let detail = format!(
@@ -245,12 +251,12 @@ impl RegionTable {
         let known = self.moved.get(&city).map_or(0, |moved| moved.epoch);
         let epoch = known.saturating_add(1).max(now.0);
         self.moved.insert(city, ServedCity { epoch, region: own.get() });
-        self.round = Some(Round { began_at: now, phones_ms: 0 });
+        self.round = Some(DrillRound { began_at: now, phones_ms: 0 });
         Ok(())
     }
 
     /// Takes over what another region knows of moved cities, if it is newer. Returns these cities.
-    pub(crate) fn learn(&mut self, theirs: &Regions) -> BTreeMap<u16, ServedCity> {
+    pub(crate) fn merge_moves(&mut self, theirs: &Regions) -> BTreeMap<u16, ServedCity> {
         let mut newer = BTreeMap::new();
         for (city, served) in &theirs.serving {
             // The other region may have another file. What this one does not list cannot be served.
@@ -266,37 +272,37 @@ impl RegionTable {
     }
 
     /// Returns true if another region has the same regions file.
-    pub(crate) fn has_file_of(&self, theirs: &Regions) -> bool {
+    pub(crate) fn has_same_file(&self, theirs: &Regions) -> bool {
         let same = for_phones(&self.regions) == for_phones(&theirs.regions);
         same && self.cities == theirs.cities
     }
 }
 
-fn check_place(region: u16, place: &RegionPlace) -> Result<(), BadRegions> {
+fn check_place(region: u16, place: &RegionPlace) -> Result<(), RegionsError> {
     let RegionPlace { nodes, phones, .. } = place;
     if !(1..=ADDRESSES_MAX).contains(&nodes.len()) || phones.len() > ADDRESSES_MAX {
-        return Err(BadRegions::Count(region));
+        return Err(RegionsError::Count(region));
     }
-    if let Some(bad) = nodes.iter().find(|node| !is_node(node)) {
-        return Err(BadRegions::Node(region, bad.chars().take(ADDRESS_LEN_MAX).collect()));
+    if let Some(bad) = nodes.iter().find(|node| !is_node_address(node)) {
+        return Err(RegionsError::Node(region, bad.chars().take(ADDRESS_LEN_MAX).collect()));
     }
-    if let Some(bad) = phones.iter().find(|url| !is_host(url)) {
-        return Err(BadRegions::Phone(region, bad.chars().take(ADDRESS_LEN_MAX).collect()));
+    if let Some(bad) = phones.iter().find(|url| !is_bare_host_url(url)) {
+        return Err(RegionsError::Phone(region, bad.chars().take(ADDRESS_LEN_MAX).collect()));
     }
     Ok(())
 }
 
 /// Returns true if a text is a host or an IP address with a port, or the URL of a host with TLS.
-fn is_node(text: &str) -> bool {
+fn is_node_address(text: &str) -> bool {
     if text.starts_with("https://") {
-        return is_host(text);
+        return is_bare_host_url(text);
     }
     let port = text.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    port.is_some_and(|port| port > 0) && is_host(&format!("http://{text}"))
+    port.is_some_and(|port| port > 0) && is_bare_host_url(&format!("http://{text}"))
 }
 
 /// Returns true if a text is a URL that names a host and nothing behind it.
-fn is_host(text: &str) -> bool {
+fn is_bare_host_url(text: &str) -> bool {
     let is_plain = text.len() <= ADDRESS_LEN_MAX
         && text.bytes().all(|byte| byte.is_ascii_graphic())
         && !text.contains(['@', '?', '#']);
@@ -340,7 +346,7 @@ mod tests {
         assert_eq!(RegionTable::default().check(ONE), Ok(()));
         assert_eq!(table().check(ONE), Ok(()));
         let four = RegionId::new(4).unwrap();
-        assert_eq!(table().check(four), Err(BadRegions::OwnMissing(four)));
+        assert_eq!(table().check(four), Err(RegionsError::OwnMissing(four)));
         let with = |change: fn(&mut RegionsFile)| {
             let mut file = file();
             change(&mut file);
@@ -359,14 +365,14 @@ mod tests {
         many.regions.extend((10..80).map(|number| (number, place(&file()))));
         let mut table = RegionTable::default();
         table.set_file(many);
-        assert_eq!(table.check(ONE), Err(BadRegions::TooMany(73)));
+        assert_eq!(table.check(ONE), Err(RegionsError::TooMany(73)));
         for bad in ["", "10.2.0.11", "10.2.0.11:0", "10.2.0.11:8001/x", "a b:1", "me@host:1", "h:x"]
         {
             let mut file = file();
             node(&mut file, bad);
             let mut table = RegionTable::default();
             table.set_file(file);
-            assert_eq!(table.check(ONE), Err(BadRegions::Node(2, bad.to_owned())), "{bad}");
+            assert_eq!(table.check(ONE), Err(RegionsError::Node(2, bad.to_owned())), "{bad}");
         }
         assert!(with(|file| file.regions.get_mut(&2).unwrap().nodes.clear()).contains("1 to 32"));
         let ftp = |file: &mut RegionsFile| {
@@ -378,7 +384,7 @@ mod tests {
             file.cities.insert(1, list);
             let mut table = RegionTable::default();
             table.set_file(file);
-            assert_eq!(table.check(ONE), Err(BadRegions::City(1)));
+            assert_eq!(table.check(ONE), Err(RegionsError::City(1)));
         }
     }
 
@@ -386,47 +392,60 @@ mod tests {
     fn the_first_region_serves_a_city_until_an_operator_moves_it() {
         let mut table = table();
         let city = CityId(1);
-        assert_eq!((table.elsewhere(ONE, city), table.elsewhere(two(), city)), (None, Some(ONE)));
-        assert_eq!(table.elsewhere(two(), CityId(5)), None, "every region serves other cities");
-        table.take(two(), 1, NOW).unwrap();
-        assert_eq!((table.elsewhere(ONE, city), table.elsewhere(two(), city)), (Some(two()), None));
-        assert_eq!(table.round(), Some(Round { began_at: NOW, phones_ms: 0 }));
+        assert_eq!(
+            (table.other_serving_region(ONE, city), table.other_serving_region(two(), city)),
+            (None, Some(ONE))
+        );
+        assert_eq!(
+            table.other_serving_region(two(), CityId(5)),
+            None,
+            "every region serves other cities"
+        );
+        table.take_over_city(two(), 1, NOW).unwrap();
+        assert_eq!(
+            (table.other_serving_region(ONE, city), table.other_serving_region(two(), city)),
+            (Some(two()), None)
+        );
+        assert_eq!(table.round(), Some(DrillRound { began_at: NOW, phones_ms: 0 }));
         for unlisted in [5, 1] {
             let three = RegionId::new(3).unwrap();
-            let refused = table.take(three, unlisted, NOW).unwrap_err();
+            let refused = table.take_over_city(three, unlisted, NOW).unwrap_err();
             assert_eq!(refused.code, Code::DocumentNotFound);
         }
-        assert_eq!(table.moving(NOW.plus_ms(MOVING_MS - 1)), BTreeSet::from([city]));
-        assert_eq!(table.moving(NOW.plus_ms(MOVING_MS)), BTreeSet::new());
+        assert_eq!(
+            table.recently_moved(NOW.plus_ms(MOVE_TRANSITION_MS - 1)),
+            BTreeSet::from([city])
+        );
+        assert_eq!(table.recently_moved(NOW.plus_ms(MOVE_TRANSITION_MS)), BTreeSet::new());
         // The city stays there with a new file, unless the file forbids it.
         let mut file = file();
         file.cities.insert(1, vec![1, 3]);
         table.set_file(file);
-        assert_eq!(table.check(ONE), Err(BadRegions::Serves { region: 2, city: 1 }));
+        assert_eq!(table.check(ONE), Err(RegionsError::Serves { region: 2, city: 1 }));
     }
 
     #[test]
     fn regions_agree_after_they_have_read_each_other_in_any_order() {
         let mut one = table();
         let mut other = table();
-        one.take(ONE, 1, NOW).unwrap();
-        other.take(two(), 1, NOW).unwrap();
+        one.take_over_city(ONE, 1, NOW).unwrap();
+        other.take_over_city(two(), 1, NOW).unwrap();
         let both = [one.view(ONE), other.view(two())];
         let moved = ServedCity { epoch: NOW.0, region: 2 };
-        assert_eq!(one.learn(&both[1]), BTreeMap::from([(1, moved)]));
-        assert_eq!(other.learn(&both[0]), BTreeMap::new());
+        assert_eq!(one.merge_moves(&both[1]), BTreeMap::from([(1, moved)]));
+        assert_eq!(other.merge_moves(&both[0]), BTreeMap::new());
         assert_eq!(one.view(ONE).serving, other.view(ONE).serving);
         // The region that takes the city last wins, also with a smaller number.
-        one.take(ONE, 1, NOW).unwrap();
-        assert_eq!(one.learn(&other.view(two())), BTreeMap::new());
-        assert_eq!(other.learn(&one.view(ONE)).len(), 1);
-        assert_eq!(other.elsewhere(two(), CityId(1)), Some(ONE));
+        one.take_over_city(ONE, 1, NOW).unwrap();
+        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
+        assert_eq!(other.merge_moves(&one.view(ONE)).len(), 1);
+        assert_eq!(other.other_serving_region(two(), CityId(1)), Some(ONE));
         // The order in another file moves no city.
         let mut file = file();
         file.cities.insert(7, vec![3, 1, 2]);
         other.set_file(file);
-        assert_eq!(one.learn(&other.view(two())), BTreeMap::new());
-        assert!(!one.has_file_of(&other.view(two())));
+        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
+        assert!(!one.has_same_file(&other.view(two())));
     }
 
     #[test]
@@ -434,31 +453,31 @@ mod tests {
         let mut one = table();
         let mut other = table();
         // Region 1 is down, while the city moves several times.
-        other.take(two(), 1, NOW).unwrap();
-        other.take(two(), 1, NOW.plus_ms(1)).unwrap();
+        other.take_over_city(two(), 1, NOW).unwrap();
+        other.take_over_city(two(), 1, NOW.plus_ms(1)).unwrap();
         // Region 2 is down, when region 1 returns.
-        one.take(ONE, 1, NOW.plus_ms(60_000)).unwrap();
-        assert_eq!(one.learn(&other.view(two())), BTreeMap::new());
-        assert_eq!(other.learn(&one.view(ONE)).len(), 1);
+        one.take_over_city(ONE, 1, NOW.plus_ms(60_000)).unwrap();
+        assert_eq!(one.merge_moves(&other.view(two())), BTreeMap::new());
+        assert_eq!(other.merge_moves(&one.view(ONE)).len(), 1);
         for table in [&one, &other] {
-            assert_eq!(table.elsewhere(two(), CityId(1)), Some(ONE));
+            assert_eq!(table.other_serving_region(two(), CityId(1)), Some(ONE));
         }
         // A clock that is behind does not matter if the regions know each other's moves.
-        other.take(two(), 1, NOW).unwrap();
-        assert_eq!(one.learn(&other.view(two())).len(), 1);
+        other.take_over_city(two(), 1, NOW).unwrap();
+        assert_eq!(one.merge_moves(&other.view(two())).len(), 1);
     }
 
     #[test]
     fn the_next_region_is_the_one_that_would_take_the_city() {
         let table = table();
         let after = |own: u16, city| -> Vec<u16> {
-            let after = table.after(RegionId::new(own).unwrap(), CityId(city));
+            let after = table.fallback_regions(RegionId::new(own).unwrap(), CityId(city));
             after.into_iter().map(RegionId::get).collect()
         };
         assert_eq!([after(1, 1), after(2, 1), after(3, 1)], [vec![2], vec![1], vec![1, 2]]);
         assert_eq!([after(2, 7), after(1, 7), after(3, 7)], [[1, 3], [3, 2], [2, 1]]);
         assert_eq!([after(1, 5), after(3, 5)], [[2, 3], [1, 2]], "the city is not listed");
-        assert_eq!(RegionTable::default().after(ONE, CityId(1)), []);
+        assert_eq!(RegionTable::default().fallback_regions(ONE, CityId(1)), []);
     }
 
     #[test]
@@ -467,14 +486,17 @@ mod tests {
         let mut turned = file();
         turned.cities.insert(1, vec![2, 1]);
         table.set_file(turned.clone());
-        assert_eq!((table.check(ONE), table.elsewhere(ONE, CityId(1))), (Ok(()), None));
-        assert_eq!(table.elsewhere(two(), CityId(1)), Some(ONE));
+        assert_eq!((table.check(ONE), table.other_serving_region(ONE, CityId(1))), (Ok(()), None));
+        assert_eq!(table.other_serving_region(two(), CityId(1)), Some(ONE));
         table.set_file(file());
         assert_eq!(table, self::table(), "nothing is left of it");
         // The file can still take a city from a region, unless an operator has moved it there.
         turned.cities.insert(1, vec![2]);
         table.set_file(turned);
-        assert_eq!((table.check(ONE), table.elsewhere(ONE, CityId(1))), (Ok(()), Some(two())));
+        assert_eq!(
+            (table.check(ONE), table.other_serving_region(ONE, CityId(1))),
+            (Ok(()), Some(two()))
+        );
     }
 
     #[test]
@@ -487,7 +509,7 @@ mod tests {
         assert_eq!(shown.regions[&1].phones, ["https://one.example.com"]);
         assert!(shown.regions[&1].nodes.is_empty());
         assert_eq!(shown.regions[&3], all.regions[&3], "phones have no other address");
-        assert!(table.has_file_of(&shown) && table.has_file_of(&all));
+        assert!(table.has_same_file(&shown) && table.has_same_file(&all));
     }
 
     #[test]

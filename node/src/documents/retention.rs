@@ -2,7 +2,7 @@
 
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use ledger::replicated::Keep;
+use ledger::replicated::HistoryRetention;
 use proto::WallMs;
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
@@ -49,8 +49,8 @@ impl Retention {
     }
 
     /// Returns the values for the ledger.
-    pub(super) fn keep(&self) -> Keep {
-        Keep {
+    pub(super) fn keep(&self) -> HistoryRetention {
+        HistoryRetention {
             trails_ms: u64::from(self.trails_days) * DAY_MS,
             rides_ms: u64::from(self.rides_days) * DAY_MS,
             confirmed: self.confirmed_before.as_deref().and_then(midnight).unwrap_or_default(),

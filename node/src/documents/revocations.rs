@@ -1,13 +1,13 @@
 //! Adds to the document `revoked`, whose shape is in [`crate::auth::revoked`].
 
-use super::kinds::bad;
+use super::kinds::bad_request;
 use super::{Documents, Edit};
 use crate::auth::revoked::{NAME, Revoked};
 use proto::code::{Code, Refusal};
 use proto::{Scope, WallMs};
 
 /// How often the document is written at most, while others change it at the same time.
-const TRIES_MAX: usize = 4;
+const ATTEMPTS_MAX: usize = 4;
 
 impl Documents {
     /// Adds revocations, and drops those that have expired. Returns once this node applies them.
@@ -19,13 +19,13 @@ impl Documents {
         scope: Scope,
         now: WallMs,
     ) -> Result<(), Refusal> {
-        for _ in 0..TRIES_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let (version, known) = match self.find(NAME)? {
-                Some(it) => (it.version, serde_json::from_slice(&it.body).map_err(bad)?),
+                Some(it) => (it.version, serde_json::from_slice(&it.body).map_err(bad_request)?),
                 None => (0, Revoked::default()),
             };
             let all = known.with(new.clone(), scope, now)?;
-            let body = serde_json::to_value(all).map_err(bad)?;
+            let body = serde_json::to_value(all).map_err(bad_request)?;
             let edit = Edit { version: Some(version), by: by.to_owned(), why: String::new(), body };
             match self.set(NAME, edit).await {
                 Err(no) if no.code == Code::PolicyChanged => self.wait_for(NAME, version + 1).await,

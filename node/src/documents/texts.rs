@@ -11,11 +11,11 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Longest key of a text, in bytes.
-const KEY_MAX: usize = 100;
-/// The most languages of a request that are considered.
-const ACCEPTED_MAX: usize = 16;
+const KEY_LEN_MAX: usize = 100;
+/// Maximum number of languages of a request that are considered.
+const ACCEPTED_LANGUAGES_MAX: usize = 16;
 /// The language of the texts in the program.
-const BUILT_IN: &str = "en";
+const BUILT_IN_LANGUAGE: &str = "en";
 
 /// The texts of one language, by key.
 pub(crate) type Table = BTreeMap<String, String>;
@@ -28,20 +28,20 @@ pub(crate) struct Texts(BTreeMap<String, (Language, Table)>);
 pub(crate) fn check(body: Value) -> Result<Table, String> {
     let table: Table = serde_json::from_value(body).map_err(|error| error.to_string())?;
     for (key, text) in &table {
-        if !(1..=KEY_MAX).contains(&key.len()) || key.chars().any(char::is_control) {
+        if !(1..=KEY_LEN_MAX).contains(&key.len()) || key.chars().any(char::is_control) {
             return Err(format!(
-                "a key must have 1 to {KEY_MAX} bytes, without control characters"
+                "a key must have 1 to {KEY_LEN_MAX} bytes, without control characters"
             ));
         }
-        if !has_whole_places(text) {
+        if !has_valid_placeholders(text) {
             return Err(format!("{key}: each {{ needs a name and a }}, as in {{name}}"));
         }
     }
     Ok(table)
 }
 
-/// Returns true if each brace of a text belongs to the place of a value.
-fn has_whole_places(text: &str) -> bool {
+/// Returns true if each brace in a text belongs to a placeholder.
+fn has_valid_placeholders(text: &str) -> bool {
     let mut parts = text.split('{');
     let is_name = |name: &str| {
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
@@ -79,13 +79,13 @@ impl Texts {
 
     /// Returns a text in the first language of an `Accept-Language` header that has it. `None` if
     /// the caller prefers the language of the program.
-    pub(crate) fn accepted(&self, header: &str, key: &str) -> Option<&str> {
+    pub(crate) fn in_accepted_language(&self, header: &str, key: &str) -> Option<&str> {
         if self.0.is_empty() {
             return None;
         }
-        for wanted in preferred(header).into_iter().filter_map(Language::parse) {
+        for wanted in parse_accept_language(header).into_iter().filter_map(Language::parse) {
             let found = self.closest(&wanted).into_iter().find_map(|(.., table)| table.get(key));
-            if found.is_some() || wanted.to_string().split('-').next() == Some(BUILT_IN) {
+            if found.is_some() || wanted.to_string().split('-').next() == Some(BUILT_IN_LANGUAGE) {
                 return found.map(String::as_str);
             }
         }
@@ -94,9 +94,9 @@ impl Texts {
 }
 
 /// Returns the languages of an `Accept-Language` header, the preferred one first (RFC 9110).
-fn preferred(header: &str) -> Vec<&str> {
+fn parse_accept_language(header: &str) -> Vec<&str> {
     let mut languages: Vec<(f32, &str)> = Vec::new();
-    for item in header.split(',').take(ACCEPTED_MAX) {
+    for item in header.split(',').take(ACCEPTED_LANGUAGES_MAX) {
         let (tag, weight) = item.split_once(';').unwrap_or((item, "q=1"));
         let weight = weight.trim().strip_prefix("q=").and_then(|weight| weight.parse().ok());
         languages.push((weight.unwrap_or(0.0), tag.trim()));
@@ -139,12 +139,12 @@ mod tests {
             ("de;q=much, *, ;;, ", "a", None),
             ("", "a", None),
         ] {
-            assert_eq!(texts.accepted(header, key), expected, "{header}");
+            assert_eq!(texts.in_accepted_language(header, key), expected, "{header}");
         }
     }
 
     #[test]
-    fn each_place_in_a_text_has_a_name() {
+    fn each_placeholder_has_a_name() {
         for text in ["", "Hello", "{name} is here", "{a}{b_2}!"] {
             assert!(check(json!({ "key": text })).is_ok(), "{text}");
         }

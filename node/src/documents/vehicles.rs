@@ -8,7 +8,7 @@ use proto::record::people::vehicle::{Capabilities, TYPES_MAX};
 /// The name of the document.
 pub(super) const NAME: &str = "vehicles";
 /// The longest label, in characters.
-const LABEL_MAX: usize = 40;
+const LABEL_LEN_MAX: usize = 40;
 
 /// The checked document.
 #[derive(Debug, Clone)]
@@ -44,7 +44,7 @@ impl Default for Catalog {
 
 impl Catalog {
     /// Checks a document that replaces this one. The error says what is invalid.
-    pub(super) fn check_next(&self, next: &Vehicles) -> Result<(), String> {
+    pub(super) fn check_replacement(&self, next: &Vehicles) -> Result<(), String> {
         let Vehicles { classes, capabilities } = next;
         if classes.len() > TYPES_MAX || classes.iter().all(|class| class.retired) {
             return Err(format!(
@@ -92,13 +92,17 @@ impl Catalog {
     }
 
     /// Refuses a name that no class has or had.
-    pub(crate) fn knows(&self, field: &str, kind: Option<VehicleType>) -> Result<(), Problem> {
-        kind.map_or(Ok(()), |kind| one_of(field, kind, &self.0.classes))
+    pub(crate) fn check_known(
+        &self,
+        field: &str,
+        kind: Option<VehicleType>,
+    ) -> Result<(), Problem> {
+        kind.map_or(Ok(()), |kind| check_one_of(field, kind, &self.0.classes))
     }
 }
 
 /// Refuses a class that is not among those allowed in a field, and names these.
-pub(crate) fn one_of<'a>(
+pub(crate) fn check_one_of<'a>(
     field: &str,
     kind: VehicleType,
     allowed: impl IntoIterator<Item = &'a VehicleClass>,
@@ -108,13 +112,13 @@ pub(crate) fn one_of<'a>(
         return Ok(());
     }
     let names: Vec<String> = allowed.iter().map(ToString::to_string).collect();
-    Err(Problem::bad(field, format!("must be one of {}", names.join(", "))))
+    Err(Problem::bad_request(field, format!("must be one of {}", names.join(", "))))
 }
 
 fn check_label(name: &impl std::fmt::Display, label: &str) -> Result<(), String> {
-    let is_fine = (1..=LABEL_MAX).contains(&label.trim().chars().count())
+    let is_fine = (1..=LABEL_LEN_MAX).contains(&label.trim().chars().count())
         && !label.contains(char::is_control);
     is_fine
         .then_some(())
-        .ok_or_else(|| format!("the label of {name} must have 1 to {LABEL_MAX} characters"))
+        .ok_or_else(|| format!("the label of {name} must have 1 to {LABEL_LEN_MAX} characters"))
 }

@@ -1,7 +1,7 @@
 //! Sends the messages of one partition to one sink, one delivery after another.
 
 use super::feed::{Feed, mark};
-use super::sender::{Next, Sender};
+use super::sender::{ErrorAction, Sender};
 use crate::telemetry::metrics::{Metrics, SinkLabels};
 use arc_swap::ArcSwap;
 use connectors::events::{SinkError, Target};
@@ -18,18 +18,18 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::{sleep, timeout};
 
 /// How often the log is checked for new events. The check takes less than a microsecond.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The events of one turn.
-const EVENTS_MAX: usize = 256;
+const EVENTS_PER_TURN_MAX: usize = 256;
 /// After this time, another partition may send to the same sink, in milliseconds.
-const TURN_MS: u64 = 1_000;
-/// The most deliveries of a node to one sink at once. With the events of one turn, and 1 KB for a
-/// message, a sink takes at most 4 MB of memory.
-const AT_ONCE: usize = 16;
-/// After this many events, the cursor is stored before its time.
-const UNSTORED_MAX: u64 = 1_024;
+const TIME_SLICE_MS: u64 = 1_000;
+/// Maximum number of deliveries of a node to one sink at once. With the events of one turn, and 1
+/// KB for a message, a sink takes at most 4 MB of memory.
+const CONCURRENCY: usize = 16;
+/// After this many events, the cursor is stored without waiting for the checkpoint interval.
+const CHECKPOINT_AFTER_EVENTS: u64 = 1_024;
 /// How often a node logs why a sink fails, in milliseconds. The reason may change.
-const WARN_EVERY_MS: u64 = 60_000;
+const WARN_INTERVAL_MS: u64 = 60_000;
 
 /// What all deliveries of a node share.
 #[derive(Debug, Clone)]
@@ -41,30 +41,30 @@ pub(crate) struct DeliveryDeps {
     pub(crate) seeded_bugs: SeededBugs,
 }
 
-/// What all deliveries of a node to one sink share.
+/// Limits the concurrency and the failure logs of this node's deliveries to one sink.
 #[derive(Debug)]
-pub(crate) struct Room {
-    turns: Semaphore,
+pub(crate) struct SinkLimiter {
+    permits: Semaphore,
     /// When a failure was logged. `None` if the last delivery succeeded.
     warned_at: Mutex<Option<MonoMs>>,
 }
 
-impl Default for Room {
+impl Default for SinkLimiter {
     fn default() -> Self {
-        Self { turns: Semaphore::new(AT_ONCE), warned_at: Mutex::default() }
+        Self { permits: Semaphore::new(CONCURRENCY), warned_at: Mutex::default() }
     }
 }
 
-impl Room {
-    /// Notes a success. Returns true if the sink failed before.
-    fn recovers(&self) -> bool {
+impl SinkLimiter {
+    /// Records a success. Returns true if the sink failed before.
+    fn record_success(&self) -> bool {
         self.warned_at.lock().take().is_some()
     }
 
-    /// Notes a failure. Returns true if it must be logged.
-    pub(crate) fn must_warn(&self, now: MonoMs) -> bool {
+    /// Records a failure. Returns true if it must be logged.
+    pub(crate) fn should_log_failure(&self, now: MonoMs) -> bool {
         let mut warned_at = self.warned_at.lock();
-        let is_due = warned_at.is_none_or(|at| now.since(at) >= WARN_EVERY_MS);
+        let is_due = warned_at.is_none_or(|at| now.since(at) >= WARN_INTERVAL_MS);
         if is_due {
             *warned_at = Some(now);
         }
@@ -78,16 +78,21 @@ pub(crate) struct Progress {
     cursor: Mutex<SinkCursor>,
     /// The time of the first event that the sink lacks, in milliseconds since 1970. 0 if there is
     /// none.
-    waits_since: AtomicU64,
+    oldest_pending_ms: AtomicU64,
     /// Messages since the last signal that the cursor should be stored.
-    unstored: AtomicU64,
-    store: Arc<Notify>,
+    since_checkpoint: AtomicU64,
+    checkpoint_due: Arc<Notify>,
 }
 
 impl Progress {
-    pub(crate) const fn new(cursor: SinkCursor, store: Arc<Notify>) -> Self {
-        let waits_since = AtomicU64::new(0);
-        Self { cursor: Mutex::new(cursor), waits_since, unstored: AtomicU64::new(0), store }
+    pub(crate) const fn new(cursor: SinkCursor, checkpoint_due: Arc<Notify>) -> Self {
+        let oldest_pending_ms = AtomicU64::new(0);
+        Self {
+            cursor: Mutex::new(cursor),
+            oldest_pending_ms,
+            since_checkpoint: AtomicU64::new(0),
+            checkpoint_due,
+        }
     }
 
     /// Returns how far the sink has everything.
@@ -97,18 +102,20 @@ impl Progress {
 
     /// Returns how long the oldest event that the sink lacks has waited, in milliseconds.
     pub(crate) fn lag_ms(&self, now: WallMs) -> u64 {
-        match self.waits_since.load(Ordering::Relaxed) {
+        match self.oldest_pending_ms.load(Ordering::Relaxed) {
             0 => 0,
             since => now.since(WallMs(since)),
         }
     }
 
-    fn moved(&self, cursor: &SinkCursor, messages: usize) {
+    fn advance(&self, cursor: &SinkCursor, messages: usize) {
         self.cursor.lock().clone_from(cursor);
         let messages = messages as u64;
-        if self.unstored.fetch_add(messages, Ordering::Relaxed) + messages >= UNSTORED_MAX {
-            self.unstored.store(0, Ordering::Relaxed);
-            self.store.notify_one();
+        if self.since_checkpoint.fetch_add(messages, Ordering::Relaxed) + messages
+            >= CHECKPOINT_AFTER_EVENTS
+        {
+            self.since_checkpoint.store(0, Ordering::Relaxed);
+            self.checkpoint_due.notify_one();
         }
     }
 }
@@ -119,46 +126,47 @@ pub(crate) struct Delivery {
     pub(crate) deps: DeliveryDeps,
     pub(crate) group: GroupId,
     pub(crate) target: Target,
-    pub(crate) room: Arc<Room>,
+    pub(crate) limiter: Arc<SinkLimiter>,
     pub(crate) progress: Arc<Progress>,
 }
 
 impl Delivery {
     /// Sends until it is dropped.
     pub(crate) async fn run(self) {
-        let Self { deps, group, target, room, progress } = &self;
+        let Self { deps, group, target, limiter, progress } = &self;
         let scope = self.scope().await;
-        let pause_max_ms = target.sink.pause_max_ms();
-        let mut sender = Sender::new(progress.cursor(), pause_max_ms);
+        let backoff_max_ms = target.sink.backoff_max_ms();
+        let mut sender = Sender::new(progress.cursor(), backoff_max_ms);
         let mut read_upto = None;
         loop {
             let newest = deps.feed.partitions().ledger().newest(*group).ok().map(mark);
             if newest.is_none() || newest == read_upto {
-                progress.waits_since.store(0, Ordering::Relaxed);
-                sleep(LOOK_EVERY).await;
+                progress.oldest_pending_ms.store(0, Ordering::Relaxed);
+                sleep(POLL_INTERVAL).await;
                 continue;
             }
-            let Ok(turn) = room.turns.acquire().await else { return };
+            let Ok(turn) = limiter.permits.acquire().await else { return };
             let after = sender.cursor().position;
             let wants = |topic: &str| target.wants(topic);
-            let page = match deps.feed.page(*group, scope, after, EVENTS_MAX, &wants).await {
+            let page = match deps.feed.page(*group, scope, after, EVENTS_PER_TURN_MAX, &wants).await
+            {
                 Ok(page) => page,
                 Err(error) => {
-                    tracing::debug!(%group, sink = target.name, %error, "cannot read events");
-                    sleep(LOOK_EVERY).await;
+                    tracing::debug!(%group, sink = target.name, %error, "failed to read events for sink");
+                    sleep(POLL_INTERVAL).await;
                     continue;
                 }
             };
             if let Some(lost_upto) = page.lost_upto {
                 let lost_upto = lost_upto.id(*group);
-                tracing::error!(sink = target.name, %lost_upto, "a sink lacks events for ever");
+                tracing::error!(sink = target.name, %lost_upto, "events lost: deleted before delivery to sink");
                 self.count("lost", 1);
             }
             read_upto = if page.upto.is_none() { newest } else { None };
             sender.read(page, wants);
-            progress.moved(sender.cursor(), 0);
-            if let Some(pause) = self.turn(&mut sender).await {
-                sender.forget();
+            progress.advance(sender.cursor(), 0);
+            if let Some(pause) = self.deliver_time_slice(&mut sender).await {
+                sender.clear_queue();
                 drop(turn);
                 sleep(pause).await;
             }
@@ -167,31 +175,35 @@ impl Delivery {
 
     /// Returns whose events the sink gets. While its tenant is unknown, they wait in the log.
     async fn scope(&self) -> Scope {
-        let Self { deps, target, room, .. } = self;
+        let Self { deps, target, limiter, .. } = self;
         let Some(tenant) = &target.tenant else { return Scope::All };
         loop {
             let known = deps.tenants.load().named(tenant);
             if let Some(scope) = known {
                 return scope;
             }
-            if room.must_warn(deps.clock.mono()) {
-                tracing::warn!(sink = target.name, tenant, "a sink waits for an unknown tenant");
+            if limiter.should_log_failure(deps.clock.mono()) {
+                tracing::warn!(
+                    sink = target.name,
+                    tenant,
+                    "event sink paused: its tenant does not exist"
+                );
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Delivers what was read, for a limited time. Returns the pause after an error.
-    async fn turn(&self, sender: &mut Sender) -> Option<Duration> {
-        let Self { deps, target, progress, room, .. } = self;
-        let until = deps.clock.mono().plus_ms(TURN_MS);
+    async fn deliver_time_slice(&self, sender: &mut Sender) -> Option<Duration> {
+        let Self { deps, target, progress, limiter, .. } = self;
+        let until = deps.clock.mono().plus_ms(TIME_SLICE_MS);
         loop {
             let batch = sender.batch(target.sink.batch_max());
             let first = batch.first()?;
             let count = batch.len();
             let since = first.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
-            progress.waits_since.store(u64::try_from(since).unwrap_or(0), Ordering::Relaxed);
-            let within = target.sink.deliver_within();
+            progress.oldest_pending_ms.store(u64::try_from(since).unwrap_or(0), Ordering::Relaxed);
+            let within = target.sink.delivery_timeout();
             let delivered = timeout(within, target.sink.deliver(batch)).await;
             let late = || Err(SinkError::Failed(format!("no response within {within:?}")));
             let mut delivered = delivered.unwrap_or_else(|_| late());
@@ -200,30 +212,30 @@ impl Delivery {
             }
             match delivered {
                 Ok(()) => {
-                    if room.recovers() {
-                        tracing::info!(sink = target.name, "a sink stores messages again");
+                    if limiter.record_success() {
+                        tracing::info!(sink = target.name, "event sink recovered");
                     }
-                    sender.stored(count);
+                    sender.on_stored(count);
                     self.count("acknowledged", count as u64);
-                    progress.moved(sender.cursor(), count);
+                    progress.advance(sender.cursor(), count);
                 }
                 Err(error) => {
                     self.count("failed", 1);
                     let event = first.event_id;
-                    if room.must_warn(deps.clock.mono()) {
-                        tracing::warn!(sink = target.name, %event, %error, "a sink is down");
+                    if limiter.should_log_failure(deps.clock.mono()) {
+                        tracing::warn!(sink = target.name, %event, %error, "failed to deliver events to sink");
                     }
-                    match sender.failed(&error) {
-                        Next::Pause { ms } => return Some(Duration::from_millis(ms)),
-                        Next::GoOn => {
+                    match sender.on_failed(&error) {
+                        ErrorAction::RetryAfter { ms } => return Some(Duration::from_millis(ms)),
+                        ErrorAction::Skip => {
                             self.count("dead_letter", 1);
-                            progress.moved(sender.cursor(), 1);
+                            progress.advance(sender.cursor(), 1);
                         }
                     }
                 }
             }
             if deps.clock.mono() >= until {
-                sender.forget();
+                sender.clear_queue();
                 return None;
             }
         }
@@ -241,11 +253,11 @@ mod tests {
 
     #[test]
     fn the_log_has_the_current_reason_of_a_failure() {
-        let room = Room::default();
-        let warns = |ms| room.must_warn(MonoMs(ms));
-        assert!(!room.recovers(), "nothing has failed");
+        let room = SinkLimiter::default();
+        let warns = |ms| room.should_log_failure(MonoMs(ms));
+        assert!(!room.record_success(), "nothing has failed");
         assert_eq!([1, 2, 60_000, 60_001, 60_002].map(warns), [true, false, false, true, false]);
-        assert!(room.recovers() && !room.recovers());
+        assert!(room.record_success() && !room.record_success());
         assert!(warns(60_003), "the next failure is a new one");
     }
 }

@@ -23,21 +23,22 @@ use std::time::Duration;
 use utoipa::IntoParams;
 
 /// The default number of messages in a response.
-const PAGE: u16 = 100;
-/// The highest number of messages in a response.
-const PAGE_MAX: u16 = 1_000;
-/// The longest time that a request waits for news, in seconds. The guard ends requests after 10.
+const DEFAULT_PAGE_SIZE: u16 = 100;
+/// Maximum number of messages in a response.
+const PAGE_SIZE_MAX: u16 = 1_000;
+/// The longest time that a request waits for new events, in seconds. The guard ends requests after
+/// 10.
 const WAIT_MAX_S: u8 = 8;
-/// How often the leader is polled for news. Between two polls, a consumer takes none of its
+/// How often the leader is polled for new events. Between two polls, a consumer takes none of its
 /// capacity.
-const REQUEST_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of partitions that are queried at the same time.
-const AT_ONCE: usize = 64;
+const CONCURRENCY: usize = 64;
 
 /// The requested messages.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct EventsIn {
+pub(crate) struct EventsQuery {
     /// The `next` of the last response, or the id of the last message. `evt_17_0_0` is the
     /// beginning of partition 17. The default is the beginning of partition 1.
     after: Option<String>,
@@ -61,35 +62,35 @@ pub(crate) struct EventsIn {
     get,
     path = "/v1/events",
     tag = "events",
-    params(EventsIn),
+    params(EventsQuery),
     responses((status = 200, description = "The messages", body = EventsPage), openapi::Events),
 )]
 pub(crate) async fn events(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(wanted): QueryParams<EventsIn>,
+    QueryParams(wanted): QueryParams<EventsQuery>,
 ) -> Reply {
-    call.identity().consumes()?;
+    call.identity().require_events_access()?;
     let after: EventId = match &wanted.after {
-        Some(text) => text.parse().map_err(|error| Problem::bad("after", error))?,
+        Some(text) => text.parse().map_err(|error| Problem::bad_request("after", error))?,
         None => Mark::default().id(GroupId(1)),
     };
     if let Some(wanted) = &wanted.topic
         && !topics::topics().any(|topic| topic == wanted)
     {
-        return Err(Problem::bad("topic", "there is no such topic"));
+        return Err(Problem::bad_request("topic", "there is no such topic"));
     }
-    let max = wanted.max.unwrap_or(PAGE);
-    if !(1..=PAGE_MAX).contains(&max) {
-        return Err(Problem::bad("max", format!("must be 1 to {PAGE_MAX}")));
+    let max = wanted.max.unwrap_or(DEFAULT_PAGE_SIZE);
+    if !(1..=PAGE_SIZE_MAX).contains(&max) {
+        return Err(Problem::bad_request("max", format!("must be 1 to {PAGE_SIZE_MAX}")));
     }
     let wait_s = wanted.wait_s.unwrap_or(WAIT_MAX_S);
     if wait_s > WAIT_MAX_S {
-        return Err(Problem::bad("wait_s", format!("must be 0 to {WAIT_MAX_S}")));
+        return Err(Problem::bad_request("wait_s", format!("must be 0 to {WAIT_MAX_S}")));
     }
-    let partitions = known(&app)?;
+    let partitions = known_partitions(&app)?;
     if !partitions.groups().any(|group| group == after.partition) {
-        return Err(Problem::bad("after", "this cluster has no such partition"));
+        return Err(Problem::bad_request("after", "this cluster has no such partition"));
     }
     let slot = partitions.first_slot(after.partition);
     let until = app.clock.mono().plus_ms(u64::from(wait_s) * 1_000);
@@ -97,15 +98,15 @@ pub(crate) async fn events(
     loop {
         let request =
             ReadEvents { slot, scope: call.scope(), after: from, topic: wanted.topic.clone(), max };
-        let page = app.router.served(request, call.context()).await.value()?;
+        let page = app.router.send(request, call.context()).await.value()?;
         let is_late = app.clock.mono() >= until;
         if !page.messages.is_empty() || page.lost_upto.is_some() || is_late {
-            let page = shown(after, partitions.groups().count(), page)?;
+            let page = page_view(after, partitions.groups().count(), page)?;
             return Ok(Json(page).into_response());
         }
         // Many events have no message, so the log may go on after this page.
         if page.upto == from {
-            tokio::time::sleep(REQUEST_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         from = page.upto;
     }
@@ -113,7 +114,7 @@ pub(crate) async fn events(
 
 /// Converts the response of a leader. The first message of each topic names the position from which
 /// the caller reads.
-fn shown(after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
+fn page_view(after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
     let EventPage { messages, upto, lost_upto } = page;
     let lost_upto = lost_upto.map(|lost| lost.id(after.partition));
     let parsed: serde_json::Result<Vec<Event>> =
@@ -147,7 +148,7 @@ pub(crate) async fn event_schema(Id(topic): Id<String>) -> Reply {
     Ok(Json(schema).into_response())
 }
 
-fn known(app: &App) -> Result<&Partitions, Refusal> {
+fn known_partitions(app: &App) -> Result<&Partitions, Refusal> {
     app.router.partitions().ok_or_else(|| Code::NotReady.into())
 }
 
@@ -155,18 +156,18 @@ fn known(app: &App) -> Result<&Partitions, Refusal> {
 type Responses<T> = Vec<(GroupId, Result<T, Problem>)>;
 
 /// Queries the leaders of all partitions.
-async fn everywhere<A: Rpc>(
+async fn query_all_partitions<A: Rpc>(
     app: &App,
     context: Context,
     request: impl Fn(Slot) -> A,
 ) -> Result<Responses<A::Response>, Problem> {
-    let partitions = known(app)?;
+    let partitions = known_partitions(app)?;
     let groups: Vec<GroupId> = partitions.groups().collect();
     let mut responses = Vec::new();
-    for some in groups.chunks(AT_ONCE) {
+    for some in groups.chunks(CONCURRENCY) {
         let requests = some.iter().map(|group| {
             let request = request(partitions.first_slot(*group));
-            app.router.served(request, context)
+            app.router.send(request, context)
         });
         for (group, served) in some.iter().zip(join_all(requests).await) {
             responses.push((*group, served.value()));
@@ -176,11 +177,11 @@ async fn everywhere<A: Rpc>(
 }
 
 /// Returns the responses, or the first problem. Repeating the request then does no harm.
-fn complete<T>(responses: Responses<T>) -> Result<Vec<T>, Problem> {
+fn require_all<T>(responses: Responses<T>) -> Result<Vec<T>, Problem> {
     responses.into_iter().map(|(_, response)| response).collect()
 }
 
-fn no_sink(name: &str) -> Problem {
+fn sink_not_found(name: &str) -> Problem {
     let detail = format!("no partition has sent events to a sink {name}");
     Refusal::new(Code::SinkNotFound, detail).into()
 }
@@ -197,7 +198,7 @@ fn known_sink(name: String, responses: Responses<Option<SinkState>>) -> Result<S
         }
     }
     match partitions.is_empty() {
-        true => Err(missing.unwrap_or_else(|| no_sink(&name))),
+        true => Err(missing.unwrap_or_else(|| sink_not_found(&name))),
         false => Ok(Sink { name, partitions }),
     }
 }
@@ -230,9 +231,9 @@ pub(crate) async fn sink(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let of = |slot| GetSink { slot, sink: name.clone() };
-    let responses = everywhere(&app, call.context(), of).await?;
+    let responses = query_all_partitions(&app, call.context(), of).await?;
     Ok(Json(known_sink(name, responses)?).into_response())
 }
 
@@ -253,12 +254,12 @@ pub(crate) async fn rewind_sink(
     Id(name): Id<String>,
     sent: JsonBody<NewCursor>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let at = WallMs(sent.value.at_ms);
     let by = call.author();
-    tracing::info!(sink = name, at_ms = at.0, by, "an operator moves the cursors of a sink");
+    tracing::info!(sink = name, at_ms = at.0, by, "operator is moving event sink cursors");
     let of = |slot| RewindSink { slot, sink: name.clone(), at };
-    complete(everywhere(&app, call.context(), of).await?)?;
+    require_all(query_all_partitions(&app, call.context(), of).await?)?;
     sink(State(app), call, Id(name)).await
 }
 
@@ -279,14 +280,14 @@ pub(crate) async fn forget_sink(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let by = call.author();
-    tracing::info!(sink = name, by, "an operator removes the cursors of a sink");
+    tracing::info!(sink = name, by, "operator is deleting event sink cursors");
     let of = |slot| ForgetSink { slot, sink: name.clone() };
-    let known = complete(everywhere(&app, call.context(), of).await?)?;
+    let known = require_all(query_all_partitions(&app, call.context(), of).await?)?;
     match known.contains(&true) {
         true => Ok(Json(Sink { name, partitions: Vec::new() }).into_response()),
-        false => Err(no_sink(&name)),
+        false => Err(sink_not_found(&name)),
     }
 }
 

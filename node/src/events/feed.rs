@@ -1,7 +1,7 @@
 //! Reads the messages of partitions from this node's replicas.
 
 use crate::events::topics::topics;
-use crate::events::views::{BadEvent, Wants, message};
+use crate::events::views::{ConversionError, TopicFilter, message};
 use api::Event;
 use ledger::{Cursor, LoggedEvent, LoggedPage, Partitions, Refused};
 use proto::record::Key;
@@ -10,7 +10,7 @@ use proto::{GroupId, Scope, WallMs, codec};
 use std::collections::BTreeMap;
 
 /// How many events are converted before other tasks run. Each needs up to three records.
-const AT_ONCE: usize = 64;
+const EVENTS_PER_YIELD: usize = 64;
 
 pub(crate) const fn mark(cursor: Cursor) -> Mark {
     Mark { index: cursor.index, n: cursor.n }
@@ -58,14 +58,14 @@ impl Feed {
         scope: Scope,
         after: Mark,
         max: usize,
-        wants: &Wants<'_>,
+        wants: &TopicFilter<'_>,
     ) -> Result<Page, Refused> {
         let read = self.partitions.ledger().event_page(group, cursor(after), max).await?;
         let LoggedPage { events, lost_upto } = read;
         let upto = events.last().map(|event| mark(event.cursor));
         let mut messages = Vec::new();
-        for some in events.chunks(AT_ONCE) {
-            for logged in some.iter().filter(|logged| is_within(scope, logged)) {
+        for some in events.chunks(EVENTS_PER_YIELD) {
+            for logged in some.iter().filter(|logged| is_in_scope(scope, logged)) {
                 messages.extend(self.message(group, logged, wants)?);
             }
             tokio::task::yield_now().await;
@@ -77,7 +77,7 @@ impl Feed {
         &self,
         group: GroupId,
         logged: &LoggedEvent,
-        wants: &Wants<'_>,
+        wants: &TopicFilter<'_>,
     ) -> Result<Option<Event>, Refused> {
         let read = |key: Key| self.partitions.ledger().read_stale(group, &key.to_bytes());
         let id = mark(logged.cursor).id(group);
@@ -91,18 +91,22 @@ impl Feed {
                 city_id: message.city.map(|city| city.0),
                 content: message.content,
             })),
-            Ok(None) | Err(BadEvent::Erased) => Ok(None),
-            Err(BadEvent::Ledger(refused)) => Err(refused),
+            Ok(None) | Err(ConversionError::Erased) => Ok(None),
+            Err(ConversionError::Ledger(refused)) => Err(refused),
             // A newer build wrote it. Its topics are not known here.
-            Err(error @ (BadEvent::Codec(_) | BadEvent::Incomplete)) => {
-                tracing::error!(event = %id, %error, "skipped an event that has no message here");
+            Err(error @ (ConversionError::Codec(_) | ConversionError::Incomplete)) => {
+                tracing::error!(event = %id, %error, "skipped event: failed to convert it to a message");
                 Ok(None)
             }
         }
     }
 
     /// Returns the position before the first event of a time or later.
-    pub(crate) async fn before(&self, group: GroupId, at: WallMs) -> Result<Mark, Refused> {
+    pub(crate) async fn position_before(
+        &self,
+        group: GroupId,
+        at: WallMs,
+    ) -> Result<Mark, Refused> {
         let ledger = self.partitions.ledger();
         let mut position = ledger.event_before(group, at)?;
         loop {
@@ -117,7 +121,7 @@ impl Feed {
     }
 
     /// Returns the time of the first event after a position.
-    pub(crate) async fn next_at(
+    pub(crate) async fn next_event_time(
         &self,
         group: GroupId,
         after: Mark,
@@ -129,7 +133,7 @@ impl Feed {
 
 /// Returns true if an event is about a record of a scope. The slot of a city shows no tenant, so its
 /// events are for the platform only.
-fn is_within(scope: Scope, logged: &LoggedEvent) -> bool {
+fn is_in_scope(scope: Scope, logged: &LoggedEvent) -> bool {
     scope == Scope::All
         || codec::decode(&logged.event).is_ok_and(|event::Event { subject, .. }| {
             !matches!(subject, Key::SurgeTable(..)) && scope.owns(subject.slot())
@@ -147,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_has_milliseconds_and_the_letter_of_utc() {
+    fn a_time_is_rfc3339_in_utc_with_milliseconds() {
         assert_eq!(rfc3339(WallMs(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
         assert_eq!(rfc3339(WallMs(1_700_000_000_000)), "2023-11-14T22:13:20.000Z");
     }

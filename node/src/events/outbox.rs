@@ -1,9 +1,9 @@
 //! Relays the outbox: runs the deliveries of the partitions that this node leads.
 
 use super::Sinks;
-use super::delivery::{DeliveryDeps, Room};
+use super::delivery::{DeliveryDeps, SinkLimiter};
 use super::feed::Feed;
-use super::partition::{Partition, Progresses};
+use super::partition::{Partition, ProgressTable};
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
 use arc_swap::ArcSwap;
 use connectors::events::Target;
@@ -20,9 +20,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 /// A task that ends when this is dropped.
-struct Task(JoinHandle<()>);
+struct AbortOnDrop(JoinHandle<()>);
 
-impl Drop for Task {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
@@ -36,9 +36,9 @@ pub(crate) struct Outbox {
     clock: Arc<dyn Clock>,
     metrics: Arc<Metrics>,
     seeded_bugs: SeededBugs,
-    progresses: Progresses,
+    progresses: ProgressTable,
     /// The sinks that have a lag among the metrics.
-    measured: Mutex<BTreeSet<String>>,
+    sinks_with_gauge: Mutex<BTreeSet<String>>,
 }
 
 impl fmt::Debug for Outbox {
@@ -56,7 +56,7 @@ impl Outbox {
         metrics: Arc<Metrics>,
         seeded_bugs: SeededBugs,
     ) -> Self {
-        let progresses = Progresses::default();
+        let progresses = ProgressTable::default();
         Self {
             sinks,
             tenants,
@@ -65,7 +65,7 @@ impl Outbox {
             metrics,
             seeded_bugs,
             progresses,
-            measured: Mutex::default(),
+            sinks_with_gauge: Mutex::default(),
         }
     }
 
@@ -84,8 +84,8 @@ impl Outbox {
         };
         let mut leadership = self.ledger.leadership();
         let mut sinks = self.sinks.watch();
-        let mut targets = with_room(&sinks.borrow_and_update());
-        let mut running: BTreeMap<GroupId, (Term, Task)> = BTreeMap::new();
+        let mut targets = with_limiters(&sinks.borrow_and_update());
+        let mut running: BTreeMap<GroupId, (Term, AbortOnDrop)> = BTreeMap::new();
         loop {
             let led = leadership.borrow_and_update().clone();
             running.retain(|group, (term, _)| led.get(group) == Some(term));
@@ -94,7 +94,7 @@ impl Outbox {
                     && !running.contains_key(group)
                 {
                     let delivering = self.deliver(deps.clone(), *group, targets.clone());
-                    running.insert(*group, (*term, Task(tokio::spawn(delivering))));
+                    running.insert(*group, (*term, AbortOnDrop(tokio::spawn(delivering))));
                 }
             }
             tokio::select! {
@@ -107,7 +107,7 @@ impl Outbox {
                     if changed.is_err() {
                         return;
                     }
-                    targets = with_room(&sinks.borrow_and_update());
+                    targets = with_limiters(&sinks.borrow_and_update());
                     running.clear();
                 }
             }
@@ -119,7 +119,7 @@ impl Outbox {
         &self,
         deps: DeliveryDeps,
         group: GroupId,
-        targets: Vec<(Target, Arc<Room>)>,
+        targets: Vec<(Target, Arc<SinkLimiter>)>,
     ) -> impl Future<Output = ()> + use<> {
         let progresses = Arc::clone(&self.progresses);
         restarted("events of a partition", move || {
@@ -140,7 +140,7 @@ impl Outbox {
             }
         }
         drop(progresses);
-        let mut measured = self.measured.lock();
+        let mut measured = self.sinks_with_gauge.lock();
         set_lags(&self.metrics, &mut measured, lags);
     }
 }
@@ -167,7 +167,7 @@ fn set_lags(metrics: &Metrics, measured: &mut BTreeSet<String>, lags: BTreeMap<S
 }
 
 /// Adds what the partitions share for each sink.
-fn with_room(targets: &Arc<Vec<Target>>) -> Vec<(Target, Arc<Room>)> {
+fn with_limiters(targets: &Arc<Vec<Target>>) -> Vec<(Target, Arc<SinkLimiter>)> {
     targets.iter().map(|target| (target.clone(), Arc::default())).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Sends the events of one partition to all sinks while this node leads it, and stores the cursors.
 
-use super::delivery::{Delivery, DeliveryDeps, Progress, Room};
+use super::delivery::{Delivery, DeliveryDeps, Progress, SinkLimiter};
 use super::feed::{mark, predecessors};
 use connectors::events::{Start, Target};
 use domain::machine::system;
@@ -20,14 +20,14 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
 /// How often the cursors are stored. After a crash, a sink gets the messages of this time again.
-const STORE_EVERY: Duration = Duration::from_secs(5);
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The progress of all deliveries of a node, by partition and sink.
-pub(crate) type Progresses = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
+pub(crate) type ProgressTable = Arc<Mutex<BTreeMap<(GroupId, String), Arc<Progress>>>>;
 
 /// Why the cursors are not known.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unstored {
+pub(crate) enum CheckpointError {
     #[error(transparent)]
     Refused(#[from] Refused),
     #[error(transparent)]
@@ -37,7 +37,7 @@ pub(crate) enum Unstored {
 }
 
 /// A delivery, and what this leader knows of its stored cursor.
-struct Running {
+struct RunningDelivery {
     task: AbortHandle,
     progress: Arc<Progress>,
     stored: SinkCursor,
@@ -47,7 +47,7 @@ struct Running {
 
 /// Returns true if this leader has stored a cursor itself: `last`, or the proposed position. An
 /// operator may have moved it to the same position.
-fn is_known(cursor: &SinkCursor, last: &SinkCursor, proposed: Option<Mark>) -> bool {
+fn is_own_cursor(cursor: &SinkCursor, last: &SinkCursor, proposed: Option<Mark>) -> bool {
     let is_own_position = cursor.position == last.position || Some(cursor.position) == proposed;
     is_own_position && cursor.rewinds == last.rewinds
 }
@@ -57,12 +57,12 @@ pub(crate) struct Partition {
     deps: DeliveryDeps,
     group: GroupId,
     slot: Slot,
-    targets: Vec<(Target, Arc<Room>)>,
-    progresses: Progresses,
-    running: BTreeMap<String, Running>,
+    targets: Vec<(Target, Arc<SinkLimiter>)>,
+    progresses: ProgressTable,
+    running: BTreeMap<String, RunningDelivery>,
     /// Dropping it stops the deliveries.
     tasks: JoinSet<()>,
-    store: Arc<Notify>,
+    checkpoint_due: Arc<Notify>,
 }
 
 impl Drop for Partition {
@@ -80,44 +80,44 @@ impl Partition {
     pub(crate) fn new(
         deps: DeliveryDeps,
         group: GroupId,
-        targets: Vec<(Target, Arc<Room>)>,
-        progresses: Progresses,
+        targets: Vec<(Target, Arc<SinkLimiter>)>,
+        progresses: ProgressTable,
     ) -> Self {
         let slot = deps.feed.partitions().first_slot(group);
         let running = BTreeMap::new();
         let tasks = JoinSet::new();
-        let store = Arc::default();
-        Self { deps, group, slot, targets, progresses, running, tasks, store }
+        let checkpoint_due = Arc::default();
+        Self { deps, group, slot, targets, progresses, running, tasks, checkpoint_due }
     }
 
     /// Runs until it is dropped.
     pub(crate) async fn run(mut self) {
         loop {
-            if let Err(error) = self.round().await {
+            if let Err(error) = self.checkpoint().await {
                 // Another node leads the partition now, or will soon.
-                tracing::debug!(group = %self.group, %error, "cannot store the cursors of sinks");
+                tracing::debug!(group = %self.group, %error, "failed to checkpoint event sink cursors");
             }
-            let _early = timeout(STORE_EVERY, self.store.notified()).await;
+            let _early = timeout(CHECKPOINT_INTERVAL, self.checkpoint_due.notified()).await;
             while self.tasks.try_join_next().is_some() {}
         }
     }
 
     /// Compares the stored cursors with the deliveries, and stores what has changed.
-    async fn round(&mut self) -> Result<(), Unstored> {
+    async fn checkpoint(&mut self) -> Result<(), CheckpointError> {
         let key = Key::Cursors(self.slot).to_bytes();
         let stored = self.deps.feed.partitions().ledger().read(self.group, key).await?;
         let stored: Cursors =
             stored.map(|bytes| codec::decode(&bytes)).transpose()?.unwrap_or_default();
-        self.follow(&stored);
-        let moves = self.moves(&stored)?;
+        self.reconcile_deliveries(&stored);
+        let moves = self.cursor_updates(&stored)?;
         if moves.is_empty() {
             return Ok(());
         }
         let command = system(Command::MoveCursors { slot: self.slot, moves });
         let committed = self.deps.feed.partitions().ledger().propose(self.group, command).await?;
         let outcome: Outcome = codec::decode(&committed.outcome)?;
-        let Ok(Entity::Cursors(stored)) = outcome else { return Err(Unstored::Response) };
-        self.follow(&stored);
+        let Ok(Entity::Cursors(stored)) = outcome else { return Err(CheckpointError::Response) };
+        self.reconcile_deliveries(&stored);
         self.warn_of_missing(&stored);
         Ok(())
     }
@@ -125,19 +125,19 @@ impl Partition {
     /// Logs the sinks whose cursors were not created, because the partition has no room for them.
     fn warn_of_missing(&self, stored: &Cursors) {
         let now = self.deps.clock.mono();
-        for (Target { name, .. }, room) in &self.targets {
-            if !stored.sinks.contains_key(name) && room.must_warn(now) {
+        for (Target { name, .. }, limiter) in &self.targets {
+            if !stored.sinks.contains_key(name) && limiter.should_log_failure(now) {
                 tracing::warn!(
                     sink = name,
-                    "a sink gets no events, because the cluster has {SINKS_MAX} others; forget a \
-                     former one with DELETE /v1/sinks/NAME"
+                    "event sink not started: the limit of {SINKS_MAX} sinks is reached; remove an \
+                     unused one with DELETE /v1/sinks/NAME"
                 );
             }
         }
     }
 
     /// Returns the cursors to create and to move.
-    fn moves(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, Unstored> {
+    fn cursor_updates(&mut self, stored: &Cursors) -> Result<Vec<CursorMove>, CheckpointError> {
         let ledger = self.deps.feed.partitions().ledger();
         let mut moves = Vec::new();
         for (target, _) in &self.targets {
@@ -166,21 +166,21 @@ impl Partition {
 
     /// Starts a delivery from each stored cursor that this leader did not store itself: a new one,
     /// or one that an operator or another leader has moved.
-    fn follow(&mut self, stored: &Cursors) {
+    fn reconcile_deliveries(&mut self, stored: &Cursors) {
         let targets = self.targets.clone();
-        for (target, room) in targets {
+        for (target, limiter) in targets {
             let Some(cursor) = stored.sinks.get(&target.name) else {
                 self.stop(&target.name);
                 continue;
             };
             if let Some(running) = self.running.get_mut(&target.name)
-                && is_known(cursor, &running.stored, running.proposed)
+                && is_own_cursor(cursor, &running.stored, running.proposed)
             {
                 running.stored.clone_from(cursor);
                 continue;
             }
             self.stop(&target.name);
-            self.start(target, room, cursor);
+            self.start(target, limiter, cursor);
         }
     }
 
@@ -190,17 +190,17 @@ impl Partition {
         }
     }
 
-    fn start(&mut self, target: Target, room: Arc<Room>, cursor: &SinkCursor) {
+    fn start(&mut self, target: Target, limiter: Arc<SinkLimiter>, cursor: &SinkCursor) {
         let name = target.name.clone();
-        let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.store)));
+        let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.checkpoint_due)));
         let mut progresses = self.progresses.lock();
         progresses.insert((self.group, name.clone()), Arc::clone(&progress));
         drop(progresses);
         let deps = self.deps.clone();
         let delivery =
-            Delivery { deps, group: self.group, target, room, progress: Arc::clone(&progress) };
+            Delivery { deps, group: self.group, target, limiter, progress: Arc::clone(&progress) };
         let task = self.tasks.spawn(restarted("events for a sink", move || delivery.clone().run()));
-        let running = Running { task, progress, stored: cursor.clone(), proposed: None };
+        let running = RunningDelivery { task, progress, stored: cursor.clone(), proposed: None };
         self.running.insert(name, running);
     }
 }
@@ -219,7 +219,7 @@ mod tests {
         let last = cursor(5, 1);
         let knows = |index: u64, rewinds: u32| {
             let stored = cursor(index, rewinds);
-            is_known(&stored, &last, Some(at(9)))
+            is_own_cursor(&stored, &last, Some(at(9)))
         };
         assert!(knows(5, 1), "nothing has changed");
         assert!(knows(9, 1), "the proposal was committed");

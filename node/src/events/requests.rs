@@ -20,25 +20,25 @@ use proto::{Slot, codec};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// The most requests at once. Each reads some thousand events at most, which takes some tens of
-/// milliseconds.
-const AT_ONCE: usize = 16;
+/// Maximum number of requests at once. Each reads some thousand events at most, which takes some
+/// tens of milliseconds.
+const CONCURRENCY: usize = 16;
 /// The events of one read.
-const EVENTS_MAX: usize = 1_024;
+const EVENTS_PER_READ_MAX: usize = 1_024;
 /// The reads of one request. Most events have no message.
 const READS_MAX: usize = 4;
-/// The most messages in a response.
+/// Maximum number of messages in a response.
 const MESSAGES_MAX: usize = 1_000;
 /// The largest response, in bytes. A frame takes 1 MiB.
-const RESPONSE_MAX: usize = 700_000;
+const RESPONSE_BYTES_MAX: usize = 700_000;
 /// How often a cursor is moved again, if its sender moves it at the same time.
-const TRIES: usize = 3;
+const REWIND_ATTEMPTS_MAX: usize = 3;
 
 /// The event logs of this node.
 pub(crate) struct EventServer {
     feed: Feed,
     clock: Arc<dyn Clock>,
-    room: Semaphore,
+    permits: Semaphore,
 }
 
 fn malformed(error: impl std::fmt::Display) -> Refusal {
@@ -60,11 +60,11 @@ impl Service<EventRequest> for EventServer {
 
 impl EventServer {
     pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>) -> Self {
-        Self { feed, clock, room: Semaphore::new(AT_ONCE) }
+        Self { feed, clock, permits: Semaphore::new(CONCURRENCY) }
     }
 
     async fn read(&self, request: ReadEvents) -> Result<EventPage, Refusal> {
-        let _room = self.room.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
+        let _room = self.permits.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
         let group = self.feed.partitions().group(request.slot);
         self.check_position(request.slot, request.after).await?;
         let max = usize::from(request.max).min(MESSAGES_MAX);
@@ -74,7 +74,7 @@ impl EventServer {
         for _ in 0..READS_MAX {
             let page = self
                 .feed
-                .page(group, request.scope, response.upto, EVENTS_MAX, &is_named)
+                .page(group, request.scope, response.upto, EVENTS_PER_READ_MAX, &is_named)
                 .await
                 .map_err(refusal)?;
             response.lost_upto = response.lost_upto.max(page.lost_upto);
@@ -84,7 +84,7 @@ impl EventServer {
                 }
                 let text = serde_json::to_string(&message).map_err(malformed)?;
                 bytes += text.len();
-                if response.messages.len() == max || bytes > RESPONSE_MAX {
+                if response.messages.len() == max || bytes > RESPONSE_BYTES_MAX {
                     return Ok(response);
                 }
                 response.messages.push(text);
@@ -140,7 +140,7 @@ impl EventServer {
         let Some(cursor) = self.cursors(slot).await?.sinks.remove(&sink) else { return Ok(None) };
         let SinkCursor { position, dead, .. } = cursor;
         let group = self.feed.partitions().group(slot);
-        let next = self.feed.next_at(group, position).await.map_err(refusal)?;
+        let next = self.feed.next_event_time(group, position).await.map_err(refusal)?;
         let now = self.clock.wall();
         Ok(Some(SinkState { position, lag_ms: next.map_or(0, |at| now.since(at)), dead }))
     }
@@ -150,8 +150,8 @@ impl EventServer {
         let partitions = self.feed.partitions();
         let group = partitions.group(slot);
         let first = partitions.first_slot(group);
-        let position = self.feed.before(group, at).await.map_err(refusal)?;
-        for _ in 0..TRIES {
+        let position = self.feed.position_before(group, at).await.map_err(refusal)?;
+        for _ in 0..REWIND_ATTEMPTS_MAX {
             let Some(known) = self.cursors(slot).await?.sinks.remove(&sink) else {
                 return Ok(false);
             };

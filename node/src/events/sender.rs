@@ -8,17 +8,17 @@ use proto::record::events::event::Mark;
 use proto::record::events::sink::{DEAD_LETTERS_MAX, DeadLetter, SinkCursor};
 
 /// The first pause after an error, in milliseconds. Each further one is twice as long.
-const PAUSE_MS: u64 = 100;
+const INITIAL_BACKOFF_MS: u64 = 100;
 /// After this many rejections, a message is a dead letter.
 const REJECTIONS_MAX: u32 = 8;
 
 /// What to do after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Next {
+pub(crate) enum ErrorAction {
     /// Wait, and send the same messages again.
-    Pause { ms: u64 },
+    RetryAfter { ms: u64 },
     /// The message is a dead letter. Send the next one.
-    GoOn,
+    Skip,
 }
 
 /// The sender of one partition to one sink.
@@ -33,15 +33,15 @@ pub(crate) struct Sender {
     upto: Mark,
     errors: u32,
     rejections: u32,
-    pause_max_ms: u64,
+    backoff_max_ms: u64,
 }
 
 impl Sender {
     /// Continues from a cursor.
-    pub(crate) fn new(cursor: SinkCursor, pause_max_ms: u64) -> Self {
+    pub(crate) fn new(cursor: SinkCursor, backoff_max_ms: u64) -> Self {
         let upto = cursor.position;
         let queue = Vec::new();
-        Self { cursor, queue, sent: 0, upto, errors: 0, rejections: 0, pause_max_ms }
+        Self { cursor, queue, sent: 0, upto, errors: 0, rejections: 0, backoff_max_ms }
     }
 
     /// Returns how far the sink has everything.
@@ -80,7 +80,7 @@ impl Sender {
     }
 
     /// The sink has stored the next `count` messages.
-    pub(crate) fn stored(&mut self, count: usize) {
+    pub(crate) fn on_stored(&mut self, count: usize) {
         for message in self.queue.iter().skip(self.sent).take(count) {
             let position = message.event_id.into();
             self.cursor.last.insert(message.event_type.clone(), position);
@@ -93,7 +93,7 @@ impl Sender {
     }
 
     /// The sink has not stored the next messages, or at least not all of them.
-    pub(crate) fn failed(&mut self, error: &SinkError) -> Next {
+    pub(crate) fn on_failed(&mut self, error: &SinkError) -> ErrorAction {
         if let SinkError::Rejected(status) = *error {
             self.rejections += 1;
             if self.rejections == REJECTIONS_MAX
@@ -104,18 +104,19 @@ impl Sender {
                     self.cursor.dead.remove(0);
                 }
                 self.cursor.dead.push(DeadLetter { event, status });
-                self.stored(1);
-                return Next::GoOn;
+                self.on_stored(1);
+                return ErrorAction::Skip;
             }
         }
-        let ms = PAUSE_MS.saturating_mul(1 << self.errors.min(16)).min(self.pause_max_ms);
+        let ms =
+            INITIAL_BACKOFF_MS.saturating_mul(1 << self.errors.min(16)).min(self.backoff_max_ms);
         self.errors += 1;
-        Next::Pause { ms }
+        ErrorAction::RetryAfter { ms }
     }
 
     /// Forgets the messages, because they are read again after a pause. Memory must not grow while
     /// a sink is down.
-    pub(crate) fn forget(&mut self) {
+    pub(crate) fn clear_queue(&mut self) {
         self.queue = Vec::new();
         self.sent = 0;
         self.upto = self.cursor.position;
@@ -191,9 +192,9 @@ mod tests {
         // started.
         assert_eq!(ids(sender.batch(99)), [(0, 1), (0, 2), (1, 4), (2, 5), (0, 7), (4, 8)]);
         assert_eq!(ids(sender.batch(2)), [(0, 1), (0, 2)]);
-        sender.stored(2);
+        sender.on_stored(2);
         assert_eq!(sender.cursor().position, at(2));
-        sender.stored(4);
+        sender.on_stored(4);
         assert_eq!(sender.cursor().position, at(9), "the last event has no message");
         assert!(sender.batch(99).is_empty());
         let mut sender = Sender::new(cursor(0), 5_000);
@@ -202,17 +203,17 @@ mod tests {
     }
 
     #[test]
-    fn pauses_grow_and_end_with_the_next_success() {
+    fn backoff_grows_and_resets_after_a_success() {
         let log = log(9);
         let mut sender = Sender::new(cursor(0), 5_000);
         let failed = SinkError::Failed("it is down".to_owned());
-        let pauses: Vec<Next> = (0..8).map(|_| sender.failed(&failed)).collect();
+        let pauses: Vec<ErrorAction> = (0..8).map(|_| sender.on_failed(&failed)).collect();
         let expected = [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000];
-        assert_eq!(pauses, expected.map(|ms| Next::Pause { ms }));
+        assert_eq!(pauses, expected.map(|ms| ErrorAction::RetryAfter { ms }));
         sender.read(page(&log, at(0), 9), |_| true);
-        sender.stored(1);
-        assert_eq!(sender.failed(&failed), Next::Pause { ms: 100 });
-        sender.forget();
+        sender.on_stored(1);
+        assert_eq!(sender.on_failed(&failed), ErrorAction::RetryAfter { ms: 100 });
+        sender.clear_queue();
         assert_eq!((sender.batch(9).len(), sender.cursor().position), (0, at(1)));
     }
 
@@ -223,9 +224,12 @@ mod tests {
         for _ in 0..=DEAD_LETTERS_MAX {
             for _ in 1..REJECTIONS_MAX {
                 sender.read(page(&log, sender.cursor().position, 99), |_| true);
-                assert!(matches!(sender.failed(&SinkError::Rejected(422)), Next::Pause { .. }));
+                assert!(matches!(
+                    sender.on_failed(&SinkError::Rejected(422)),
+                    ErrorAction::RetryAfter { .. }
+                ));
             }
-            assert_eq!(sender.failed(&SinkError::Rejected(422)), Next::GoOn);
+            assert_eq!(sender.on_failed(&SinkError::Rejected(422)), ErrorAction::Skip);
         }
         let dead = &sender.cursor().dead;
         assert_eq!((dead.len(), dead[0]), (16, DeadLetter { event: at(2), status: 422 }));
@@ -251,7 +255,7 @@ mod tests {
         let mut read = |events, wants: fn(&str) -> bool| -> Vec<Event> {
             sender.read(page(&log, sender.cursor().position, events), wants);
             let sent = sender.batch(99).to_vec();
-            sender.stored(sent.len());
+            sender.on_stored(sent.len());
             sent.into_iter().filter(|message| message.event_type == topic).collect()
         };
         let before = read(9, |_| true);
@@ -324,12 +328,12 @@ mod tests {
                     Step::Sends(max) => {
                         let batch = sender.batch(max).to_vec();
                         batch.iter().for_each(|event| consumer.take(event));
-                        sender.stored(batch.len());
+                        sender.on_stored(batch.len());
                     }
                     Step::NoResponse(max) => {
                         sender.batch(max).iter().for_each(|event| consumer.take(event));
-                        sender.failed(&SinkError::Failed(String::new()));
-                        sender.forget();
+                        sender.on_failed(&SinkError::Failed(String::new()));
+                        sender.clear_queue();
                     }
                     Step::Stores if stored.position == *known => {
                         stored = sender.cursor().clone();

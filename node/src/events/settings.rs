@@ -22,7 +22,7 @@ const KAFKA_PORT: u16 = 9092;
 
 /// Why the table is not usable. No message contains a secret.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BadSinks {
+pub(crate) enum SinkConfigError {
     /// There are too many sinks.
     #[error("there may be at most {SINKS_MAX} sinks")]
     Count,
@@ -46,7 +46,7 @@ enum Kind {
 
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Begin {
+enum StartPosition {
     #[default]
     Now,
     Oldest,
@@ -66,7 +66,7 @@ pub(crate) struct SinkEntry {
     #[serde(default)]
     topics: BTreeSet<String>,
     #[serde(default)]
-    start: Begin,
+    start: StartPosition,
     #[serde(default)]
     tenant: Option<String>,
 }
@@ -74,27 +74,27 @@ pub(crate) struct SinkEntry {
 pub(super) fn check(
     entries: Vec<SinkEntry>,
     clock: &Arc<dyn Clock>,
-) -> Result<Vec<Target>, BadSinks> {
+) -> Result<Vec<Target>, SinkConfigError> {
     if entries.len() > SINKS_MAX {
-        return Err(BadSinks::Count);
+        return Err(SinkConfigError::Count);
     }
     let mut names = BTreeSet::new();
     let mut all = Vec::new();
     for (number, entry) in (1..).zip(entries) {
-        let target = checked(entry, clock);
+        let target = validate_entry(entry, clock);
         let is_new = |target: Target| match names.insert(target.name.clone()) {
             true => Ok(target),
             false => Err("name is used twice".to_owned()),
         };
         match target.and_then(is_new) {
             Ok(target) => all.push(target),
-            Err(problem) => return Err(BadSinks::Value { number, problem }),
+            Err(problem) => return Err(SinkConfigError::Value { number, problem }),
         }
     }
     Ok(all)
 }
 
-fn checked(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
+fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
     let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start, tenant } = entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
@@ -115,8 +115,8 @@ fn checked(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
         Kind::Webhook => Arc::new(webhook(&address, secret, clock)?),
     };
     let start = match start {
-        Begin::Now => Start::Now,
-        Begin::Oldest => Start::Oldest,
+        StartPosition::Now => Start::Now,
+        StartPosition::Oldest => Start::Oldest,
     };
     Ok(Target { name, topics: wanted, start, tenant, sink })
 }
@@ -157,7 +157,7 @@ fn host_and_port(text: &str, port: u16) -> Result<(String, String), String> {
 
 /// Takes `sslrootcert` out of the address of a database, because the client library does not know
 /// it. Returns the rest and the file. As in libpq, the value `system` names no file.
-fn without_authority(address: &str) -> (String, Option<PathBuf>) {
+fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
     let Some((base, query)) = address.split_once('?') else { return (address.to_owned(), None) };
     let (own, rest): (Vec<_>, Vec<_>) =
         query.split('&').partition(|it| it.starts_with("sslrootcert="));
@@ -203,7 +203,7 @@ fn postgres(
     clock: Arc<dyn Clock>,
 ) -> Result<Postgres, String> {
     let user = secret.map(user_and_password).transpose()?;
-    let (address, authority) = without_authority(address);
+    let (address, authority) = extract_root_cert(address);
     let tls = tls::client(authority.as_deref())?;
     Ok(Postgres::new(postgres::config(&address, user)?, tls, clock))
 }

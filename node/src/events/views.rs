@@ -9,7 +9,7 @@ use crate::pricing::views::fare_lines;
 use crate::rides::views::{dispatch, trail_point};
 use ledger::{LoggedEvent, Refused};
 use proto::codec::{self, CodecError};
-use proto::record::events::event::{Event, EventKind, OfferClose};
+use proto::record::events::event::{Event, EventKind, OfferCloseReason};
 use proto::record::payments::{PaymentState, Refunds};
 use proto::record::pricing::fare::{Bill, ONE_BP};
 use proto::record::pricing::surge::SurgeTable;
@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 type ReadRecord<'a> = dyn Fn(Key) -> Result<Option<Vec<u8>>, Refused> + 'a;
 
 /// Returns true if a consumer wants a topic.
-pub(crate) type Wants<'a> = dyn Fn(&str) -> bool + Sync + 'a;
+pub(crate) type TopicFilter<'a> = dyn Fn(&str) -> bool + Sync + 'a;
 
 /// A message without its ids.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Message {
 
 /// Why an event has no message.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BadEvent {
+pub(crate) enum ConversionError {
     /// The replica cannot be read now.
     #[error("the replica cannot be read: {0}")]
     Ledger(#[from] Refused),
@@ -66,26 +66,26 @@ pub(crate) enum BadEvent {
 pub(crate) fn message(
     logged: &LoggedEvent,
     read: &ReadRecord<'_>,
-    wants: &Wants<'_>,
-) -> Result<Option<Message>, BadEvent> {
+    wants: &TopicFilter<'_>,
+) -> Result<Option<Message>, ConversionError> {
     let Event { subject, what } = codec::decode(&logged.event)?;
     let source = Source { read, subject, at: logged.at };
     let (booking, topic, content) = match what {
         EventKind::BookingCreated => {
             let booking = source.booking()?;
-            let content = members(&created(&booking));
+            let content = json_fields(&booking_created(&booking));
             (booking, "booking.created", content)
         }
         EventKind::BookingCancelled { .. } => {
             let booking = source.booking()?;
-            let content = members(&source.cancelled(&booking)?);
+            let content = json_fields(&source.cancelled(&booking)?);
             (booking, "booking.cancelled", content)
         }
         EventKind::BookingOpened => (source.booking()?, "booking.opened", BTreeMap::new()),
         EventKind::BookingExpired => (source.booking()?, "booking.expired", BTreeMap::new()),
         EventKind::OfferMade { offer, driver, attempt, radius_m, candidates } => {
             let booking = source.booking()?;
-            let content = members(&api::OffersCreated {
+            let content = json_fields(&api::OffersCreated {
                 attempt,
                 search_radius_m: radius_m,
                 candidates_evaluated: candidates,
@@ -95,11 +95,11 @@ pub(crate) fn message(
         }
         EventKind::OfferClosed { offer, driver, why } => {
             let booking = source.booking()?;
-            let (topic, content) = closed(offer, driver, why);
+            let (topic, content) = offer_closed(offer, driver, why);
             (booking, topic, content)
         }
         EventKind::SearchWidened { attempt, radius_m, why } => {
-            let content = members(&api::RetryScheduled {
+            let content = json_fields(&api::RetryScheduled {
                 attempt,
                 new_radius_m: radius_m,
                 retry_after_ms: 0,
@@ -110,13 +110,13 @@ pub(crate) fn message(
         EventKind::TripMoved { from, to, .. } => {
             let trip = source.trip()?;
             let (topic, step) = step(from, to);
-            let content = members(&source.stepped(&trip, to, step)?);
+            let content = json_fields(&source.trip_step(&trip, to, step)?);
             (source.find(Key::Booking(trip.booking))?, topic, content)
         }
         EventKind::PaymentChanged { state } => return source.payment(state).map(Some),
         EventKind::PaymentRefunded { number, minor, refunded_minor } => {
             return source
-                .returned("payment.refunded", |stepped| api::PaymentStepped {
+                .money_returned("payment.refunded", |stepped| api::PaymentStepped {
                     amount_minor: minor,
                     refund: Some(number),
                     refunded_minor: Some(refunded_minor),
@@ -126,7 +126,7 @@ pub(crate) fn message(
         }
         EventKind::PaymentCorrected { refunded_minor, disputed_minor } => {
             return source
-                .returned("payment.corrected", |stepped| api::PaymentStepped {
+                .money_returned("payment.corrected", |stepped| api::PaymentStepped {
                     refunded_minor: Some(refunded_minor),
                     disputed_minor: Some(disputed_minor),
                     ..stepped
@@ -136,7 +136,7 @@ pub(crate) fn message(
         EventKind::Erased => {
             let rider_id = if let Key::Rider(id) = subject { Some(id) } else { None };
             let driver_id = if let Key::Driver(id) = subject { Some(id) } else { None };
-            let content = members(&api::PersonErased { rider_id, driver_id });
+            let content = json_fields(&api::PersonErased { rider_id, driver_id });
             return Ok(Some(Message::new("person.erased", None, content)));
         }
         EventKind::SupplyCounted => return source.supply(wants),
@@ -164,31 +164,36 @@ struct Source<'a> {
 }
 
 impl Source<'_> {
-    fn find<T: DeserializeOwned>(&self, key: Key) -> Result<T, BadEvent> {
-        let record = (self.read)(key)?.ok_or(BadEvent::Erased)?;
+    fn find<T: DeserializeOwned>(&self, key: Key) -> Result<T, ConversionError> {
+        let record = (self.read)(key)?.ok_or(ConversionError::Erased)?;
         Ok(codec::decode(&record)?)
     }
 
-    fn booking(&self) -> Result<Booking, BadEvent> {
+    fn booking(&self) -> Result<Booking, ConversionError> {
         self.find(self.subject)
     }
 
-    fn trip(&self) -> Result<Trip, BadEvent> {
+    fn trip(&self) -> Result<Trip, ConversionError> {
         self.find(self.subject)
     }
 
-    fn supply(&self, wants: &Wants<'_>) -> Result<Option<Message>, BadEvent> {
+    fn supply(&self, wants: &TopicFilter<'_>) -> Result<Option<Message>, ConversionError> {
         let topic = "supply.snapshot";
         if !wants(topic) {
             return Ok(None);
         }
         let table: SurgeTable = self.find(self.subject)?;
-        let content = members(&table_view(&table));
+        let content = json_fields(&table_view(&table));
         Ok(Some(Message { topic, booking: None, city: Some(table.city), content }))
     }
 
     /// Reads the positions from the trail, so they are gone after an erasure or the trail's retention.
-    fn trail(&self, skip: u32, count: u32, wants: &Wants<'_>) -> Result<Option<Message>, BadEvent> {
+    fn trail(
+        &self,
+        skip: u32,
+        count: u32,
+        wants: &TopicFilter<'_>,
+    ) -> Result<Option<Message>, ConversionError> {
         let topic = "trip.location_updated";
         let (Key::TripTrail(trip_id, _), true) = (self.subject, wants(topic)) else {
             return Ok(None);
@@ -197,13 +202,14 @@ impl Source<'_> {
         let locations = points.skip(skip as usize).take(count as usize).map(trail_point).collect();
         let Trip { booking, rider: rider_id, driver: driver_id, .. } =
             self.find(Key::Trip(trip_id))?;
-        let content = members(&api::LocationUpdated { trip_id, rider_id, driver_id, locations });
+        let content =
+            json_fields(&api::LocationUpdated { trip_id, rider_id, driver_id, locations });
         Ok(Some(Message::new(topic, Some(&self.find(Key::Booking(booking))?), content)))
     }
 
-    fn cancelled(&self, booking: &Booking) -> Result<api::BookingCancelled, BadEvent> {
+    fn cancelled(&self, booking: &Booking) -> Result<api::BookingCancelled, ConversionError> {
         let BookingState::Cancelled { by, reason } = &booking.state else {
-            return Err(BadEvent::Incomplete);
+            return Err(ConversionError::Incomplete);
         };
         let trip: Option<Trip> = booking.trip.map(|id| self.find(Key::Trip(id))).transpose()?;
         Ok(api::BookingCancelled {
@@ -217,12 +223,12 @@ impl Source<'_> {
         })
     }
 
-    fn stepped(
+    fn trip_step(
         &self,
         trip: &Trip,
         to: TripState,
         trip_event: api::TripEvent,
-    ) -> Result<api::TripStepped, BadEvent> {
+    ) -> Result<api::TripStepped, ConversionError> {
         let is_change = trip_event == api::TripEvent::StopsChanged;
         let alike = || {
             trip.transitions.iter().filter(|it| it.to == to && (it.from == Some(to)) == is_change)
@@ -231,8 +237,10 @@ impl Source<'_> {
         // If a phone has brought back the trip, the step is older than its event.
         let earlier = || alike().rfind(|it| it.at < self.at);
         // If a clock was corrected during the trip, its steps have moved in either direction.
-        let made =
-            made.or_else(earlier).or_else(|| alike().next_back()).ok_or(BadEvent::Incomplete)?;
+        let made = made
+            .or_else(earlier)
+            .or_else(|| alike().next_back())
+            .ok_or(ConversionError::Incomplete)?;
         let stepped = api::TripStepped {
             trip_id: trip.id,
             offer_id: trip.offer,
@@ -270,7 +278,7 @@ impl Source<'_> {
         })
     }
 
-    fn payment(&self, state: PaymentState) -> Result<Message, BadEvent> {
+    fn payment(&self, state: PaymentState) -> Result<Message, ConversionError> {
         let payment: Payment = self.find(self.subject)?;
         let (topic, reason) = match state {
             PaymentState::Processing => ("payment.processing", None),
@@ -278,7 +286,7 @@ impl Source<'_> {
             PaymentState::Paid => ("payment.paid", None),
             PaymentState::WrittenOff => ("payment.written_off", None),
         };
-        let content = members(&api::PaymentStepped {
+        let content = json_fields(&api::PaymentStepped {
             payment_id: payment.id,
             trip_id: payment.id.trip(),
             rider_id: payment.payer,
@@ -289,27 +297,27 @@ impl Source<'_> {
             refunded_minor: None,
             disputed_minor: None,
         });
-        Ok(Message::new(topic, self.paid_ride(&payment)?.as_ref(), content))
+        Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
     }
 
     /// Returns the booking of a payment. `None` if the ride was erased; the books still need the message.
-    fn paid_ride(&self, payment: &Payment) -> Result<Option<Booking>, BadEvent> {
+    fn booking_of_payment(&self, payment: &Payment) -> Result<Option<Booking>, ConversionError> {
         let trip = self.find::<Trip>(Key::Trip(payment.id.trip()));
         match trip.and_then(|trip| self.find::<Booking>(Key::Booking(trip.booking))) {
-            Err(BadEvent::Erased) => Ok(None),
+            Err(ConversionError::Erased) => Ok(None),
             booking => booking.map(Some),
         }
     }
 
     /// Returns a message about money that has gone back to a payer. `complete` adds the amounts.
-    fn returned(
+    fn money_returned(
         &self,
         topic: &'static str,
         complete: impl FnOnce(api::PaymentStepped) -> api::PaymentStepped,
-    ) -> Result<Message, BadEvent> {
+    ) -> Result<Message, ConversionError> {
         let refunds: Refunds = self.find(self.subject)?;
         let payment: Payment = self.find(Key::Payment(refunds.payment))?;
-        let content = members(&complete(api::PaymentStepped {
+        let content = json_fields(&complete(api::PaymentStepped {
             payment_id: refunds.payment,
             trip_id: payment.id.trip(),
             rider_id: payment.payer,
@@ -320,19 +328,19 @@ impl Source<'_> {
             refunded_minor: None,
             disputed_minor: None,
         }));
-        Ok(Message::new(topic, self.paid_ride(&payment)?.as_ref(), content))
+        Ok(Message::new(topic, self.booking_of_payment(&payment)?.as_ref(), content))
     }
 }
 
 /// Returns the members of a JSON object.
-fn members(content: &impl Serialize) -> BTreeMap<String, Value> {
+fn json_fields(content: &impl Serialize) -> BTreeMap<String, Value> {
     match serde_json::to_value(content) {
         Ok(Value::Object(members)) => members.into_iter().collect(),
         Ok(_) | Err(_) => BTreeMap::new(),
     }
 }
 
-fn created(booking: &Booking) -> api::BookingCreated {
+fn booking_created(booking: &Booking) -> api::BookingCreated {
     let quote = &booking.quote;
     api::BookingCreated {
         rider_id: booking.rider,
@@ -361,11 +369,11 @@ fn created_offer(
     booking: &Booking,
     id: OfferId,
     driver: DriverId,
-) -> Result<api::CreatedOffer, BadEvent> {
+) -> Result<api::CreatedOffer, ConversionError> {
     let mut offers = booking.offers.iter().map(|(offer, _)| offer);
     let own = offers.clone().find(|offer| offer.id == id);
     let offer = own.or_else(|| offers.find(|offer| offer.driver == driver));
-    let offer = offer.ok_or(BadEvent::Incomplete)?;
+    let offer = offer.ok_or(ConversionError::Incomplete)?;
     let created_at = own.map_or(id.created_at(), |offer| offer.created_at);
     Ok(api::CreatedOffer {
         offer_id: id,
@@ -379,25 +387,25 @@ fn created_offer(
 }
 
 /// Returns topic and content of the message about an offer that ended without a trip.
-fn closed(
+fn offer_closed(
     offer: OfferId,
     driver: DriverId,
-    why: OfferClose,
+    why: OfferCloseReason,
 ) -> (&'static str, BTreeMap<String, Value>) {
     let reason = match why {
-        OfferClose::Declined => {
+        OfferCloseReason::Declined => {
             let content = api::OfferDeclined { offer_id: offer, driver_id: driver };
-            return ("offer.declined", members(&content));
+            return ("offer.declined", json_fields(&content));
         }
-        OfferClose::NotHeld => api::OfferCancelReason::DriverBusy,
-        OfferClose::Expired => api::OfferCancelReason::Expired,
-        OfferClose::Assigned => api::OfferCancelReason::TripAssigned,
-        OfferClose::Cancelled => api::OfferCancelReason::BookingCancelled,
+        OfferCloseReason::NotHeld => api::OfferCancelReason::DriverBusy,
+        OfferCloseReason::Expired => api::OfferCancelReason::Expired,
+        OfferCloseReason::Assigned => api::OfferCancelReason::TripAssigned,
+        OfferCloseReason::Cancelled => api::OfferCancelReason::BookingCancelled,
     };
     let status_before = api::OfferStatusBefore::Pending;
     let ended = api::CancelledOffer { offer_id: offer, driver_id: driver, status_before };
     let content = api::OffersCancelled { reason, cancelled_offers: vec![ended] };
-    ("offers.cancelled", members(&content))
+    ("offers.cancelled", json_fields(&content))
 }
 
 /// Returns the topic and the name of a trip's step.

@@ -9,7 +9,7 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 /// How long browsers remember the response to a preflight request. This is the maximum of Chromium.
 const MAX_AGE: Duration = Duration::from_hours(2);
 /// The request headers that apps may send, besides those that browsers always allow.
-const SENT: [&str; 13] = [
+const ALLOWED_HEADERS: [&str; 13] = [
     "authorization",
     "content-type",
     "idempotency-key",
@@ -25,7 +25,7 @@ const SENT: [&str; 13] = [
     "x-user-id",
 ];
 /// The response headers that apps may read, besides those that browsers always show.
-const SHOWN: [&str; 7] = [
+const EXPOSED_HEADERS: [&str; 7] = [
     "etag",
     "retry-after",
     "x-hansom-hops",
@@ -36,14 +36,14 @@ const SHOWN: [&str; 7] = [
 ];
 
 /// Responds to preflight requests, and adds the headers to all other responses, also to errors.
-/// Pages of other origins get no permission, and [`super::foreign`] refuses their requests.
+/// Pages of other origins get no permission, and [`super::origin_check`] refuses their requests.
 pub(crate) fn layer(origins: &[WebOrigin]) -> CorsLayer {
     let origins = origins.iter().filter_map(|it| HeaderValue::from_str(it.as_str()).ok());
     CorsLayer::new()
         .allow_origin(AllowOrigin::list(origins))
         .allow_methods([Method::GET, Method::POST, Method::PUT, Method::PATCH, Method::DELETE])
-        .allow_headers(SENT.map(HeaderName::from_static))
-        .expose_headers(SHOWN.map(HeaderName::from_static))
+        .allow_headers(ALLOWED_HEADERS.map(HeaderName::from_static))
+        .expose_headers(EXPOSED_HEADERS.map(HeaderName::from_static))
         .max_age(MAX_AGE)
 }
 
@@ -64,7 +64,7 @@ mod tests {
         assert!(names.contains("idempotency-key"), "{names:?}");
         // Only payment services send signatures, and they are no web pages.
         let sent = names.iter().filter(|name| !name.ends_with("-signature"));
-        let missing = sent.filter(|name| !SENT.contains(&name.as_str()));
+        let missing = sent.filter(|name| !ALLOWED_HEADERS.contains(&name.as_str()));
         assert_eq!(missing.collect::<Vec<_>>(), Vec::<&String>::new());
     }
 }

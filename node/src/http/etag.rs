@@ -8,11 +8,11 @@ use proto::slot::frozen_hash;
 use serde::Serialize;
 
 /// Returns the value as JSON, or 304 if the client has it.
-pub(crate) fn show<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
+pub(crate) fn conditional_json<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
     // Every type of the API can be written as JSON.
     let body = serde_json::to_vec(value).unwrap_or_default();
     let tag = format!("\"{:016x}\"", frozen_hash(&body));
-    let is_known = is_known(headers, &tag);
+    let is_known = matches_if_none_match(headers, &tag);
     let tag = [(header::ETAG, tag)];
     if is_known {
         return Ok((StatusCode::NOT_MODIFIED, tag).into_response());
@@ -22,7 +22,7 @@ pub(crate) fn show<V: Serialize>(headers: &HeaderMap, value: &V) -> Reply {
 
 /// Returns true if `If-None-Match` names this tag. Proxies that compress a response mark its tag as
 /// weak (`W/`).
-fn is_known(headers: &HeaderMap, tag: &str) -> bool {
+fn matches_if_none_match(headers: &HeaderMap, tag: &str) -> bool {
     let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|list| list.to_str().ok());
     lists.flat_map(|list| list.split(',')).map(str::trim).any(|known| {
         let known = known.strip_prefix("W/").unwrap_or(known);
@@ -40,7 +40,7 @@ mod tests {
         let request = |known: &str| {
             let known = HeaderValue::from_str(known).unwrap();
             let headers = HeaderMap::from_iter([(header::IF_NONE_MATCH, known)]);
-            show(&headers, &[1, 2]).unwrap()
+            conditional_json(&headers, &[1, 2]).unwrap()
         };
         let first = request("\"other\"");
         assert_eq!(first.status(), StatusCode::OK);

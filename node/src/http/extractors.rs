@@ -6,7 +6,7 @@ pub(crate) use super::identity::Trace;
 use super::problem::Problem;
 use crate::App;
 use crate::auth::Identity;
-use crate::router::scope::sees;
+use crate::router::scope::check_visible;
 use actors::deps::Context;
 use axum::body::{Body, Bytes};
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
@@ -16,7 +16,7 @@ use futures_util::StreamExt;
 use proto::code::{Code, Refusal};
 use proto::envelope::Subject;
 use proto::record::Key;
-use proto::record::command::{DRIVERS, Idempotency};
+use proto::record::command::{DRIVER_KEY_BIT, Idempotency};
 use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
 use proto::{DriverId, RiderId, Scope};
@@ -27,12 +27,12 @@ use std::str::FromStr;
 /// How long a handler waits for the owner, in milliseconds. This is long for a reply from memory
 /// and one disk sync. It is also short enough for clients on the wrong side of a network partition:
 /// they get an error within a second and a half, and can try several nodes within five.
-pub(crate) const REQUEST_WITHIN_MS: u32 = 1_000;
+pub(crate) const REQUEST_TIMEOUT_MS: u32 = 1_000;
 /// The longest idempotency key, in bytes.
-const KEY_MAX: usize = 255;
+const IDEMPOTENCY_KEY_LEN_MAX: usize = 255;
 /// How many bytes beyond the size limit are read, only to be able to send the error. The connection
 /// of a larger body is closed.
-const DISCARDED_MAX: usize = 16 << 20;
+const DRAIN_BYTES_MAX: usize = 16 << 20;
 
 /// The caller, the party and the key of a request.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl RequestContext {
             (None, Some(rider)) => Subject::Rider(rider),
             (None, None) => Subject::Anonymous,
         };
-        Context { trace: self.trace, subject, deadline_ms: REQUEST_WITHIN_MS, scope: self.scope }
+        Context { trace: self.trace, subject, deadline_ms: REQUEST_TIMEOUT_MS, scope: self.scope }
     }
     /// Returns the tenant of the token. A request of the platform for a rider or driver has theirs.
     pub(crate) const fn scope(&self) -> Scope {
@@ -63,8 +63,8 @@ impl RequestContext {
     }
     /// Refuses another tenant's record as if it did not exist. The router does this for the record
     /// that a request goes to, so handlers need it only for other ids.
-    pub(crate) fn sees(&self, key: Key) -> Result<(), Refusal> {
-        sees(self.scope, key)
+    pub(crate) fn check_visible(&self, key: Key) -> Result<(), Refusal> {
+        check_visible(self.scope, key)
     }
     /// Returns the identity of the caller.
     pub(crate) const fn identity(&self) -> Identity {
@@ -73,7 +73,7 @@ impl RequestContext {
     /// Returns the identity with whose permissions records of rides and people are read and
     /// changed. A caller who acts for a rider or driver forwards a request of their phone, and may
     /// do only what that party may.
-    pub(crate) const fn acts_as(&self) -> Identity {
+    pub(crate) const fn effective_identity(&self) -> Identity {
         match (self.driver, self.rider) {
             (Some(driver), _) => Identity::Driver(driver),
             (None, Some(rider)) => Identity::Rider(rider),
@@ -95,17 +95,17 @@ impl RequestContext {
     }
     /// Returns the driver for whom the request is made. Fails if there is none.
     pub(crate) fn driver(&self) -> Result<DriverId, Problem> {
-        self.driver.ok_or_else(|| Problem::bad("header X-Driver-ID", "is missing"))
+        self.driver.ok_or_else(|| Problem::bad_request("header X-Driver-ID", "is missing"))
     }
     /// Returns the rider for whom the request is made. Fails if there is none.
     pub(crate) fn rider(&self) -> Result<RiderId, Problem> {
-        self.rider.ok_or_else(|| Problem::bad("header X-User-ID", "is missing"))
+        self.rider.ok_or_else(|| Problem::bad_request("header X-User-ID", "is missing"))
     }
     /// Returns the rider, or `None` for an operator who names no party. Other callers get the error that the rider is
     /// missing.
     pub(crate) fn rider_or_staff(&self) -> Result<Option<RiderId>, Problem> {
         match self.rider() {
-            Err(_) if self.driver().is_err() && self.identity().operates().is_ok() => Ok(None),
+            Err(_) if self.driver().is_err() && self.identity().require_staff().is_ok() => Ok(None),
             rider => rider.map(Some),
         }
     }
@@ -119,7 +119,9 @@ impl RequestContext {
         match (self.driver, self.rider) {
             (Some(driver), _) => Ok(Party::Driver(driver)),
             (None, Some(rider)) => Ok(Party::Rider(rider)),
-            (None, None) => Err(Problem::bad("header X-Driver-ID or X-User-ID", "is missing")),
+            (None, None) => {
+                Err(Problem::bad_request("header X-Driver-ID or X-User-ID", "is missing"))
+            }
         }
     }
     /// Returns the client's idempotency key as it is stored. Riders, drivers and other callers have
@@ -127,11 +129,12 @@ impl RequestContext {
     pub(crate) fn stored_key(&self) -> Option<u64> {
         Some(match (self.driver, self.rider) {
             (Some(driver), _) => {
-                frozen_hash(&[driver.to_raw(), self.key?].map(u64::to_be_bytes).concat()) | DRIVERS
+                frozen_hash(&[driver.to_raw(), self.key?].map(u64::to_be_bytes).concat())
+                    | DRIVER_KEY_BIT
             }
-            (None, Some(_)) => self.key? & !DRIVERS,
+            (None, Some(_)) => self.key? & !DRIVER_KEY_BIT,
             // For example, an operator who bans the rider.
-            (None, None) => frozen_hash(&self.key?.to_be_bytes()) & !DRIVERS,
+            (None, None) => frozen_hash(&self.key?.to_be_bytes()) & !DRIVER_KEY_BIT,
         })
     }
     /// Returns that key with a digest of the request.
@@ -139,7 +142,7 @@ impl RequestContext {
         let key = self.stored_key()?;
         // The digest includes the party, so that no party gets the reply to another one.
         let party = format!("{:?} {:?}", self.rider, self.driver);
-        let body = meaning(&sent.bytes);
+        let body = canonical_body(&sent.bytes);
         // Ids may be in lower case.
         let path = self.path.to_ascii_lowercase();
         let text = [self.method.as_str().as_bytes(), path.as_bytes(), party.as_bytes(), &body];
@@ -149,23 +152,23 @@ impl RequestContext {
 
 /// Returns a body in the form in which it is compared with a later one. White space, the order of
 /// members and the notation of numbers do not matter. A member that is `null` counts as missing.
-fn meaning(body: &[u8]) -> Vec<u8> {
+fn canonical_body(body: &[u8]) -> Vec<u8> {
     if body.is_empty() {
         return b"{}".to_vec();
     }
     // `serde_json` sorts the members of what it writes.
     let value: Result<Value, _> = serde_json::from_slice(body);
-    value.map_or_else(|_| body.to_vec(), |value| plain(value).to_string().into_bytes())
+    value.map_or_else(|_| body.to_vec(), |value| normalize_json(value).to_string().into_bytes())
 }
 
 /// Returns an equivalent value without members that are `null`, in which 40.0 is 40.
-fn plain(value: Value) -> Value {
+fn normalize_json(value: Value) -> Value {
     match value {
         Value::Object(members) => {
             let given = members.into_iter().filter(|(_, value)| !value.is_null());
-            given.map(|(name, value)| (name, plain(value))).collect()
+            given.map(|(name, value)| (name, normalize_json(value))).collect()
         }
-        Value::Array(items) => items.into_iter().map(plain).collect(),
+        Value::Array(items) => items.into_iter().map(normalize_json).collect(),
         Value::Number(number) => {
             let text = number.to_string();
             let whole = text.strip_suffix(".0").and_then(|whole| whole.parse().ok());
@@ -175,17 +178,17 @@ fn plain(value: Value) -> Value {
     }
 }
 
-fn named<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, Problem>
+fn id_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, Problem>
 where
     T::Err: std::fmt::Display,
 {
     let Some(value) = headers.get(name) else { return Ok(None) };
     let field = format!("header {name}");
-    let text = value.to_str().map_err(|_| Problem::bad(&field, "is not text"))?;
-    text.trim().parse().map(Some).map_err(|error| Problem::bad(&field, error))
+    let text = value.to_str().map_err(|_| Problem::bad_request(&field, "is not text"))?;
+    text.trim().parse().map(Some).map_err(|error| Problem::bad_request(&field, error))
 }
 
-fn key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
+fn idempotency_key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let (name, value) = match headers.get("idempotency-key") {
         Some(value) => ("header Idempotency-Key", value),
         None => match headers.get("x-idempotency-key") {
@@ -193,8 +196,11 @@ fn key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
             None => return Ok(None),
         },
     };
-    if value.is_empty() || value.len() > KEY_MAX {
-        return Err(Problem::bad(name, format!("must have 1 to {KEY_MAX} bytes")));
+    if value.is_empty() || value.len() > IDEMPOTENCY_KEY_LEN_MAX {
+        return Err(Problem::bad_request(
+            name,
+            format!("must have 1 to {IDEMPOTENCY_KEY_LEN_MAX} bytes"),
+        ));
     }
     Ok(Some(frozen_hash(value.as_bytes())))
 }
@@ -208,13 +214,13 @@ impl FromRequestParts<App> for RequestContext {
             None if app.verifier.is_some() => {
                 return Err(Refusal::from(Code::Unauthenticated).into());
             }
-            None => Caller::BELIEVED,
+            None => Caller::AUTH_DISABLED,
         };
-        let driver = caller.identity.driver(named(&parts.headers, "x-driver-id")?)?;
-        let rider = caller.identity.rider(named(&parts.headers, "x-user-id")?)?;
+        let driver = caller.identity.driver(id_header(&parts.headers, "x-driver-id")?)?;
+        let rider = caller.identity.rider(id_header(&parts.headers, "x-user-id")?)?;
         let mut scope = caller.scope;
         for party in driver.map(Key::Driver).into_iter().chain(rider.map(Key::Rider)) {
-            sees(scope, party)?;
+            check_visible(scope, party)?;
             scope = app.tenancy.scope_of(party.slot());
         }
         Ok(Self {
@@ -225,7 +231,7 @@ impl FromRequestParts<App> for RequestContext {
             path: parts.uri.path().to_owned(),
             driver,
             rider,
-            key: key(&parts.headers)?,
+            key: idempotency_key(&parts.headers)?,
         })
     }
 }
@@ -242,8 +248,8 @@ where
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let Path(text) = Path::<String>::from_request_parts(parts, app)
             .await
-            .map_err(|error| Problem::bad("id in the path", error.body_text()))?;
-        text.parse().map(Self).map_err(|error| Problem::bad("id in the path", error))
+            .map_err(|error| Problem::bad_request("id in the path", error.body_text()))?;
+        text.parse().map(Self).map_err(|error| Problem::bad_request("id in the path", error))
     }
 }
 
@@ -262,7 +268,10 @@ impl<T: DeserializeOwned> FromRequestParts<App> for QueryParams<T> {
 pub(crate) fn query<T: DeserializeOwned>(uri: &Uri) -> Result<T, Problem> {
     Query::try_from_uri(uri).map(|Query(value)| value).map_err(|error| {
         let text = error.body_text();
-        Problem::bad("query", text.trim_start_matches("Failed to deserialize query string: "))
+        Problem::bad_request(
+            "query",
+            text.trim_start_matches("Failed to deserialize query string: "),
+        )
     })
 }
 
@@ -282,7 +291,7 @@ impl<T> JsonBody<T> {
 
     /// Leaves a member out when the request is compared with an earlier one of the same key.
     /// Otherwise the comparison would tell a caller who tries values which one is right.
-    pub(crate) fn conceal(&mut self, member: &str) {
+    pub(crate) fn exclude_from_digest(&mut self, member: &str) {
         if let Ok(Value::Object(mut members)) = serde_json::from_slice(&self.bytes) {
             members.remove(member);
             self.bytes = Value::Object(members).to_string().into();
@@ -306,14 +315,14 @@ pub(crate) async fn read_body(request: Request, app: &App) -> Result<Bytes, Prob
     read_limited(&parts.headers, body, app).await
 }
 
-/// Does the same for the parts of a request.
+/// Reads a body that was split from its request, up to the size limit.
 pub(crate) async fn read_limited(
     headers: &HeaderMap,
     body: Body,
     app: &App,
 ) -> Result<Bytes, Problem> {
-    if !has_only(headers, header::CONTENT_ENCODING, "identity")
-        || !has_only(headers, header::TRANSFER_ENCODING, "chunked")
+    if !has_only_coding(headers, header::CONTENT_ENCODING, "identity")
+        || !has_only_coding(headers, header::TRANSFER_ENCODING, "chunked")
     {
         return Err(Refusal::from(Code::UnsupportedEncoding).into());
     }
@@ -322,11 +331,11 @@ pub(crate) async fn read_limited(
     let mut body = Vec::new();
     let mut length = 0_usize;
     while let Some(part) = parts.next().await {
-        let part = part.map_err(|error| Problem::bad("body", error))?;
+        let part = part.map_err(|error| Problem::bad_request("body", error))?;
         length = length.saturating_add(part.len());
         if length <= max {
             body.extend_from_slice(&part);
-        } else if length - max > DISCARDED_MAX {
+        } else if length - max > DRAIN_BYTES_MAX {
             break;
         }
     }
@@ -338,7 +347,7 @@ pub(crate) async fn read_limited(
 }
 
 /// Returns true if the lists in a header contain only `coding`, or nothing.
-fn has_only(headers: &HeaderMap, name: HeaderName, coding: &str) -> bool {
+fn has_only_coding(headers: &HeaderMap, name: HeaderName, coding: &str) -> bool {
     let values = headers.get_all(name).iter();
     let mut codings = values.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
     codings.all(|given| {
@@ -352,10 +361,10 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
     serde_json::from_slice(text).map_err(|error| {
         // UTF-16 has zero bytes, which no JSON has.
         if text.contains(&0) || std::str::from_utf8(text).is_err() {
-            return Problem::bad("body", "must be JSON in UTF-8");
+            return Problem::bad_request("body", "must be JSON in UTF-8");
         }
         if !error.is_data() {
-            return Problem::bad("body", format!("is not JSON: {error}"));
+            return Problem::bad_request("body", format!("is not JSON: {error}"));
         }
         // Following the path costs time, so only a body that is wrong is read with it.
         let again = &mut serde_json::Deserializer::from_slice(text);
@@ -363,7 +372,7 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
             serde_path_to_error::deserialize::<_, T>(again).err().map(|it| it.path().to_string());
         let field = path.filter(|path| path != ".").unwrap_or_else(|| "body".to_owned());
         let why = error.to_string();
-        Problem::bad(&field, why.rsplit_once(" at line ").map_or(&*why, |(why, _)| why))
+        Problem::bad_request(&field, why.rsplit_once(" at line ").map_or(&*why, |(why, _)| why))
     })
 }
 
@@ -389,8 +398,8 @@ mod tests {
     fn a_concealed_member_is_not_compared() {
         let concealed = |text: &'static str| {
             let mut body = JsonBody { value: (), bytes: Bytes::from_static(text.as_bytes()) };
-            body.conceal("pin");
-            meaning(&body.bytes)
+            body.exclude_from_digest("pin");
+            canonical_body(&body.bytes)
         };
         let first = concealed(r#"{"name":"ada","pin":"0042"}"#);
         assert_eq!(concealed(r#"{"pin":"0041","name":"ada"}"#), first);
@@ -400,7 +409,7 @@ mod tests {
 
     #[test]
     fn the_order_of_members_and_white_space_mean_nothing() {
-        let same = |a: &str, b: &str| meaning(a.as_bytes()) == meaning(b.as_bytes());
+        let same = |a: &str, b: &str| canonical_body(a.as_bytes()) == canonical_body(b.as_bytes());
         assert!(same(
             r#"{"seats":1,"to":{"lat":1.5,"lng":2}}"#,
             r#"{ "to":{"lng":2, "lat":1.5}, "seats":1 }"#
@@ -412,7 +421,7 @@ mod tests {
 
     #[test]
     fn the_notation_of_a_number_and_a_member_without_a_value_mean_nothing() {
-        let same = |a: &str, b: &str| meaning(a.as_bytes()) == meaning(b.as_bytes());
+        let same = |a: &str, b: &str| canonical_body(a.as_bytes()) == canonical_body(b.as_bytes());
         assert!(same(r#"{"lat":40,"lng":-73.5}"#, r#"{"lat":40.0,"lng":-7.35e1}"#));
         assert!(same(r#"{"to":{"lat":1,"address":null}}"#, r#"{"to":{"lat":1}}"#));
         assert!(!same(r#"{"lat":40}"#, r#"{"lat":40.5}"#));
@@ -421,7 +430,7 @@ mod tests {
 
     #[test]
     fn each_caller_has_keys_of_their_own_and_ids_may_be_in_lower_case() {
-        let requested = |driver, rider, path: &str| {
+        let idempotency_for = |driver, rider, path: &str| {
             let call = RequestContext {
                 trace: 0,
                 method: Method::POST,
@@ -430,20 +439,20 @@ mod tests {
                 rider,
                 key: Some(7),
                 scope: Scope::All,
-                caller: Caller::BELIEVED,
+                caller: Caller::AUTH_DISABLED,
             };
             call.idempotency(&JsonBody { value: (), bytes: Bytes::new() }).unwrap()
         };
         let driver = Some(DriverId::from_raw(1));
         let rider = Some(RiderId::from_raw(1));
         let path = "/v1/trips/trp_0G/cancel";
-        let of_rider = requested(None, rider, path);
-        let of_operator = requested(None, None, path);
+        let of_rider = idempotency_for(None, rider, path);
+        let of_operator = idempotency_for(None, None, path);
         assert_ne!(of_rider.key, of_operator.key);
-        assert_ne!(of_rider.key, requested(driver, None, path).key);
-        assert_eq!(of_rider, requested(None, rider, "/v1/trips/trp_0g/cancel"));
-        assert_ne!(of_rider, requested(None, rider, "/v1/trips/trp_0H/cancel"));
-        let of_another = requested(None, Some(RiderId::from_raw(2)), path);
+        assert_ne!(of_rider.key, idempotency_for(driver, None, path).key);
+        assert_eq!(of_rider, idempotency_for(None, rider, "/v1/trips/trp_0g/cancel"));
+        assert_ne!(of_rider, idempotency_for(None, rider, "/v1/trips/trp_0H/cancel"));
+        let of_another = idempotency_for(None, Some(RiderId::from_raw(2)), path);
         assert_ne!(of_rider.body, of_another.body, "they would get the reply to the first rider");
     }
 
@@ -454,7 +463,7 @@ mod tests {
             for line in lines {
                 headers.append(header::CONTENT_ENCODING, HeaderValue::from_static(line));
             }
-            has_only(&headers, header::CONTENT_ENCODING, "identity")
+            has_only_coding(&headers, header::CONTENT_ENCODING, "identity")
         };
         assert!(is_plain(&[]) && is_plain(&[""]) && is_plain(&["identity, Identity"]));
         assert!(!is_plain(&["gzip"]) && !is_plain(&["identity, br"]));

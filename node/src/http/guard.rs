@@ -2,13 +2,13 @@
 //! timeout, error bodies and metrics.
 
 use super::app_version::APP_VERSION;
-use super::foreign;
+use super::origin_check;
 use super::problem::{Problem, title};
 use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Trace, read_limited};
-use crate::http::problem::trace_text;
-use crate::http::traced::RequestTrace;
+use crate::http::problem::format_trace_id;
+use crate::http::request_trace::RequestTrace;
 use crate::telemetry::metrics::{HttpLabels, PathLabels};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
@@ -25,17 +25,21 @@ use utoipa::openapi::OpenApi;
 use utoipa::openapi::path::ParameterIn;
 
 /// Timeout of a request, including its body.
-const REQUEST_WITHIN: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 const NODE: HeaderName = HeaderName::from_static("x-hansom-node");
 const SERVED_BY: HeaderName = HeaderName::from_static("x-hansom-served-by");
 const HOPS: HeaderName = HeaderName::from_static("x-hansom-hops");
 const TRACE_ID: HeaderName = HeaderName::from_static("x-trace-id");
 /// With the value `no`, nginx sends each event at once. Otherwise it collects several KiB of them.
-const BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+const ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Does the work that is common to all requests.
-pub(crate) async fn around(State(app): State<App>, mut request: Request, next: Next) -> Response {
+pub(crate) async fn common_middleware(
+    State(app): State<App>,
+    mut request: Request,
+    next: Next,
+) -> Response {
     let started = app.clock.mono();
     let method = method_label(request.method());
     let traced = RequestTrace::begin(&app, request.headers());
@@ -47,8 +51,8 @@ pub(crate) async fn around(State(app): State<App>, mut request: Request, next: N
     let route = request.extensions().get::<MatchedPath>();
     let path = route.map_or("none", MatchedPath::as_str).to_owned();
 
-    let mut response = match foreign::check(&request, &app.web_origins, app.local_only) {
-        Ok(()) => timeout(REQUEST_WITHIN, next.run(request)).await.unwrap_or_else(|_| {
+    let mut response = match origin_check::check(&request, &app.web_origins, app.local_only) {
+        Ok(()) => timeout(REQUEST_TIMEOUT, next.run(request)).await.unwrap_or_else(|_| {
             refusal(Code::Retry, "the request timed out, but may still take effect").into_response()
         }),
         Err(why) => refusal(Code::Forbidden, why).into_response(),
@@ -61,32 +65,38 @@ pub(crate) async fn around(State(app): State<App>, mut request: Request, next: N
         // While the node is overloaded, only reads get a longer retry delay. Steps of a trip do
         // not.
         if method == "GET" {
-            problem.not_before((app.back_in_ms)());
+            problem.with_min_retry_delay((app.min_retry_delay_ms)());
         }
         let title = title(&app, languages.as_ref(), problem.refusal.code);
         response = problem.write(&response, trace, title);
         if let Some((by, hops)) = problem.served {
-            mark_served(&mut response, by, hops);
+            add_routing_headers(&mut response, by, hops);
         }
     }
-    mark_responded(&mut response, app.node, trace);
+    add_node_headers(&mut response, app.node, trace);
     traced.end(&app, (method, path.as_str()), &response);
     // There are few labels, so only callers with a valid token get one.
     if let Some((version, caller)) = version.zip(caller) {
         app.metrics.apps.count(version.as_bytes(), caller.party(), outcome, app.clock.mono());
     }
     log(&app, trace, (method, &path), outcome, response.status());
-    count(&app, method, path, &response, app.clock.mono().since(started));
+    record_metrics(&app, method, path, &response, app.clock.mono().since(started));
     response
 }
 
 /// Logs a request with its trace id: each one at the level `debug`, and some of those that the
 /// cluster has failed at `info`. In an outage all fail, and their lines would bury its cause.
 fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status: StatusCode) {
-    if status.is_server_error() && route != "/readyz" && app.rates.may_log_failure() {
-        tracing::info!(trace_id = trace_text(trace), method, route, code, "a request has failed");
+    if status.is_server_error() && route != "/readyz" && app.rate_limits.may_log_failure() {
+        tracing::info!(trace_id = format_trace_id(trace), method, route, code, "request failed");
     } else {
-        tracing::debug!(trace_id = trace_text(trace), method, route, code, "a request has ended");
+        tracing::debug!(
+            trace_id = format_trace_id(trace),
+            method,
+            route,
+            code,
+            "request completed"
+        );
     }
 }
 
@@ -136,7 +146,7 @@ impl KnownQueries {
             true => "this endpoint has none".to_owned(),
             false => format!("the parameters are {}", known.join(", ")),
         };
-        Err(Problem::bad("query", format!("unknown parameter `{unknown:.40}`; {others}")))
+        Err(Problem::bad_request("query", format!("unknown parameter `{unknown:.40}`; {others}")))
     }
 }
 
@@ -156,18 +166,18 @@ pub(crate) async fn admit(
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later
 /// still serves.
-pub(crate) fn serves(app: &App) -> Result<(), Problem> {
-    app.facts.serves().map_err(|why| refusal(Code::NotReady, &why))
+pub(crate) fn check_serving(app: &App) -> Result<(), Problem> {
+    app.cluster_info.check_serving().map_err(|why| refusal(Code::NotReady, &why))
 }
 
 /// Adds the headers with the node that the client reached, and with the trace id. Proxies must not
 /// hold back events.
-pub(crate) fn mark_responded(response: &mut Response, node: proto::NodeId, trace: u128) {
+pub(crate) fn add_node_headers(response: &mut Response, node: proto::NodeId, trace: u128) {
     let kind = response.headers().get(header::CONTENT_TYPE);
     if kind.is_some_and(|kind| kind == "text/event-stream") {
-        response.headers_mut().insert(BUFFERING, HeaderValue::from_static("no"));
+        response.headers_mut().insert(ACCEL_BUFFERING, HeaderValue::from_static("no"));
     }
-    for (name, value) in [(NODE, node.to_string()), (TRACE_ID, trace_text(trace))] {
+    for (name, value) in [(NODE, node.to_string()), (TRACE_ID, format_trace_id(trace))] {
         if let Ok(value) = HeaderValue::try_from(value) {
             response.headers_mut().insert(name, value);
         }
@@ -175,7 +185,7 @@ pub(crate) fn mark_responded(response: &mut Response, node: proto::NodeId, trace
 }
 
 /// Adds the headers with the serving node and the number of forwards.
-pub(crate) fn mark_served(response: &mut Response, by: proto::NodeId, hops: u8) {
+pub(crate) fn add_routing_headers(response: &mut Response, by: proto::NodeId, hops: u8) {
     if let Ok(by) = HeaderValue::try_from(by.to_string()) {
         response.headers_mut().insert(SERVED_BY, by);
     }
@@ -186,7 +196,13 @@ fn refusal(code: Code, detail: &str) -> Problem {
     Problem::from(Refusal::new(code, detail))
 }
 
-fn count(app: &App, method: &'static str, path: String, response: &Response, took_ms: u64) {
+fn record_metrics(
+    app: &App,
+    method: &'static str,
+    path: String,
+    response: &Response,
+    took_ms: u64,
+) {
     let seconds = std::time::Duration::from_millis(took_ms).as_secs_f64();
     app.metrics.http_seconds.get_or_create(&PathLabels { path: path.clone() }).observe(seconds);
     let labels = HttpLabels { method, path, status: response.status().as_u16() };
@@ -211,8 +227,8 @@ mod tests {
     fn a_proxy_learns_that_it_must_not_buffer_events() {
         let buffering = |kind: &'static str| {
             let mut response = ([(header::CONTENT_TYPE, kind)], "").into_response();
-            mark_responded(&mut response, proto::NodeId(1), 7);
-            response.headers().get(BUFFERING).cloned()
+            add_node_headers(&mut response, proto::NodeId(1), 7);
+            response.headers().get(ACCEL_BUFFERING).cloned()
         };
         assert_eq!(buffering("text/event-stream"), Some(HeaderValue::from_static("no")));
         assert_eq!(buffering("application/json"), None);

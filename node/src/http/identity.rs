@@ -1,10 +1,10 @@
 //! Authentication, and the permissions of each role.
 
-use super::problem::{Problem, trace_text};
-use super::{jobs, subprotocol, tenants};
+use super::problem::{Problem, format_trace_id};
+use super::{staff_roles, subprotocol, tenants};
 use crate::App;
-use crate::auth::{BadToken, Identity, Job, VerifiedToken};
-use crate::net::connections::Place;
+use crate::auth::{Identity, StaffRole, TokenError, VerifiedToken};
+use crate::net::connections::ConnectionPermit;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{Extensions, HeaderMap, Method, header};
 use proto::code::{Code, Refusal};
@@ -34,12 +34,12 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// The caller on a node without keys, which trusts the identity headers.
-    pub(crate) const BELIEVED: Self =
-        Self { identity: Identity::Believed, scope: Scope::All, operator: None, token: None };
+    pub(crate) const AUTH_DISABLED: Self =
+        Self { identity: Identity::AuthDisabled, scope: Scope::All, operator: None, token: None };
 
     /// Returns true if the caller may see how the cluster is doing, which tenants may not.
-    pub(crate) fn sees_cluster(&self) -> bool {
-        self.scope == Scope::All && self.identity.oversees().is_ok()
+    pub(crate) fn may_see_cluster(&self) -> bool {
+        self.scope == Scope::All && self.identity.require_gateway_or_staff().is_ok()
     }
 
     /// Checks whether the token is still valid. Long connections call this every few seconds.
@@ -47,7 +47,7 @@ impl Caller {
         let Some((token, verifier)) = self.token.as_ref().zip(app.verifier.as_ref()) else {
             return Ok(());
         };
-        let checked = verifier.check_again(token);
+        let checked = verifier.revalidate(token);
         checked.map_err(|why| Refusal::new(Code::Unauthenticated, why.to_string()))
     }
 }
@@ -60,17 +60,17 @@ pub(crate) async fn authorize(app: &App, request: &mut Request) -> Result<Identi
         None => identify(app, request.headers()).await?,
     };
     let identity = caller.identity;
-    prove(request.extensions(), identity);
+    mark_authenticated(request.extensions(), identity);
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    identity.may_call(request.method(), route)?;
+    identity.require_endpoint_access(request.method(), route)?;
     // The line comes before the work, because a client that disconnects ends the request.
     if is_audited(identity, request, route) {
         let by = caller.operator.as_deref().unwrap_or("unnamed");
-        let trace_id = trace_text(request.extensions().get().map_or(0, |Trace(trace)| *trace));
+        let trace_id = format_trace_id(request.extensions().get().map_or(0, |Trace(trace)| *trace));
         let (method, path) = (request.method(), request.uri().path());
         let tenants = app.documents.current().tenants();
         let tenant = tenants.name(caller.scope);
-        tracing::info!(by, tenant, role = identity.role(), %method, path, trace_id, "staff requests a change");
+        tracing::info!(by, tenant, role = identity.role(), %method, path, trace_id, "audit: change requested by staff");
     }
     tenants::admit(caller.scope, request).await?;
     request.extensions_mut().insert(caller);
@@ -86,7 +86,7 @@ fn is_audited(identity: Identity, request: &Request, route: &str) -> bool {
     let is_staff = match identity {
         Identity::Operator | Identity::Staff(_) => true,
         Identity::Gateway => !names_party(),
-        Identity::Believed
+        Identity::AuthDisabled
         | Identity::Rider(_)
         | Identity::Driver(_)
         | Identity::Service
@@ -95,10 +95,10 @@ fn is_audited(identity: Identity, request: &Request, route: &str) -> bool {
     is_staff && !request.method().is_safe() && !NOT_AUDITED.contains(&route)
 }
 
-/// Notes that the connection of a request has shown a valid token, so that no stranger replaces it.
-pub(crate) fn prove(request: &Extensions, identity: Identity) {
-    if let Some(place) = request.get::<Arc<Place>>() {
-        place.prove(identity.party());
+/// Marks the request's connection as authenticated, which protects it from eviction.
+pub(crate) fn mark_authenticated(request: &Extensions, identity: Identity) {
+    if let Some(place) = request.get::<Arc<ConnectionPermit>>() {
+        place.mark_authenticated(identity.party());
     }
 }
 
@@ -115,18 +115,18 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
 /// Returns the caller with this token, over any protocol.
 pub(crate) async fn caller(app: &App, token: Option<&str>) -> Result<Caller, Problem> {
     let Some(verifier) = &app.verifier else {
-        return Ok(Caller::BELIEVED);
+        return Ok(Caller::AUTH_DISABLED);
     };
     let unknown =
-        |why: BadToken| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
-    let token = token.ok_or_else(|| unknown(BadToken::Missing))?;
-    let token = verifier.identify_or_read(token).await;
-    if token == Err(BadToken::UnknownTenant) {
+        |why: TokenError| Problem::from(Refusal::new(Code::Unauthenticated, why.to_string()));
+    let token = token.ok_or_else(|| unknown(TokenError::Missing))?;
+    let token = verifier.identify_or_refresh_keys(token).await;
+    if token == Err(TokenError::UnknownTenant) {
         // An app signs out after a 401, so a node that has yet to read the tenants must not send one.
         app.documents.ready()?;
     }
     let token = token.map_err(unknown)?;
-    app.rates.admit(token.identity)?;
+    app.rate_limits.admit(token.identity)?;
     Ok(Caller {
         identity: token.identity,
         scope: token.scope,
@@ -139,8 +139,8 @@ fn forbidden(why: &str) -> Problem {
     Refusal::new(Code::Forbidden, why).into()
 }
 
-fn permit(may: bool, why: &str) -> Result<(), Problem> {
-    if may { Ok(()) } else { Err(forbidden(why)) }
+fn allow_if(allowed: bool, why: &str) -> Result<(), Problem> {
+    if allowed { Ok(()) } else { Err(forbidden(why)) }
 }
 
 /// The permissions of each identity.
@@ -148,14 +148,14 @@ impl Identity {
     /// Returns the name of the role, for the log.
     const fn role(self) -> &'static str {
         match self {
-            Self::Believed => "unchecked",
+            Self::AuthDisabled => "unchecked",
             Self::Rider(_) => "rider",
             Self::Driver(_) => "driver",
             Self::Gateway => "gateway",
             Self::Operator => "operator",
-            Self::Staff(Job::Dispatcher) => "dispatcher",
-            Self::Staff(Job::Support) => "support",
-            Self::Staff(Job::Accountant) => "accountant",
+            Self::Staff(StaffRole::Dispatcher) => "dispatcher",
+            Self::Staff(StaffRole::Support) => "support",
+            Self::Staff(StaffRole::Accountant) => "accountant",
             Self::Service => "service",
             Self::Backup => "backup",
         }
@@ -163,7 +163,7 @@ impl Identity {
 
     /// Checks whether the caller may call an endpoint at all. Staff pass the checks of handlers as
     /// an operator would, so this is what limits them.
-    fn may_call(self, method: &Method, route: &str) -> Result<(), Problem> {
+    fn require_endpoint_access(self, method: &Method, route: &str) -> Result<(), Problem> {
         match self {
             // The client needs the addresses of the nodes, to continue if one fails.
             Self::Service if !route.starts_with("/v1/events") && route != "/v1/cluster" => {
@@ -172,10 +172,10 @@ impl Identity {
             Self::Backup if !route.starts_with("/v1/cluster/backups") => {
                 Err(forbidden("the role backup may only call /v1/cluster/backups"))
             }
-            Self::Staff(job) if !jobs::needs(job, method, route) => {
+            Self::Staff(role) if !staff_roles::is_allowed(role, method, route) => {
                 Err(forbidden(&format!("the role {} may not {method} {route}", self.role())))
             }
-            Self::Believed
+            Self::AuthDisabled
             | Self::Rider(_)
             | Self::Driver(_)
             | Self::Gateway
@@ -189,36 +189,40 @@ impl Identity {
     /// Returns true if the caller acts for any rider or driver, and sees the data of all.
     pub(crate) const fn acts_for_others(self) -> bool {
         match self {
-            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) => true,
+            Self::AuthDisabled | Self::Gateway | Self::Operator | Self::Staff(_) => true,
             Self::Rider(_) | Self::Driver(_) | Self::Service | Self::Backup => false,
         }
     }
 
     /// Checks whether the caller may read the metrics.
-    pub(crate) fn scrapes(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator | Self::Gateway | Self::Service);
-        permit(may, "only a service, a gateway or an operator may read the metrics")
+    pub(crate) fn require_metrics_access(self) -> Result<(), Problem> {
+        let allowed =
+            matches!(self, Self::AuthDisabled | Self::Operator | Self::Gateway | Self::Service);
+        allow_if(allowed, "only a service, a gateway or an operator may read the metrics")
     }
 
     /// Checks whether the caller may read backups.
-    pub(crate) fn backs_up(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator | Self::Backup);
-        permit(may, "only the role backup or an operator may read backups")
+    pub(crate) fn require_backup_access(self) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::AuthDisabled | Self::Operator | Self::Backup);
+        allow_if(allowed, "only the role backup or an operator may read backups")
     }
 
     /// Checks whether the caller may credit and debit drivers, and record payouts.
-    pub(crate) fn settles(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(Job::Accountant));
-        permit(
-            may,
+    pub(crate) fn require_settlement_access(self) -> Result<(), Problem> {
+        let allowed = matches!(
+            self,
+            Self::AuthDisabled | Self::Operator | Self::Staff(StaffRole::Accountant)
+        );
+        allow_if(
+            allowed,
             "only an accountant or an operator may post amounts; support may RELEASE and WITHHOLD",
         )
     }
 
     /// Checks whether the caller may read the events of all parties.
-    pub(crate) fn consumes(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator | Self::Service);
-        permit(may, "only a service or an operator may read events")
+    pub(crate) fn require_events_access(self) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::AuthDisabled | Self::Operator | Self::Service);
+        allow_if(allowed, "only a service or an operator may read events")
     }
 
     /// Returns the rider of a request. It is the subject of the token, or the rider in the header
@@ -229,14 +233,16 @@ impl Identity {
             (Self::Rider(own), Some(named)) if own == named => Ok(Some(own)),
             (Self::Rider(_), Some(_)) => Err(forbidden("X-User-ID is not the token's subject")),
             (Self::Driver(_), Some(_)) => Err(forbidden("a driver does not act for riders")),
-            (Self::Staff(Job::Support | Job::Accountant), Some(_)) => {
+            (Self::Staff(StaffRole::Support | StaffRole::Accountant), Some(_)) => {
                 Err(forbidden("this role acts in its own name; leave out X-User-ID"))
             }
             (Self::Service | Self::Backup, Some(_)) => {
                 Err(forbidden("a service does not act for riders"))
             }
             (Self::Driver(_) | Self::Service | Self::Backup, None) => Ok(None),
-            (Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_), named) => Ok(named),
+            (Self::AuthDisabled | Self::Gateway | Self::Operator | Self::Staff(_), named) => {
+                Ok(named)
+            }
         }
     }
 
@@ -247,81 +253,84 @@ impl Identity {
             (Self::Driver(own), Some(named)) if own == named => Ok(Some(own)),
             (Self::Driver(_), Some(_)) => Err(forbidden("X-Driver-ID is not the token's subject")),
             (Self::Rider(_), Some(_)) => Err(forbidden("a rider does not act for drivers")),
-            (Self::Staff(Job::Support | Job::Accountant), Some(_)) => {
+            (Self::Staff(StaffRole::Support | StaffRole::Accountant), Some(_)) => {
                 Err(forbidden("this role acts in its own name; leave out X-Driver-ID"))
             }
             (Self::Service | Self::Backup, Some(_)) => {
                 Err(forbidden("a service does not act for drivers"))
             }
             (Self::Rider(_) | Self::Service | Self::Backup, None) => Ok(None),
-            (Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_), named) => Ok(named),
+            (Self::AuthDisabled | Self::Gateway | Self::Operator | Self::Staff(_), named) => {
+                Ok(named)
+            }
         }
     }
 
     /// Checks whether the caller may see or change this rider's record.
-    pub(crate) fn owns_rider(self, rider: RiderId) -> Result<(), Problem> {
-        let may = self == Self::Rider(rider) || self.acts_for_others();
-        permit(may, "the record is another party's")
+    pub(crate) fn require_rider_access(self, rider: RiderId) -> Result<(), Problem> {
+        let allowed = self == Self::Rider(rider) || self.acts_for_others();
+        allow_if(allowed, "the record is another party's")
     }
 
     /// Checks whether the caller may see or change this driver's record.
-    pub(crate) fn owns_driver(self, driver: DriverId) -> Result<(), Problem> {
-        let may = self == Self::Driver(driver) || self.acts_for_others();
-        permit(may, "the record is another party's")
+    pub(crate) fn require_driver_access(self, driver: DriverId) -> Result<(), Problem> {
+        let allowed = self == Self::Driver(driver) || self.acts_for_others();
+        allow_if(allowed, "the record is another party's")
     }
 
     /// Checks whether the caller may see data of this rider and these drivers.
-    pub(crate) fn concerns(
+    pub(crate) fn require_participant(
         self,
         rider: RiderId,
         mut drivers: impl Iterator<Item = DriverId>,
     ) -> Result<(), Refusal> {
-        let may = match self {
+        let allowed = match self {
             Self::Rider(own) => own == rider,
             Self::Driver(own) => drivers.any(|driver| driver == own),
-            Self::Believed | Self::Gateway | Self::Operator | Self::Staff(_) => true,
+            Self::AuthDisabled | Self::Gateway | Self::Operator | Self::Staff(_) => true,
             Self::Service | Self::Backup => false,
         };
-        match may {
+        match allowed {
             true => Ok(()),
             false => Err(Refusal::new(Code::Forbidden, "the record belongs to other parties")),
         }
     }
 
     /// Checks whether the caller may get prices: drivers book no rides.
-    pub(crate) fn may_book(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Rider(_)) || self.acts_for_others();
-        permit(may, "only gateways and operators act for riders")
+    pub(crate) fn require_booking_access(self) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::Rider(_)) || self.acts_for_others();
+        allow_if(allowed, "only gateways and operators act for riders")
     }
 
     /// Checks whether the caller may confirm that a driver's identity was verified.
-    pub(crate) fn vouches(self) -> Result<(), Problem> {
-        permit(self.acts_for_others(), "only a gateway or an operator may set kyc_verified")
+    pub(crate) fn require_verification_access(self) -> Result<(), Problem> {
+        allow_if(self.acts_for_others(), "only a gateway or an operator may set kyc_verified")
     }
 
     /// Checks whether the caller may see data of all parties: the dispatch of bookings, and nearby
     /// drivers.
-    pub(crate) fn oversees(self) -> Result<(), Problem> {
+    pub(crate) fn require_gateway_or_staff(self) -> Result<(), Problem> {
         let why = "only gateways and operators see this, in requests that name no rider or driver";
-        permit(self.acts_for_others(), why)
+        allow_if(self.acts_for_others(), why)
     }
 
     /// Checks whether the caller may see what is for drivers: queue zones and hotspots.
-    pub(crate) fn drives(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Driver(_)) || self.acts_for_others();
-        permit(may, "only drivers and operators may see what is for drivers")
+    pub(crate) fn require_driver_features(self) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::Driver(_)) || self.acts_for_others();
+        allow_if(allowed, "only drivers and operators may see what is for drivers")
     }
 
     /// Checks whether the caller is an operator. Other staff may not do `what`, whatever their job.
-    pub(crate) fn administers(self, what: &str) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator);
-        permit(may, &format!("only an operator may {what}"))
+    pub(crate) fn require_operator(self, what: &str) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::AuthDisabled | Self::Operator);
+        allow_if(allowed, &format!("only an operator may {what}"))
     }
 
-    /// Checks whether the caller is an operator, or staff whose job needs this endpoint.
-    pub(crate) fn operates(self) -> Result<(), Problem> {
-        let may = matches!(self, Self::Believed | Self::Operator | Self::Staff(_));
-        permit(may, "only an operator may do this")
+    /// Requires an operator or a staff member. The middleware has already checked that their role
+    /// allows this endpoint.
+    pub(crate) fn require_staff(self) -> Result<(), Problem> {
+        let allowed = matches!(self, Self::AuthDisabled | Self::Operator | Self::Staff(_));
+        allow_if(allowed, "only an operator may do this")
     }
 }
 
@@ -343,7 +352,7 @@ mod tests {
             assert_eq!(driver(of_dee, is_named.then_some(dee)), Ok(Some(dee)));
         }
         assert_eq!((rider(of_dee, None), driver(of_ada, None)), (Ok(None), Ok(None)));
-        for who in [of_ada, of_dee, Identity::Staff(Job::Support), Identity::Service] {
+        for who in [of_ada, of_dee, Identity::Staff(StaffRole::Support), Identity::Service] {
             assert_eq!(rider(who, Some(RiderId::from_raw(2))), Err(Code::Forbidden), "{who:?}");
             assert_eq!(driver(who, Some(DriverId::from_raw(2))), Err(Code::Forbidden), "{who:?}");
         }

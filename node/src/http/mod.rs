@@ -3,10 +3,10 @@
 //! owner through the router, and converts the response. It contains no rules of dispatch.
 //!
 //! * [`server`]: client connections. `guard`: the middleware around every request, with load
-//!   shedding. `traced`: trace ids and spans. `rates`: rate limits.
-//! * `identity`: authentication and permissions. `jobs`: those of staff.
+//!   shedding. `request_trace`: trace ids and spans. `rate_limits`: rate limits.
+//! * `identity`: authentication and permissions. `staff_roles`: those of staff.
 //!   `tenants`: those of tenants. `subprotocol`: tokens of
-//!   WebSockets from browsers. `foreign`: requests from other origins or through proxies. `cors`:
+//!   WebSockets from browsers. `origin_check`: requests from other origins or through proxies. `cors`:
 //!   web apps on other hosts.
 //! * `extractors`: headers, ids, queries and bodies. `paging`: the parameters of lists.
 //! * `response`, [`problem`]: responses, and errors as problem+json. `stale`: reads that may be
@@ -18,54 +18,54 @@ pub(crate) mod cors;
 pub(crate) mod endpoint;
 pub(crate) mod etag;
 pub(crate) mod extractors;
-pub(crate) mod foreign;
 pub(crate) mod guard;
 pub(crate) mod identity;
-mod jobs;
 pub(crate) mod openapi;
+pub(crate) mod origin_check;
 pub(crate) mod paging;
 pub mod problem;
-pub(crate) mod rates;
+pub(crate) mod rate_limits;
+mod request_trace;
 pub(crate) mod response;
 pub mod server;
 pub(crate) mod sse;
+mod staff_roles;
 pub(crate) mod stale;
 pub(crate) mod subprotocol;
 pub(crate) mod tenant_limits;
 pub(crate) mod tenants;
-mod traced;
 
 use crate::App;
-pub use foreign::check_local;
 pub(crate) use identity::{Caller, caller};
+pub use origin_check::check_local;
 use problem::Problem;
 use proto::Code;
 use proto::code::Refusal;
-pub(crate) use rates::PINGS_MAX;
-pub use rates::Rates;
+pub(crate) use rate_limits::PINGS_MAX;
+pub use rate_limits::RateLimits;
 use utoipa_axum::router::OpenApiRouter;
 
 /// The endpoints of a feature, by the middleware that they need.
 #[derive(Default)]
 pub(crate) struct Routes {
     /// For apps and gateways. A node refuses them until it has seen enough of its cluster.
-    pub(crate) served: OpenApiRouter<App>,
+    pub(crate) client: OpenApiRouter<App>,
     /// For operators. They also work on a node that is not ready.
-    pub(crate) operated: OpenApiRouter<App>,
+    pub(crate) admin: OpenApiRouter<App>,
     /// For callers who prove who they are with a signature.
     pub(crate) signed: OpenApiRouter<App>,
     /// Without authentication, for load balancers, scrapers, and apps that look for a region.
     /// `/metrics` checks the token itself.
-    pub(crate) open: OpenApiRouter<App>,
+    pub(crate) public: OpenApiRouter<App>,
 }
 
 impl Routes {
     pub(crate) fn merge(self, other: Self) -> Self {
         Self {
-            served: self.served.merge(other.served),
-            operated: self.operated.merge(other.operated),
+            client: self.client.merge(other.client),
+            admin: self.admin.merge(other.admin),
             signed: self.signed.merge(other.signed),
-            open: self.open.merge(other.open),
+            public: self.public.merge(other.public),
         }
     }
 }

@@ -18,7 +18,7 @@ use utoipa::{IntoParams, IntoResponses};
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "the fields only describe the header, `call` reads it")]
-pub(crate) struct Keyed {
+pub(crate) struct IdempotencyHeader {
     /// A key that the client chooses, the same for every retry of a request. `X-Idempotency-Key`
     /// has the same effect.
     #[param(rename = "Idempotency-Key", min_length = 1, max_length = 255)]
@@ -29,7 +29,7 @@ pub(crate) struct Keyed {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "see `Keyed`")]
-pub(crate) struct ByRider {
+pub(crate) struct RiderHeader {
     /// The rider to act for. A rider's own token needs no header.
     #[param(rename = "X-User-ID")]
     rider: Option<RiderId>,
@@ -39,7 +39,7 @@ pub(crate) struct ByRider {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "see `Keyed`")]
-pub(crate) struct ByDriver {
+pub(crate) struct DriverHeader {
     /// The driver to act for. A driver's own token needs no header.
     #[param(rename = "X-Driver-ID")]
     driver: Option<DriverId>,
@@ -49,7 +49,7 @@ pub(crate) struct ByDriver {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "see `Keyed`")]
-pub(crate) struct ByEither {
+pub(crate) struct PartyHeaders {
     /// The rider to act for. A rider's own token needs no header.
     #[param(rename = "X-User-ID")]
     rider: Option<RiderId>,
@@ -59,7 +59,7 @@ pub(crate) struct ByEither {
 }
 
 /// The codes that every endpoint may return.
-const EVERYWHERE: [Code; 10] = [
+const COMMON_CODES: [Code; 10] = [
     Code::BadRequest,
     Code::Unauthenticated,
     Code::Forbidden,
@@ -73,9 +73,9 @@ const EVERYWHERE: [Code; 10] = [
 ];
 
 /// Returns the error responses of an endpoint by status: its own codes and those of every endpoint.
-fn refusals(own: &[Code]) -> BTreeMap<String, RefOr<Response>> {
+fn error_responses(own: &[Code]) -> BTreeMap<String, RefOr<Response>> {
     let mut by_status: BTreeMap<StatusCode, Vec<Code>> = BTreeMap::new();
-    for code in own.iter().chain(&EVERYWHERE) {
+    for code in own.iter().chain(&COMMON_CODES) {
         by_status.entry(problem::status(*code)).or_default().push(*code);
     }
     let response = |(status, codes): (StatusCode, Vec<Code>)| {
@@ -99,7 +99,7 @@ pub(crate) struct EvaluateFlags;
 
 impl IntoResponses for EvaluateFlags {
     fn responses() -> BTreeMap<String, RefOr<Response>> {
-        let mut responses = refusals(&[]);
+        let mut responses = error_responses(&[]);
         responses.remove(StatusCode::BAD_REQUEST.as_str());
         responses
     }
@@ -111,7 +111,7 @@ macro_rules! endpoints {
             pub(crate) struct $name;
             impl IntoResponses for $name {
                 fn responses() -> BTreeMap<String, RefOr<Response>> {
-                    refusals(&[$(Code::$code),*])
+                    error_responses(&[$(Code::$code),*])
                 }
             }
         )*

@@ -32,16 +32,16 @@ impl From<Refusal> for Problem {
 
 impl Problem {
     /// The request is malformed. `field` names the wrong part.
-    pub(crate) fn bad(field: &str, what: impl std::fmt::Display) -> Self {
+    pub(crate) fn bad_request(field: &str, what: impl std::fmt::Display) -> Self {
         Refusal::new(Code::BadRequest, format!("{field}: {what}")).into()
     }
     /// A coordinate is outside the valid range.
-    pub(crate) fn off_the_globe(field: &str) -> Self {
+    pub(crate) fn coordinate_out_of_range(field: &str) -> Self {
         let sentence = proto::units::OutOfRange;
-        Self::no_place(field, sentence)
+        Self::invalid_place(field, sentence)
     }
     /// A coordinate is not a usable place.
-    pub(crate) fn no_place(field: &str, why: impl std::fmt::Display) -> Self {
+    pub(crate) fn invalid_place(field: &str, why: impl std::fmt::Display) -> Self {
         Refusal::new(Code::BadCoordinate, format!("{field}: {why}")).into()
     }
 }
@@ -139,7 +139,7 @@ pub const fn status(code: Code) -> StatusCode {
 impl Problem {
     /// Raises the retry delay to at least `ms` milliseconds. Problems without a retry delay stay as
     /// they are.
-    pub(crate) fn not_before(&mut self, ms: u32) {
+    pub(crate) fn with_min_retry_delay(&mut self, ms: u32) {
         if let Some(after_ms) = &mut self.refusal.retry_after_ms {
             *after_ms = ms.max(*after_ms);
         }
@@ -162,7 +162,7 @@ impl Problem {
             quote: self.quote.as_deref().cloned(),
             route: self.route.as_deref().cloned(),
             missing_minor: self.missing_minor,
-            trace_id: crate::http::problem::trace_text(trace),
+            trace_id: crate::http::problem::format_trace_id(trace),
         }
     }
 
@@ -206,11 +206,11 @@ impl IntoResponse for Problem {
 pub(crate) fn title(app: &App, accepted: Option<&HeaderValue>, code: Code) -> Option<String> {
     let accepted = accepted?.to_str().ok()?;
     let texts = app.documents.current().texts();
-    texts.accepted(accepted, &format!("problem.{code}")).map(str::to_owned)
+    texts.in_accepted_language(accepted, &format!("problem.{code}")).map(str::to_owned)
 }
 
 /// Writes a trace id as headers and logs show it.
-pub(crate) fn trace_text(trace: u128) -> String {
+pub(crate) fn format_trace_id(trace: u128) -> String {
     format!("{trace:032x}")
 }
 

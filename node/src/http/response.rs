@@ -1,6 +1,6 @@
 //! Turns the owner's result into an HTTP response.
 
-use super::guard::mark_served;
+use super::guard::add_routing_headers;
 use super::problem::Problem;
 use crate::router::Served;
 use axum::Json;
@@ -20,13 +20,13 @@ impl<T> Served<T> {
 }
 
 /// Returns the reply as JSON with `status`, or the refusal as a problem.
-pub(crate) fn show<T, V: Serialize>(
+pub(crate) fn json_reply<T, V: Serialize>(
     status: StatusCode,
     served: Served<T>,
     view: impl FnOnce(T) -> V,
 ) -> Reply {
     let Served { by, hops, .. } = served;
     let mut response = (status, Json(view(served.value()?))).into_response();
-    mark_served(&mut response, by, hops);
+    add_routing_headers(&mut response, by, hops);
     Ok(response)
 }

@@ -1,7 +1,7 @@
 //! Client connections: how many there may be, and their timeouts.
 
 use crate::net;
-use crate::net::connections::{Connections, Place, Replaced};
+use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal};
 use crate::net::tls::{self, Tls};
 use axum::Router;
 use connectors::stream::BoxStream;
@@ -21,17 +21,17 @@ use tokio::time::{Sleep, sleep};
 
 /// A connection without data from the client is closed after this time, be it idle or half-open.
 /// Phones on a WebSocket send a message every second.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(75);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// Timeout from the first byte of a request to the first byte of its reply. A request may take
 /// ten seconds, including its body.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(15);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for a client that reads nothing.
-const BLOCKED_MAX: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest header of a request, in bytes. A longer one gets status 431.
-const HEADER_MAX: usize = 64 << 10;
+const HEADER_BYTES_MAX: usize = 64 << 10;
 /// The pause after the operating system failed to accept a connection, mostly for lack of file
 /// handles.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The listener for clients. It has a limited number of connections. A further one replaces one
 /// whose client has shown no valid token. If all have, it waits in the operating system's queue.
@@ -53,11 +53,11 @@ impl ClientListener {
 
     /// Serves clients until the future is dropped. Open connections then continue.
     pub(crate) async fn serve(mut self, endpoints: Router) {
-        match self.serve_for_now(endpoints).await {}
+        match self.serve_temporarily(endpoints).await {}
     }
 
-    /// Does the same, and keeps the listener for other endpoints.
-    pub(crate) async fn serve_for_now(&mut self, endpoints: Router) -> Infallible {
+    /// Like [`Self::serve`], but keeps the listener, so that it can serve other endpoints later.
+    pub(crate) async fn serve_temporarily(&mut self, endpoints: Router) -> Infallible {
         // The service is made once. A `Router` would build all its routes again for every
         // connection.
         let service = TowerToHyperService::new(endpoints.into_service::<Incoming>());
@@ -71,18 +71,18 @@ impl ClientListener {
                     stream = tls::accept(tls.as_deref(), stream) => stream,
                     _ = &mut replaced => return,
                 };
-                let guest = match stream {
+                let client = match stream {
                     Ok(stream) => ClientConnection::new(stream, place, replaced),
                     Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
                 };
-                let place = Arc::clone(&guest.place);
+                let place = Arc::clone(&client.permit);
                 let service = service_fn(move |mut request: hyper::Request<Incoming>| {
                     request.extensions_mut().insert(Arc::clone(&place));
                     service.call(request)
                 });
                 let connection = http1::Builder::new()
-                    .max_buf_size(HEADER_MAX)
-                    .serve_connection(TokioIo::new(guest), service);
+                    .max_buf_size(HEADER_BYTES_MAX)
+                    .serve_connection(TokioIo::new(client), service);
                 if let Err(error) = connection.with_upgrades().await {
                     tracing::trace!(%error, "client connection failed");
                 }
@@ -90,16 +90,16 @@ impl ClientListener {
         }
     }
 
-    async fn accept(&mut self) -> (BoxStream, Place, Replaced) {
+    async fn accept(&mut self) -> (BoxStream, ConnectionPermit, EvictionSignal) {
         loop {
             match self.listener.accept().await {
                 Ok((stream, from)) => {
-                    let (place, replaced) = self.connections.enter(from.ip()).await;
+                    let (place, replaced) = self.connections.acquire(from.ip()).await;
                     return (stream, place, replaced);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a client connection");
-                    sleep(ACCEPT_PAUSE).await;
+                    tracing::warn!(%error, "failed to accept client connection");
+                    sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
@@ -108,55 +108,55 @@ impl ClientListener {
 
 /// What a connection waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Waits {
+enum ConnectionState {
     /// The client's next request, or its next message on a WebSocket.
     Idle,
     /// The reply. The client sent something after the last byte was written.
-    Asked,
+    AwaitingResponse,
 }
 
 /// The connection of one client.
 pub(crate) struct ClientConnection {
     stream: BoxStream,
-    waits: Waits,
+    state: ConnectionState,
     timeout: Pin<Box<Sleep>>,
     /// True if the timeout starts again with the next wait.
-    anew: bool,
+    reset_timeout: bool,
     /// The timeout while the client reads nothing.
-    blocked: Option<Pin<Box<Sleep>>>,
-    place: Arc<Place>,
-    /// `None` once a new connection has taken the place.
-    replaced: Option<Replaced>,
+    write_timeout: Option<Pin<Box<Sleep>>>,
+    permit: Arc<ConnectionPermit>,
+    /// `None` once this connection was evicted for a new one.
+    evicted: Option<EvictionSignal>,
 }
 
 impl ClientConnection {
-    fn new(stream: BoxStream, place: Place, replaced: Replaced) -> Self {
-        let timeout = Box::pin(sleep(SILENCE_MAX));
-        let waits = Waits::Idle;
-        let anew = false;
-        let blocked = None;
+    fn new(stream: BoxStream, place: ConnectionPermit, replaced: EvictionSignal) -> Self {
+        let timeout = Box::pin(sleep(IDLE_TIMEOUT));
+        let state = ConnectionState::Idle;
+        let reset_timeout = false;
+        let write_timeout = None;
         Self {
             stream,
-            waits,
+            state,
             timeout,
-            anew,
-            blocked,
-            place: Arc::new(place),
-            replaced: Some(replaced),
+            reset_timeout,
+            write_timeout,
+            permit: Arc::new(place),
+            evicted: Some(replaced),
         }
     }
 
-    /// Updates the timeout after a write. Fails if the client read nothing for [`BLOCKED_MAX`].
-    fn wrote<T>(
+    /// Updates the timeout after a write. Fails if the client read nothing for [`WRITE_TIMEOUT`].
+    fn on_write<T>(
         &mut self,
         cx: &mut Context<'_>,
         wrote: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if wrote.is_ready() {
-            self.blocked = None;
+            self.write_timeout = None;
             return wrote;
         }
-        let blocked = self.blocked.get_or_insert_with(|| Box::pin(sleep(BLOCKED_MAX)));
+        let blocked = self.write_timeout.get_or_insert_with(|| Box::pin(sleep(WRITE_TIMEOUT)));
         ready!(blocked.as_mut().poll(cx));
         Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
     }
@@ -168,18 +168,19 @@ impl AsyncRead for ClientConnection {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.replaced.as_mut().is_none_or(|replaced| Pin::new(replaced).poll(cx).is_ready()) {
-            self.replaced = None;
+        if self.evicted.as_mut().is_none_or(|replaced| Pin::new(replaced).poll(cx).is_ready()) {
+            self.evicted = None;
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         if let Poll::Ready(result) = Pin::new(&mut self.stream).poll_read(cx, buffer) {
-            if self.waits == Waits::Idle {
-                (self.waits, self.anew) = (Waits::Asked, true);
+            if self.state == ConnectionState::Idle {
+                (self.state, self.reset_timeout) = (ConnectionState::AwaitingResponse, true);
             }
             return Poll::Ready(result);
         }
-        if std::mem::take(&mut self.anew) {
-            let timeout = if self.waits == Waits::Idle { SILENCE_MAX } else { RESPONSE_WITHIN };
+        if std::mem::take(&mut self.reset_timeout) {
+            let timeout =
+                if self.state == ConnectionState::Idle { IDLE_TIMEOUT } else { RESPONSE_TIMEOUT };
             self.timeout.set(sleep(timeout));
         }
         ready!(self.timeout.as_mut().poll(cx));
@@ -194,17 +195,17 @@ impl AsyncWrite for ClientConnection {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let wrote = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        if wrote.is_ready() && self.waits == Waits::Asked {
-            (self.waits, self.anew) = (Waits::Idle, true);
+        if wrote.is_ready() && self.state == ConnectionState::AwaitingResponse {
+            (self.state, self.reset_timeout) = (ConnectionState::Idle, true);
         }
-        self.wrote(cx, wrote)
+        self.on_write(cx, wrote)
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let wrote = Pin::new(&mut self.stream).poll_flush(cx);
-        self.wrote(cx, wrote)
+        self.on_write(cx, wrote)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let wrote = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.wrote(cx, wrote)
+        self.on_write(cx, wrote)
     }
 }

@@ -12,29 +12,29 @@ use tokio::time::{sleep, timeout};
 /// without data from the client after 75 s. This shorter time ends the stream between two events.
 /// It is random, because thousands of streams open together after the death of a node. They must
 /// not open together again every minute.
-pub(crate) const LASTS_MS: (u64, u64) = (60_000, 70_000);
+pub(crate) const STREAM_LIFETIME_MS: (u64, u64) = (60_000, 70_000);
 
 /// How often an open stream checks whether its token is still valid.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Interval of comments while nothing happens, so that proxies keep the connection open.
-pub(crate) const BEAT_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long clients wait before they reconnect. Together with the search for a live node, this
 /// takes well under two seconds.
-pub(crate) const COME_BACK: Duration = Duration::from_millis(500);
+pub(crate) const RECONNECT_DELAY: Duration = Duration::from_millis(500);
 
 /// Returns a time between two in milliseconds.
-pub(crate) const fn between((least_ms, most_ms): (u64, u64), random: u64) -> Duration {
+pub(crate) const fn random_duration((least_ms, most_ms): (u64, u64), random: u64) -> Duration {
     Duration::from_millis(least_ms + random % (most_ms - least_ms + 1))
 }
 
-/// Waits until a stream has been open for [`LASTS_MS`], or its token is no longer valid.
-pub(crate) async fn over(app: App, caller: Caller) {
-    let lasts = between(LASTS_MS, app.rng.random());
+/// Waits until a stream has been open for [`STREAM_LIFETIME_MS`], or its token is no longer valid.
+pub(crate) async fn wait_for_expiry(app: App, caller: Caller) {
+    let lasts = random_duration(STREAM_LIFETIME_MS, app.rng.random());
     let valid = async {
         while caller.check(&app).is_ok() {
-            sleep(CHECK_EVERY).await;
+            sleep(TOKEN_CHECK_INTERVAL).await;
         }
     };
     let _ = timeout(lasts, valid).await;

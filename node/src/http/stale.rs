@@ -3,7 +3,7 @@
 //! as the replica's lag: milliseconds, or longer if the node was cut off and has not detected it
 //! yet.
 
-use super::response::{Reply, show};
+use super::response::{Reply, json_reply};
 use crate::App;
 use crate::http::extractors::RequestContext;
 use crate::router::Served;
@@ -31,7 +31,7 @@ pub(crate) struct Freshness {
 
 impl Freshness {
     /// Requests a current reply after all, if the local record would not do.
-    pub(crate) fn unless(self, is_useless: impl FnOnce() -> bool) -> Self {
+    pub(crate) fn require_fresh_if(self, is_useless: impl FnOnce() -> bool) -> Self {
         Self { stale_ok: self.stale_ok && !is_useless() }
     }
 }
@@ -48,7 +48,7 @@ pub(crate) async fn read<A: Rpc, V: Serialize>(
     view: impl FnOnce(A::Response) -> V,
 ) -> Reply {
     let (served, old) = find(app, call, freshness, (key, request), may).await;
-    tell(served, old, view)
+    with_stale_header(served, old, view)
 }
 
 /// Reads that record. The flag is true if it may be old.
@@ -59,22 +59,22 @@ pub(crate) async fn find<A: Rpc>(
     (key, request): (Key, A),
     may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
 ) -> (Served<A::Response>, bool) {
-    let at_hand = if freshness.stale_ok { at_hand(app, key) } else { None };
+    let at_hand = if freshness.stale_ok { read_local(app, key) } else { None };
     let old = at_hand.is_some();
     let served = match at_hand {
         Some(record) => Served { result: Ok(record), by: app.node, hops: 0 },
-        None => app.router.served(request, call.context()).await,
+        None => app.router.send(request, call.context()).await,
     };
     (served.and_then(|record| may(&record).map(|()| record)), old)
 }
 
 /// Returns the reply, with the header if it may be old.
-pub(crate) fn tell<T, V: Serialize>(
+pub(crate) fn with_stale_header<T, V: Serialize>(
     served: Served<T>,
     old: bool,
     view: impl FnOnce(T) -> V,
 ) -> Reply {
-    let mut response = show(StatusCode::OK, served, view)?;
+    let mut response = json_reply(StatusCode::OK, served, view)?;
     if old {
         response.headers_mut().insert(STALE, HeaderValue::from_static("true"));
     }
@@ -82,8 +82,8 @@ pub(crate) fn tell<T, V: Serialize>(
 }
 
 /// Reads a record from the local replica. `None` if there is no replica or no record.
-pub(crate) fn at_hand<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
+pub(crate) fn read_local<T: DeserializeOwned>(app: &App, key: Key) -> Option<T> {
     let group = app.router.partitions()?.group(key.slot());
-    let bytes = app.facts.ledger.read_stale(group, &key.to_bytes()).ok()??;
+    let bytes = app.cluster_info.ledger.read_stale(group, &key.to_bytes()).ok()??;
     codec::decode(&bytes).ok()
 }

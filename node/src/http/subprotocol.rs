@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, HeaderValue};
 /// The subprotocol that the node returns.
 pub(crate) const NAME: &str = "hansom";
 /// The beginning of the subprotocol that contains the token.
-const WITH_TOKEN: &str = "hansom.token.";
+const TOKEN_PREFIX: &str = "hansom.token.";
 
 /// Removes the token from the offered subprotocols and returns it. Nothing that shows the headers
 /// later can then show the token.
@@ -16,7 +16,7 @@ pub(crate) fn take_token(headers: &mut HeaderMap) -> Option<String> {
     let lists = headers.get_all(SEC_WEBSOCKET_PROTOCOL).iter();
     let names = lists.filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
     let names: Vec<String> = names.map(|name| name.trim().to_owned()).collect();
-    let token = names.iter().find_map(|name| name.strip_prefix(WITH_TOKEN))?.to_owned();
+    let token = names.iter().find_map(|name| name.strip_prefix(TOKEN_PREFIX))?.to_owned();
     headers.remove(SEC_WEBSOCKET_PROTOCOL);
     if names.iter().any(|name| name == NAME) {
         headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(NAME));

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// One tenant may have this part of the node's requests in progress: a quarter.
-const IN_FLIGHT_SHARES: usize = 4;
+const IN_FLIGHT_DIVISOR: usize = 4;
 /// Each version of a document takes up to 64 KiB on every node, and stays in its history.
 const DOCUMENTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(120).unwrap();
 /// The requests that count although they are no `GET`.
@@ -28,7 +28,7 @@ const COUNTED_POSTS: &[&str] = &[
     "/v1/search",
 ];
 /// The reads that do not count, because a phone needs them to take the next step of a trip.
-const READS_OF_RIDES: &[&str] = &[
+const EXEMPT_READS: &[&str] = &[
     "/v1/bookings/{id}/stream",
     "/v1/drivers/{id}/itinerary",
     "/v1/drivers/{id}/offers",
@@ -55,7 +55,7 @@ struct Budget {
 impl TenantLimits {
     /// `in_flight_max` is the limit of the node, for all tenants together.
     pub(crate) fn new(clock: Arc<dyn Clock>, in_flight_max: usize) -> Self {
-        let in_flight_max = in_flight_max.div_ceil(IN_FLIGHT_SHARES);
+        let in_flight_max = in_flight_max.div_ceil(IN_FLIGHT_DIVISOR);
         let documents = Limiter::new(Quota::per_hour(DOCUMENTS_PER_HOUR), &clock);
         Self { clock, in_flight_max, budgets: Mutex::default(), documents }
     }
@@ -95,9 +95,9 @@ impl TenantLimits {
     }
 }
 
-fn counts(method: &str, route: &str) -> bool {
+fn is_counted(method: &str, route: &str) -> bool {
     match method {
-        "GET" | "HEAD" => !READS_OF_RIDES.contains(&route),
+        "GET" | "HEAD" => !EXEMPT_READS.contains(&route),
         "POST" => COUNTED_POSTS.contains(&route),
         _ => false,
     }
@@ -105,10 +105,13 @@ fn counts(method: &str, route: &str) -> bool {
 
 /// Counts an authorized request against its tenant, until the result is dropped. Refuses it with
 /// `RATE_LIMITED` if the tenant is above a limit.
-pub(crate) fn enter(app: &App, request: &Request) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+pub(crate) fn begin_request(
+    app: &App,
+    request: &Request,
+) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
     let scope = request.extensions().get::<Caller>().map_or(Scope::All, |caller| caller.scope);
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    if scope == Scope::All || !counts(request.method().as_str(), route) {
+    if scope == Scope::All || !is_counted(request.method().as_str(), route) {
         return Ok(None);
     }
     let tenants = app.documents.current().tenants();
@@ -122,9 +125,9 @@ mod tests {
     use proto::{MonoMs, Tenant, WallMs};
 
     #[derive(Debug)]
-    struct Stopped;
+    struct StoppedClock;
 
-    impl Clock for Stopped {
+    impl Clock for StoppedClock {
         fn mono(&self) -> MonoMs {
             MonoMs(1)
         }
@@ -135,7 +138,7 @@ mod tests {
 
     #[test]
     fn each_tenant_has_its_own_rate_and_its_share_of_the_requests_in_progress() {
-        let limits = TenantLimits::new(Arc::new(Stopped), 8);
+        let limits = TenantLimits::new(Arc::new(StoppedClock), 8);
         let [amber, birch] = [1, 2].map(|number| Scope::Tenant(Tenant::new(number).unwrap()));
         let admitted =
             |rate| (0..50).filter(|_| limits.admit(amber, NonZeroU32::new(rate)).is_ok()).count();
@@ -150,7 +153,7 @@ mod tests {
     fn each_row_is_an_endpoint() {
         let document = include_str!("../../../api/fixtures/openapi.json");
         let document: serde_json::Value = serde_json::from_str(document).unwrap();
-        for (verb, routes) in [("post", COUNTED_POSTS), ("get", READS_OF_RIDES)] {
+        for (verb, routes) in [("post", COUNTED_POSTS), ("get", EXEMPT_READS)] {
             for route in routes {
                 assert!(document["paths"][route][verb].is_object(), "{verb} {route}");
             }

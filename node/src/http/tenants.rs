@@ -2,7 +2,7 @@
 //! public, or else for the platform only. So a new endpoint is closed to tenants until it is
 //! declared here. The role of the token limits it further.
 
-use crate::router::scope::sees;
+use crate::router::scope::check_visible;
 use axum::RequestExt as _;
 use axum::extract::{MatchedPath, RawPathParams, Request};
 use axum::http::Method;
@@ -14,16 +14,24 @@ use proto::{OfferId, Scope};
 type CheckId = fn(Scope, &str) -> Result<(), Refusal>;
 
 /// The beginnings of the routes that are about one record.
-const RECORDS: &[(&str, CheckId)] = &[
-    ("/v1/riders/{id}", |scope, id| id.parse().map_or(Ok(()), |id| sees(scope, Key::Rider(id)))),
-    ("/v1/drivers/{id}", |scope, id| id.parse().map_or(Ok(()), |id| sees(scope, Key::Driver(id)))),
-    ("/v1/trips/{id}", |scope, id| id.parse().map_or(Ok(()), |id| sees(scope, Key::Trip(id)))),
-    ("/v1/zones/{id}", |scope, id| id.parse().map_or(Ok(()), |id| sees(scope, Key::Queue(id)))),
+const RECORD_ROUTES: &[(&str, CheckId)] = &[
+    ("/v1/riders/{id}", |scope, id| {
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Rider(id)))
+    }),
+    ("/v1/drivers/{id}", |scope, id| {
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Driver(id)))
+    }),
+    ("/v1/trips/{id}", |scope, id| {
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Trip(id)))
+    }),
+    ("/v1/zones/{id}", |scope, id| {
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Queue(id)))
+    }),
     ("/v1/bookings/{id}", |scope, id| {
-        id.parse().map_or(Ok(()), |id| sees(scope, Key::Booking(id)))
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Booking(id)))
     }),
     ("/v1/payments/{id}", |scope, id| {
-        id.parse().map_or(Ok(()), |id| sees(scope, Key::Payment(id)))
+        id.parse().map_or(Ok(()), |id| check_visible(scope, Key::Payment(id)))
     }),
     ("/v1/offers/{id}", |scope, id| match id.parse().map(OfferId::slot) {
         Ok(slot) if !scope.owns(slot) => Err(Code::OfferNotFound.into()),
@@ -31,8 +39,8 @@ const RECORDS: &[(&str, CheckId)] = &[
     }),
 ];
 
-/// The endpoints whose handlers keep to `RequestContext::scope`.
-const FILTERED: &[(&str, &str)] = &[
+/// The endpoints whose handlers filter by `RequestContext::scope`.
+const FILTERED_ROUTES: &[(&str, &str)] = &[
     // People and rides.
     ("POST", "/v1/riders"),
     ("POST", "/v1/drivers"),
@@ -81,7 +89,7 @@ const FILTERED: &[(&str, &str)] = &[
 ];
 
 /// The endpoints that show only what all tenants share.
-const PUBLIC: &[(&str, &str)] = &[
+const SHARED_ROUTES: &[(&str, &str)] = &[
     ("GET", "/v1/policy"),
     ("GET", "/v1/texts/{locale}"),
     ("GET", "/v1/map"),
@@ -96,9 +104,9 @@ pub(super) async fn admit(scope: Scope, request: &mut Request) -> Result<(), Ref
         return Ok(());
     }
     let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
-    let Some((_, check)) = RECORDS.iter().find(|(first, _)| route.starts_with(first)) else {
+    let Some((_, check)) = RECORD_ROUTES.iter().find(|(first, _)| route.starts_with(first)) else {
         let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
-        let mut declared = FILTERED.iter().chain(PUBLIC);
+        let mut declared = FILTERED_ROUTES.iter().chain(SHARED_ROUTES);
         return match declared.any(|(verb, path)| *path == route && *verb == method) {
             true => Ok(()),
             false => Err(platform_only()),
@@ -124,7 +132,7 @@ mod tests {
     fn each_row_is_an_endpoint() {
         let document = include_str!("../../../api/fixtures/openapi.json");
         let document: serde_json::Value = serde_json::from_str(document).unwrap();
-        for (verb, path) in FILTERED.iter().chain(PUBLIC) {
+        for (verb, path) in FILTERED_ROUTES.iter().chain(SHARED_ROUTES) {
             assert!(document["paths"][path][verb.to_lowercase()].is_object(), "{verb} {path}");
         }
     }

@@ -13,15 +13,15 @@ pub(crate) fn map_box(text: &str) -> Result<MapBox, Problem> {
     let numbers: Result<Vec<f64>, _> = text.split(',').map(|it| it.trim().parse()).collect();
     let Ok([south, west, north, east]) = numbers.as_deref() else {
         let form = "must be four numbers, SOUTH,WEST,NORTH,EAST, as in 40.70,-74.02,40.80,-73.93";
-        return Err(Problem::bad("box", form));
+        return Err(Problem::bad_request("box", form));
     };
     let corner = |lat: f64, lng: f64| {
-        Point::from_degrees(lat, lng).map_err(|error| Problem::bad("box", error))
+        Point::from_degrees(lat, lng).map_err(|error| Problem::bad_request("box", error))
     };
     let within = MapBox { south_west: corner(*south, *west)?, north_east: corner(*north, *east)? };
     if within.height_e7() < SIZE_MIN_E7 || within.width_e7() < SIZE_MIN_E7 {
         let size = "must have a greater north than south, and be 0.0001 degrees large or more";
-        return Err(Problem::bad("box", size));
+        return Err(Problem::bad_request("box", size));
     }
     Ok(within)
 }

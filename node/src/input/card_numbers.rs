@@ -16,13 +16,13 @@ use std::borrow::Cow;
 
 const DIGITS_MIN: usize = 14;
 const DIGITS_MAX: usize = 19;
-/// The most characters between two groups of one number, as in `4111 - 1111`.
+/// Maximum number of characters between two groups of one number, as in `4111 - 1111`.
 const GAP_MAX: usize = 3;
 /// The digits at the end of a number that may be shown.
-const SHOWN: usize = 4;
+const UNMASKED_DIGITS: usize = 4;
 
 /// Digits that stand side by side.
-struct Group {
+struct DigitGroup {
     /// Each value with the place of its character in the text, in bytes.
     digits: Vec<(usize, u32)>,
     /// The visible characters since the last group.
@@ -30,13 +30,13 @@ struct Group {
 }
 
 /// Returns true if a text contains a card number.
-pub(crate) fn is_in(text: &str) -> bool {
-    !secret_places(text).is_empty()
+pub(crate) fn contains_card_number(text: &str) -> bool {
+    !offsets_to_mask(text).is_empty()
 }
 
 /// Returns a text with `*` for all but the last four digits of each card number.
 pub(crate) fn masked(text: &str) -> Cow<'_, str> {
-    let places = secret_places(text);
+    let places = offsets_to_mask(text);
     if places.is_empty() {
         return text.into();
     }
@@ -44,8 +44,8 @@ pub(crate) fn masked(text: &str) -> Cow<'_, str> {
     text.char_indices().map(mask).collect()
 }
 
-/// Returns the places of the digits to hide, in ascending order.
-fn secret_places(text: &str) -> Vec<usize> {
+/// Returns the byte offsets of the digits to mask, in ascending order.
+fn offsets_to_mask(text: &str) -> Vec<usize> {
     let groups = groups(text);
     let mut places = Vec::new();
     // Other numbers may stand beside a card's, such as its expiry date. So any groups may be it.
@@ -59,7 +59,7 @@ fn secret_places(text: &str) -> Vec<usize> {
             }
             digits.extend(&group.digits);
             if looks_like_a_card(&groups[first..=last], &digits) && passes_luhn(&digits) {
-                places.extend(digits[..digits.len() - SHOWN].iter().map(|(at, _)| *at));
+                places.extend(digits[..digits.len() - UNMASKED_DIGITS].iter().map(|(at, _)| *at));
             }
         }
     }
@@ -67,8 +67,8 @@ fn secret_places(text: &str) -> Vec<usize> {
     places
 }
 
-fn groups(text: &str) -> Vec<Group> {
-    let mut groups: Vec<Group> = Vec::new();
+fn groups(text: &str) -> Vec<DigitGroup> {
+    let mut groups: Vec<DigitGroup> = Vec::new();
     let mut before = String::new();
     for (at, c) in text.char_indices().filter(|(_, c)| !is_invisible(*c)) {
         match (to_ascii(c).to_digit(10), groups.last_mut()) {
@@ -76,17 +76,20 @@ fn groups(text: &str) -> Vec<Group> {
             (None, _) => before.push(c),
             (Some(value), Some(group)) if before.is_empty() => group.digits.push((at, value)),
             (Some(value), _) => {
-                groups
-                    .push(Group { digits: vec![(at, value)], before: std::mem::take(&mut before) });
+                groups.push(DigitGroup {
+                    digits: vec![(at, value)],
+                    before: std::mem::take(&mut before),
+                });
             }
         }
     }
     groups
 }
 
-fn looks_like_a_card(groups: &[Group], digits: &[(usize, u32)]) -> bool {
+fn looks_like_a_card(groups: &[DigitGroup], digits: &[(usize, u32)]) -> bool {
     let [first, rest @ ..] = groups else { return false };
-    let is_spaced = |group: &Group| group.before.chars().all(|c| c.is_whitespace() || is_dash(c));
+    let is_spaced =
+        |group: &DigitGroup| group.before.chars().all(|c| c.is_whitespace() || is_dash(c));
     let is_grouped = rest.is_empty() || first.digits.len() == 4;
     let fits = match digits.len() {
         ..DIGITS_MIN => false,
@@ -132,14 +135,14 @@ mod tests {
             "4111 1111 1111 1111 - 12 29 123",
             "4111\u{200b}1111\u{200b}1111\u{200b}1111",
         ] {
-            assert!(is_in(card) && !is_in(&masked(card)), "{card}");
+            assert!(contains_card_number(card) && !contains_card_number(&masked(card)), "{card}");
         }
         assert_eq!(masked("é 4111 1111 1111 1111 12/29"), "é **** **** **** 1111 12/29");
     }
 
     #[test]
     fn phone_numbers_and_coordinates_are_no_cards_whatever_their_last_digit_is() {
-        assert!(!is_in("4111111111111112") && !is_in("411111111111"));
+        assert!(!contains_card_number("4111111111111112") && !contains_card_number("411111111111"));
         for begin in [
             "Musterstr. 5, Tel. +49 151 0750003",
             "Musterstr. 5, Tel. 0049 151 0750003",
@@ -151,7 +154,7 @@ mod tests {
             r#""at_ms":179825045978"#,
         ] {
             for last in 0..10 {
-                assert!(!is_in(&format!("{begin}{last}")), "{begin}{last}");
+                assert!(!contains_card_number(&format!("{begin}{last}")), "{begin}{last}");
             }
         }
     }

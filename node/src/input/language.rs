@@ -5,7 +5,7 @@ use icu_locale::{LanguageIdentifier, Locale, LocaleCanonicalizer, LocaleExpander
 use std::fmt;
 
 /// The longest text that is read, in bytes. Android adds some preferences to the tag.
-const TEXT_MAX: usize = 128;
+const TAG_LEN_MAX: usize = 128;
 
 /// A language with its script and region, if they were named. It shows as its canonical tag.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,7 +26,7 @@ impl Language {
     /// (iOS) or `de_DE.UTF-8`. Variants and preferences are dropped, and old names are replaced:
     /// `iw` becomes `he`. `None` if the text names no language.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let text = Some(text.trim()).filter(|text| text.len() <= TEXT_MAX)?;
+        let text = Some(text.trim()).filter(|text| text.len() <= TAG_LEN_MAX)?;
         let text = text.split(['@', '.']).next()?;
         // Java writes the script and the preferences after the region.
         let (tag, rest) = text.split_once('#').unwrap_or((text, ""));

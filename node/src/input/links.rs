@@ -5,7 +5,7 @@ use linkify::{LinkFinder, LinkKind};
 
 /// Returns true if a text has what can only be meant as a link: `https://...` or `www....`. Names
 /// such as `R.Kumar` look like a host too, so [`defanged`] deals with the rest.
-pub(crate) fn is_in(text: &str) -> bool {
+pub(crate) fn contains_link(text: &str) -> bool {
     text.contains("://") || text.to_ascii_lowercase().contains("www.")
 }
 
@@ -39,6 +39,10 @@ mod tests {
         for text in ["Ada Lovelace", "12.50 EUR", "Musterstr. 5", "41.14960,-8.61100", "AB-12-CD"] {
             assert_eq!(defanged(text), text);
         }
-        assert!(is_in("WWW.evil.example") && is_in("see http://x") && !is_in("K.S.Rao"));
+        assert!(
+            contains_link("WWW.evil.example")
+                && contains_link("see http://x")
+                && !contains_link("K.S.Rao")
+        );
     }
 }

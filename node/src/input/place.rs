@@ -1,7 +1,7 @@
 //! Validates places and positions.
 
 use crate::http::problem::Problem;
-use crate::input::position::Unusable;
+use crate::input::position::PositionError;
 use crate::input::ride::{capabilities, seats};
 use crate::input::{position, text};
 use api::Fix;
@@ -21,23 +21,24 @@ pub(crate) fn place(field: &str, new: api::NewPlace) -> Result<Place, Problem> {
 /// Checks the stops between a pickup and a destination.
 pub(crate) fn stops(stops: Vec<api::NewPlace>) -> Result<Vec<Place>, Problem> {
     if stops.len() > VIA_MAX {
-        return Err(Problem::bad("stops", format!("a ride has at most {VIA_MAX}")));
+        return Err(Problem::bad_request("stops", format!("a ride has at most {VIA_MAX}")));
     }
     stops.into_iter().enumerate().map(|(n, stop)| place(&format!("stops[{n}]"), stop)).collect()
 }
 
 /// Checks the range of a coordinate. Refuses 0,0, because clients without a position send it.
 pub(crate) fn point(field: &str, lat: f64, lng: f64) -> Result<Point, Problem> {
-    let point = Point::from_degrees(lat, lng).map_err(|_| Problem::off_the_globe(field))?;
+    let point =
+        Point::from_degrees(lat, lng).map_err(|_| Problem::coordinate_out_of_range(field))?;
     match point.to_e7() {
-        (0, 0) => Err(Problem::no_place(field, Unusable::NoPlace)),
+        (0, 0) => Err(Problem::invalid_place(field, PositionError::ZeroCoordinates)),
         _ => Ok(point),
     }
 }
 
 /// Converts a measured quantity to a small integer. Phones send a value below 0 if they do not know
 /// it. It counts as 0.
-fn measured(value: Option<f64>, scale: f64) -> u16 {
+fn quantize(value: Option<f64>, scale: f64) -> u16 {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -48,7 +49,7 @@ fn measured(value: Option<f64>, scale: f64) -> u16 {
 }
 
 /// The values of a position before the checks.
-pub(crate) struct Spot<'a> {
+pub(crate) struct RawPosition<'a> {
     pub(crate) lat: f64,
     pub(crate) lng: f64,
     pub(crate) speed_kmh: Option<f64>,
@@ -59,23 +60,23 @@ pub(crate) struct Spot<'a> {
     pub(crate) at_field: &'a str,
 }
 
-impl Spot<'_> {
+impl RawPosition<'_> {
     /// Returns the position of `driver`. Only an unusable place or time is refused.
     pub(crate) fn check(&self, driver: DriverId) -> Result<Ping, Problem> {
         let point = point("lat, lng", self.lat, self.lng)?;
         if self.accuracy_m.is_some_and(|accuracy_m| accuracy_m < 0.0) {
-            return Err(Problem::bad("accuracy_m", "is below 0, so the place is invalid"));
+            return Err(Problem::bad_request("accuracy_m", "is below 0, so the place is invalid"));
         }
         let ping = Ping {
             driver,
             point,
-            heading_deg: measured(self.heading_deg, 1.0) % 360,
+            heading_deg: quantize(self.heading_deg, 1.0) % 360,
             // km/h to cm/s
-            speed_cms: measured(self.speed_kmh, 100.0 / 3.6),
-            accuracy_m: measured(self.accuracy_m, 1.0),
+            speed_cms: quantize(self.speed_kmh, 100.0 / 3.6),
+            accuracy_m: quantize(self.accuracy_m, 1.0),
             at: WallMs(self.at),
         };
-        position::usable(&ping).map_err(|why| Problem::bad(self.at_field, why))?;
+        position::check_usable(&ping).map_err(|why| Problem::bad_request(self.at_field, why))?;
         Ok(ping)
     }
 }
@@ -83,20 +84,21 @@ impl Spot<'_> {
 /// Checks a position and returns it as one of `driver`.
 pub(crate) fn ping(fix: &Fix, driver: DriverId) -> Result<Ping, Problem> {
     let Fix { lat, lng, speed_kmh, heading_deg, accuracy_m, ts } = *fix;
-    Spot { lat, lng, speed_kmh, heading_deg, accuracy_m, at: ts, at_field: "ts" }.check(driver)
+    RawPosition { lat, lng, speed_kmh, heading_deg, accuracy_m, at: ts, at_field: "ts" }
+        .check(driver)
 }
 
 /// The result of checking many positions: the usable ones, and the reason for the first refusal.
-pub(crate) struct Checked {
+pub(crate) struct CheckedPings {
     pub(crate) pings: Vec<Ping>,
     pub(crate) refused: u32,
-    pub(crate) first: Option<Problem>,
+    pub(crate) first_error: Option<Problem>,
 }
 
-impl Checked {
+impl CheckedPings {
     /// Separates usable and refused positions. Fails with the first reason if none is usable.
     pub(crate) fn of(all: impl Iterator<Item = Result<Ping, Problem>>) -> Result<Self, Problem> {
-        let mut checked = Self { pings: Vec::new(), refused: 0, first: None };
+        let mut checked = Self { pings: Vec::new(), refused: 0, first_error: None };
         for (place, one) in all.enumerate() {
             match one {
                 Ok(ping) => checked.pings.push(ping),
@@ -104,13 +106,13 @@ impl Checked {
                     checked.refused += 1;
                     problem.refusal.detail =
                         format!("position {place}: {}", problem.refusal.detail);
-                    checked.first.get_or_insert(problem);
+                    checked.first_error.get_or_insert(problem);
                 }
             }
         }
-        match (checked.pings.is_empty(), checked.first) {
+        match (checked.pings.is_empty(), checked.first_error) {
             (true, Some(problem)) => Err(problem),
-            (_, first) => Ok(Self { first, ..checked }),
+            (_, first) => Ok(Self { first_error: first, ..checked }),
         }
     }
 }
@@ -118,7 +120,7 @@ impl Checked {
 /// The parameters of a search for drivers.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Around {
+pub(crate) struct NearbyParams {
     #[param(minimum = -90, maximum = 90)]
     pub(crate) lat: f64,
     #[param(minimum = -180, maximum = 180)]
@@ -145,13 +147,13 @@ pub(crate) struct Around {
     pub(crate) within_s: Option<u32>,
 }
 
-impl Around {
+impl NearbyParams {
     /// Returns the requirements on the vehicle. `None` if every driver fits.
     pub(crate) fn need(&self) -> Result<Option<Need>, Problem> {
         let Some(kind) = self.vehicle_type else {
             return match (&self.capabilities, self.seats) {
                 (None, None) => Ok(None),
-                (..) => Err(Problem::bad(
+                (..) => Err(Problem::bad_request(
                     "vehicle_type",
                     "is required together with capabilities or seats",
                 )),
@@ -172,10 +174,10 @@ mod tests {
     use crate::rides::validate::payment_method;
 
     #[test]
-    fn a_look_around_for_capabilities_or_seats_names_the_vehicle() {
+    fn a_search_by_capabilities_or_seats_needs_a_vehicle_type() {
         let around = |mut value: serde_json::Value| {
             (value["lat"], value["lng"]) = (1.into(), 2.into());
-            serde_json::from_value::<Around>(value).unwrap().need()
+            serde_json::from_value::<NearbyParams>(value).unwrap().need()
         };
         let json = serde_json::json!({ "capabilities": "child_seat, wheelchair", "seats": 3 });
         assert!(around(json.clone()).is_err());
@@ -189,9 +191,9 @@ mod tests {
 
     #[test]
     fn a_quantity_that_a_phone_overstates_is_cut_and_one_that_it_does_not_know_is_0() {
-        assert_eq!(measured(Some(1e9), 1.0), u16::MAX);
-        assert_eq!(measured(Some(36.0), 100.0 / 3.6), 1_000);
-        assert_eq!((measured(Some(-1.0), 1.0), measured(None, 1.0)), (0, 0));
+        assert_eq!(quantize(Some(1e9), 1.0), u16::MAX);
+        assert_eq!(quantize(Some(36.0), 100.0 / 3.6), 1_000);
+        assert_eq!((quantize(Some(-1.0), 1.0), quantize(None, 1.0)), (0, 0));
     }
 
     const TS: u64 = 1_700_000_000_000;
@@ -225,11 +227,14 @@ mod tests {
     #[test]
     fn bad_positions_are_left_out_and_only_bad_ones_are_an_error() {
         let all = || [fix(",\"accuracy_m\":-1"), fix(""), fix("")].into_iter();
-        let checked = Checked::of(all()).unwrap();
-        assert_eq!((checked.pings.len(), checked.refused, checked.first.is_some()), (2, 1, true));
-        let problem = Checked::of(all().take(1)).map(|_| ()).unwrap_err();
+        let checked = CheckedPings::of(all()).unwrap();
+        assert_eq!(
+            (checked.pings.len(), checked.refused, checked.first_error.is_some()),
+            (2, 1, true)
+        );
+        let problem = CheckedPings::of(all().take(1)).map(|_| ()).unwrap_err();
         assert!(problem.refusal.detail.starts_with("position 0: accuracy_m"), "{problem:?}");
-        assert_eq!(Checked::of(all().take(0)).unwrap().pings, []);
+        assert_eq!(CheckedPings::of(all().take(0)).unwrap().pings, []);
     }
 
     #[test]

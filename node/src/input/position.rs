@@ -5,26 +5,26 @@ use proto::{DriverId, WallMs};
 use std::cmp::Reverse;
 
 /// Smaller times must be in seconds: as milliseconds, they would be before 1973.
-pub(crate) const MILLISECONDS_FROM: u64 = 100_000_000_000;
+pub(crate) const TIMESTAMP_MIN_MS: u64 = 100_000_000_000;
 
 /// Why a position is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unusable {
+pub(crate) enum PositionError {
     /// The position is 0,0, which clients send if they have none.
     #[error("0,0 means that the client has no position")]
-    NoPlace,
+    ZeroCoordinates,
     /// The time is not in milliseconds.
     #[error("the time must be in milliseconds since 1970; it seems to be missing or in seconds")]
-    Seconds,
+    TimeInSeconds,
 }
 
 /// Checks that a position can be used.
-pub(crate) fn usable(ping: &Ping) -> Result<(), Unusable> {
+pub(crate) fn check_usable(ping: &Ping) -> Result<(), PositionError> {
     if ping.point.to_e7() == (0, 0) {
-        return Err(Unusable::NoPlace);
+        return Err(PositionError::ZeroCoordinates);
     }
-    if ping.at.0 < MILLISECONDS_FROM {
-        return Err(Unusable::Seconds);
+    if ping.at.0 < TIMESTAMP_MIN_MS {
+        return Err(PositionError::TimeInSeconds);
     }
     Ok(())
 }
@@ -32,7 +32,7 @@ pub(crate) fn usable(ping: &Ping) -> Result<(), Unusable> {
 /// Corrects times that are ahead of this node's clock. Otherwise, correct positions of the driver
 /// would look older. The newest position of a driver gets the current time, and each earlier one a
 /// millisecond less.
-pub(crate) fn not_ahead(now: WallMs, pings: &mut [Ping]) {
+pub(crate) fn correct_future_times(now: WallMs, pings: &mut [Ping]) {
     let mut ahead: Vec<&mut Ping> = pings.iter_mut().filter(|ping| ping.at > now).collect();
     ahead.sort_by_key(|ping| (ping.driver, Reverse(ping.at)));
     let mut later: Option<(DriverId, u64)> = None;
@@ -68,15 +68,15 @@ mod tests {
             ping(1, now),
             ping(3, now - 9),
         ];
-        not_ahead(NOW, &mut pings);
+        correct_future_times(NOW, &mut pings);
         assert_eq!(pings.map(|ping| ping.at.0), [now, now, now - 1, now, now - 9]);
     }
 
     #[test]
     fn a_position_needs_a_place_and_milliseconds() {
-        assert_eq!(usable(&ping(1, NOW.0)), Ok(()));
-        assert_eq!(usable(&ping(1, NOW.0 / 1_000)), Err(Unusable::Seconds));
+        assert_eq!(check_usable(&ping(1, NOW.0)), Ok(()));
+        assert_eq!(check_usable(&ping(1, NOW.0 / 1_000)), Err(PositionError::TimeInSeconds));
         let nowhere = Ping { point: Point::from_e7(0, 0).unwrap(), ..ping(1, NOW.0) };
-        assert_eq!(usable(&nowhere), Err(Unusable::NoPlace));
+        assert_eq!(check_usable(&nowhere), Err(PositionError::ZeroCoordinates));
     }
 }

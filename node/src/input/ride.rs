@@ -44,26 +44,29 @@ pub(crate) fn driver_statuses(status: api::DriverStatus) -> Vec<DriverStatus> {
     }
 }
 
-/// The highest number of seats of a vehicle or a booking.
+/// Maximum number of seats of a vehicle or a booking.
 const SEATS_MAX: u8 = 64;
 
 pub(crate) fn seats(field: &str, seats: u8) -> Result<u8, Problem> {
     if (1..=SEATS_MAX).contains(&seats) {
         Ok(seats)
     } else {
-        Err(Problem::bad(field, format!("must be 1 to {SEATS_MAX}")))
+        Err(Problem::bad_request(field, format!("must be 1 to {SEATS_MAX}")))
     }
 }
 
 /// Refuses more seats than the `most` that a class has.
-pub(crate) fn within_class(
+pub(crate) fn check_seats_fit_class(
     field: &str,
     seats: u8,
     kind: VehicleType,
     most: u8,
 ) -> Result<(), Problem> {
     if seats > most {
-        return Err(Problem::bad(field, format!("must be at most {most} in the class {kind}")));
+        return Err(Problem::bad_request(
+            field,
+            format!("must be at most {most} in the class {kind}"),
+        ));
     }
     Ok(())
 }
@@ -75,7 +78,7 @@ pub(crate) fn capabilities(field: &str, names: &[String]) -> Result<Capabilities
         let Some((_, bit)) = known else {
             let names: Vec<&str> = Capabilities::NAMES.iter().map(|(name, _)| *name).collect();
             let what = format!("`{name}` is unknown, use any of {}", names.join(", "));
-            return Err(Problem::bad(field, what));
+            return Err(Problem::bad_request(field, what));
         };
         bits |= bit;
     }
@@ -90,33 +93,35 @@ pub(crate) fn need(kind: VehicleType, n: u8, names: &[String]) -> Result<Need, P
 
 /// What a quote or a booking asks for besides a private ride that begins at once.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Extras {
+pub(crate) struct RideOptions {
     pub(crate) share: bool,
     pub(crate) has_stops: bool,
-    pub(crate) is_later: bool,
+    pub(crate) is_scheduled: bool,
     /// The boxes of a delivery.
     pub(crate) boxes: Option<u8>,
 }
 
-impl Extras {
+impl RideOptions {
     /// Checks that they go together, and returns what the ride then needs.
     pub(crate) fn add_to(self, need: Need) -> Result<Need, Problem> {
-        let Self { share, has_stops, is_later, boxes } = self;
+        let Self { share, has_stops, is_scheduled, boxes } = self;
         let is_delivery = boxes.is_some();
         let conflicts = [
             (share && has_stops, "stops", "a shared ride has no stops"),
-            (share && is_later, "pickup_at", "a shared ride cannot be booked for later"),
+            (share && is_scheduled, "pickup_at", "a shared ride cannot be booked for later"),
             (share && is_delivery, "delivery", "goods never share a car with riders"),
             (share && need.seats > SHARED_SEATS_MAX, "seats", "a shared ride has 1 or 2"),
             (is_delivery && has_stops, "stops", "book a delivery for each recipient"),
             (is_delivery && need.seats != 1, "seats", "a delivery has boxes instead"),
         ];
         if let Some((_, field, why)) = conflicts.into_iter().find(|(holds, ..)| *holds) {
-            return Err(Problem::bad(field, why));
+            return Err(Problem::bad_request(field, why));
         }
         match boxes {
             Some(seats @ 1..=BOXES_MAX) => Ok(Need { seats, company: Company::Goods, ..need }),
-            Some(_) => Err(Problem::bad("delivery.boxes", format!("must be 1 to {BOXES_MAX}"))),
+            Some(_) => {
+                Err(Problem::bad_request("delivery.boxes", format!("must be 1 to {BOXES_MAX}")))
+            }
             None if share => {
                 let capabilities = Capabilities(need.capabilities.0 | Capabilities::SHARED.0);
                 Ok(Need { capabilities, company: Company::Riders, ..need })
@@ -127,7 +132,7 @@ impl Extras {
 }
 
 /// How far in the past "now" may be, in milliseconds. Forms have whole minutes, and clocks differ.
-const NOW_MS: u64 = 120_000;
+const PAST_TOLERANCE_MS: u64 = 120_000;
 
 /// Reads the time of a ride for later, which must be within the allowed range from `now`. A time without an offset
 /// is one of `zone`.
@@ -137,10 +142,11 @@ pub(crate) fn pickup_at(
     need: &Need,
     now: WallMs,
 ) -> Result<WallMs, Problem> {
-    let at = instant(text.trim(), zone).map_err(|why| Problem::bad("pickup_at", why))?;
+    let at = instant(text.trim(), zone).map_err(|why| Problem::bad_request("pickup_at", why))?;
     let is_hot =
         need.company == Company::Goods && need.capabilities.0 & Capabilities::HOT_FOOD.0 != 0;
-    let first_ms = if is_hot { now.0.saturating_sub(NOW_MS) } else { now.0 + AHEAD_MIN_MS };
+    let first_ms =
+        if is_hot { now.0.saturating_sub(PAST_TOLERANCE_MS) } else { now.0 + AHEAD_MIN_MS };
     let allowed = first_ms..=now.0 + AHEAD_MAX_MS;
     let at = u64::try_from(at.as_millisecond()).ok().filter(|ms| allowed.contains(ms));
     at.map(WallMs).ok_or_else(|| {
@@ -151,7 +157,7 @@ pub(crate) fn pickup_at(
                 .unwrap_or_default();
             at.display_with_offset(zone.to_offset(at))
         });
-        Problem::bad("pickup_at", format!("must be from {first} to {last}"))
+        Problem::bad_request("pickup_at", format!("must be from {first} to {last}"))
     })
 }
 
@@ -171,7 +177,7 @@ fn instant(text: &str, zone: &TimeZone) -> Result<Timestamp, &'static str> {
 
 /// Checks a rider's tier.
 pub(crate) fn tier(tier: u8) -> Result<u8, Problem> {
-    if tier <= 9 { Ok(tier) } else { Err(Problem::bad("tier", "must be 0 to 9")) }
+    if tier <= 9 { Ok(tier) } else { Err(Problem::bad_request("tier", "must be 0 to 9")) }
 }
 
 #[cfg(test)]

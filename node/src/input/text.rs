@@ -2,7 +2,7 @@
 //! normalised. A text is refused only if the node may not store it.
 
 use crate::http::problem::Problem;
-use crate::input::characters::{is_dash, is_invisible, turns_text};
+use crate::input::characters::{is_bidi_control, is_dash, is_invisible};
 use crate::input::language::Language;
 use crate::input::{card_numbers, links};
 use proto::digits::to_ascii;
@@ -10,26 +10,29 @@ use proto::record::Phone;
 use proto::record::people::party::Pin;
 
 /// The longest name of a rider or driver, in characters.
-const NAME_MAX: usize = 128;
+const NAME_LEN_MAX: usize = 128;
 /// The longest address, reason or plate, in characters.
-const TEXT_MAX: usize = 256;
+const TEXT_LEN_MAX: usize = 256;
 /// The longest phone number, in bytes.
-const PHONE_MAX: usize = 32;
+const PHONE_LEN_MAX: usize = 32;
 
 /// Checks a name.
 pub(crate) fn name(text: String) -> Result<String, Problem> {
-    let text: String = text.chars().filter(|c| !turns_text(*c)).collect();
-    if !(1..=NAME_MAX).contains(&text.chars().count()) {
-        return Err(Problem::bad("name", format!("must have 1 to {NAME_MAX} characters")));
+    let text: String = text.chars().filter(|c| !is_bidi_control(*c)).collect();
+    if !(1..=NAME_LEN_MAX).contains(&text.chars().count()) {
+        return Err(Problem::bad_request(
+            "name",
+            format!("must have 1 to {NAME_LEN_MAX} characters"),
+        ));
     }
     if text.chars().any(char::is_control) {
-        return Err(Problem::bad("name", "must not contain control characters"));
+        return Err(Problem::bad_request("name", "must not contain control characters"));
     }
-    if card_numbers::is_in(&text) {
-        return Err(card_number("name"));
+    if card_numbers::contains_card_number(&text) {
+        return Err(card_number_error("name"));
     }
-    if links::is_in(&text) {
-        return Err(Problem::bad("name", "must not contain a link"));
+    if links::contains_link(&text) {
+        return Err(Problem::bad_request("name", "must not contain a link"));
     }
     Ok(text)
 }
@@ -41,12 +44,12 @@ pub(crate) fn external_id(given: Option<String>) -> Result<Option<String>, Probl
     let Some(text) = given else { return Ok(None) };
     let unseen = |c: char| c.is_control() || is_invisible(c);
     let is_visible = text.trim() == text && !text.chars().any(unseen);
-    if !(1..=NAME_MAX).contains(&text.chars().count()) || !is_visible {
-        let what = format!("must have 1 to {NAME_MAX} characters, all of them visible");
-        return Err(Problem::bad("external_id", what));
+    if !(1..=NAME_LEN_MAX).contains(&text.chars().count()) || !is_visible {
+        let what = format!("must have 1 to {NAME_LEN_MAX} characters, all of them visible");
+        return Err(Problem::bad_request("external_id", what));
     }
     if ["rdr_", "drv_"].iter().any(|prefix| text.starts_with(prefix)) {
-        return Err(Problem::bad("external_id", "begins like an id of the cluster"));
+        return Err(Problem::bad_request("external_id", "begins like an id of the cluster"));
     }
     Ok(Some(text))
 }
@@ -54,33 +57,40 @@ pub(crate) fn external_id(given: Option<String>) -> Result<Option<String>, Probl
 /// Normalises the locale of a phone to the tag of a language (RFC 5646).
 pub(crate) fn locale(given: Option<String>) -> Result<Option<String>, Problem> {
     let Some(text) = given else { return Ok(None) };
-    let wrong = || Problem::bad("locale", "must be the tag of a language, such as pt-BR");
+    let wrong = || Problem::bad_request("locale", "must be the tag of a language, such as pt-BR");
     Ok(Some(Language::parse(&text).ok_or_else(wrong)?.to_string()))
 }
 
-/// Normalises an address, reason or plate to one line of at most [`TEXT_MAX`] characters. A missing
+/// Normalises an address, reason or plate to one line of at most [`TEXT_LEN_MAX`] characters. A missing
 /// text becomes empty. Numbers of payment cards are refused, because the cluster may not store them
 /// (PCI DSS).
 pub(crate) fn line(field: &str, given: Option<String>) -> Result<String, Problem> {
-    line_of(TEXT_MAX, field, given)
+    line_with_limit(TEXT_LEN_MAX, field, given)
 }
 
-/// Does the same with another limit of characters.
-pub(crate) fn line_of(max: usize, field: &str, given: Option<String>) -> Result<String, Problem> {
+/// Normalises a text to one line with a given maximum length, in characters.
+pub(crate) fn line_with_limit(
+    max: usize,
+    field: &str,
+    given: Option<String>,
+) -> Result<String, Problem> {
     let text = given.unwrap_or_default();
-    let shown = text.chars().filter(|c| !turns_text(*c));
+    let shown = text.chars().filter(|c| !is_bidi_control(*c));
     let spaced: String = shown.map(|c| if c.is_control() { ' ' } else { c }).collect();
     let words: Vec<&str> = spaced.split_whitespace().collect();
     let line: String = words.join(" ").chars().take(max).collect();
     // The check covers the whole text, because the cut may hide the last digits.
-    if card_numbers::is_in(&spaced) {
-        return Err(card_number(field));
+    if card_numbers::contains_card_number(&spaced) {
+        return Err(card_number_error(field));
     }
     Ok(line)
 }
 
-fn card_number(field: &str) -> Problem {
-    Problem::bad(field, "contains the number of a payment card, which may not be stored here")
+fn card_number_error(field: &str) -> Problem {
+    Problem::bad_request(
+        field,
+        "contains the number of a payment card, which may not be stored here",
+    )
 }
 
 /// Normalises a phone number. It may contain digits, spaces and the characters `+-().`. Numbers of
@@ -96,19 +106,19 @@ pub(crate) fn phone(given: Option<String>) -> Result<Option<Phone>, Problem> {
     let number: String = given.chars().filter(|c| !is_invisible(*c)).map(plain).collect();
     let number = number.trim();
     let fits = |c: char| c.is_ascii_digit() || "+-() .".contains(c);
-    if number.is_empty() || number.len() > PHONE_MAX || !number.chars().all(fits) {
-        let what = format!("must be 1 to {PHONE_MAX} digits, spaces and +-().");
-        return Err(Problem::bad("phone", what));
+    if number.is_empty() || number.len() > PHONE_LEN_MAX || !number.chars().all(fits) {
+        let what = format!("must be 1 to {PHONE_LEN_MAX} digits, spaces and +-().");
+        return Err(Problem::bad_request("phone", what));
     }
     // The prefix of a call abroad begins with 0, and no card's number does.
-    if !number.starts_with('0') && card_numbers::is_in(number) {
-        return Err(card_number("phone"));
+    if !number.starts_with('0') && card_numbers::contains_card_number(number) {
+        return Err(card_number_error("phone"));
     }
     Ok(Some(Phone(number.to_owned())))
 }
 
 /// Reads the four digits of a start code.
-pub(crate) fn pin(text: &str) -> Result<Pin, proto::record::people::party::NoPin> {
+pub(crate) fn pin(text: &str) -> Result<Pin, proto::record::people::party::ParsePinError> {
     text.trim().chars().map(to_ascii).collect::<String>().parse()
 }
 

@@ -1,12 +1,12 @@
-//! What staff do about sign-in: they invite people, and remove their devices.
+//! The sign-in endpoints for staff, who invite people and remove their devices.
 //!
 //! An invitation goes to a stored phone number. So no role but the operator may both change that
 //! number and invite, or it could sign in as any person.
 
-use super::holder::{Details, Holder};
-use super::revocations::revoke_of;
+use super::principal::{Details, Principal};
+use super::revocations::revoke_principal;
 use crate::App;
-use crate::auth::{Identity, Job, Role};
+use crate::auth::{Identity, Role, StaffRole};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -22,7 +22,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::notifications::{
     Budget, Channel as _, Failed, Notification, Recipient, Service, TEXT_MAX,
 };
-use domain::logins::{INVITATION_MS, INVITATIONS_MAX, next_invitation_in_ms, open_invitation};
+use domain::logins::{INVITATION_TTL_MS, INVITATIONS_MAX, next_invitation_in_ms, open_invitation};
 use domain::notifications::Message;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;
@@ -36,7 +36,7 @@ use tokio::time::timeout;
 /// The random bytes of a code.
 const CODE_BYTES: usize = 16;
 /// How long a request waits for the SMS service. The request itself ends after ten seconds.
-const SMS_WITHIN: Duration = Duration::from_secs(6);
+const SMS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Invites a person to sign in on one device.
 ///
@@ -59,30 +59,32 @@ pub(super) async fn invite(
     sent: JsonBody<NewInvitation>,
 ) -> Reply {
     let NewInvitation { person, reveal } = sent.value;
-    let holder: Holder = person.parse().map_err(|why| Problem::bad("person", why))?;
-    may_manage(&call, &holder)?;
+    let holder: Principal = person.parse().map_err(|why| Problem::bad_request("person", why))?;
+    check_may_manage(&call, &holder)?;
     if reveal {
-        call.identity().administers("read the link of an invitation")?;
+        call.identity().require_operator("read the link of an invitation")?;
     }
     if app.verifier.as_ref().is_some_and(|verifier| !verifier.can_issue()) {
         let why = "cannot sign in, because --auth-keys has no shared secret to sign tokens; add one \
                    with `hansom token new-key`";
-        return Err(Problem::bad("person", why));
+        return Err(Problem::bad_request("person", why));
     }
     let Details { role, phone, locale, has_other_login, .. } =
         holder.details(&app, call.context()).await?;
     // Otherwise a dispatcher could register the subject of a future customer with their own number.
     if has_other_login {
-        call.identity().administers("invite a rider who has an external_id")?;
+        call.identity().require_operator("invite a rider who has an external_id")?;
     }
     let tenant = tenant_of(&app, holder.person);
-    let phone = if reveal { None } else { Some(reachable(&app, tenant.as_deref(), phone)?) };
-    app.rates.admit_invitation(call.identity(), call.author())?;
+    let phone = if reveal { None } else { Some(sms_recipient(&app, tenant.as_deref(), phone)?) };
+    app.rate_limits.admit_invitation(call.identity(), call.author())?;
 
     let code = BASE64.encode(&app.rng.secret().0[..CODE_BYTES]);
     let change = LoginsChange::Invite { code: Digest::of(&code) };
     match holder.change(&app, call.context(), change).await {
-        Err(no) if no.code == Code::RateLimited => return Err(too_many(&app, &call, &holder).await),
+        Err(no) if no.code == Code::RateLimited => {
+            return Err(too_many_invitations(&app, &call, &holder).await);
+        }
         stored => stored?,
     }
     let page = match role {
@@ -96,45 +98,45 @@ pub(super) async fn invite(
         | Role::Service
         | Role::Backup => "console",
     };
-    let link = app.links.to(page, &format!("invite={}.{code}", holder.id));
+    let link = app.links.page_url(page, &format!("invite={}.{code}", holder.id));
     if let Some(phone) = phone {
         send(&app, holder.person, phone, locale.as_deref(), &link).await?;
     }
     let (by, person) = (call.author(), holder.id);
-    tracing::info!(by, person, reveal, "staff has invited a person");
-    let expires_at_ms = app.clock.wall().plus_ms(INVITATION_MS).0;
+    tracing::info!(by, person, reveal, "audit: sign-in invitation created");
+    let expires_at_ms = app.clock.wall().plus_ms(INVITATION_TTL_MS).0;
     let invitation = Invitation { person, expires_at_ms, link: reveal.then_some(link) };
     Ok((StatusCode::CREATED, Json(invitation)).into_response())
 }
 
-/// Checks whether the caller may manage the logins of this person. `http::jobs` says which roles may
+/// Checks whether the caller may manage the logins of this person. `http::staff_roles` says which roles may
 /// call each endpoint at all.
-fn may_manage(call: &RequestContext, holder: &Holder) -> Result<(), Problem> {
-    call.acts_as().operates()?;
+fn check_may_manage(call: &RequestContext, holder: &Principal) -> Result<(), Problem> {
+    call.effective_identity().require_staff()?;
     match holder.is_staff() {
-        true => call.identity().administers("manage the sign-in of staff"),
+        true => call.identity().require_operator("manage the sign-in of staff"),
         false => Ok(()),
     }
 }
 
 /// Refuses a dispatcher who would give a person another phone number, and a rider whom the office knows by
 /// theirs: they would get the bookings and invitations of that number's owner. The stored one may be repeated.
-pub(crate) async fn may_change_phone(
+pub(crate) async fn check_phone_change(
     app: &App,
     call: &RequestContext,
     party: Party,
     new: Option<&Option<Phone>>,
 ) -> Result<(), Problem> {
     if let (Identity::Rider(rider), Some(new)) = (call.identity(), new) {
-        let rider = app.router.served(GetRider { rider }, call.context()).await.value()?;
+        let rider = app.router.send(GetRider { rider }, call.context()).await.value()?;
         if rider.external_id.is_none() && rider.profile.phone != *new {
             let why = "the office knows you by your phone number; ask it to change the number";
             return Err(Refusal::new(Code::Forbidden, why).into());
         }
     }
-    let is_dispatcher = call.identity() == Identity::Staff(Job::Dispatcher);
+    let is_dispatcher = call.identity() == Identity::Staff(StaffRole::Dispatcher);
     let Some(new) = new.filter(|_| is_dispatcher) else { return Ok(()) };
-    if app.router.served(GetReach { party }, call.context()).await.value()?.phone == *new {
+    if app.router.send(GetReach { party }, call.context()).await.value()?.phone == *new {
         return Ok(());
     }
     let why = "a dispatcher may not change a phone number, because invitations go there; ask \
@@ -149,17 +151,19 @@ fn tenant_of(app: &App, person: Person) -> Option<String> {
     tenants.name(tenants.scope_of(party.slot())).map(str::to_owned)
 }
 
-fn reachable(app: &App, tenant: Option<&str>, phone: Option<Phone>) -> Result<Phone, Problem> {
-    let refused = |why| Problem::bad("person", format!("{why}; an operator can reveal the link"));
+fn sms_recipient(app: &App, tenant: Option<&str>, phone: Option<Phone>) -> Result<Phone, Problem> {
+    let refused =
+        |why| Problem::bad_request("person", format!("{why}; an operator can reveal the link"));
     match app.channels.has_for(tenant, Service::Sms) {
         true => phone.ok_or_else(|| refused("has no phone number")),
         false => Err(refused("cannot get an SMS, because [channels] has no service for it")),
     }
 }
 
-async fn too_many(app: &App, call: &RequestContext, holder: &Holder) -> Problem {
+async fn too_many_invitations(app: &App, call: &RequestContext, holder: &Principal) -> Problem {
     let logins = holder.logins(app, call.context()).await.ok();
-    let wait_ms = logins.map_or(INVITATION_MS, |it| next_invitation_in_ms(&it, app.clock.wall()));
+    let wait_ms =
+        logins.map_or(INVITATION_TTL_MS, |it| next_invitation_in_ms(&it, app.clock.wall()));
     let detail = format!("this person has had {INVITATIONS_MAX} invitations within a day");
     let retry_after_ms = u32::try_from(wait_ms).ok();
     Refusal { retry_after_ms, ..Refusal::new(Code::RateLimited, detail) }.into()
@@ -176,19 +180,19 @@ async fn send(
     let texts = app.documents.current().texts().clone();
     let mut words = texts.notification(locale.as_slice(), Message::Invitation, &BTreeMap::new());
     links::append(&mut words.text, link, TEXT_MAX);
-    let until = app.clock.wall().plus_ms(INVITATION_MS);
+    let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
     let mut sms = Notification::new(Recipient::Phone(phone), &words.language, words.text, until);
     sms.tenant = tenant_of(app, person);
     if let Person::Party(party) = person {
         sms.budget = Budget::Rides(party);
     }
     let key = format!("invitation/{:016x}", app.rng.random());
-    match timeout(SMS_WITHIN, app.channels.deliver(&key, &sms)).await {
+    match timeout(SMS_TIMEOUT, app.channels.deliver(&key, &sms)).await {
         // Without a response, the service may have sent it.
         Ok(Ok(_) | Err(Failed::NoResponse(_))) | Err(_) => Ok(()),
         Ok(Err(failed)) => {
             let why = format!("got no SMS, and their earlier invitation has ended: {failed}");
-            Err(Problem::bad("person", why))
+            Err(Problem::bad_request("person", why))
         }
     }
 }
@@ -206,19 +210,19 @@ async fn send(
 pub(super) async fn logins(
     State(app): State<App>,
     call: RequestContext,
-    Id(holder): Id<Holder>,
+    Id(holder): Id<Principal>,
 ) -> Reply {
-    may_manage(&call, &holder)?;
+    check_may_manage(&call, &holder)?;
     holder.details(&app, call.context()).await?;
     let logins = holder.logins(&app, call.context()).await?;
     let mut devices = Vec::new();
     for device in &logins.devices {
-        if holder.has_stayed(&app, device.invited_at)? {
+        if holder.is_member_since(&app, device.invited_at)? {
             devices.push(Login { signed_in_at_ms: device.signed_in_at.0 });
         }
     }
     let invited_at = open_invitation(&logins, app.clock.wall());
-    let invited_until_ms = invited_at.map(|at| at.plus_ms(INVITATION_MS).0);
+    let invited_until_ms = invited_at.map(|at| at.plus_ms(INVITATION_TTL_MS).0);
     Ok(Json(Logins { devices, invited_until_ms }).into_response())
 }
 
@@ -236,10 +240,10 @@ pub(super) async fn logins(
 pub(super) async fn remove_logins(
     State(app): State<App>,
     call: RequestContext,
-    Id(holder): Id<Holder>,
+    Id(holder): Id<Principal>,
 ) -> Reply {
-    may_manage(&call, &holder)?;
+    check_may_manage(&call, &holder)?;
     holder.change(&app, call.context(), LoginsChange::RemoveAll).await?;
-    revoke_of(&app, &call, &holder).await?;
+    revoke_principal(&app, &call, &holder).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -1,6 +1,6 @@
 //! Locks a person out: removes their devices, and ends the tokens that they have.
 
-use super::holder::Holder;
+use super::principal::Principal;
 use crate::App;
 use crate::auth::revoked::{self, Revoked};
 use crate::auth::{Identity, Role, identity};
@@ -39,14 +39,14 @@ pub(super) async fn create(
     call: RequestContext,
     sent: JsonBody<NewRevocation>,
 ) -> Reply {
-    call.acts_as().operates()?;
+    call.effective_identity().require_staff()?;
     let NewRevocation { role, subject, tenant } = sent.value;
     let role = Role::from_str(&role, false)
-        .map_err(|_| Problem::bad("role", "must be the role of a token, such as rider"))?;
+        .map_err(|_| Problem::bad_request("role", "must be the role of a token, such as rider"))?;
     let scope = match (tenant.as_deref(), app.tenancy) {
         // Two tenants may have the same subject, and a wrong guess would revoke nothing.
         (None, Tenancy::Multi) => {
-            return Err(Problem::bad(
+            return Err(Problem::bad_request(
                 "tenant",
                 "must be that of the tokens; \"*\" for the platform",
             ));
@@ -54,16 +54,18 @@ pub(super) async fn create(
         (None | Some("*"), _) => Some(Scope::All),
         (Some(name), _) => app.documents.current().tenants().named(name),
     };
-    let scope = scope.ok_or_else(|| Problem::bad("tenant", "is not in the document tenants"))?;
+    let scope =
+        scope.ok_or_else(|| Problem::bad_request("tenant", "is not in the document tenants"))?;
     let who = identity(scope, role, &subject).ok().filter(|_| !subject.is_empty());
-    let who = who.ok_or_else(|| Problem::bad("subject", "must be the `sub` of the tokens"))?;
+    let who =
+        who.ok_or_else(|| Problem::bad_request("subject", "must be the `sub` of the tokens"))?;
     let holder = match who.party() {
         Some(party) if app.tenancy.scope_of(party.slot()) != scope => {
-            return Err(Problem::bad("tenant", "must be that of the rider or driver"));
+            return Err(Problem::bad_request("tenant", "must be that of the rider or driver"));
         }
-        Some(party) => Some(Holder { id: party.to_string(), person: Person::Party(party) }),
+        Some(party) => Some(Principal { id: party.to_string(), person: Person::Party(party) }),
         None => {
-            call.identity().administers("revoke the tokens of staff and programs")?;
+            call.identity().require_operator("revoke the tokens of staff and programs")?;
             subject.parse().ok().filter(|it| member_scope(&app, it) == Some(scope))
         }
     };
@@ -80,7 +82,7 @@ pub(super) async fn create(
 }
 
 /// Returns the tenant of a member of staff. `None` if the document `staff` has no such member.
-fn member_scope(app: &App, holder: &Holder) -> Option<Scope> {
+fn member_scope(app: &App, holder: &Principal) -> Option<Scope> {
     let current = app.documents.current();
     let staff = current.staff.load_full()?;
     let tenant = staff.member(&holder.id)?.tenant.as_deref();
@@ -88,10 +90,10 @@ fn member_scope(app: &App, holder: &Holder) -> Option<Scope> {
 }
 
 /// Revokes the tokens of a person who can sign in.
-pub(super) async fn revoke_of(
+pub(super) async fn revoke_principal(
     app: &App,
     call: &RequestContext,
-    holder: &Holder,
+    holder: &Principal,
 ) -> Result<(), Refusal> {
     let who = match holder.person {
         Person::Party(Party::Rider(rider)) => Identity::Rider(rider),
@@ -111,8 +113,8 @@ async fn revoke(
 ) -> Result<(), Refusal> {
     let Some(verifier) = &app.verifier else { return Ok(()) };
     let now = app.clock.wall();
-    let until = now.plus_ms(verifier.longest_ms(who));
-    let new = Revoked::one(revoked::holder(who, scope, subject), now, until);
+    let until = now.plus_ms(verifier.token_lifetime_max_ms(who));
+    let new = Revoked::one(revoked::holder_key(who, scope, subject), now, until);
     app.tenant_limits.admit_document(call.scope())?;
     app.documents.revoke(new, call.author(), call.scope(), app.clock.trusted()).await
 }

@@ -1,14 +1,14 @@
-//! What devices do about sign-in. Any stranger can call these endpoints. So each reads the record first,
-//! and only a right code or secret leads to a log entry.
+//! The sign-in endpoints for devices. Any stranger can call these endpoints. So each reads the
+//! record first, and only a right code or secret leads to a log entry.
 
-use super::holder::{Details, Holder};
+use super::principal::{Details, Principal};
 use crate::App;
-use crate::auth::BadToken;
-use crate::http::extractors::{JsonBody, REQUEST_WITHIN_MS};
+use crate::auth::TokenError;
+use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::net::connections::Source;
+use crate::net::connections::ClientAddress;
 use actors::deps::Context;
 use api::{DeviceSecret, IssuedToken};
 use axum::Json;
@@ -23,26 +23,26 @@ use std::ops::RangeInclusive;
 
 /// How long the token of a rider or driver lasts, in milliseconds. Other regions accept it too, so a
 /// shift survives the loss of the region that has the device.
-const PARTY_TOKEN_MS: u64 = 12 * 60 * 60 * 1_000;
-/// The same for staff.
-const STAFF_TOKEN_MS: u64 = 15 * 60 * 1_000;
+const PARTY_TOKEN_TTL_MS: u64 = 12 * 60 * 60 * 1_000;
+/// Lifetime of a staff token, in milliseconds.
+const STAFF_TOKEN_TTL_MS: u64 = 15 * 60 * 1_000;
 /// The length of a secret, in bytes. 128 bits take 32 hex digits.
 const SECRET_LEN: RangeInclusive<usize> = 32..=128;
 
-/// The context of a request without a token, whose address has not sent too many.
-pub(super) struct Stranger(Context);
+/// The context of a request without a token that has passed the rate limit for its address.
+pub(super) struct AnonymousRequest(Context);
 
-impl FromRequestParts<App> for Stranger {
+impl FromRequestParts<App> for AnonymousRequest {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let source = Source::of(&parts.extensions, &parts.headers, &app.emergencies.proxies);
-        app.rates.admit_sign_in(source)?;
-        Ok(Self(app.router.own_context(REQUEST_WITHIN_MS)))
+        let source = ClientAddress::of(&parts.extensions, &parts.headers, &app.emergencies.proxies);
+        app.rate_limits.admit_sign_in(source)?;
+        Ok(Self(app.router.internal_context(REQUEST_TIMEOUT_MS)))
     }
 }
 
 /// Returns the one refusal of all codes and secrets, so that none tells what was wrong, or who exists.
-fn refused() -> Refusal {
+fn invalid_credentials() -> Refusal {
     Refusal::new(
         Code::Unauthenticated,
         "this invitation or device is not valid; ask for a new link",
@@ -67,38 +67,40 @@ fn refused() -> Refusal {
 )]
 pub(super) async fn issue(
     State(app): State<App>,
-    Stranger(context): Stranger,
+    AnonymousRequest(context): AnonymousRequest,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     if !SECRET_LEN.contains(&sent.value.secret.len()) {
-        return Err(Problem::bad("secret", "must have 32 to 128 random characters"));
+        return Err(Problem::bad_request("secret", "must have 32 to 128 random characters"));
     }
     let issued = sign_in(&app, context, sent.value).await;
-    let issued = issued.map_err(|no| if no.code.retryable() { no } else { refused() })?;
+    let issued =
+        issued.map_err(|no| if no.code.retryable() { no } else { invalid_credentials() })?;
     Ok((StatusCode::CREATED, [(header::CACHE_CONTROL, "no-store")], Json(issued)).into_response())
 }
 
 async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<IssuedToken, Refusal> {
-    let holder: Holder = sent.person.parse().map_err(|_| refused())?;
+    let holder: Principal = sent.person.parse().map_err(|_| invalid_credentials())?;
     let secret = Digest::of(&sent.secret);
     let logins = holder.logins(app, context).await?;
     let (invited_at, redeem) = match device(&logins, secret) {
         Some(device) => (device.invited_at, None),
         None => {
-            let code = Digest::of(sent.code.as_deref().ok_or_else(refused)?);
-            let invited_at = invitation(&logins, code, app.clock.wall()).ok_or_else(refused)?;
+            let code = Digest::of(sent.code.as_deref().ok_or_else(invalid_credentials)?);
+            let invited_at =
+                invitation(&logins, code, app.clock.wall()).ok_or_else(invalid_credentials)?;
             (invited_at, Some(LoginsChange::Redeem { code, secret }))
         }
     };
-    if !holder.has_stayed(app, invited_at)? {
-        return Err(refused());
+    if !holder.is_member_since(app, invited_at)? {
+        return Err(invalid_credentials());
     }
     let Details { name, role, tenant, .. } = holder.details(app, context).await?;
     if let Some(redeem) = redeem {
         holder.change(app, context, redeem).await?;
-        tracing::info!(person = holder.id, "a device has signed in");
+        tracing::info!(person = holder.id, "device signed in");
     }
-    let for_ms = if holder.is_staff() { STAFF_TOKEN_MS } else { PARTY_TOKEN_MS };
+    let for_ms = if holder.is_staff() { STAFF_TOKEN_TTL_MS } else { PARTY_TOKEN_TTL_MS };
     let (token, until) = match &app.verifier {
         Some(verifier) => {
             let no_key = || Refusal::new(Code::NotReady, "this node has no key to sign tokens");
@@ -106,8 +108,8 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
                 .issue((role, tenant.as_deref()), &holder.id, invited_at, for_ms)
                 .ok_or_else(no_key)?;
             // The revocation may be known here before the removal of the device is.
-            if verifier.identify(&token) == Err(BadToken::Revoked) {
-                return Err(refused());
+            if verifier.identify(&token) == Err(TokenError::Revoked) {
+                return Err(invalid_credentials());
             }
             (Some(token), until)
         }
@@ -131,11 +133,11 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
 )]
 pub(super) async fn revoke(
     State(app): State<App>,
-    Stranger(context): Stranger,
+    AnonymousRequest(context): AnonymousRequest,
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     let secret = Digest::of(&sent.value.secret);
-    if let Ok(holder) = sent.value.person.parse::<Holder>()
+    if let Ok(holder) = sent.value.person.parse::<Principal>()
         && device(&holder.logins(&app, context).await?, secret).is_some()
     {
         holder.change(&app, context, LoginsChange::SignOut { secret }).await?;

@@ -11,7 +11,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new().routes(routes!(places::search)).routes(routes!(route::route));
-    let open = OpenApiRouter::new().routes(routes!(tiles::info)).routes(routes!(tiles::tile));
-    Routes { served, open, ..Routes::default() }
+    let client = OpenApiRouter::new().routes(routes!(places::search)).routes(routes!(route::route));
+    let public = OpenApiRouter::new().routes(routes!(tiles::info)).routes(routes!(tiles::tile));
+    Routes { client, public, ..Routes::default() }
 }

@@ -15,10 +15,10 @@ use roads::{Found, FoundKind, Gazetteer, Roads, metres, unmatched};
 use tokio::task::spawn_blocking;
 
 /// The longest text, in characters.
-const TEXT_MAX: usize = 100;
+const QUERY_LEN_MAX: usize = 100;
 const RESULTS_MAX: usize = 8;
 /// A position is named after a place of the firm within this distance, in metres.
-const FIRM_WITHIN_M: f64 = 40.0;
+const NAMED_PLACE_RADIUS_M: f64 = 40.0;
 
 /// Searches for addresses and named places.
 ///
@@ -44,18 +44,21 @@ pub(crate) async fn search(
     sent: JsonBody<NewPlaceSearch>,
 ) -> Reply {
     let NewPlaceSearch { text, near } = sent.value;
-    let near = near.point().map_err(|_| Problem::off_the_globe("near"))?;
-    if text.as_ref().is_some_and(|text| text.chars().count() > TEXT_MAX) {
-        return Err(Problem::bad("text", format!("must have at most {TEXT_MAX} characters")));
+    let near = near.point().map_err(|_| Problem::coordinate_out_of_range("near"))?;
+    if text.as_ref().is_some_and(|text| text.chars().count() > QUERY_LEN_MAX) {
+        return Err(Problem::bad_request(
+            "text",
+            format!("must have at most {QUERY_LEN_MAX} characters"),
+        ));
     }
     let text = text.filter(|text| !text.trim().is_empty());
     let scope = call.scope();
-    let foreign = of_geocoder(&app, scope, text.as_deref(), near).await;
+    let foreign = search_geocoder(&app, scope, text.as_deref(), near).await;
     let most = if text.is_some() { RESULTS_MAX } else { 1 };
     // The first search makes the index, which takes a second for a metropolis.
     let found = spawn_blocking(move || {
         let roads = app.roads.as_deref().filter(|_| foreign.is_empty());
-        let own = of_node(&app, scope, roads, text.as_deref(), near).into_iter().map(view);
+        let own = search_locally(&app, scope, roads, text.as_deref(), near).into_iter().map(view);
         let (doubtful, sure): (Vec<_>, Vec<_>) =
             own.partition(|it| !foreign.is_empty() && !it.unmatched.is_empty());
         sure.into_iter()
@@ -70,7 +73,7 @@ pub(crate) async fn search(
 }
 
 /// Returns the test whether a place is of use to a user at `near`.
-fn served(app: &App, scope: Scope, near: Point) -> impl Fn(Point) -> bool {
+fn service_area_filter(app: &App, scope: Scope, near: Point) -> impl Fn(Point) -> bool {
     let cities = app.documents.current().cities();
     let is_in_city = cities.at(scope, near).is_some();
     move |place| {
@@ -83,15 +86,23 @@ fn served(app: &App, scope: Scope, near: Point) -> impl Fn(Point) -> bool {
 }
 
 /// Returns the results of Photon. There are none if there is no Photon, or if it fails.
-async fn of_geocoder(app: &App, scope: Scope, text: Option<&str>, near: Point) -> Vec<FoundPlace> {
+async fn search_geocoder(
+    app: &App,
+    scope: Scope,
+    text: Option<&str>,
+    near: Point,
+) -> Vec<FoundPlace> {
     let Some(photon) = &app.geocoder else { return Vec::new() };
     let mut places = photon.search(text, near.into()).await.unwrap_or_else(|why| {
-        if app.rates.may_log_failure() {
-            tracing::warn!(why, "the geocoder has failed, so the search uses the road file");
+        if app.rate_limits.may_log_failure() {
+            tracing::warn!(
+                error = why,
+                "geocoder request failed; falling back to local place search"
+            );
         }
         Vec::new()
     });
-    let serves = served(app, scope, near);
+    let serves = service_area_filter(app, scope, near);
     places.retain(|(place, _)| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
     // Photon leaves out words that do not fit, and does not say so.
     let checked = |(place, facts): (FoundPlace, Vec<String>)| {
@@ -101,7 +112,7 @@ async fn of_geocoder(app: &App, scope: Scope, text: Option<&str>, near: Point) -
     places.into_iter().map(checked).collect()
 }
 
-fn of_node(
+fn search_locally(
     app: &App,
     scope: Scope,
     roads: Option<&Roads>,
@@ -113,12 +124,12 @@ fn of_node(
         let apart_m = |place: &Found| metres(place.at, near);
         let nearest =
             firm.iter().flat_map(|it| it.places()).min_by(|a, b| apart_m(a).total_cmp(&apart_m(b)));
-        let own = nearest.filter(|place| apart_m(place) <= FIRM_WITHIN_M).cloned();
+        let own = nearest.filter(|place| apart_m(place) <= NAMED_PLACE_RADIUS_M).cloned();
         return own.or_else(|| roads?.name_of(near)).into_iter().collect();
     };
     let indexes: Vec<&Gazetteer> =
         firm.iter().map(|it| &**it).chain(roads.map(Roads::gazetteer)).collect();
-    Gazetteer::search(&indexes, text, near, RESULTS_MAX, &served(app, scope, near))
+    Gazetteer::search(&indexes, text, near, RESULTS_MAX, &service_area_filter(app, scope, near))
 }
 
 fn view(Found { kind, name, detail, at, approximate, unmatched }: Found) -> FoundPlace {

@@ -44,7 +44,7 @@ pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine 
     path = "/v1/bookings/{id}/route",
     operation_id = "booking_route",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::ByEither),
+    params(("id" = BookingId, Path), openapi::PartyHeaders),
     responses((status = 200, description = "The line", body = RouteLine), openapi::ReadBooking),
 )]
 pub(crate) async fn route(
@@ -52,14 +52,15 @@ pub(crate) async fn route(
     call: RequestContext,
     Id(booking): Id<BookingId>,
 ) -> Reply {
-    let booking = app.router.served(GetBooking { booking }, call.context()).await.result?;
-    call.acts_as().concerns(booking.rider, driver_of(&booking).into_iter())?;
+    let booking = app.router.send(GetBooking { booking }, call.context()).await.result?;
+    call.effective_identity()
+        .require_participant(booking.rider, driver_of(&booking).into_iter())?;
     let (car, stops) = match booking.trip {
         _ if booking.state.is_over() => (None, Vec::new()),
         Some(trip) => {
-            let trip = app.router.served(GetTrip { trip }, call.context()).await.result?;
-            let ahead = remaining(&trip);
-            let car = app.streams.fix(trip.driver).await.filter(|_| !ahead.is_empty());
+            let trip = app.router.send(GetTrip { trip }, call.context()).await.result?;
+            let ahead = remaining_stops(&trip);
+            let car = app.streams.last_position(trip.driver).await.filter(|_| !ahead.is_empty());
             (car.map(|car| car.point), ahead)
         }
         None => {
@@ -71,7 +72,7 @@ pub(crate) async fn route(
 }
 
 /// Returns the places that a trip has not reached yet.
-fn remaining(trip: &Trip) -> Vec<Point> {
+fn remaining_stops(trip: &Trip) -> Vec<Point> {
     let pickup = match trip.progress().stage {
         Stage::Fetching => Some(&trip.pickup),
         Stage::Driving | Stage::Paused => None,

@@ -6,7 +6,7 @@ use crate::config::{Config, MapSettings};
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
-use crate::net::connections::{Place, Source};
+use crate::net::connections::{ClientAddress, ConnectionPermit};
 use api::{MapBounds, MapInfo, MapShape, MapTile};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRef, Path, Request, State};
@@ -26,23 +26,23 @@ use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
 /// The tiles that one address may request each second, and at once. A wall screen shows 60.
-const PER_SECOND: NonZeroU32 = NonZeroU32::new(50).expect("it is not zero");
-const AT_ONCE: NonZeroU32 = NonZeroU32::new(500).expect("it is not zero");
+const TILES_PER_SECOND: NonZeroU32 = NonZeroU32::new(50).expect("it is not zero");
+const TILES_BURST: NonZeroU32 = NonZeroU32::new(500).expect("it is not zero");
 /// Tiles change only with the road file. After an hour, a client asks with the `ETag`.
-const KEEP: &str = "public, max-age=3600";
+const TILE_CACHE_CONTROL: &str = "public, max-age=3600";
 
-const CREDIT: &str = "© OpenStreetMap contributors";
-const CREDIT_URL: &str = "https://www.openstreetmap.org/copyright";
+const ATTRIBUTION: &str = "© OpenStreetMap contributors";
+const ATTRIBUTION_URL: &str = "https://www.openstreetmap.org/copyright";
 
 /// The state of the endpoints.
 pub(crate) struct Tiles {
     /// The listener for emergencies opens before the road file is read.
     roads: Box<dyn Fn() -> Option<Arc<Roads>> + Send + Sync>,
     settings: MapSettings,
-    addresses: Limiter<Source>,
+    addresses: Limiter<ClientAddress>,
     proxies: Vec<IpNet>,
     /// One tile is cut at a time, so that strangers never get more than one core.
-    turn: Arc<Semaphore>,
+    render_permit: Arc<Semaphore>,
 }
 
 impl FromRef<App> for Arc<Tiles> {
@@ -60,9 +60,12 @@ impl Tiles {
         Arc::new(Self {
             roads: Box::new(roads),
             settings: config.map.clone(),
-            addresses: Limiter::new(Quota::per_second(PER_SECOND).allow_burst(AT_ONCE), clock),
+            addresses: Limiter::new(
+                Quota::per_second(TILES_PER_SECOND).allow_burst(TILES_BURST),
+                clock,
+            ),
             proxies: config.trusted_proxies.clone(),
-            turn: Arc::new(Semaphore::new(1)),
+            render_permit: Arc::new(Semaphore::new(1)),
         })
     }
 
@@ -73,11 +76,11 @@ impl Tiles {
     }
 
     fn admit(&self, request: &Request) -> Result<(), Refusal> {
-        let place = request.extensions().get::<Arc<Place>>();
+        let place = request.extensions().get::<Arc<ConnectionPermit>>();
         let peer = place.map_or(Ipv4Addr::UNSPECIFIED.into(), |place| place.peer);
         let forwarded = request.headers().get_all("x-forwarded-for").iter();
         let forwarded = forwarded.filter_map(|list| list.to_str().ok());
-        let source = Source::behind(peer, forwarded, &self.proxies);
+        let source = ClientAddress::behind_proxies(peer, forwarded, &self.proxies);
         self.addresses.admit_one(&source, "this address requests too many tiles")
     }
 }
@@ -104,7 +107,7 @@ pub(crate) async fn info(State(tiles): State<Arc<Tiles>>) -> Json<MapInfo> {
     let (credit, credit_url) = match &tiles.settings.credit {
         Some(credit) => (credit.clone(), None),
         None if bounds.is_none() && raster_url.is_none() => (String::new(), None),
-        None => (CREDIT.to_owned(), Some(CREDIT_URL.to_owned())),
+        None => (ATTRIBUTION.to_owned(), Some(ATTRIBUTION_URL.to_owned())),
     };
     Json(MapInfo { bounds, raster_url, credit, credit_url })
 }
@@ -138,7 +141,7 @@ pub(crate) async fn tile(
 ) -> Reply {
     let exists = |&(z, x, y): &(u8, u32, u32)| z <= ZOOM_MAX && x.max(y) < 1 << z;
     let Some((z, x, y)) = path.ok().map(|Path(numbers)| numbers).filter(exists) else {
-        return Err(Problem::bad(
+        return Err(Problem::bad_request(
             "z, x, y",
             format!("z must be 0 to {ZOOM_MAX}, x and y below 2^z"),
         ));
@@ -146,16 +149,18 @@ pub(crate) async fn tile(
     tiles.admit(&request)?;
     let headers = request.into_parts().0.headers;
     // Each connection waits with one request, and the timeout of requests ends the wait.
-    let turn = Arc::clone(&tiles.turn).acquire_owned().await;
+    let turn = Arc::clone(&tiles.render_permit).acquire_owned().await;
     let cut = spawn_blocking(move || {
         let _turn = turn;
         let roads = (tiles.roads)();
         let tile = roads.as_deref().and_then(|roads| roads.tile(z, x, y));
-        etag::show(&headers, &tile.map(view).unwrap_or_default())
+        etag::conditional_json(&headers, &tile.map(view).unwrap_or_default())
     });
     let stopped = |_| Refusal::new(Code::Retry, "the tile was not made, try again");
     let mut response = cut.await.map_err(stopped)??;
-    response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static(KEEP));
+    response
+        .headers_mut()
+        .insert(header::CACHE_CONTROL, HeaderValue::from_static(TILE_CACHE_CONTROL));
     Ok(response)
 }
 

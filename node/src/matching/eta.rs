@@ -2,8 +2,8 @@
 //! line. All places do while `roads_eta` of the policy is false.
 
 use crate::config::Config;
-use crate::documents::Current;
-use actors::matching::eta::{Estimator, Eta, StraightLine};
+use crate::documents::CurrentDocuments;
+use actors::eta::{Estimator, Eta, StraightLine};
 use domain::geo::Drive;
 use domain::policy::Policy;
 use proto::Point;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, FileError> {
     let Some((path, settings)) = &config.roads else { return Ok(None) };
     let roads = Roads::open(path, settings)?;
-    tracing::info!(source = roads.source(), "estimating driving times by road");
+    tracing::info!(source = roads.source(), "loaded road network for driving time estimates");
     Ok(Some(Arc::new(roads)))
 }
 
@@ -24,21 +24,21 @@ pub(crate) fn open_roads(config: &Config) -> Result<Option<Arc<Roads>>, FileErro
 pub(crate) fn estimator(
     roads: Option<Arc<Roads>>,
     clock: &Arc<dyn Clock>,
-    documents: &Current,
+    documents: &CurrentDocuments,
 ) -> Arc<Estimator> {
     let plain: Arc<dyn Eta> = match roads {
-        Some(roads) => Arc::new(OnRoads { roads }),
+        Some(roads) => Arc::new(RoadEstimator { roads }),
         None => Arc::new(StraightLine),
     };
-    let (policy, off) = (Arc::clone(&documents.policy), Arc::clone(&documents.off));
+    let (policy, off) = (Arc::clone(&documents.policy), Arc::clone(&documents.disabled_features));
     Arc::new(Estimator::new(plain, Arc::clone(clock), policy, off))
 }
 
-struct OnRoads {
+struct RoadEstimator {
     roads: Arc<Roads>,
 }
 
-impl Eta for OnRoads {
+impl Eta for RoadEstimator {
     fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
         let mut estimates = StraightLine.to_one(policy, from, to);
         // `from` is usually empty where drivers are scarce.
@@ -120,14 +120,14 @@ mod tests {
     use roads::{Plan, Settings, build};
 
     /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
-    fn town() -> OnRoads {
+    fn town() -> RoadEstimator {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../roads/tests/town.osm");
         let plan = Plan { sources: vec![source.into()], ..Plan::default() };
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("town.roads");
         build(&plan, &file, &indicatif::ProgressBar::hidden()).unwrap();
         let roads = Arc::new(Roads::open(&file, &Settings::default()).unwrap());
-        OnRoads { roads }
+        RoadEstimator { roads }
     }
 
     fn xy(x: f64, y: f64) -> Point {
@@ -190,7 +190,7 @@ mod tests {
         let (eta, around) = match city.as_ref().and_then(|city| city.split_once('@')) {
             Some((path, around)) => {
                 let roads = Arc::new(Roads::open(path.as_ref(), &Settings::default()).unwrap());
-                (OnRoads { roads }, around.split(',').map(|it| it.parse().unwrap()).collect())
+                (RoadEstimator { roads }, around.split(',').map(|it| it.parse().unwrap()).collect())
             }
             None => (town(), vec![41.0, -8.0]),
         };

@@ -4,7 +4,7 @@
 use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::rides::views::{attempts, search_log};
 use crate::router::Served;
 use axum::extract::State;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 
 /// Timeout for the details from one node, in milliseconds. Without a reply, the node is listed
 /// in `gone`.
-const TELL_WITHIN_MS: u32 = 600;
+const NODE_TIMEOUT_MS: u32 = 600;
 
 /// Explains why a booking got its driver.
 ///
@@ -38,27 +38,26 @@ pub(crate) async fn explain(
     call: RequestContext,
     Id(booking): Id<BookingId>,
 ) -> Reply {
-    call.acts_as().oversees()?;
-    let Served { result, by, hops } =
-        app.router.served(GetBooking { booking }, call.context()).await;
+    call.effective_identity().require_gateway_or_staff()?;
+    let Served { result, by, hops } = app.router.send(GetBooking { booking }, call.context()).await;
     let result = match result {
-        Ok(record) => Ok(tell(&app, &call, record).await),
+        Ok(record) => Ok(build_explanation(&app, &call, record).await),
         Err(refusal) => Err(refusal),
     };
-    show(StatusCode::OK, Served { result, by, hops }, |view| view)
+    json_reply(StatusCode::OK, Served { result, by, hops }, |view| view)
 }
 
-async fn tell(app: &App, call: &RequestContext, booking: Booking) -> api::Explanation {
+async fn build_explanation(app: &App, call: &RequestContext, booking: Booking) -> api::Explanation {
     let mut nodes: BTreeSet<NodeId> = booking.attempts.iter().map(|it| it.node).collect();
     // The current leader may be searching before the record has an attempt of it.
     nodes.extend(app.router.partitions().and_then(|all| all.leader(booking.id.slot())));
     let requests = nodes.into_iter().map(|node| async move {
         let request = Explain { node, booking: booking.id };
-        let context = call.context().within_ms(TELL_WITHIN_MS);
-        (node, app.router.served(request, context).await.result)
+        let context = call.context().within_ms(NODE_TIMEOUT_MS);
+        (node, app.router.send(request, context).await.result)
     });
     let responses = join_all(requests).await;
-    let gone = gone(&booking, &responses);
+    let gone = missing_details(&booking, &responses);
     let mut told: Vec<Explanation> =
         responses.into_iter().filter_map(|(_, response)| response.ok()).flatten().collect();
     told.sort_by_key(|explanation| explanation.term);
@@ -71,7 +70,7 @@ async fn tell(app: &App, call: &RequestContext, booking: Booking) -> api::Explan
 }
 
 /// Returns the leaders in the record's attempts whose details are missing, with the reason.
-fn gone(
+fn missing_details(
     booking: &Booking,
     responses: &[(NodeId, Result<Vec<Explanation>, Refusal>)],
 ) -> Vec<api::MissingLog> {
@@ -79,7 +78,7 @@ fn gone(
         booking.attempts.iter().map(|attempt| (attempt.term, attempt.node)).collect();
     let why = |(term, node): &(u64, NodeId)| {
         let response =
-            responses.iter().find(|(requested, _)| requested == node).map(|(_, response)| response);
+            responses.iter().find(|(queried, _)| queried == node).map(|(_, response)| response);
         match response {
             Some(Ok(told)) if told.iter().any(|explanation| explanation.term == *term) => None,
             Some(Ok(_)) => Some(

@@ -4,7 +4,7 @@
 
 use actors::deps::Explanations;
 use futures_util::future::BoxFuture;
-use ledger::{Capped, Pages, StoreError};
+use ledger::{CappedStore, Pages, StoreError};
 use parking_lot::Mutex;
 use proto::record::matching::explain::Explanation;
 use proto::units::Clock;
@@ -22,17 +22,17 @@ const AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The cache of the index in memory, in bytes. It is small, because most explanations are never
 /// read.
 pub(crate) const CACHE_BYTES: u64 = 8 << 20;
-/// The most explanations that wait to be written. At 3 KB each, they take 6 MB.
+/// Maximum number of explanations that wait to be written. At 3 KB each, they take 6 MB.
 const QUEUE_MAX: usize = 2_048;
 /// The time between two writes.
-const WRITE_EVERY: Duration = Duration::from_secs(1);
+const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The store of explanations.
 pub(crate) struct ExplanationStore {
-    kept: Capped,
+    index: CappedStore,
     clock: Arc<dyn Clock>,
     /// The encoded explanations that are not written yet, by their keys.
-    waiting: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
+    pending: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     dropped: AtomicU64,
 }
 
@@ -42,27 +42,27 @@ impl ExplanationStore {
         pages: Box<dyn Pages>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, StoreError> {
-        let kept = Capped::open(pages, BYTES_MAX, AGE_MAX_MS)?;
-        let waiting = Mutex::default();
+        let index = CappedStore::open(pages, BYTES_MAX, AGE_MAX_MS)?;
+        let pending = Mutex::default();
         let dropped = AtomicU64::new(0);
-        Ok(Arc::new(Self { kept, clock, waiting, dropped }))
+        Ok(Arc::new(Self { index, clock, pending, dropped }))
     }
 
     /// Writes the waiting explanations, for as long as the node runs.
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(WRITE_EVERY).await;
+            tokio::time::sleep(WRITE_INTERVAL).await;
             self.write();
         }
     }
 
     /// Writes to sled's memory. A thread of sled writes the file.
     fn write(&self) {
-        let waiting = std::mem::take(&mut *self.waiting.lock());
+        let waiting = std::mem::take(&mut *self.pending.lock());
         if !waiting.is_empty()
-            && let Err(error) = self.kept.put(&waiting, self.clock.trusted().0)
+            && let Err(error) = self.index.put(&waiting, self.clock.trusted().0)
         {
-            tracing::warn!(count = waiting.len(), %error, "cannot store explanations");
+            tracing::warn!(count = waiting.len(), %error, "failed to store dispatch explanations");
         }
     }
 
@@ -74,7 +74,7 @@ impl ExplanationStore {
     /// Writes what waits, and closes the files.
     pub(crate) fn close(&self) {
         self.write();
-        self.kept.close();
+        self.index.close();
     }
 }
 
@@ -83,8 +83,8 @@ fn key(booking: BookingId, term: u64) -> Vec<u8> {
 }
 
 impl Explanations for ExplanationStore {
-    fn keep(&self, booking: BookingId, explanation: Explanation) {
-        let mut waiting = self.waiting.lock();
+    fn save(&self, booking: BookingId, explanation: Explanation) {
+        let mut waiting = self.pending.lock();
         if waiting.len() < QUEUE_MAX {
             waiting.insert(key(booking, explanation.term), codec::encode(&explanation));
         } else {
@@ -92,13 +92,13 @@ impl Explanations for ExplanationStore {
         }
     }
 
-    fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>> {
+    fn load(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>> {
         Box::pin(async move {
             self.write();
             let prefix = booking.to_raw().to_be_bytes();
-            let told = self.kept.with_prefix(&prefix, self.clock.trusted().0);
+            let told = self.index.with_prefix(&prefix, self.clock.trusted().0);
             let told = told.unwrap_or_else(|error| {
-                tracing::warn!(%booking, %error, "cannot read the explanations");
+                tracing::warn!(%booking, %error, "failed to read dispatch explanations");
                 Vec::new()
             });
             // Explanations of another build may have another format, and are skipped.
@@ -124,12 +124,12 @@ mod tests {
         let book = ExplanationStore::open(Box::new(MemoryPages::default()), clock).unwrap();
         let booking = |n| BookingId::generate(Slot(1), WallMs(1), n);
         for term in [3, 4] {
-            book.keep(booking(1), explanation(term));
+            book.save(booking(1), explanation(term));
         }
         for n in 0..QUEUE_MAX as u64 {
-            book.keep(booking(2 + n), explanation(1));
+            book.save(booking(2 + n), explanation(1));
         }
         assert_eq!(book.dropped(), 2);
-        assert_eq!(book.kept(booking(1)).await, [explanation(3), explanation(4)]);
+        assert_eq!(book.load(booking(1)).await, [explanation(3), explanation(4)]);
     }
 }

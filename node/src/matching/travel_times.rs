@@ -4,7 +4,7 @@ use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use actors::matching::eta::SWITCH;
+use actors::eta::SWITCH;
 use api::{CellFactor, HourFactor};
 use axum::Json;
 use axum::extract::State;
@@ -34,10 +34,9 @@ pub(crate) async fn travel_times(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.acts_as().oversees()?;
+    call.effective_identity().require_gateway_or_staff()?;
     let id = table_of(&app, &call, CityId(city))?;
-    let table =
-        app.router.served(GetTravelTimes { id }, call.context().unscoped()).await.value()?;
+    let table = app.router.send(GetTravelTimes { id }, call.context().unscoped()).await.value()?;
     let factor = |bp: u32| f64::from(bp) / f64::from(ONE_BP);
     let hour = |(hour, ratios): (&u8, &Ratios)| HourFactor {
         day: hour / 24 + 1,
@@ -78,10 +77,10 @@ pub(crate) async fn forget_travel_times(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let command = Box::new(Command::ForgetTravelTimes { id: table_of(&app, &call, CityId(city))? });
     app.router
-        .served(Submit { command, idempotency: None }, call.context().unscoped())
+        .send(Submit { command, idempotency: None }, call.context().unscoped())
         .await
         .value()?;
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -5,7 +5,7 @@ use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::input::place::point;
 use crate::router::Served;
 use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
@@ -22,15 +22,16 @@ use serde_json::Map;
 
 /// How far around a driver to look for their queue, in metres. Drivers keep their place for a while
 /// after they leave a zone.
-const AROUND_M: u32 = 10_000;
-/// The highest number of queues that are read to find one driver.
-const REQUESTED_MAX: usize = 4;
+const QUEUE_SEARCH_RADIUS_M: u32 = 10_000;
+/// Maximum number of queues that are read to find one driver.
+const QUEUES_SEARCHED_MAX: usize = 4;
 
 fn queue_zone(tenants: &Tenants, new: NewZone) -> Result<QueueZone, Problem> {
     let NewZone { name, ring, grace_s, refusals, queue, tenant } = new;
     let number = |name: String| {
         let entry = tenants.named(&name).and_then(|scope| tenants.get(scope));
-        let unknown = || Problem::bad("zones.tenant", "must be a name in the document `tenants`");
+        let unknown =
+            || Problem::bad_request("zones.tenant", "must be a name in the document `tenants`");
         entry.map(|(_, entry)| entry.number).ok_or_else(unknown)
     };
     let tenant = tenant.map(number).transpose()?;
@@ -72,7 +73,7 @@ fn queue_of(queue: &record::Queue, now: WallMs) -> Queue {
     responses((status = 200, description = "The zones", body = Zones), openapi::Operations),
 )]
 pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply {
-    call.acts_as().drives()?;
+    call.effective_identity().require_driver_features()?;
     let (version, policy) = app.documents.policy()?;
     let (tenants, seen) =
         (app.documents.current().tenants(), policy.queue_zones.seen_by(call.scope()));
@@ -95,14 +96,14 @@ pub(crate) async fn set_zones(
     call: RequestContext,
     sent: JsonBody<NewZones>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let NewZones { version, zones } = sent.value;
     let tenants = app.documents.current().tenants();
     let zones = zones.into_iter().map(|new| queue_zone(&tenants, new));
     let zones: Vec<QueueZone> = zones.collect::<Result<_, _>>()?;
     let zones = QueueZones::from(zones);
     if let Some(problem) = zones.problem() {
-        return Err(Problem::bad("zones", problem));
+        return Err(Problem::bad_request("zones", problem));
     }
     let value = serde_json::to_value(&zones).unwrap_or_default();
     let set = Map::from_iter([("queue_zones".to_owned(), value)]);
@@ -127,12 +128,12 @@ pub(crate) async fn queue(
     call: RequestContext,
     Id(zone): Id<ZoneId>,
 ) -> Reply {
-    call.acts_as().oversees()?;
+    call.effective_identity().require_gateway_or_staff()?;
     if app.documents.current().policy.load().queue_zones.get(zone).is_none() {
         return Err(proto::code::Refusal::from(Code::ZoneNotFound).into());
     }
-    let served = app.router.served(GetQueue { zone }, call.context()).await;
-    show(StatusCode::OK, served, |queue| queue_of(&queue, app.clock.wall()))
+    let served = app.router.send(GetQueue { zone }, call.context()).await;
+    json_reply(StatusCode::OK, served, |queue| queue_of(&queue, app.clock.wall()))
 }
 
 /// Returns a driver's place in a queue.
@@ -151,24 +152,29 @@ pub(crate) async fn place(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let policy = app.documents.current().policy.load_full();
-    let fix = app.streams.fix(driver).await;
+    let fix = app.streams.last_position(driver).await;
     let scope = policy.scope_of(driver.slot());
-    let near =
-        fix.map(|fix| policy.queue_zones.near(scope, fix.point, AROUND_M)).unwrap_or_default();
-    for zone in near.into_iter().take(REQUESTED_MAX) {
+    let near = fix
+        .map(|fix| policy.queue_zones.near(scope, fix.point, QUEUE_SEARCH_RADIUS_M))
+        .unwrap_or_default();
+    for zone in near.into_iter().take(QUEUES_SEARCHED_MAX) {
         let Served { result, by, hops } =
-            app.router.served(GetQueue { zone: zone.id() }, call.context()).await;
-        let view = result.map(|queue| own_place(zone, &queue, driver)).transpose();
+            app.router.send(GetQueue { zone: zone.id() }, call.context()).await;
+        let view = result.map(|queue| driver_position(zone, &queue, driver)).transpose();
         if let Some(result) = view {
-            return show(StatusCode::OK, Served { result, by, hops }, |view| view);
+            return json_reply(StatusCode::OK, Served { result, by, hops }, |view| view);
         }
     }
     Err(proto::code::Refusal::from(Code::NotQueued).into())
 }
 
-fn own_place(zone: &QueueZone, queue: &record::Queue, driver: DriverId) -> Option<QueuePlace> {
+fn driver_position(
+    zone: &QueueZone,
+    queue: &record::Queue,
+    driver: DriverId,
+) -> Option<QueuePlace> {
     let at = queue.position(driver)?;
     Some(QueuePlace {
         zone_id: queue.zone,

@@ -12,9 +12,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::{fmt, io};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// The most connections that the operating system keeps until they are accepted. After a node was
-/// killed, all its phones connect to the other nodes within a second. Connections beyond this limit
-/// are delayed by seconds. Linux lowers it to `net.core.somaxconn`, 4,096 by default.
+/// Maximum number of connections that the operating system keeps until they are accepted. After a
+/// node was killed, all its phones connect to the other nodes within a second. Connections beyond
+/// this limit are delayed by seconds. Linux lowers it to `net.core.somaxconn`, 4,096 by default.
 const BACKLOG: u32 = 4_096;
 
 /// Opens streams and listeners.
@@ -81,7 +81,7 @@ pub(crate) fn adopt(stream: BoxStream) -> io::Result<BoxStream> {
 }
 
 /// Returns the address from which this machine would send to another one. Sends nothing.
-pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
+pub(crate) fn local_ip_towards(to: SocketAddr) -> io::Result<IpAddr> {
     let any: IpAddr =
         if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = std::net::UdpSocket::bind((any, 0))?;
@@ -92,11 +92,11 @@ pub(crate) fn source_towards(to: SocketAddr) -> io::Result<IpAddr> {
 /// TCP from a fixed address of this host. So peers see a node's connections come from its
 /// known address, even if the host has several.
 #[derive(Debug, Clone, Copy)]
-pub struct TcpFrom(pub SocketAddr);
+pub struct BoundTcp(pub SocketAddr);
 
-impl Net for TcpFrom {
+impl Net for BoundTcp {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
-        let TcpFrom(mut from) = *self;
+        let BoundTcp(mut from) = *self;
         from.set_port(0);
         // A loopback address can't reach other machines, and they can't reach it.
         if from.ip().is_loopback() != to.ip().is_loopback() || from.is_ipv4() != to.is_ipv4() {

@@ -24,7 +24,7 @@ use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode as _;
 
 /// How long a client may take for its handshake. It is two round trips on a slow mobile network.
-const HANDSHAKE_WITHIN: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The PEM files of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,11 +112,11 @@ impl Tls {
     }
 
     /// Reads the files again. New connections get that certificate once the result is called.
-    pub(crate) fn prepare(&self) -> Result<impl FnOnce() + use<'_>, BadCertificate> {
+    pub(crate) fn prepare_reload(&self) -> Result<impl FnOnce() + use<'_>, BadCertificate> {
         let new = Certificate::read(&self.files, self.server.crypto_provider())?;
         Ok(move || {
             if new.certified.cert != self.current.0.load().certified.cert {
-                tracing::info!(expires_at_ms = new.expires_at.0, "took a new certificate");
+                tracing::info!(expires_at_ms = new.expires_at.0, "reloaded TLS certificate");
                 self.current.0.store(Arc::new(new));
             }
         })
@@ -134,5 +134,5 @@ pub(crate) async fn accept(tls: Option<&Tls>, stream: BoxStream) -> io::Result<B
     let Some(tls) = tls else { return Ok(stream) };
     // On the heap, because the task would keep the room for it as long as its connection.
     let handshake = Box::pin(TlsAcceptor::from(Arc::clone(&tls.server)).accept(stream));
-    Ok(Box::new(tokio::time::timeout(HANDSHAKE_WITHIN, handshake).await??))
+    Ok(Box::new(tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await??))
 }

@@ -5,7 +5,7 @@ use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::notifications::{validate, views};
 use api::{Contacts, Empty, NewContact, NewDevice};
 use axum::extract::{FromRequestParts, Path, State};
@@ -20,12 +20,12 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 /// The id of a party and the name of one of their devices, in the path.
-pub(crate) struct DeviceOf<T>(T, Private);
+pub(crate) struct DevicePath<T>(T, Private);
 
-impl<T: FromStr<Err: Display>> FromRequestParts<App> for DeviceOf<T> {
+impl<T: FromStr<Err: Display>> FromRequestParts<App> for DevicePath<T> {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let bad = |error: String| Problem::bad("id in the path", error);
+        let bad = |error: String| Problem::bad_request("id in the path", error);
         let path = Path::<(String, String)>::from_request_parts(parts, app).await;
         let Path((id, device)) = path.map_err(|error| bad(error.body_text()))?;
         let party = id.parse::<T>().map_err(|error| bad(error.to_string()))?;
@@ -39,9 +39,9 @@ fn web_push_key(app: &App, party: Party) -> Option<String> {
 }
 
 async fn read(app: &App, call: &RequestContext, party: Party) -> Reply {
-    let served = app.router.served(GetReach { party }, call.context()).await;
+    let served = app.router.send(GetReach { party }, call.context()).await;
     let key = web_push_key(app, party);
-    show(StatusCode::OK, served, |reach| views::contacts(reach.contacts, key))
+    json_reply(StatusCode::OK, served, |reach| views::contacts(reach.contacts, key))
 }
 
 async fn change(
@@ -52,7 +52,7 @@ async fn change(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let command = Command::ChangeContacts { party, change: Box::new(change) };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         |contacts| views::contacts(contacts, web_push_key(app, party)),
@@ -72,7 +72,7 @@ pub(crate) async fn rider_contact(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     read(&app, &call, Party::Rider(rider)).await
 }
 
@@ -83,7 +83,7 @@ pub(crate) async fn rider_contact(
     put,
     path = "/v1/riders/{id}/contact",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = NewContact,
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
 )]
@@ -93,7 +93,7 @@ pub(crate) async fn set_rider_contact(
     Id(rider): Id<RiderId>,
     sent: JsonBody<NewContact>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetContact(validate::contact(sent.value)?);
     change(&app, &call, Party::Rider(rider), new, idempotency).await
@@ -104,7 +104,7 @@ pub(crate) async fn set_rider_contact(
     delete,
     path = "/v1/riders/{id}/contact",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
 )]
 pub(crate) async fn remove_rider_contact(
@@ -113,7 +113,7 @@ pub(crate) async fn remove_rider_contact(
     Id(rider): Id<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let none = ContactsChange::SetContact(Contact::default());
     change(&app, &call, Party::Rider(rider), none, idempotency).await
@@ -135,7 +135,7 @@ pub(crate) async fn remove_rider_contact(
     params(
         ("id" = RiderId, Path),
         ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
-        openapi::Keyed,
+        openapi::IdempotencyHeader,
     ),
     request_body = NewDevice,
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
@@ -143,10 +143,10 @@ pub(crate) async fn remove_rider_contact(
 pub(crate) async fn set_rider_device(
     State(app): State<App>,
     call: RequestContext,
-    DeviceOf(rider, device): DeviceOf<RiderId>,
+    DevicePath(rider, device): DevicePath<RiderId>,
     sent: JsonBody<NewDevice>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
     change(&app, &call, Party::Rider(rider), new, idempotency).await
@@ -162,17 +162,17 @@ pub(crate) async fn set_rider_device(
     params(
         ("id" = RiderId, Path),
         ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
-        openapi::Keyed,
+        openapi::IdempotencyHeader,
     ),
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeRiderContacts),
 )]
 pub(crate) async fn remove_rider_device(
     State(app): State<App>,
     call: RequestContext,
-    DeviceOf(rider, id): DeviceOf<RiderId>,
+    DevicePath(rider, id): DevicePath<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let gone = ContactsChange::RemoveDevice { id, token: None };
     change(&app, &call, Party::Rider(rider), gone, idempotency).await
@@ -191,7 +191,7 @@ pub(crate) async fn driver_contact(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     read(&app, &call, Party::Driver(driver)).await
 }
 
@@ -202,7 +202,7 @@ pub(crate) async fn driver_contact(
     put,
     path = "/v1/drivers/{id}/contact",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = NewContact,
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
 )]
@@ -212,7 +212,7 @@ pub(crate) async fn set_driver_contact(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewContact>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetContact(validate::contact(sent.value)?);
     change(&app, &call, Party::Driver(driver), new, idempotency).await
@@ -223,7 +223,7 @@ pub(crate) async fn set_driver_contact(
     delete,
     path = "/v1/drivers/{id}/contact",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
 )]
 pub(crate) async fn remove_driver_contact(
@@ -232,7 +232,7 @@ pub(crate) async fn remove_driver_contact(
     Id(driver): Id<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let none = ContactsChange::SetContact(Contact::default());
     change(&app, &call, Party::Driver(driver), none, idempotency).await
@@ -253,7 +253,7 @@ pub(crate) async fn remove_driver_contact(
     params(
         ("id" = DriverId, Path),
         ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
-        openapi::Keyed,
+        openapi::IdempotencyHeader,
     ),
     request_body = NewDevice,
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
@@ -261,10 +261,10 @@ pub(crate) async fn remove_driver_contact(
 pub(crate) async fn set_driver_device(
     State(app): State<App>,
     call: RequestContext,
-    DeviceOf(driver, device): DeviceOf<DriverId>,
+    DevicePath(driver, device): DevicePath<DriverId>,
     sent: JsonBody<NewDevice>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
     change(&app, &call, Party::Driver(driver), new, idempotency).await
@@ -280,17 +280,17 @@ pub(crate) async fn set_driver_device(
     params(
         ("id" = DriverId, Path),
         ("device" = String, Path, pattern = "^[A-Za-z0-9_-]{1,64}$"),
-        openapi::Keyed,
+        openapi::IdempotencyHeader,
     ),
     responses((status = 200, description = "The contacts", body = Contacts), openapi::ChangeDriverContacts),
 )]
 pub(crate) async fn remove_driver_device(
     State(app): State<App>,
     call: RequestContext,
-    DeviceOf(driver, id): DeviceOf<DriverId>,
+    DevicePath(driver, id): DevicePath<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let gone = ContactsChange::RemoveDevice { id, token: None };
     change(&app, &call, Party::Driver(driver), gone, idempotency).await

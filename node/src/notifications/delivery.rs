@@ -1,22 +1,22 @@
 //! Delivers one push or SMS, with retries. It is repeated only if the last attempt delivered
 //! nothing for certain, so it arrives at most once.
 
-use super::topics::Turn;
+use super::topics::PushGuard;
 use connectors::notifications::{Channel, Failed, Notification};
 use proto::units::Clock;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The pauses between the tries, in milliseconds.
-const PAUSES_MS: [u64; 3] = [250, 1_000, 4_000];
+const RETRY_DELAYS_MS: [u64; 3] = [250, 1_000, 4_000];
 /// The longest try, in milliseconds.
-const TRY_MS: u64 = 60_000;
+const ATTEMPT_TIMEOUT_MS: u64 = 60_000;
 
 /// Why a notification was not delivered.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Undelivered {
+pub(super) enum DeliveryError {
     /// It was no longer valid, or a newer push has taken its place.
-    Late,
+    Expired,
     /// The last try failed.
     Failed(Failed),
 }
@@ -28,15 +28,15 @@ pub(super) async fn deliver(
     clock: &dyn Clock,
     key: &str,
     notification: &Notification,
-    turn: &Turn<'_>,
-) -> Result<(), Undelivered> {
-    let mut pauses = PAUSES_MS.iter();
+    turn: &PushGuard<'_>,
+) -> Result<(), DeliveryError> {
+    let mut pauses = RETRY_DELAYS_MS.iter();
     loop {
         let left_ms = notification.valid_until.since(clock.wall());
         if left_ms == 0 {
-            return Err(Undelivered::Late);
+            return Err(DeliveryError::Expired);
         }
-        let within = Duration::from_millis(left_ms.min(TRY_MS));
+        let within = Duration::from_millis(left_ms.min(ATTEMPT_TIMEOUT_MS));
         let failed = match timeout(within, channel.deliver(key, notification)).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(failed)) => failed,
@@ -47,11 +47,11 @@ pub(super) async fn deliver(
             Failed::NoResponse(_) | Failed::Refused(_) | Failed::UnknownDevice => false,
         };
         let Some(pause_ms) = pauses.next().filter(|_| may_repeat) else {
-            return Err(Undelivered::Failed(failed));
+            return Err(DeliveryError::Failed(failed));
         };
         sleep(Duration::from_millis(*pause_ms)).await;
         if !turn.is_newest() {
-            return Err(Undelivered::Late);
+            return Err(DeliveryError::Expired);
         }
     }
 }
@@ -73,24 +73,24 @@ mod tests {
 
     /// What a service does with a request.
     #[derive(Debug, Clone, Copy)]
-    enum Fate {
+    enum Behaviour {
         /// It delivers and responds.
-        Taken,
+        Delivers,
         /// It delivers, and the response gets lost.
         ResponseLost,
         /// It delivers, and never responds.
         Hangs,
         /// The connection fails before the request.
-        Unreached,
+        Unreachable,
         /// It has too many requests.
         Busy,
         /// It refuses.
         Refused,
     }
 
-    /// A service with planned fates, the last of which stays. It counts what it delivers.
+    /// A service with scripted behaviours, the last of which repeats. It counts what it delivers.
     struct Service {
-        fates: Mutex<VecDeque<Fate>>,
+        behaviours: Mutex<VecDeque<Behaviour>>,
         delivered: Mutex<u32>,
     }
 
@@ -102,22 +102,22 @@ mod tests {
         ) -> BoxFuture<'a, Result<Delivered, Failed>> {
             Box::pin(async move {
                 let fate = {
-                    let mut fates = self.fates.lock();
+                    let mut fates = self.behaviours.lock();
                     let next = fates.pop_front().unwrap();
                     if fates.is_empty() {
                         fates.push_back(next);
                     }
                     next
                 };
-                if let Fate::Taken | Fate::ResponseLost | Fate::Hangs = fate {
+                if let Behaviour::Delivers | Behaviour::ResponseLost | Behaviour::Hangs = fate {
                     *self.delivered.lock() += 1;
                 }
                 match fate {
-                    Fate::Taken => Ok(Delivered::Sent),
-                    Fate::ResponseLost => Err(Failed::NoResponse(String::new())),
-                    Fate::Hangs => std::future::pending().await,
-                    Fate::Unreached | Fate::Busy => Err(Failed::NotSent(String::new())),
-                    Fate::Refused => Err(Failed::Refused(String::new())),
+                    Behaviour::Delivers => Ok(Delivered::Sent),
+                    Behaviour::ResponseLost => Err(Failed::NoResponse(String::new())),
+                    Behaviour::Hangs => std::future::pending().await,
+                    Behaviour::Unreachable | Behaviour::Busy => Err(Failed::NotSent(String::new())),
+                    Behaviour::Refused => Err(Failed::Refused(String::new())),
                 }
             })
         }
@@ -125,17 +125,17 @@ mod tests {
 
     /// Delivers an SMS on a clock that jumps over pauses. Returns the result, how often the service
     /// has delivered, and when this ended.
-    fn run(valid_ms: u64, fates: Vec<Fate>) -> (Result<(), Undelivered>, u32, WallMs) {
+    fn run(valid_ms: u64, fates: Vec<Behaviour>) -> (Result<(), DeliveryError>, u32, WallMs) {
         let topics = Topics::default();
         run_in(&topics.begin(None, 1), valid_ms, fates)
     }
 
     fn run_in(
-        turn: &Turn<'_>,
+        turn: &PushGuard<'_>,
         valid_ms: u64,
-        fates: Vec<Fate>,
-    ) -> (Result<(), Undelivered>, u32, WallMs) {
-        let service = Service { fates: Mutex::new(fates.into()), delivered: Mutex::default() };
+        fates: Vec<Behaviour>,
+    ) -> (Result<(), DeliveryError>, u32, WallMs) {
+        let service = Service { behaviours: Mutex::new(fates.into()), delivered: Mutex::default() };
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         runtime.unwrap().block_on(async {
             let clock = SystemClock::starting_at(WallMs(0));
@@ -152,12 +152,12 @@ mod tests {
         fn an_sms_arrives_at_most_once(
             fates in prop::collection::vec(
                 prop::sample::select(vec![
-                    Fate::Taken,
-                    Fate::ResponseLost,
-                    Fate::Hangs,
-                    Fate::Unreached,
-                    Fate::Busy,
-                    Fate::Refused,
+                    Behaviour::Delivers,
+                    Behaviour::ResponseLost,
+                    Behaviour::Hangs,
+                    Behaviour::Unreachable,
+                    Behaviour::Busy,
+                    Behaviour::Refused,
                 ]),
                 1..8,
             ),
@@ -166,20 +166,21 @@ mod tests {
             let (result, delivered, ended) = run(valid_ms, fates);
             prop_assert!(delivered <= 1, "{result:?}");
             prop_assert!(result.is_err() || delivered == 1);
-            let last_pause_ms = PAUSES_MS[PAUSES_MS.len() - 1];
+            let last_pause_ms = RETRY_DELAYS_MS[RETRY_DELAYS_MS.len() - 1];
             prop_assert!(ended.0 <= valid_ms + last_pause_ms, "it took {ended:?}");
         }
     }
 
     #[test]
     fn a_service_that_comes_back_gets_the_notification() {
-        let fates = || vec![Fate::Unreached, Fate::Busy, Fate::Taken];
+        let fates = || vec![Behaviour::Unreachable, Behaviour::Busy, Behaviour::Delivers];
         let (sent, delivered, ended) = run(60_000, fates());
         assert_eq!((sent, delivered), (Ok(()), 1));
         assert!((1_250..1_300).contains(&ended.0), "two pauses, not {ended:?}");
         let (late, delivered, _) = run(1_000, fates());
-        assert_eq!((late, delivered), (Err(Undelivered::Late), 0));
-        let (unknown, delivered, _) = run(60_000, vec![Fate::ResponseLost, Fate::Taken]);
+        assert_eq!((late, delivered), (Err(DeliveryError::Expired), 0));
+        let (unknown, delivered, _) =
+            run(60_000, vec![Behaviour::ResponseLost, Behaviour::Delivers]);
         assert_eq!((unknown.is_err(), delivered), (true, 1));
     }
 
@@ -188,11 +189,11 @@ mod tests {
         let topics = Topics::default();
         let topic = || Some((Party::Rider(RiderId::from_raw(7)), "bkg_1".to_owned()));
         let arrived = topics.begin(topic(), 1);
-        let fates = || vec![Fate::Busy, Fate::Taken];
+        let fates = || vec![Behaviour::Busy, Behaviour::Delivers];
         assert_eq!(run_in(&arrived, 60_000, fates()).1, 1, "nothing newer");
         let cancelled = topics.begin(topic(), 2);
         let (late, delivered, _) = run_in(&arrived, 60_000, fates());
-        assert_eq!((late, delivered), (Err(Undelivered::Late), 0));
+        assert_eq!((late, delivered), (Err(DeliveryError::Expired), 0));
         assert_eq!(run_in(&cancelled, 60_000, fates()).1, 1);
     }
 }

@@ -8,11 +8,11 @@
 //! The mails of a partition follow one another. One that the server never takes delays the others
 //! by some 20 minutes, or by days if the node sends no mail of another partition meanwhile.
 
-use super::{Addressed, Notifier, SWITCH};
+use super::{KILL_SWITCH, Notifier, OutgoingNotification};
 use crate::http::problem;
 use actors::refusal;
 use connectors::events::{MAIL, Sink, SinkError, Start, Target};
-use connectors::notifications::{Service, Untaken};
+use connectors::notifications::{Service, SmtpError};
 use domain::notifications::{Medium, sources};
 use ledger::{BoxFuture, Cursor, Ledger as _};
 use parking_lot::Mutex;
@@ -26,9 +26,9 @@ use std::time::Duration;
 /// The topics whose events can lead to a mail: a bill, a fee, a receipt or a refund.
 const TOPICS: [&str; 4] = ["trip.completed", "trip.cancelled", "payment.paid", "payment.refunded"];
 /// The longest time for one event: its mail may wait for others, each of which has ten minutes.
-const EVENT_WITHIN: Duration = Duration::from_secs(40 * 60);
+const EVENT_TIMEOUT: Duration = Duration::from_secs(40 * 60);
 /// The longest pause after errors, in milliseconds.
-const PAUSE_MAX_MS: u64 = 60_000;
+const BACKOFF_MAX_MS: u64 = 60_000;
 /// How long a mail waits for a server that takes others, in milliseconds. Some servers refuse the
 /// first mail of a sender for some minutes.
 const WAIT_MAX_MS: u64 = 15 * 60_000;
@@ -38,7 +38,7 @@ const NO_RESPONSE: u16 = 451;
 /// The sink of receipts.
 pub(crate) struct Receipts {
     notifier: Arc<Notifier>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<DeferredMails>,
 }
 
 impl Receipts {
@@ -56,18 +56,22 @@ impl Receipts {
     /// Sends the mail of an event. Most events have none.
     async fn send(&self, event: EventId) -> Result<(), SinkError> {
         let notifier = &self.notifier;
-        if notifier.documents.current().is_off(SWITCH) {
+        if notifier.documents.current().is_off(KILL_SWITCH) {
             return Ok(());
         }
         if !notifier.channels.has_for_any(Service::Mail) {
             return Err(SinkError::Failed("[channels] has no mail server now".to_owned()));
         }
-        for Addressed { key, notification, .. } in notifier.mails(event).await.map_err(unread)? {
+        for OutgoingNotification { key, notification, .. } in
+            notifier.mails(event).await.map_err(read_error)?
+        {
             let sent = notifier.channels.receipt(&key, &notification).await;
             let now = notifier.clock.mono();
             match sent {
-                Ok(()) => self.waiting.lock().taken(event, now),
-                Err(untaken) => return Err(self.waiting.lock().classify(event, untaken, now)),
+                Ok(()) => self.waiting.lock().on_accepted(event, now),
+                Err(smtp_error) => {
+                    return Err(self.waiting.lock().classify(event, smtp_error, now));
+                }
             }
         }
         Ok(())
@@ -79,12 +83,12 @@ impl Sink for Receipts {
         1
     }
 
-    fn pause_max_ms(&self) -> u64 {
-        PAUSE_MAX_MS
+    fn backoff_max_ms(&self) -> u64 {
+        BACKOFF_MAX_MS
     }
 
-    fn deliver_within(&self) -> Duration {
-        EVENT_WITHIN
+    fn delivery_timeout(&self) -> Duration {
+        EVENT_TIMEOUT
     }
 
     fn deliver<'a>(&'a self, messages: &'a [api::Event]) -> BoxFuture<'a, Result<(), SinkError>> {
@@ -99,7 +103,7 @@ impl Sink for Receipts {
 
 impl Notifier {
     /// Returns the mails of an event.
-    async fn mails(&self, id: EventId) -> Result<Vec<Addressed>, Refusal> {
+    async fn mails(&self, id: EventId) -> Result<Vec<OutgoingNotification>, Refusal> {
         let at = Cursor { index: id.index, n: id.n };
         // The log may have dropped the event before it.
         let before = match id.n.checked_sub(1) {
@@ -115,13 +119,15 @@ impl Notifier {
         let Some((_, source)) = sources(std::slice::from_ref(&event)).pop() else {
             return Ok(Vec::new());
         };
-        self.of_event(&id.to_string(), logged.at, &event, source, |medium| medium == Medium::Mail)
-            .await
+        self.notifications_for_event(&id.to_string(), logged.at, &event, source, |medium| {
+            medium == Medium::Mail
+        })
+        .await
     }
 }
 
 /// Returns what the refusal of a record means for the mail.
-fn unread(refusal: Refusal) -> SinkError {
+fn read_error(refusal: Refusal) -> SinkError {
     match refusal.code.retryable() {
         true => SinkError::Failed(refusal.to_string()),
         false => SinkError::Rejected(problem::status(refusal.code).as_u16()),
@@ -131,35 +137,35 @@ fn unread(refusal: Refusal) -> SinkError {
 /// The mails that the server has not taken. They tell a server that is down from one that does not
 /// want a single mail.
 #[derive(Debug, Default)]
-struct Waiting {
+struct DeferredMails {
     /// The next mail of each partition, and when the server first did not take it.
     since: BTreeMap<GroupId, (EventId, MonoMs)>,
     /// When the server last took a mail.
-    taken_at: Option<MonoMs>,
+    last_accepted_at: Option<MonoMs>,
 }
 
-impl Waiting {
-    fn taken(&mut self, event: EventId, now: MonoMs) {
+impl DeferredMails {
+    fn on_accepted(&mut self, event: EventId, now: MonoMs) {
         self.since.remove(&event.partition);
-        self.taken_at = Some(now);
+        self.last_accepted_at = Some(now);
     }
 
     /// Returns whether a mail must wait for the server, or is refused. The sender gives up a mail
     /// that is refused several times.
-    fn classify(&mut self, event: EventId, untaken: Untaken, now: MonoMs) -> SinkError {
+    fn classify(&mut self, event: EventId, smtp_error: SmtpError, now: MonoMs) -> SinkError {
         let first = self.since.entry(event.partition).or_insert((event, now));
         if first.0 != event {
             *first = (event, now);
         }
         let since = first.1;
-        let takes_others = self.taken_at.is_some_and(|at| at > since);
-        match untaken.0 {
+        let takes_others = self.last_accepted_at.is_some_and(|at| at > since);
+        match smtp_error.0 {
             // 530 to 538 refuse the login of the nodes, and not the mail.
             Some(status @ (500..=529 | 539..)) => SinkError::Rejected(status),
             status if takes_others && now.since(since) >= WAIT_MAX_MS => {
                 SinkError::Rejected(status.unwrap_or(NO_RESPONSE))
             }
-            Some(_) | None => SinkError::Failed(untaken.to_string()),
+            Some(_) | None => SinkError::Failed(smtp_error.to_string()),
         }
     }
 }
@@ -176,8 +182,13 @@ mod tests {
     }
 
     /// Returns the status with which a mail is refused. `None` if it waits.
-    fn refused(waiting: &mut Waiting, event: EventId, status: Option<u16>, m: u64) -> Option<u16> {
-        match waiting.classify(event, Untaken(status), MonoMs(m * MINUTE_MS)) {
+    fn refused(
+        waiting: &mut DeferredMails,
+        event: EventId,
+        status: Option<u16>,
+        m: u64,
+    ) -> Option<u16> {
+        match waiting.classify(event, SmtpError(status), MonoMs(m * MINUTE_MS)) {
             SinkError::Rejected(status) => Some(status),
             SinkError::Failed(_) => None,
         }
@@ -185,8 +196,8 @@ mod tests {
 
     #[test]
     fn a_mail_waits_for_a_server_that_is_down_and_for_a_password() {
-        let mut waiting = Waiting::default();
-        waiting.taken(event(1, 1), MonoMs(0));
+        let mut waiting = DeferredMails::default();
+        waiting.on_accepted(event(1, 1), MonoMs(0));
         for minute in 1..3 * 24 * 60 {
             for status in [None, Some(421), Some(451), Some(535)] {
                 assert_eq!(refused(&mut waiting, event(1, 2), status, minute), None);
@@ -197,9 +208,9 @@ mod tests {
 
     #[test]
     fn a_mail_that_the_server_never_takes_gives_way_to_others() {
-        let mut waiting = Waiting::default();
+        let mut waiting = DeferredMails::default();
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 1), None);
-        waiting.taken(event(2, 9), MonoMs(2 * MINUTE_MS));
+        waiting.on_accepted(event(2, 9), MonoMs(2 * MINUTE_MS));
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 15), None, "it may be early");
         assert_eq!(refused(&mut waiting, event(1, 2), Some(450), 16), Some(450));
         assert_eq!(refused(&mut waiting, event(1, 2), None, 17), Some(451));

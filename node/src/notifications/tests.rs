@@ -38,10 +38,17 @@ fn each_device_with_a_service_gets_the_push_in_its_language() {
     let texts = Texts::default();
     let at = WallMs(1_000);
     let sent = |medium, if_away, has: fn(Service) -> bool| {
-        address("evt_1_2_0", at, draft(medium, if_away), &reach(), (&texts, None), has)
+        render_for_recipients(
+            "evt_1_2_0",
+            at,
+            draft(medium, if_away),
+            &reach(),
+            (&texts, None),
+            has,
+        )
     };
     let pushes = sent(Medium::Push, false, |service| service != Service::Fcm);
-    let [Addressed { service, key, notification, .. }] = &pushes[..] else {
+    let [OutgoingNotification { service, key, notification, .. }] = &pushes[..] else {
         panic!("{pushes:?}");
     };
     assert_eq!(*service, Service::Apns);
@@ -84,7 +91,7 @@ fn a_full_queue_drops_commands_and_never_waits() {
 #[test]
 fn the_switch_stops_notifications() {
     let (queue, mut waiting) = queue();
-    queue.off.store(Arc::new(BTreeSet::from([SWITCH.to_owned()])));
+    queue.disabled_features.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
     queue.committed(GroupId(1), 1);
     assert!(waiting.try_recv().is_err());
 }

@@ -10,7 +10,7 @@ type Topic = (Party, String);
 
 /// The pushes about one topic that are under way.
 #[derive(Debug, Default)]
-struct UnderWay {
+struct InFlight {
     count: usize,
     /// The log index of the newest command that has led to one. All commands about a topic are in
     /// one log.
@@ -19,31 +19,31 @@ struct UnderWay {
 
 /// The topics with pushes under way.
 #[derive(Debug, Default)]
-pub(super) struct Topics(Mutex<BTreeMap<Topic, UnderWay>>);
+pub(super) struct Topics(Mutex<BTreeMap<Topic, InFlight>>);
 
 impl Topics {
     /// Adds a push of the command with this log index. It is under way until the result is dropped.
     /// `topic` is `None` for a notification that replaces no other.
-    pub(super) fn begin(&self, topic: Option<Topic>, index: u64) -> Turn<'_> {
+    pub(super) fn begin(&self, topic: Option<Topic>, index: u64) -> PushGuard<'_> {
         if let Some(topic) = &topic {
             let mut table = self.0.lock();
             let under_way = table.entry(topic.clone()).or_default();
             under_way.count += 1;
             under_way.newest = under_way.newest.max(index);
         }
-        Turn { topics: self, topic, index }
+        PushGuard { topics: self, topic, index }
     }
 }
 
 /// A push under way.
 #[derive(Debug)]
-pub(super) struct Turn<'a> {
+pub(super) struct PushGuard<'a> {
     topics: &'a Topics,
     topic: Option<Topic>,
     index: u64,
 }
 
-impl Turn<'_> {
+impl PushGuard<'_> {
     /// Returns false if a newer push about the same topic has begun, also if it has arrived since.
     pub(super) fn is_newest(&self) -> bool {
         let Some(topic) = &self.topic else { return true };
@@ -51,7 +51,7 @@ impl Turn<'_> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for PushGuard<'_> {
     fn drop(&mut self) {
         let Some(topic) = &self.topic else { return };
         let mut table = self.topics.0.lock();

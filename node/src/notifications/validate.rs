@@ -4,19 +4,21 @@ use crate::http::problem::Problem;
 use crate::input::text;
 use connectors::notifications::{BadDevice, checked_device};
 use email_address::EmailAddress;
-use proto::record::notifications::{Contact, Device, EMERGENCY_MAX, EmergencyContact, Private};
+use proto::record::notifications::{
+    Contact, Device, EMERGENCY_CONTACTS_MAX, EmergencyContact, Private,
+};
 
 /// The longest mail address, in bytes (RFC 5321).
-const MAIL_MAX: usize = 254;
+const MAIL_LEN_MAX: usize = 254;
 /// The longest name of a device, in bytes.
-const DEVICE_MAX: usize = 64;
+const DEVICE_NAME_LEN_MAX: usize = 64;
 
 /// Checks a mail address and emergency contacts.
 pub(crate) fn contact(new: api::NewContact) -> Result<Contact, Problem> {
     let api::NewContact { mail, emergency_contacts } = new;
-    if emergency_contacts.len() > EMERGENCY_MAX {
-        let what = format!("may have at most {EMERGENCY_MAX} people");
-        return Err(Problem::bad("emergency_contacts", what));
+    if emergency_contacts.len() > EMERGENCY_CONTACTS_MAX {
+        let what = format!("may have at most {EMERGENCY_CONTACTS_MAX} people");
+        return Err(Problem::bad_request("emergency_contacts", what));
     }
     let person = |person: api::EmergencyContact| {
         let phone = text::phone(Some(person.phone))?.unwrap_or_default();
@@ -29,27 +31,27 @@ pub(crate) fn contact(new: api::NewContact) -> Result<Contact, Problem> {
 fn mail(text: String) -> Result<Private, Problem> {
     // The parser also accepts a name beside the address.
     let is_plain = |address: EmailAddress| address.email() == text;
-    if text.len() <= MAIL_MAX && text.parse().is_ok_and(is_plain) {
+    if text.len() <= MAIL_LEN_MAX && text.parse().is_ok_and(is_plain) {
         Ok(Private(text))
     } else {
-        Err(Problem::bad("mail", "must be a mail address, as in ada@example.com"))
+        Err(Problem::bad_request("mail", "must be a mail address, as in ada@example.com"))
     }
 }
 
 /// Checks the name of a device in the path.
 pub(crate) fn device_name(text: String) -> Result<Private, Problem> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
-    if (1..=DEVICE_MAX).contains(&text.len()) && text.bytes().all(is_plain) {
+    if (1..=DEVICE_NAME_LEN_MAX).contains(&text.len()) && text.bytes().all(is_plain) {
         Ok(Private(text))
     } else {
-        let what = format!("must have 1 to {DEVICE_MAX} letters, digits, `_` or `-`");
-        Err(Problem::bad("device in the path", what))
+        let what = format!("must have 1 to {DEVICE_NAME_LEN_MAX} letters, digits, `_` or `-`");
+        Err(Problem::bad_request("device in the path", what))
     }
 }
 
 /// Checks the registration of a device.
 pub(crate) fn device(id: Private, new: api::NewDevice) -> Result<Device, Problem> {
-    checked_device(id, new).map_err(|BadDevice { field, what }| Problem::bad(field, what))
+    checked_device(id, new).map_err(|BadDevice { field, what }| Problem::bad_request(field, what))
 }
 
 #[cfg(test)]

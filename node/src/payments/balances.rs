@@ -4,9 +4,9 @@ use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
-use crate::http::response::{Reply, show};
-use crate::payments::charges::required;
+use crate::http::paging::PageQuery;
+use crate::http::response::{Reply, json_reply};
+use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use api::{Accounts, AdjustmentsPage, DriverBalances, NewAdjustment};
 use axum::Json;
@@ -21,9 +21,9 @@ use proto::rpc::{DriverAdjustments, GetAccounts};
 use proto::{DriverId, GroupId, WallMs};
 
 /// Number of partitions that are queried at the same time.
-const AT_ONCE: usize = 64;
+const CONCURRENCY: usize = 64;
 /// Timeout for one partition, in milliseconds. Then the response is partial.
-const PARTITION_WITHIN_MS: u32 = 400;
+const PARTITION_TIMEOUT_MS: u32 = 400;
 
 /// Returns the accounts of all partitions.
 ///
@@ -36,14 +36,14 @@ const PARTITION_WITHIN_MS: u32 = 400;
     responses((status = 200, description = "The accounts", body = Accounts), openapi::Operations),
 )]
 pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
-    let context = call.context().within_ms(PARTITION_WITHIN_MS);
+    let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let groups: Vec<GroupId> = partitions.groups().collect();
     let mut accounts = Accounts { partitions: Vec::new(), partial: false };
-    for some in groups.chunks(AT_ONCE) {
+    for some in groups.chunks(CONCURRENCY) {
         let read = |group: &GroupId| {
-            app.router.served(
+            app.router.send(
                 GetAccounts { slot: partitions.first_slot(*group), scope: call.scope() },
                 context,
             )
@@ -67,7 +67,7 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
     path = "/v1/drivers/{id}/adjustments",
     operation_id = "adjust_balance",
     tag = "payments",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = NewAdjustment,
     responses(
         (status = 201, description = "The balances after it", body = DriverBalances),
@@ -80,15 +80,15 @@ pub(crate) async fn adjust(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewAdjustment>,
 ) -> Reply {
-    call.identity().operates()?;
-    let idempotency = Some(required(call.idempotency(&sent))?);
+    call.identity().require_staff()?;
+    let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (change, reason) = validate::adjustment(sent.value)?;
     if let BalanceChange::Post { .. } = change {
-        call.identity().settles()?;
+        call.identity().require_settlement_access()?;
     }
     let signature = Signature { by: call.author().to_owned(), reason };
     let command = Command::AdjustBalance { driver, change, signature };
-    show(
+    json_reply(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::balances,
@@ -101,22 +101,22 @@ pub(crate) async fn adjust(
     path = "/v1/drivers/{id}/adjustments",
     operation_id = "list_adjustments",
     tag = "payments",
-    params(("id" = DriverId, Path), PageIn, openapi::ByDriver),
+    params(("id" = DriverId, Path), PageQuery, openapi::DriverHeader),
     responses((status = 200, description = "A page", body = AdjustmentsPage), openapi::ReadDriver),
 )]
 pub(crate) async fn adjustments(
     State(app): State<App>,
     call: RequestContext,
     Id(driver): Id<DriverId>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let max = page.limit()?;
     let request = DriverAdjustments { driver, before: page.cursor()?.map(WallMs), max };
-    let for_staff = call.acts_as() != Identity::Driver(driver);
-    show(
+    let for_staff = call.effective_identity() != Identity::Driver(driver);
+    json_reply(
         StatusCode::OK,
-        app.router.served(request, call.context()).await,
+        app.router.send(request, call.context()).await,
         |found: Vec<PastAdjustment>| {
             let last = found.last().filter(|_| found.len() == usize::from(max));
             AdjustmentsPage {

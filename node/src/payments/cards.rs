@@ -4,7 +4,7 @@
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::{App, people};
 use api::{CardCheckout, CardSetup, Empty, NewCardCheckout, Rider, SavedCard};
 use axum::Json;
@@ -19,16 +19,16 @@ use proto::{Code, RiderId};
 use reqwest::Url;
 
 /// The longest `return_url`, in bytes.
-const RETURN_URL_MAX: usize = 1_000;
+const RETURN_URL_LEN_MAX: usize = 1_000;
 
 /// Returns the response to a rider whose request a payment service has not served. A repeat does
 /// not help after a refusal, so operators find its reason in the log.
-fn problem(rider: RiderId, error: ProviderError) -> Problem {
+fn provider_problem(rider: RiderId, error: ProviderError) -> Problem {
     let detail = format!("{error}; no card was changed");
     match error {
         ProviderError::Missing => Refusal::from(Code::ProviderNotFound).into(),
         ProviderError::Refused(_) | ProviderError::TooSmall => {
-            tracing::warn!(%rider, %error, "the provider refuses to save a card");
+            tracing::warn!(%rider, %error, "payment provider refused to save card");
             Refusal::new(Code::CardNotReady, detail).into()
         }
         ProviderError::Failed(_)
@@ -54,11 +54,11 @@ pub(crate) async fn set_up_card(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
-    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
-    let known = app.router.served(GetRider { rider }, call.context()).await.result?;
+    call.effective_identity().require_rider_access(rider)?;
+    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_setup(rider, known.card).await;
-    let started = started.map_err(|error| problem(rider, error))?;
+    let started = started.map_err(|error| provider_problem(rider, error))?;
     let Setup { reference: setup, client_secret, publishable_key } = started;
     let body = CardSetup { setup, client_secret, publishable_key };
     Ok((StatusCode::CREATED, Json(body)).into_response())
@@ -83,18 +83,19 @@ pub(crate) async fn check_out_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<NewCardCheckout>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let is_valid = |url: &Url| {
-        matches!(url.scheme(), "http" | "https") && url.as_str().len() <= RETURN_URL_MAX
+        matches!(url.scheme(), "http" | "https") && url.as_str().len() <= RETURN_URL_LEN_MAX
     };
     let return_url = Url::parse(&sent.value.return_url).ok().filter(is_valid).ok_or_else(|| {
-        let why = format!("must be an http or https URL of at most {RETURN_URL_MAX} bytes");
-        Problem::bad("return_url", why)
+        let why = format!("must be an http or https URL of at most {RETURN_URL_LEN_MAX} bytes");
+        Problem::bad_request("return_url", why)
     })?;
-    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
-    let known = app.router.served(GetRider { rider }, call.context()).await.result?;
+    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_checkout(rider, known.card, return_url.into()).await;
-    let Checkout { reference: setup, url } = started.map_err(|error| problem(rider, error))?;
+    let Checkout { reference: setup, url } =
+        started.map_err(|error| provider_problem(rider, error))?;
     Ok((StatusCode::CREATED, Json(CardCheckout { setup, url })).into_response())
 }
 
@@ -103,7 +104,7 @@ pub(crate) async fn check_out_card(
     put,
     path = "/v1/riders/{id}/card",
     tag = "payments",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = SavedCard,
     responses((status = 200, description = "The rider", body = Rider), openapi::UseCard),
 )]
@@ -113,15 +114,15 @@ pub(crate) async fn use_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<SavedCard>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
-    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    call.effective_identity().require_rider_access(rider)?;
+    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
     let idempotency = call.idempotency(&sent);
-    app.router.served(GetRider { rider }, call.context()).await.result?;
+    app.router.send(GetRider { rider }, call.context()).await.result?;
     let card = app.provider.finish_setup(rider, sent.value.setup).await;
-    let card = card.map_err(|error| problem(rider, error))?;
+    let card = card.map_err(|error| provider_problem(rider, error))?;
     let card = Some(card.ok_or(Refusal::from(Code::CardNotReady))?);
     let command = Command::SetCard { rider, card };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         people::views::rider,
@@ -135,7 +136,7 @@ pub(crate) async fn use_card(
     delete,
     path = "/v1/riders/{id}/card",
     tag = "payments",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The rider", body = Rider), openapi::RemoveCard),
 )]
 pub(crate) async fn remove_card(
@@ -144,9 +145,9 @@ pub(crate) async fn remove_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let command = Command::SetCard { rider, card: None };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         people::views::rider,

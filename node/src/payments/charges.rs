@@ -5,7 +5,7 @@ use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::payments::{validate, views};
 use crate::router::Served;
 use api::{Empty, NewRefund, Payment, PaymentStatus, Refund};
@@ -21,27 +21,29 @@ use std::collections::BTreeSet;
 
 /// How long a request waits that needs a payment service, in milliseconds. The payment's owner
 /// responds after 8 s, even without a response of the service.
-pub(crate) const PROVIDER_WITHIN_MS: u32 = 9_000;
+pub(crate) const PROVIDER_TIMEOUT_MS: u32 = 9_000;
 
 /// Returns the key of a request that moves money.
-pub(crate) fn required(idempotency: Option<Idempotency>) -> Result<Idempotency, Problem> {
+pub(crate) fn require_idempotency_key(
+    idempotency: Option<Idempotency>,
+) -> Result<Idempotency, Problem> {
     let missing = "is missing; without it, a repeated request would pay twice";
-    idempotency.ok_or_else(|| Problem::bad("header Idempotency-Key", missing))
+    idempotency.ok_or_else(|| Problem::bad_request("header Idempotency-Key", missing))
 }
 
 /// Reads a payment, if the caller may see it.
 async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<PaymentReply> {
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    app.router.served(request, call.context()).await.and_then(|found| {
+    app.router.send(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
-        call.acts_as().concerns(found.payment.payer, std::iter::empty())?;
+        call.effective_identity().require_participant(found.payment.payer, std::iter::empty())?;
         Ok(found)
     })
 }
 
 /// Converts a payment for the caller. Only the payer gets the secret.
-fn shown(call: &RequestContext) -> impl Fn(PaymentReply) -> Payment {
-    let reader = call.acts_as();
+fn payment_view(call: &RequestContext) -> impl Fn(PaymentReply) -> Payment {
+    let reader = call.effective_identity();
     move |reply| {
         let is_payer = reader == Identity::Rider(reply.payment.payer);
         let client_secret = reply.client_secret.clone().filter(|_| is_payer);
@@ -56,7 +58,7 @@ fn shown(call: &RequestContext) -> impl Fn(PaymentReply) -> Payment {
     get,
     path = "/v1/payments/{id}",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::ByRider),
+    params(("id" = PaymentId, Path), openapi::RiderHeader),
     responses((status = 200, description = "The payment", body = Payment), openapi::ReadPayment),
 )]
 pub(crate) async fn payment(
@@ -64,8 +66,8 @@ pub(crate) async fn payment(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().may_book()?;
-    show(StatusCode::OK, read(&app, &call, payment).await, shown(&call))
+    call.effective_identity().require_booking_access()?;
+    json_reply(StatusCode::OK, read(&app, &call, payment).await, payment_view(&call))
 }
 
 /// Charges the rider's card again after a failure.
@@ -77,7 +79,7 @@ pub(crate) async fn payment(
     post,
     path = "/v1/payments/{id}/pay",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::ByRider, openapi::Keyed),
+    params(("id" = PaymentId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
     responses((status = 200, description = "The payment", body = Payment), openapi::Pay),
 )]
 pub(crate) async fn pay(
@@ -86,10 +88,10 @@ pub(crate) async fn pay(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
+    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
     let request = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
-    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
+    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
+    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
 }
 
 /// Queries the payment service for the state of a payment.
@@ -101,7 +103,7 @@ pub(crate) async fn pay(
     path = "/v1/payments/{id}/look-up",
     operation_id = "look_up_payment",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::ByRider),
+    params(("id" = PaymentId, Path), openapi::RiderHeader),
     responses((status = 200, description = "The payment", body = Payment), openapi::ReadPayment),
 )]
 pub(crate) async fn look_up(
@@ -109,12 +111,13 @@ pub(crate) async fn look_up(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.acts_as().may_book()?;
+    call.effective_identity().require_booking_access()?;
     read(&app, &call, payment).await.value()?;
-    app.rates.admit_provider_call(call.identity(), call.acts_as())?;
-    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    let request = LookUpPayment { payment, audit: call.acts_as().operates().is_ok() };
-    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
+    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
+    let request =
+        LookUpPayment { payment, audit: call.effective_identity().require_staff().is_ok() };
+    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
 }
 
 /// Refunds a payment, or a part of it.
@@ -127,7 +130,7 @@ pub(crate) async fn look_up(
     path = "/v1/payments/{id}/refunds",
     operation_id = "refund_payment",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::Keyed),
+    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
     request_body = NewRefund,
     responses((status = 201, description = "The refund", body = Refund), openapi::RefundPayment),
 )]
@@ -137,13 +140,13 @@ pub(crate) async fn refund(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<NewRefund>,
 ) -> Reply {
-    call.identity().operates()?;
-    let idempotency = Some(required(call.idempotency(&sent))?);
+    call.identity().require_staff()?;
+    let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (minor, reason) = validate::refund(sent.value)?;
-    tracing::info!(%payment, minor, reason, by = call.author(), "staff refund a payment");
+    tracing::info!(%payment, minor, reason, by = call.author(), "audit: refund requested by staff");
     let request = RefundPayment { payment, minor, idempotency };
-    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::CREATED, app.router.served(request, context).await, views::refund)
+    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
+    json_reply(StatusCode::CREATED, app.router.send(request, context).await, views::refund)
 }
 
 /// Gives up an unpaid amount.
@@ -154,7 +157,7 @@ pub(crate) async fn refund(
     path = "/v1/payments/{id}/write-off",
     operation_id = "write_off_payment",
     tag = "payments",
-    params(("id" = PaymentId, Path), openapi::Keyed),
+    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The payment", body = Payment), openapi::WriteOffPayment),
 )]
 pub(crate) async fn write_off(
@@ -163,10 +166,10 @@ pub(crate) async fn write_off(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let request = WriteOff { payment, idempotency: call.idempotency(&sent) };
-    let context = call.context().within_ms(PROVIDER_WITHIN_MS);
-    show(StatusCode::OK, app.router.served(request, context).await, shown(&call))
+    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
+    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
 }
 
 /// Returns the current status of a trip's payment, and what was refunded of it. `None` if the
@@ -178,11 +181,11 @@ pub(crate) async fn status_of(
 ) -> Option<(PaymentStatus, u64)> {
     let payment = PaymentId::of(trip.filter(|trip| is_charged(trip))?.id);
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
-    let found = app.router.served(request, call.context()).await.result.ok()?;
+    let found = app.router.send(request, call.context()).await.result.ok()?;
     let PaymentReply { payment, refunds, .. } = found.first()?;
     let status = views::payment_status(payment.state);
     // A driver sees that the fare is not collected yet, but not why, and no refunds.
-    if let Identity::Driver(_) = call.acts_as() {
+    if let Identity::Driver(_) = call.effective_identity() {
         return Some((
             if status == PaymentStatus::Paid { status } else { PaymentStatus::Processing },
             0,
@@ -202,7 +205,7 @@ pub(crate) async fn mark_paid(app: &App, call: &RequestContext, bookings: &mut [
     let payments: Vec<PaymentId> = bookings.iter().filter_map(payment).collect();
     let Some(first) = payments.first() else { return };
     let request = GetPayments { slot: first.slot(), payments };
-    let Ok(found) = app.router.served(request, call.context()).await.result else { return };
+    let Ok(found) = app.router.send(request, call.context()).await.result else { return };
     let is_paid = |reply: &&PaymentReply| reply.payment.state == PaymentState::Paid;
     let paid: BTreeSet<PaymentId> =
         found.iter().filter(is_paid).map(|reply| reply.payment.id).collect();

@@ -17,7 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(cards::set_up_card, cards::use_card, cards::remove_card))
         .routes(routes!(cards::check_out_card))
         .routes(routes!(charges::payment))
@@ -33,5 +33,5 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(totals::of_rider))
         .routes(routes!(totals::of_driver));
     let signed = OpenApiRouter::new().routes(routes!(provider_events::event));
-    Routes { served, signed, ..Routes::default() }
+    Routes { client, signed, ..Routes::default() }
 }

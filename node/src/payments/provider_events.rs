@@ -5,7 +5,7 @@ use crate::App;
 use crate::http::extractors::{Id, Trace, read_body};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use crate::payments::charges::PROVIDER_WITHIN_MS;
+use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use actors::deps::Context;
 use api::Empty;
 use axum::Json;
@@ -20,7 +20,7 @@ use proto::rpc::LookUpPayment;
 use serde_json::Value;
 
 /// How the types of events begin that are about money going back to a payer.
-const RETURNS: [&str; 3] = ["refund.", "charge.refund", "charge.dispute."];
+const REVERSAL_EVENT_PREFIXES: [&str; 3] = ["refund.", "charge.refund", "charge.dispute."];
 
 /// Takes an event of a payment service.
 ///
@@ -51,7 +51,7 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
     let event: Value = serde_json::from_slice(&body).unwrap_or_default();
     let text = |pointer| event.pointer(pointer).and_then(Value::as_str);
     let kind = text("/type").unwrap_or_default();
-    let audit = RETURNS.iter().any(|prefix| kind.starts_with(prefix));
+    let audit = REVERSAL_EVENT_PREFIXES.iter().any(|prefix| kind.starts_with(prefix));
     let mut payment = text("/data/object/metadata/payment").and_then(|id| id.parse().ok());
     // A dispute, and a refund from the service's own console, name only the payment intent.
     let intent = text("/data/object/payment_intent").filter(|intent| is_reference(intent));
@@ -63,10 +63,10 @@ pub(crate) async fn event(State(app): State<App>, Id(name): Id<String>, request:
     // Other objects of the same account concern nobody here. A tenant can sign any event, so it must
     // not be able to name another's payment.
     if let Some(payment) = payment.filter(|payment| app.providers.serves(&name, *payment)) {
-        let deadline_ms = PROVIDER_WITHIN_MS;
+        let deadline_ms = PROVIDER_TIMEOUT_MS;
         let context =
             Context { trace, subject: Subject::Anonymous, deadline_ms, scope: Scope::All };
-        match app.router.served(LookUpPayment { payment, audit }, context).await.result {
+        match app.router.send(LookUpPayment { payment, audit }, context).await.result {
             Err(refusal) if refusal.code != Code::PaymentNotFound => return Err(refusal.into()),
             Ok(_) | Err(_) => {}
         }

@@ -5,7 +5,7 @@ use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::payments::{views, wallets};
 use crate::people::views as people;
 use api::{Empty, NewSplit, Rider, Split};
@@ -30,7 +30,7 @@ use proto::{PaymentId, RiderId, TripId};
     path = "/v1/trips/{id}/split",
     operation_id = "split_fare",
     tag = "payments",
-    params(("id" = TripId, Path), openapi::ByRider, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
     request_body = NewSplit,
     responses((status = 201, description = "The split", body = Split), openapi::SplitFare),
 )]
@@ -46,20 +46,23 @@ pub(crate) async fn create(
     // Whether a friend exists is not checked, because the response would tell it to any rider.
     let tenant = app.tenancy.scope_of(booker.slot());
     if !split::are_friends(booker, &friends) || !friends.iter().all(|it| tenant.owns(it.slot())) {
-        return Err(Problem::bad("rider_ids", "must be one to three other riders, each once"));
+        return Err(Problem::bad_request(
+            "rider_ids",
+            "must be one to three other riders, each once",
+        ));
     }
-    if app.router.served(GetTrip { trip }, call.context()).await.value()?.rider != booker {
+    if app.router.send(GetTrip { trip }, call.context()).await.value()?.rider != booker {
         return Err(Refusal::from(Code::Unauthorized).into());
     }
     let request = GetPayments { slot: trip.slot(), payments: vec![PaymentId::of(trip)] };
-    let found = app.router.served(request, call.context()).await.value()?.pop();
+    let found = app.router.send(request, call.context()).await.value()?.pop();
     let found = found.ok_or_else(|| Refusal::new(Code::SplitClosed, "the trip has no payment"))?;
     let command = Command::SplitFare { payment: Box::new(found.payment), friends };
     let served = app.router.submit::<record::Rider>(command, idempotency, call.context()).await;
     let served = served.and_then(|rider| {
         split::find(&rider.wallet, trip).cloned().ok_or_else(|| Code::SplitClosed.into())
     });
-    show(StatusCode::CREATED, served, |split| views::split(booker, &split))
+    json_reply(StatusCode::CREATED, served, |split| views::split(booker, &split))
 }
 
 /// Returns the booker of a trip, and their split of its fare.
@@ -68,8 +71,8 @@ async fn find(
     call: &RequestContext,
     trip: TripId,
 ) -> Result<(RiderId, wallet::Split), Problem> {
-    let rider = app.router.served(GetTrip { trip }, call.context()).await.value()?.rider;
-    let booker = match app.router.served(GetRider { rider }, call.context()).await.value() {
+    let rider = app.router.send(GetTrip { trip }, call.context()).await.value()?.rider;
+    let booker = match app.router.send(GetRider { rider }, call.context()).await.value() {
         Err(problem) if problem.refusal.code == Code::RiderNotFound => return Err(not_found()),
         booker => booker?,
     };
@@ -88,7 +91,7 @@ fn not_found() -> Problem {
     path = "/v1/trips/{id}/split",
     operation_id = "read_split",
     tag = "payments",
-    params(("id" = TripId, Path), openapi::ByRider),
+    params(("id" = TripId, Path), openapi::RiderHeader),
     responses((status = 200, description = "The split", body = Split), openapi::ReadSplit),
 )]
 pub(crate) async fn read(
@@ -96,10 +99,10 @@ pub(crate) async fn read(
     call: RequestContext,
     Id(trip): Id<TripId>,
 ) -> Reply {
-    call.acts_as().may_book()?;
+    call.effective_identity().require_booking_access()?;
     let (booker, split) = find(&app, &call, trip).await?;
     let mut view = views::split(booker, &split);
-    if let Identity::Rider(reader) = call.acts_as()
+    if let Identity::Rider(reader) = call.effective_identity()
         && reader != booker
     {
         view.shares.retain(|share| share.rider_id == reader);
@@ -115,7 +118,7 @@ pub(crate) async fn read(
     path = "/v1/trips/{id}/split/pay",
     operation_id = "pay_share",
     tag = "payments",
-    params(("id" = TripId, Path), openapi::ByRider),
+    params(("id" = TripId, Path), openapi::RiderHeader),
     responses((status = 200, description = "The rider after it", body = Rider), openapi::PayShare),
 )]
 pub(crate) async fn pay(
@@ -125,14 +128,14 @@ pub(crate) async fn pay(
     _: JsonBody<Empty>,
 ) -> Reply {
     let friend = call.rider()?;
-    call.acts_as().owns_rider(friend)?;
+    call.effective_identity().require_rider_access(friend)?;
     let (booker, split) = find(&app, &call, trip).await?;
     let share = split::share_of(booker, &split, friend).ok_or_else(not_found)?;
     // A friend who was erased and has registered again no longer has the share in their own record.
     let served = match split.friends.contains(&(friend, true)) {
-        true => app.router.served(GetRider { rider: friend }, call.context()).await,
+        true => app.router.send(GetRider { rider: friend }, call.context()).await,
         false => app.router.submit(Command::PayShare { share }, None, call.context()).await,
     };
-    let reply = show(StatusCode::OK, served, people::rider);
-    wallets::with_missing(&app, &call, (friend, share.currency, share.minor), reply).await
+    let reply = json_reply(StatusCode::OK, served, people::rider);
+    wallets::with_shortfall(&app, &call, (friend, share.currency, share.minor), reply).await
 }

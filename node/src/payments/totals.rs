@@ -4,7 +4,7 @@ use crate::App;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::payments::views;
 use crate::people::eligibility;
 use api::DayTotals;
@@ -18,14 +18,14 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// The default number of days.
-const DAYS: u16 = 7;
+const DEFAULT_DAYS: u16 = 7;
 /// Timeout, in milliseconds. The owner reads up to 2,000 rides.
-const TOTALS_WITHIN_MS: u32 = 5_000;
+const TOTALS_TIMEOUT_MS: u32 = 5_000;
 
 /// The requested days.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct DaysIn {
+pub(crate) struct DaysQuery {
     /// Number of days, with today; 7 by default.
     #[param(minimum = 1, maximum = 31)]
     days: Option<u16>,
@@ -33,23 +33,25 @@ pub(crate) struct DaysIn {
     time_zone: Option<String>,
 }
 
-impl DaysIn {
+impl DaysQuery {
     fn days(&self, now: WallMs) -> Result<Days, Problem> {
-        let days = self.days.unwrap_or(DAYS);
+        let days = self.days.unwrap_or(DEFAULT_DAYS);
         if !(1..=DAYS_MAX).contains(&days) {
-            return Err(Problem::bad("days", format!("must be 1 to {DAYS_MAX}")));
+            return Err(Problem::bad_request("days", format!("must be 1 to {DAYS_MAX}")));
         }
         let days = Days::last(days, self.time_zone.as_deref().unwrap_or("UTC"), now);
-        days.ok_or_else(|| Problem::bad("time_zone", "must be a name such as Europe/Berlin"))
+        days.ok_or_else(|| {
+            Problem::bad_request("time_zone", "must be a name such as Europe/Berlin")
+        })
     }
 }
 
-async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysIn) -> Reply {
-    eligibility::not_banned(app, call).await?;
+async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysQuery) -> Reply {
+    eligibility::check_not_banned(app, call).await?;
     let Days { dates, bounds } = wanted.days(app.clock.wall())?;
-    let context = call.context().within_ms(TOTALS_WITHIN_MS);
-    let served = app.router.served(GetTotals { party, days: bounds }, context).await;
-    show(StatusCode::OK, served, |rows: Vec<_>| views::day_totals(dates, &rows))
+    let context = call.context().within_ms(TOTALS_TIMEOUT_MS);
+    let served = app.router.send(GetTotals { party, days: bounds }, context).await;
+    json_reply(StatusCode::OK, served, |rows: Vec<_>| views::day_totals(dates, &rows))
 }
 
 /// Returns what a rider owed on each of the last days.
@@ -58,16 +60,16 @@ async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysIn)
     path = "/v1/riders/{id}/totals",
     operation_id = "rider_totals",
     tag = "riders",
-    params(("id" = RiderId, Path), DaysIn, openapi::ByRider),
+    params(("id" = RiderId, Path), DaysQuery, openapi::RiderHeader),
     responses((status = 200, description = "The days", body = DayTotals), openapi::RiderBookings),
 )]
 pub(crate) async fn of_rider(
     State(app): State<App>,
     call: RequestContext,
     Id(rider): Id<RiderId>,
-    QueryParams(wanted): QueryParams<DaysIn>,
+    QueryParams(wanted): QueryParams<DaysQuery>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     totals(&app, &call, Party::Rider(rider), &wanted).await
 }
 
@@ -77,15 +79,15 @@ pub(crate) async fn of_rider(
     path = "/v1/drivers/{id}/totals",
     operation_id = "driver_totals",
     tag = "drivers",
-    params(("id" = DriverId, Path), DaysIn, openapi::ByDriver),
+    params(("id" = DriverId, Path), DaysQuery, openapi::DriverHeader),
     responses((status = 200, description = "The days", body = DayTotals), openapi::DriverBookings),
 )]
 pub(crate) async fn of_driver(
     State(app): State<App>,
     call: RequestContext,
     Id(driver): Id<DriverId>,
-    QueryParams(wanted): QueryParams<DaysIn>,
+    QueryParams(wanted): QueryParams<DaysQuery>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     totals(&app, &call, Party::Driver(driver), &wanted).await
 }

@@ -14,7 +14,7 @@ fn amount(minor: u64) -> Result<u64, Problem> {
     if (1..=AMOUNT_MAX).contains(&minor) {
         Ok(minor)
     } else {
-        Err(Problem::bad("amount_minor", format!("must be 1 to {AMOUNT_MAX}")))
+        Err(Problem::bad_request("amount_minor", format!("must be 1 to {AMOUNT_MAX}")))
     }
 }
 
@@ -29,17 +29,19 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
     let NewAdjustment { kind, amount_minor, currency, trip_id, force, reason } = new;
     let post = |kind| {
         if trip_id.is_some() {
-            return Err(Problem::bad("trip_id", "belongs to RELEASE and WITHHOLD only"));
+            return Err(Problem::bad_request("trip_id", "belongs to RELEASE and WITHHOLD only"));
         }
         let minor = amount(amount_minor.ok_or_else(|| missing("amount_minor"))?)?;
         let currency = currency.as_deref().ok_or_else(|| missing("currency"))?;
         let currency = domain::policy::city::currency(currency)
-            .map_err(|why| Problem::bad("currency", why))?;
+            .map_err(|why| Problem::bad_request("currency", why))?;
         Ok(BalanceChange::Post { adjustment: Adjustment { kind, minor, currency }, force })
     };
     let trip = || match amount_minor {
         None => trip_id.ok_or_else(|| missing("trip_id")),
-        Some(_) => Err(Problem::bad("amount_minor", "must be left out: a hold ends as a whole")),
+        Some(_) => {
+            Err(Problem::bad_request("amount_minor", "must be left out: a hold ends as a whole"))
+        }
     };
     let change = match kind {
         api::AdjustmentKind::Credit => post(AdjustmentKind::Credit)?,
@@ -62,17 +64,20 @@ pub(crate) fn wallet_change(
         (WalletChangeKind::Debit, Some(minor)) => WalletChange::Debit(minor),
         (WalletChangeKind::WriteOff, None) => WalletChange::WriteOff,
         (WalletChangeKind::WriteOff, Some(_)) => {
-            return Err(Problem::bad("amount_minor", "must be left out: a debt ends as a whole"));
+            return Err(Problem::bad_request(
+                "amount_minor",
+                "must be left out: a debt ends as a whole",
+            ));
         }
         (WalletChangeKind::Credit | WalletChangeKind::Debit, None) => {
             return Err(missing("amount_minor"));
         }
     };
-    let currency =
-        domain::policy::city::currency(&currency).map_err(|why| Problem::bad("currency", why))?;
+    let currency = domain::policy::city::currency(&currency)
+        .map_err(|why| Problem::bad_request("currency", why))?;
     Ok((change, currency, text::line("reason", reason)?))
 }
 
 fn missing(field: &str) -> Problem {
-    Problem::bad(field, "is missing")
+    Problem::bad_request(field, "is missing")
 }

@@ -4,10 +4,10 @@ use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
+use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
-use crate::payments::charges::required;
+use crate::http::response::{Reply, json_reply};
+use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use crate::people::views::{self as people, wallet_balances};
 use api::{Rider, Wallet, WalletChange};
@@ -28,20 +28,20 @@ use proto::{RiderId, WallMs};
     path = "/v1/riders/{id}/wallet",
     operation_id = "read_wallet",
     tag = "payments",
-    params(("id" = RiderId, Path), PageIn, openapi::ByRider),
+    params(("id" = RiderId, Path), PageQuery, openapi::RiderHeader),
     responses((status = 200, description = "The wallet", body = Wallet), openapi::ReadRider),
 )]
 pub(crate) async fn read(
     State(app): State<App>,
     call: RequestContext,
     Id(rider): Id<RiderId>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let max = page.limit()?;
     let request = WalletEntries { rider, before: page.cursor()?.map(WallMs), max };
-    let record = app.router.served(GetRider { rider }, call.context()).await.value()?;
-    let for_staff = call.acts_as() != Identity::Rider(rider);
+    let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
+    let for_staff = call.effective_identity() != Identity::Rider(rider);
     let view = |found: Vec<WalletEntry>| {
         let last = found.last().filter(|_| found.len() == usize::from(max));
         Wallet {
@@ -50,7 +50,7 @@ pub(crate) async fn read(
             entries: found.into_iter().map(|entry| views::wallet_entry(entry, for_staff)).collect(),
         }
     };
-    show(StatusCode::OK, app.router.served(request, call.context()).await, view)
+    json_reply(StatusCode::OK, app.router.send(request, call.context()).await, view)
 }
 
 /// Credits or debits a rider's wallet, or writes off its debt.
@@ -63,7 +63,7 @@ pub(crate) async fn read(
     path = "/v1/riders/{id}/wallet",
     operation_id = "change_wallet",
     tag = "payments",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = WalletChange,
     responses((status = 201, description = "The rider after it", body = Rider), openapi::ChangeWallet),
 )]
@@ -74,23 +74,23 @@ pub(crate) async fn change(
     sent: JsonBody<WalletChange>,
 ) -> Reply {
     // What a gateway forwards for a phone has the permissions of that phone.
-    if call.acts_as() != Identity::Gateway {
-        call.acts_as().settles()?;
+    if call.effective_identity() != Identity::Gateway {
+        call.effective_identity().require_settlement_access()?;
     }
-    let idempotency = required(call.idempotency(&sent))?;
+    let idempotency = require_idempotency_key(call.idempotency(&sent))?;
     let (change, currency, reason) = validate::wallet_change(sent.value)?;
     let signature = Signature { by: call.author().to_owned(), reason };
     let key = idempotency.key ^ idempotency.body;
     let command = Command::FundWallet { rider, change, currency, key, signature };
     let served = app.router.submit(command, Some(idempotency), call.context()).await;
-    let reply = show(StatusCode::CREATED, served, people::rider);
+    let reply = json_reply(StatusCode::CREATED, served, people::rider);
     let Change::Debit(minor) = change else { return reply };
-    with_missing(&app, &call, (rider, currency, minor), reply).await
+    with_shortfall(&app, &call, (rider, currency, minor), reply).await
 }
 
 /// Adds the missing amount to a reply that is `WALLET_TOO_LOW`. The log stores only the code, so the wallet
 /// is read again, and may have enough by now.
-pub(crate) async fn with_missing(
+pub(crate) async fn with_shortfall(
     app: &App,
     call: &RequestContext,
     (rider, currency, minor): (RiderId, Currency, u64),
@@ -100,7 +100,7 @@ pub(crate) async fn with_missing(
         Err(problem) if problem.refusal.code == Code::WalletTooLow => problem,
         other => return other,
     };
-    let rider = app.router.served(GetRider { rider }, call.context()).await.value()?;
+    let rider = app.router.send(GetRider { rider }, call.context()).await.value()?;
     let missing_minor = wallet::missing(&rider.wallet, currency, minor);
     let missing = money(missing_minor, currency.decimals());
     let detail = format!("the wallet lacks {missing} {currency}; try again with a new key");

@@ -12,10 +12,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The most nodes that are remembered, about 50 bytes each. A replaced node gets a new id, so this
-/// is one replacement per day for ten years. A node beyond this limit can be reached only while it
-/// is live.
-const KNOWN_MAX: usize = 4_096;
+/// Maximum number of nodes that are remembered, about 50 bytes each. A replaced node gets a new id,
+/// so this is one replacement per day for ten years. A node beyond this limit can be reached only
+/// while it is live.
+const KNOWN_NODES_MAX: usize = 4_096;
 
 /// The addresses of nodes.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl Addresses {
             for member in view.members() {
                 self.remember(member.id, member.peer);
                 if live.get(&member.id) != Some(&member.generation) {
-                    pool.wake(member.id);
+                    pool.redial(member.id);
                 }
             }
             live = view.members().iter().map(|member| (member.id, member.generation)).collect();
@@ -61,7 +61,7 @@ impl Addresses {
 
     fn remember(&self, node: NodeId, at: SocketAddr) {
         let mut known = self.known.lock();
-        if known.len() < KNOWN_MAX || known.contains_key(&node) {
+        if known.len() < KNOWN_NODES_MAX || known.contains_key(&node) {
             known.insert(node, at);
         }
     }

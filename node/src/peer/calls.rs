@@ -1,4 +1,4 @@
-//! The remote procedure calls between nodes, as tarpc makes them of a trait.
+//! The tarpc service for calls between nodes.
 
 use proto::envelope::{Envelope, Reply};
 

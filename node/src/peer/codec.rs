@@ -16,12 +16,12 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 /// The deadline that tarpc enforces. The envelope's deadline is enforced here and is always
 /// shorter, so this one only has to be later.
-const OUT_OF_THE_WAY: Duration = Duration::from_secs(60);
+const TARPC_DEADLINE: Duration = Duration::from_secs(60);
 
 /// A message of a client.
 #[derive(Debug, Serialize, Deserialize)]
-enum Up {
-    RequestContext { id: u64, envelope: Envelope },
+enum ClientFrame {
+    Request { id: u64, envelope: Envelope },
     Cancel { id: u64 },
 }
 
@@ -46,7 +46,7 @@ where
 /// Returns the context of a call. Its deadline is never the first to expire.
 pub(crate) fn call_context() -> context::Context {
     let mut context = context::current();
-    context.deadline += OUT_OF_THE_WAY;
+    context.deadline += TARPC_DEADLINE;
     context
 }
 
@@ -63,9 +63,9 @@ impl Serializer<ClientMessage<PeerRequest>> for PeerCodec {
         let up = match message {
             ClientMessage::Request(Request { id, message, .. }) => {
                 let PeerRequest::Call { envelope } = message;
-                Up::RequestContext { id: *id, envelope: envelope.clone() }
+                ClientFrame::Request { id: *id, envelope: envelope.clone() }
             }
-            ClientMessage::Cancel { request_id, .. } => Up::Cancel { id: *request_id },
+            ClientMessage::Cancel { request_id, .. } => ClientFrame::Cancel { id: *request_id },
             _ => return Err(io::Error::other("a tarpc message this build does not know")),
         };
         Ok(plain::encode(&up).into())
@@ -79,12 +79,12 @@ impl Deserializer<ClientMessage<PeerRequest>> for PeerCodec {
         frame: &BytesMut,
     ) -> Result<ClientMessage<PeerRequest>, io::Error> {
         Ok(match plain::decode(frame).map_err(invalid)? {
-            Up::RequestContext { id, envelope } => ClientMessage::Request(Request {
+            ClientFrame::Request { id, envelope } => ClientMessage::Request(Request {
                 context: call_context(),
                 id,
                 message: PeerRequest::Call { envelope },
             }),
-            Up::Cancel { id } => {
+            ClientFrame::Cancel { id } => {
                 ClientMessage::Cancel { trace_context: Default::default(), request_id: id }
             }
         })
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_comes_out_as_it_went_in() {
+    fn a_call_survives_a_round_trip() {
         let sent = ClientMessage::Request(Request {
             context: call_context(),
             id: 9,
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn the_largest_payload_fits_in_a_frame_both_ways() {
-        let up = Up::RequestContext { id: u64::MAX, envelope: envelope(PAYLOAD_MAX) };
+        let up = ClientFrame::Request { id: u64::MAX, envelope: envelope(PAYLOAD_MAX) };
         assert!(plain::encode(&up).len() <= FRAME_MAX);
         let reply = Reply::seal(NodeId(u64::MAX), 2, Ok(Bytes::from(vec![7; PAYLOAD_MAX])));
         let down = Response { request_id: u64::MAX, message: Ok(PeerResponse::Call(reply)) };
@@ -163,8 +163,8 @@ mod tests {
     #[test]
     fn fuzz_frames() {
         let sent = [
-            plain::encode(&Up::RequestContext { id: 9, envelope: envelope(40) }),
-            plain::encode(&Up::Cancel { id: 9 }),
+            plain::encode(&ClientFrame::Request { id: 9, envelope: envelope(40) }),
+            plain::encode(&ClientFrame::Cancel { id: 9 }),
         ];
         proptest::proptest!(|(frame in fuzz::corrupted(sent.to_vec()))| {
             let frame = BytesMut::from(&frame[..]);
@@ -179,8 +179,8 @@ mod tests {
     #[test]
     fn frames_keep_their_bytes() {
         use samples::frozen::{check_as, named};
-        let call = Up::RequestContext { id: 9, envelope: envelope(3) };
-        let up = named([("Call", call), ("Cancel", Up::Cancel { id: 9 })]);
+        let call = ClientFrame::Request { id: 9, envelope: envelope(3) };
+        let up = named([("Call", call), ("Cancel", ClientFrame::Cancel { id: 9 })]);
         check_as("node/frame_up.hex", up, plain::encode, plain::decode);
         let reply = Reply::seal(NodeId(2), 1, Ok(Bytes::from_static(b"reply")));
         let down = Response { request_id: 9, message: Ok(PeerResponse::Call(reply)) };

@@ -1,27 +1,27 @@
 //! How a node finds its cluster from a seed list, and how members find each other again.
 //!
-//! * `entry`: an empty node probes its seeds until it has joined or bootstrapped a cluster. The
+//! * `join`: an empty node probes its seeds until it has joined or bootstrapped a cluster. The
 //!   rules are in [`ledger::replicated::bootstrap`].
-//! * `contacts`: a member keeps calling its seeds, remembers where the other members are, and
+//! * `seed_monitor`: a member keeps calling its seeds, remembers where the other members are, and
 //!   follows host names that move.
 //!
 //! This file has what both share: the status that the node shows as a seed, and the probes with
 //! which it probes others.
 
-mod contacts;
-mod entry;
+mod join;
+mod seed_monitor;
 
-pub(crate) use contacts::Contacts;
-pub use entry::EntryError;
+pub use join::JoinError;
+pub(crate) use seed_monitor::SeedMonitor;
 
 use crate::config::Config;
-use crate::net::{Net, source_towards};
-use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity};
+use crate::net::{Net, local_ip_towards};
+use crate::peer::handshake::{HandshakeError, HandshakeRefusal, Identity};
 use crate::peer::probe::{self, Probe, ProbeResponse, ServeProbes};
 use crate::random::SeededRandom;
 use futures_util::future::{BoxFuture, join_all};
 use ledger::replicated::bootstrap::{ClusterId, EmptyNode, Objection, SeedStatus};
-use ledger::replicated::{Join, Origin, Strength};
+use ledger::replicated::{Join, Origin, Redundancy};
 use ledger::{DiskId, Replicated};
 use membership::Address;
 use parking_lot::Mutex;
@@ -36,13 +36,13 @@ use tokio::time::timeout;
 /// Time limit of a name lookup, of a probe, and of both together when a member calls a seed. A
 /// member that calls a machine which is off must give up in time to call again within the
 /// `--bootstrap-wait-ms` of that machine.
-const WITHIN: Duration = Duration::from_millis(1_500);
-/// The most addresses of one host name that are tried.
-const RESOLVED_MAX: usize = 8;
-/// The most callers, and the most nodes of other clusters, that are remembered.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Maximum number of addresses of one host name that are tried.
+const ADDRESSES_PER_HOST_MAX: usize = 8;
+/// Maximum number of callers, and the most nodes of other clusters, that are remembered.
 const CALLERS_MAX: usize = 16;
 /// A node of another cluster is reported for this long after the last contact, in milliseconds.
-const FOREIGN_MS: u64 = 10_000;
+const FOREIGN_NODE_TTL_MS: u64 = 10_000;
 
 /// What a node knows of its seeds, and what it tells nodes that have it as a seed.
 pub(crate) struct Discovery {
@@ -63,11 +63,11 @@ struct State {
     /// When that port was opened.
     listens_since: MonoMs,
     /// The members that this node has met while it was empty, or before it set its files aside.
-    members_met: BTreeSet<SocketAddr>,
+    known_members: BTreeSet<SocketAddr>,
     /// Nodes of other clusters, with the time of the last contact.
     foreign: BTreeMap<Address, MonoMs>,
     /// Why this node cannot become a member yet.
-    waits_for: Vec<String>,
+    wait_reasons: Vec<String>,
     /// For a member: what is wrong with each seed that is not live.
     bad_seeds: BTreeMap<Address, String>,
 }
@@ -78,26 +78,26 @@ enum SeedError {
     #[error("has a name that does not resolve ({0})")]
     Unresolved(String),
     #[error("does not respond ({0})")]
-    Silent(String),
+    NoResponse(String),
     #[error("belongs to another cluster: it has another --cluster or --region")]
-    OtherName,
+    NameMismatch,
     #[error("has another cluster key")]
-    OtherKey,
+    KeyMismatch,
     #[error("runs a build that cannot talk to this one")]
-    OtherBuild,
+    VersionMismatch,
     #[error("is the name of several empty nodes; each seed needs a name of its own")]
     Ambiguous,
 }
 
-impl From<HelloError> for SeedError {
-    fn from(error: HelloError) -> Self {
+impl From<HandshakeError> for SeedError {
+    fn from(error: HandshakeError) -> Self {
         match error {
-            HelloError::Io(error) => Self::Silent(error.to_string()),
-            HelloError::TurnedAway(why) | HelloError::WereTurnedAway(why) => match why {
-                HandshakeRefusal::Cluster => Self::OtherName,
-                HandshakeRefusal::Key => Self::OtherKey,
+            HandshakeError::Io(error) => Self::NoResponse(error.to_string()),
+            HandshakeError::Rejected(why) | HandshakeError::RejectedByPeer(why) => match why {
+                HandshakeRefusal::Cluster => Self::NameMismatch,
+                HandshakeRefusal::Key => Self::KeyMismatch,
                 HandshakeRefusal::Version | HandshakeRefusal::Node | HandshakeRefusal::Starting => {
-                    Self::OtherBuild
+                    Self::VersionMismatch
                 }
             },
         }
@@ -111,14 +111,15 @@ impl Discovery {
         clock: Arc<dyn Clock>,
         rng: Arc<SeededRandom>,
     ) -> Arc<Self> {
-        let cluster = config.name_among_nodes();
-        let identity = Identity { cluster, node: NodeId::NONE, keys: config.keys.hello.clone() };
+        let cluster = config.qualified_name();
+        let identity =
+            Identity { cluster, node: NodeId::NONE, keys: config.keys.handshake.clone() };
         let (state, ledger) = Default::default();
         Arc::new(Self { config, net, clock, rng, identity, state, ledger })
     }
 
     /// Sets what is on the disk. Must be called just before probes are served.
-    pub(crate) fn listen_as(&self, origin: Origin) {
+    pub(crate) fn set_origin(&self, origin: Origin) {
         let mut state = self.state.lock();
         state.origin = Some(origin);
         state.listens_since = self.clock.mono();
@@ -133,19 +134,19 @@ impl Discovery {
     pub(crate) fn problems(&self) -> Vec<String> {
         let state = self.state.lock();
         let bad = state.bad_seeds.iter().map(|(seed, problem)| format!("seed {seed} {problem}"));
-        state.waits_for.iter().cloned().chain(bad).collect()
+        state.wait_reasons.iter().cloned().chain(bad).collect()
     }
 
     /// Returns the nodes of other clusters that have called this one lately, or are its seeds.
-    pub(crate) fn foreign(&self) -> Vec<Address> {
+    pub(crate) fn foreign_nodes(&self) -> Vec<Address> {
         let now = self.clock.mono();
         let mut state = self.state.lock();
-        state.foreign.retain(|_, met| now.since(*met) < FOREIGN_MS);
+        state.foreign.retain(|_, met| now.since(*met) < FOREIGN_NODE_TTL_MS);
         state.foreign.keys().cloned().collect()
     }
 
-    fn note_foreign(&self, at: &Address, problem: &str) {
-        let known = self.foreign();
+    fn record_foreign_node(&self, at: &Address, problem: &str) {
+        let known = self.foreign_nodes();
         if !known.contains(at) {
             if known.len() >= CALLERS_MAX {
                 return;
@@ -153,16 +154,16 @@ impl Discovery {
             tracing::warn!(
                 %at,
                 problem,
-                "met a node of another cluster, and exchanges nothing with it; check --seeds"
+                "ignoring node of another cluster; check --seeds"
             );
         }
         self.state.lock().foreign.insert(at.clone(), self.clock.mono());
     }
 
-    pub(crate) fn note_member(&self, at: SocketAddr) {
+    pub(crate) fn record_member(&self, at: SocketAddr) {
         let mut state = self.state.lock();
-        if state.members_met.len() < CALLERS_MAX {
-            state.members_met.insert(at);
+        if state.known_members.len() < CALLERS_MAX {
+            state.known_members.insert(at);
         }
     }
 
@@ -182,7 +183,7 @@ impl Discovery {
             return SeedStatus::Member { cluster_id: member.cluster_id, initial };
         }
         let listened_ms = self.clock.mono().since(state.listens_since);
-        let objection = match state.members_met.first() {
+        let objection = match state.known_members.first() {
             Some(at) => Some(Objection::KnowsMember((*at).into())),
             None if self.config.no_bootstrap => Some(Objection::NoBootstrap),
             None if listened_ms < self.config.bootstrap_wait_ms => Some(Objection::Listening),
@@ -198,8 +199,10 @@ impl Discovery {
     }
 
     async fn resolve(&self, address: &Address) -> Result<Vec<SocketAddr>, SeedError> {
-        match timeout(WITHIN, self.net.resolve(address)).await {
-            Ok(Ok(all)) if !all.is_empty() => Ok(all.into_iter().take(RESOLVED_MAX).collect()),
+        match timeout(PROBE_TIMEOUT, self.net.resolve(address)).await {
+            Ok(Ok(all)) if !all.is_empty() => {
+                Ok(all.into_iter().take(ADDRESSES_PER_HOST_MAX).collect())
+            }
             Ok(Ok(_)) => Err(SeedError::Unresolved("it has no address".to_owned())),
             Ok(Err(error)) => Err(SeedError::Unresolved(error.to_string())),
             Err(_) => Err(SeedError::Unresolved("the name server is silent".to_owned())),
@@ -208,7 +211,9 @@ impl Discovery {
 
     async fn send(&self, to: SocketAddr, probe: &Probe) -> Result<ProbeResponse, SeedError> {
         let sent = probe::send(&*self.net, &self.identity, &self.rng, to, probe);
-        Ok(timeout(WITHIN, sent).await.map_err(|_| SeedError::Silent("timed out".to_owned()))??)
+        Ok(timeout(PROBE_TIMEOUT, sent)
+            .await
+            .map_err(|_| SeedError::NoResponse("timed out".to_owned()))??)
     }
 
     /// Queries all addresses of one seed for its status, and returns the one that responded. A name
@@ -221,7 +226,7 @@ impl Discovery {
         let probe = Probe::Status(caller);
         let responses = join_all(addresses.iter().map(|at| self.send(*at, &probe))).await;
         let mut empty = BTreeMap::new();
-        let mut failure = SeedError::OtherBuild;
+        let mut failure = SeedError::VersionMismatch;
         let mut was_refused = false;
         for (at, response) in addresses.iter().zip(responses) {
             match response {
@@ -233,9 +238,9 @@ impl Discovery {
                     ProbeResponse::Joined(_) | ProbeResponse::Retry(_) | ProbeResponse::Strength(_),
                 ) => {}
                 // A refusal says more than the silence of another address.
-                Err(SeedError::Silent(_)) if was_refused => {}
+                Err(SeedError::NoResponse(_)) if was_refused => {}
                 Err(error) => {
-                    was_refused = !matches!(error, SeedError::Silent(_));
+                    was_refused = !matches!(error, SeedError::NoResponse(_));
                     failure = error;
                 }
             }
@@ -271,7 +276,7 @@ impl Discovery {
                 seeds.iter().zip(join_all(seeds.iter().map(|s| self.resolve(s))).await)
             {
                 failures.extend(all.as_ref().err().map(|error| format!("seed {seed} {error}")));
-                let sources = all.into_iter().flatten().filter_map(|to| source_towards(to).ok());
+                let sources = all.into_iter().flatten().filter_map(|to| local_ip_towards(to).ok());
                 found.extend(sources.map(|ip| SocketAddr::new(ip, bound.port())));
             }
         }
@@ -288,13 +293,18 @@ impl Discovery {
     }
 
     /// Returns the best strength of the cluster that a seed or one of these members confirms.
-    pub(crate) async fn strength(&self, members: &[SocketAddr]) -> Strength {
+    pub(crate) async fn strength(&self, members: &[SocketAddr]) -> Redundancy {
         let resolved = join_all(self.config.seeds.iter().map(|seed| self.resolve(seed))).await;
         let seeds = resolved.into_iter().flatten().flatten();
         let addresses: BTreeSet<SocketAddr> = seeds.chain(members.iter().copied()).collect();
         let probes = addresses.into_iter().map(|at| self.send(at, &Probe::Strength));
         let strength = |it| if let Ok(ProbeResponse::Strength(it)) = it { Some(it) } else { None };
-        join_all(probes).await.into_iter().filter_map(strength).max().unwrap_or(Strength::NoQuorum)
+        join_all(probes)
+            .await
+            .into_iter()
+            .filter_map(strength)
+            .max()
+            .unwrap_or(Redundancy::NoQuorum)
     }
 
     /// Returns the name of the cluster among its nodes.
@@ -331,18 +341,21 @@ impl ServeProbes for Discovery {
                 Probe::Join(cluster, join) => return self.admit(cluster, join).await,
                 Probe::Strength => {
                     return match self.ledger.get() {
-                        Some(ledger) => ProbeResponse::Strength(ledger.strength().await),
-                        None => ProbeResponse::Strength(Strength::NoQuorum),
+                        Some(ledger) => ProbeResponse::Strength(ledger.redundancy().await),
+                        None => ProbeResponse::Strength(Redundancy::NoQuorum),
                     };
                 }
                 Probe::Status(caller) => caller,
             };
             match (caller, self.status()) {
-                (Some((_, at)), SeedStatus::Empty(_)) => self.note_member(at),
+                (Some((_, at)), SeedStatus::Empty(_)) => self.record_member(at),
                 (Some((theirs, at)), SeedStatus::Member { cluster_id, .. })
                     if theirs != cluster_id =>
                 {
-                    self.note_foreign(&at.into(), &format!("belongs to another cluster, {theirs}"));
+                    self.record_foreign_node(
+                        &at.into(),
+                        &format!("belongs to another cluster, {theirs}"),
+                    );
                 }
                 (_, SeedStatus::Empty(_) | SeedStatus::Member { .. }) => {}
             }

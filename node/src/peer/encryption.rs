@@ -15,13 +15,13 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most data in one record, in bytes before encryption.
-const RECORD_MAX: usize = 16 << 10;
+const RECORD_BYTES_MAX: usize = 16 << 10;
 /// The bytes that encryption adds.
-const TAG: usize = 16;
-/// The most encrypted bytes that wait for the stream. After that, writers wait.
-const WAITING_MAX: usize = 64 << 10;
+const TAG_LEN: usize = 16;
+/// Maximum number of encrypted bytes that wait for the stream. After that, writers wait.
+const WRITE_BUFFER_MAX: usize = 64 << 10;
 /// The bytes per read.
-const READ: usize = 32 << 10;
+const READ_SIZE: usize = 32 << 10;
 
 /// The result of a handshake.
 pub struct Session {
@@ -39,12 +39,12 @@ impl fmt::Debug for Session {
 impl Session {
     /// Encrypts some bytes and appends them as a record.
     fn seal(&mut self, bytes: &[u8], to: &mut Vec<u8>) -> io::Result<()> {
-        let length = u16::try_from(bytes.len() + TAG).map_err(io::Error::other)?;
+        let length = u16::try_from(bytes.len() + TAG_LEN).map_err(io::Error::other)?;
         to.extend_from_slice(&length.to_be_bytes());
         let begin = to.len();
         // Makes room. Without optimisation, `resize` would write byte by byte.
         to.extend_from_slice(bytes);
-        to.extend_from_slice(&[0; TAG]);
+        to.extend_from_slice(&[0; TAG_LEN]);
         let written = self.noise.write_message(bytes, &mut to[begin..]);
         written.map(drop).map_err(|error| io::Error::other(error.to_string()))
     }
@@ -54,7 +54,7 @@ impl Session {
         let bad = || io::Error::new(ErrorKind::InvalidData, "a record that can't be decrypted");
         let Some((length, rest)) = heard.split_first_chunk::<2>() else { return Ok(None) };
         let length = usize::from(u16::from_be_bytes(*length));
-        if !(TAG..=RECORD_MAX + TAG).contains(&length) {
+        if !(TAG_LEN..=RECORD_BYTES_MAX + TAG_LEN).contains(&length) {
             return Err(bad());
         }
         let Some(sealed) = rest.get(..length) else { return Ok(None) };
@@ -66,82 +66,93 @@ impl Session {
 }
 
 /// An encrypted stream to the peer.
-pub struct Private<S> {
+pub struct EncryptedStream<S> {
     stream: S,
     session: Session,
     /// Encrypted data that the stream has not accepted yet, from `sent` on.
-    waiting: Vec<u8>,
+    write_buffer: Vec<u8>,
     sent: usize,
-    /// Received data that is not decrypted yet, from `opened` on.
-    heard: Vec<u8>,
-    opened: usize,
+    /// Received data that is not decrypted yet, from `decrypted_upto` on.
+    read_buffer: Vec<u8>,
+    decrypted_upto: usize,
     /// Decrypted data that was not read yet, from `read` on.
-    plain: Vec<u8>,
+    plaintext: Vec<u8>,
     read: usize,
 }
 
-impl<S> fmt::Debug for Private<S> {
+impl<S> fmt::Debug for EncryptedStream<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Private").finish_non_exhaustive()
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Private<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> EncryptedStream<S> {
     /// Wraps a stream with the session of its handshake.
     pub fn new(stream: S, session: Session) -> Self {
-        let waiting = Vec::new();
-        let heard = Vec::new();
-        let plain = Vec::new();
-        Self { stream, session, waiting, sent: 0, heard, opened: 0, plain, read: 0 }
+        let write_buffer = Vec::new();
+        let read_buffer = Vec::new();
+        let plaintext = Vec::new();
+        Self {
+            stream,
+            session,
+            write_buffer,
+            sent: 0,
+            read_buffer,
+            decrypted_upto: 0,
+            plaintext,
+            read: 0,
+        }
     }
 
     /// Writes the waiting data to the stream.
-    fn pass_on(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.sent < self.waiting.len() {
+    fn poll_write_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.sent < self.write_buffer.len() {
             let stream = Pin::new(&mut self.stream);
-            match ready!(stream.poll_write(cx, &self.waiting[self.sent..]))? {
+            match ready!(stream.poll_write(cx, &self.write_buffer[self.sent..]))? {
                 0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
                 taken => self.sent += taken,
             }
         }
-        self.waiting.clear();
+        self.write_buffer.clear();
         self.sent = 0;
         Poll::Ready(Ok(()))
     }
 
     /// Waits until there is data to read. Returns false at the end of the stream.
-    fn open_next(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
+    fn poll_decrypt(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         loop {
-            if self.read < self.plain.len() {
+            if self.read < self.plaintext.len() {
                 return Poll::Ready(Ok(true));
             }
-            if let Some((plain, size)) = self.session.open(&self.heard[self.opened..])? {
-                (self.plain, self.read) = (plain, 0);
-                self.opened += size;
+            if let Some((plain, size)) =
+                self.session.open(&self.read_buffer[self.decrypted_upto..])?
+            {
+                (self.plaintext, self.read) = (plain, 0);
+                self.decrypted_upto += size;
                 continue;
             }
-            self.heard.drain(..self.opened);
-            self.opened = 0;
-            let mut bytes = [MaybeUninit::uninit(); READ];
+            self.read_buffer.drain(..self.decrypted_upto);
+            self.decrypted_upto = 0;
+            let mut bytes = [MaybeUninit::uninit(); READ_SIZE];
             let mut buffer = ReadBuf::uninit(&mut bytes);
             ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
             match buffer.filled() {
-                [] if self.heard.is_empty() => return Poll::Ready(Ok(false)),
+                [] if self.read_buffer.is_empty() => return Poll::Ready(Ok(false)),
                 [] => return Poll::Ready(Err(ErrorKind::UnexpectedEof.into())),
-                more => self.heard.extend_from_slice(more),
+                more => self.read_buffer.extend_from_slice(more),
             }
         }
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Private<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for EncryptedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if ready!(self.open_next(cx))? {
-            let part = &self.plain[self.read..];
+        if ready!(self.poll_decrypt(cx))? {
+            let part = &self.plaintext[self.read..];
             let part = &part[..part.len().min(buffer.remaining())];
             buffer.put_slice(part);
             let read = part.len();
@@ -151,32 +162,32 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Private<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Private<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for EncryptedStream<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
-        if this.waiting.len() - this.sent >= WAITING_MAX {
-            ready!(this.pass_on(cx))?;
+        if this.write_buffer.len() - this.sent >= WRITE_BUFFER_MAX {
+            ready!(this.poll_write_buffer(cx))?;
         }
-        let part = &bytes[..bytes.len().min(RECORD_MAX)];
+        let part = &bytes[..bytes.len().min(RECORD_BYTES_MAX)];
         if !part.is_empty() {
-            this.session.seal(part, &mut this.waiting)?;
+            this.session.seal(part, &mut this.write_buffer)?;
             // Data that the stream does not accept now is sent with the next write or flush.
-            if let Poll::Ready(Err(error)) = this.pass_on(cx) {
+            if let Poll::Ready(Err(error)) = this.poll_write_buffer(cx) {
                 return Poll::Ready(Err(error));
             }
         }
         Poll::Ready(Ok(part.len()))
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.pass_on(cx))?;
+        ready!(self.poll_write_buffer(cx))?;
         Pin::new(&mut self.stream).poll_flush(cx)
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.pass_on(cx))?;
+        ready!(self.poll_write_buffer(cx))?;
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
@@ -191,7 +202,7 @@ mod tests {
     /// Returns the bytes on the wire for some parts, each of them flushed.
     async fn wire(parts: &[&[u8]]) -> Vec<u8> {
         let (near, mut far) = duplex(1 << 20);
-        let mut private = Private::new(near, sessions().await.0);
+        let mut private = EncryptedStream::new(near, sessions().await.0);
         for part in parts {
             private.write_all(part).await.unwrap();
             private.flush().await.unwrap();
@@ -202,30 +213,30 @@ mod tests {
         bytes
     }
 
-    async fn heard(wire: &[u8]) -> io::Result<Vec<u8>> {
+    async fn decrypt(wire: &[u8]) -> io::Result<Vec<u8>> {
         let (mut near, far) = duplex(1 << 20);
         near.write_all(wire).await.unwrap();
         drop(near);
         let mut bytes = Vec::new();
-        Private::new(far, sessions().await.1).read_to_end(&mut bytes).await.map(|_| bytes)
+        EncryptedStream::new(far, sessions().await.1).read_to_end(&mut bytes).await.map(|_| bytes)
     }
 
     #[tokio::test]
-    async fn what_is_recorded_tells_nothing_and_is_worth_nothing() {
+    async fn recorded_traffic_cannot_be_read_or_replayed() {
         let name = &b"+1 555 0100001"[..];
         let change = &b"go off duty"[..];
         let wire = wire(&[name, change]).await;
         assert!(!wire.windows(name.len()).any(|part| part == name));
-        assert_eq!(heard(&wire).await.unwrap(), [name, change].concat());
-        let first = 2 + name.len() + TAG;
+        assert_eq!(decrypt(&wire).await.unwrap(), [name, change].concat());
+        let first = 2 + name.len() + TAG_LEN;
         let repeated = [&wire, &wire[first..]].concat();
-        assert_eq!(heard(&repeated).await.unwrap_err().kind(), ErrorKind::InvalidData);
+        assert_eq!(decrypt(&repeated).await.unwrap_err().kind(), ErrorKind::InvalidData);
         assert_eq!(
-            heard(&wire[first..]).await.unwrap_err().kind(),
+            decrypt(&wire[first..]).await.unwrap_err().kind(),
             ErrorKind::InvalidData,
             "left out"
         );
-        let cut = heard(&wire[..wire.len() - 1]).await.unwrap_err();
+        let cut = decrypt(&wire[..wire.len() - 1]).await.unwrap_err();
         assert_eq!(cut.kind(), ErrorKind::UnexpectedEof);
     }
 
@@ -240,8 +251,8 @@ mod tests {
             let read = runtime.block_on(async {
                 let (near, far) = duplex(room);
                 let (ours, theirs) = sessions().await;
-                let mut near = Private::new(near, ours);
-                let mut far = Private::new(far, theirs);
+                let mut near = EncryptedStream::new(near, ours);
+                let mut far = EncryptedStream::new(far, theirs);
                 let write = async {
                     for part in &parts {
                         near.write_all(part).await.unwrap();
@@ -261,7 +272,7 @@ mod tests {
             let done = runtime.block_on(async {
                 let mut bytes = wire(&[&[7; 30], &[8; 30]]).await;
                 bytes[at] ^= 1 << bit;
-                heard(&bytes).await
+                decrypt(&bytes).await
             });
             prop_assert!(done.is_err());
         }

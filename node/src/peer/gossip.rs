@@ -8,8 +8,8 @@
 //! Nothing is retried here. A connection that fails is dropped with its queue, and the next round
 //! of gossip opens a new one.
 
-use super::encryption::Private;
-use super::handshake::{self, HelloError, Identity, Priority};
+use super::encryption::EncryptedStream;
+use super::handshake::{self, HandshakeError, Identity, Priority};
 use crate::net::Net;
 use crate::random::SeededRandom;
 use bytes::Bytes;
@@ -39,12 +39,13 @@ const ROUND_TRIP_TIMEOUT: Duration = Duration::from_millis(900);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The shortest time between two dials of one address.
 const DIAL_INTERVAL: Duration = Duration::from_millis(150);
-/// The most dialled connections: to 64 members, and to seeds and former addresses.
+/// Maximum number of dialled connections: to 64 members, and to seeds and former addresses.
 const CONNECTIONS_MAX: usize = 256;
-/// The most messages in each queue. A connection sends one or two requests in a round of 100 ms.
+/// Maximum number of messages in each queue. A connection sends one or two requests in a round of
+/// 100 ms.
 const QUEUE_MAX: usize = 16;
 /// The largest message, in bytes. chitchat limits its messages to about half of this.
-const MESSAGE_MAX: usize = 128 << 10;
+const MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 type Queue = mpsc::Sender<Vec<u8>>;
 
@@ -126,7 +127,7 @@ impl Connector {
         &self,
         to: SocketAddr,
         requests: &mut mpsc::Receiver<Vec<u8>>,
-    ) -> Result<(), HelloError> {
+    ) -> Result<(), HandshakeError> {
         let mut stream = timeout(ROUND_TRIP_TIMEOUT, self.net.connect(to)).await??;
         let hello =
             handshake::dial(&mut stream, &self.me, (NodeId::NONE, Priority::Gossip), &self.rng);
@@ -136,7 +137,7 @@ impl Connector {
         tokio::select! {
             biased;
             () = self.me.keys.superseded(&key) => Ok(()),
-            ended = self.inbox.exchange(Box::new(Private::new(stream, session)), requests) => Ok(ended?),
+            ended = self.inbox.exchange(Box::new(EncryptedStream::new(stream, session)), requests) => Ok(ended?),
         }
     }
 }
@@ -156,7 +157,7 @@ impl Inbox {
         mut requests: impl Stream<Item = Vec<u8>> + Unpin,
     ) -> io::Result<()> {
         let mut frames =
-            LengthDelimitedCodec::builder().max_frame_length(MESSAGE_MAX).new_framed(stream);
+            LengthDelimitedCodec::builder().max_frame_length(MESSAGE_BYTES_MAX).new_framed(stream);
         let (reply_to, mut replies) = mpsc::channel(QUEUE_MAX);
         let mut deadline = pin!(sleep(IDLE_TIMEOUT));
         let mut awaits_reply = false;

@@ -33,7 +33,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 const PROTOCOL: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 /// The largest handshake message, in bytes: a cluster name and a few numbers. An unauthenticated
 /// peer can't make this node allocate more.
-const MESSAGE_MAX: u16 = 512;
+const MESSAGE_BYTES_MAX: u16 = 512;
 
 /// The identity of this node, and what it requires of peers.
 #[derive(Debug)]
@@ -58,11 +58,11 @@ struct Hello {
 /// Which threads serve a connection. The dialler chooses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Priority {
-    /// Those that serve clients and run the actors.
+    /// The threads that serve clients and run the actors.
     Normal,
     /// The thread for consensus, which no overload delays.
     Urgent,
-    /// Those of the emergency service, which no pace delays either.
+    /// The threads of the emergency service, which are never paced.
     Emergency,
     /// The thread for consensus. The connection carries gossip instead of calls.
     Gossip,
@@ -92,25 +92,25 @@ enum Message {
 
 /// Why a handshake failed. The connection is closed, and nothing else has happened.
 #[derive(Debug, thiserror::Error)]
-pub enum HelloError {
+pub enum HandshakeError {
     /// The stream broke, or a message was not valid.
     #[error("handshake failed: {0}")]
     Io(#[from] io::Error),
     /// This node refused the peer.
     #[error("peer refused, reason {0:?}")]
-    TurnedAway(HandshakeRefusal),
+    Rejected(HandshakeRefusal),
     /// The peer refused this node.
     #[error("refused by the peer, reason {0:?}")]
-    WereTurnedAway(HandshakeRefusal),
+    RejectedByPeer(HandshakeRefusal),
 }
 
-impl From<tokio::time::error::Elapsed> for HelloError {
+impl From<tokio::time::error::Elapsed> for HandshakeError {
     fn from(elapsed: tokio::time::error::Elapsed) -> Self {
         Self::Io(elapsed.into())
     }
 }
 
-impl From<snow::Error> for HelloError {
+impl From<snow::Error> for HandshakeError {
     fn from(error: snow::Error) -> Self {
         Self::Io(io::Error::new(io::ErrorKind::InvalidData, error.to_string()))
     }
@@ -123,7 +123,7 @@ pub async fn dial<S>(
     me: &Identity,
     (expected, priority): (NodeId, Priority),
     rng: &SeededRandom,
-) -> Result<Session, HelloError>
+) -> Result<Session, HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -135,9 +135,9 @@ where
     send(stream, &Message::Hello(hello, first)).await?;
     let second = expect_noise(stream).await?;
     let node = buffered(|to| noise.read_message(&second, to));
-    let node = node.map_err(|_| HelloError::TurnedAway(HandshakeRefusal::Key))?;
+    let node = node.map_err(|_| HandshakeError::Rejected(HandshakeRefusal::Key))?;
     if expected != NodeId::NONE && node != codec::encode(&expected) {
-        return Err(HelloError::TurnedAway(HandshakeRefusal::Node));
+        return Err(HandshakeError::Rejected(HandshakeRefusal::Node));
     }
     let mut noise = noise.into_transport_mode()?;
     let last = buffered(|to| noise.write_message(&[], to))?;
@@ -151,12 +151,12 @@ pub async fn respond<'a, S>(
     stream: &mut S,
     identity_for: impl FnOnce(NodeId) -> Option<&'a Identity>,
     rng: &SeededRandom,
-) -> Result<((NodeId, Priority), Session), HelloError>
+) -> Result<((NodeId, Priority), Session), HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let Message::Hello(hello, first) = receive(stream, MESSAGE_MAX).await? else {
-        return Err(out_of_turn());
+    let Message::Hello(hello, first) = receive(stream, MESSAGE_BYTES_MAX).await? else {
+        return Err(unexpected_message());
     };
     let me = identity_for(hello.node).ok_or(HandshakeRefusal::Starting);
     let (node, (mut noise, key)) =
@@ -164,7 +164,7 @@ where
             Ok(accepted) => accepted,
             Err(why) => {
                 send(stream, &Message::Refused(why)).await?;
-                return Err(HelloError::TurnedAway(why));
+                return Err(HandshakeError::Rejected(why));
             }
         };
     let second = buffered(|to| noise.write_message(&codec::encode(&node), to))?;
@@ -172,7 +172,7 @@ where
     let mut noise = noise.into_transport_mode()?;
     let last = expect_noise(stream).await?;
     let confirmed = buffered(|to| noise.read_message(&last, to));
-    confirmed.map_err(|_| HelloError::TurnedAway(HandshakeRefusal::Key))?;
+    confirmed.map_err(|_| HandshakeError::Rejected(HandshakeRefusal::Key))?;
     Ok(((hello.node, hello.priority), Session { noise, key }))
 }
 
@@ -219,9 +219,9 @@ struct Primitives {
     seed: [u8; 32],
 }
 
-struct Generator(ChaCha20Rng);
+struct NoiseRng(ChaCha20Rng);
 
-impl Random for Generator {
+impl Random for NoiseRng {
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), snow::Error> {
         self.0.fill_bytes(bytes);
         Ok(())
@@ -230,7 +230,7 @@ impl Random for Generator {
 
 impl CryptoResolver for Primitives {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(Generator(ChaCha20Rng::from_seed(self.seed))))
+        Some(Box::new(NoiseRng(ChaCha20Rng::from_seed(self.seed))))
     }
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {
         DefaultResolver.resolve_dh(choice)
@@ -247,22 +247,22 @@ impl CryptoResolver for Primitives {
 fn buffered(
     step: impl FnOnce(&mut [u8]) -> Result<usize, snow::Error>,
 ) -> Result<Vec<u8>, snow::Error> {
-    let mut bytes = vec![0; MESSAGE_MAX.into()];
+    let mut bytes = vec![0; MESSAGE_BYTES_MAX.into()];
     let length = step(&mut bytes)?;
     bytes.truncate(length);
     Ok(bytes)
 }
 
-async fn expect_noise<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Vec<u8>, HelloError> {
-    match receive(stream, MESSAGE_MAX).await? {
+async fn expect_noise<S: AsyncRead + Unpin>(stream: &mut S) -> Result<Vec<u8>, HandshakeError> {
+    match receive(stream, MESSAGE_BYTES_MAX).await? {
         Message::Noise(message) => Ok(message),
-        Message::Refused(why) => Err(HelloError::WereTurnedAway(why)),
-        Message::Hello(..) => Err(out_of_turn()),
+        Message::Refused(why) => Err(HandshakeError::RejectedByPeer(why)),
+        Message::Hello(..) => Err(unexpected_message()),
     }
 }
 
-fn out_of_turn() -> HelloError {
-    HelloError::Io(io::Error::new(io::ErrorKind::InvalidData, "unexpected handshake message"))
+fn unexpected_message() -> HandshakeError {
+    HandshakeError::Io(io::Error::new(io::ErrorKind::InvalidData, "unexpected handshake message"))
 }
 
 /// Sends a message of at most 65,535 bytes behind its length.
@@ -301,11 +301,11 @@ pub(super) mod tests {
         Identity { cluster: cluster.into(), node: NodeId(node), keys: key.into() }
     }
 
-    async fn meet(
+    async fn run_handshake(
         dialler: Identity,
         expected: u64,
         listener: Identity,
-    ) -> (Result<Session, HelloError>, Result<(NodeId, Session), HelloError>) {
+    ) -> (Result<Session, HandshakeError>, Result<(NodeId, Session), HandshakeError>) {
         let (mut near, mut far) = tokio::io::duplex(4096);
         let a = SeededRandom::from_seed(1);
         let b = SeededRandom::from_seed(2);
@@ -314,18 +314,18 @@ pub(super) mod tests {
             drop(near);
             result
         };
-        let responded = async {
+        let accepted = async {
             let result = respond(&mut far, |_| Some(&listener), &b).await;
             drop(far);
             result.map(|((node, _), session)| (node, session))
         };
-        tokio::join!(dialled, responded)
+        tokio::join!(dialled, accepted)
     }
 
     /// Returns the two ends of a connection. They are the same at each call.
     pub(in crate::peer) async fn sessions() -> (Session, Session) {
-        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("c", 2, 7)).await;
-        let (node, listener) = responded.expect("meets");
+        let (dialled, accepted) = run_handshake(identity("c", 1, 7), 2, identity("c", 2, 7)).await;
+        let (node, listener) = accepted.expect("meets");
         assert_eq!(node, NodeId(1));
         (dialled.expect("meets"), listener)
     }
@@ -339,60 +339,60 @@ pub(super) mod tests {
         let mut sent = Vec::new();
         let relay = async {
             for is_first in [true, false] {
-                let message: Message = receive(&mut tap, MESSAGE_MAX).await.unwrap();
+                let message: Message = receive(&mut tap, MESSAGE_BYTES_MAX).await.unwrap();
                 send(&mut sent, &message).await.unwrap();
                 send(&mut onward, &message).await.unwrap();
                 if is_first {
-                    let response: Message = receive(&mut onward, MESSAGE_MAX).await.unwrap();
+                    let response: Message = receive(&mut onward, MESSAGE_BYTES_MAX).await.unwrap();
                     send(&mut tap, &response).await.unwrap();
                 }
             }
         };
         let dialled = dial(&mut near, &dialler, (NodeId(2), Priority::Normal), &a);
-        let (dialled, responded, ()) =
+        let (dialled, accepted, ()) =
             tokio::join!(dialled, respond(&mut far, |_| Some(&listener), &b), relay);
-        assert!(dialled.is_ok() && responded.is_ok());
+        assert!(dialled.is_ok() && accepted.is_ok());
         sent
     }
 
     /// Returns what a listener with this seed makes of some bytes.
-    fn replay(bytes: &[u8], seed: u64) -> Result<NodeId, HelloError> {
+    fn replay(bytes: &[u8], seed: u64) -> Result<NodeId, HandshakeError> {
         let me = identity("c", 2, 7);
         let rng = SeededRandom::from_seed(seed);
         let mut stream = tokio::io::join(bytes, Vec::new());
-        let responded =
+        let accepted =
             futures_util::FutureExt::now_or_never(respond(&mut stream, |_| Some(&me), &rng));
-        responded.expect("nothing waits").map(|((node, _), _)| node)
+        accepted.expect("nothing waits").map(|((node, _), _)| node)
     }
 
     #[tokio::test]
     async fn a_stranger_without_the_key_is_turned_away_by_both() {
-        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("c", 2, 8)).await;
+        let (dialled, accepted) = run_handshake(identity("c", 1, 7), 2, identity("c", 2, 8)).await;
         assert!(
-            matches!(dialled, Err(HelloError::WereTurnedAway(HandshakeRefusal::Key))),
+            matches!(dialled, Err(HandshakeError::RejectedByPeer(HandshakeRefusal::Key))),
             "{dialled:?}"
         );
         assert!(
-            matches!(responded, Err(HelloError::TurnedAway(HandshakeRefusal::Key))),
-            "{responded:?}"
+            matches!(accepted, Err(HandshakeError::Rejected(HandshakeRefusal::Key))),
+            "{accepted:?}"
         );
     }
 
     #[tokio::test]
     async fn a_node_of_another_cluster_is_turned_away() {
-        let (dialled, responded) = meet(identity("c", 1, 7), 2, identity("d", 2, 7)).await;
-        assert!(matches!(dialled, Err(HelloError::WereTurnedAway(HandshakeRefusal::Cluster))));
-        assert!(matches!(responded, Err(HelloError::TurnedAway(HandshakeRefusal::Cluster))));
+        let (dialled, accepted) = run_handshake(identity("c", 1, 7), 2, identity("d", 2, 7)).await;
+        assert!(matches!(dialled, Err(HandshakeError::RejectedByPeer(HandshakeRefusal::Cluster))));
+        assert!(matches!(accepted, Err(HandshakeError::Rejected(HandshakeRefusal::Cluster))));
     }
 
     #[tokio::test]
     async fn another_node_than_the_expected_one_is_not_talked_to() {
-        let (dialled, responded) = meet(identity("c", 1, 7), 3, identity("c", 2, 7)).await;
+        let (dialled, accepted) = run_handshake(identity("c", 1, 7), 3, identity("c", 2, 7)).await;
         assert!(
-            matches!(dialled, Err(HelloError::TurnedAway(HandshakeRefusal::Node))),
+            matches!(dialled, Err(HandshakeError::Rejected(HandshakeRefusal::Node))),
             "{dialled:?}"
         );
-        assert!(matches!(responded, Err(HelloError::Io(_))), "{responded:?}");
+        assert!(matches!(accepted, Err(HandshakeError::Io(_))), "{accepted:?}");
     }
 
     #[tokio::test]
@@ -405,7 +405,7 @@ pub(super) mod tests {
         );
         let replayed = replay(&sent, 3);
         assert!(
-            matches!(replayed, Err(HelloError::TurnedAway(HandshakeRefusal::Key))),
+            matches!(replayed, Err(HandshakeError::Rejected(HandshakeRefusal::Key))),
             "{replayed:?}"
         );
         for bit in 0..sent.len() * 8 {
@@ -422,8 +422,8 @@ pub(super) mod tests {
             near.write_all(bytes).await.expect("written");
             drop(near);
             let me = identity("c", 2, 7);
-            let responded = respond(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await;
-            assert!(matches!(responded, Err(HelloError::Io(_))), "{bytes:?}: {responded:?}");
+            let accepted = respond(&mut far, |_| Some(&me), &SeededRandom::from_seed(2)).await;
+            assert!(matches!(accepted, Err(HandshakeError::Io(_))), "{bytes:?}: {accepted:?}");
         }
     }
 

@@ -4,7 +4,7 @@
 //! A peer has one connection per [`Lane`], so that large or frequent frames never delay urgent
 //! ones. A task of its own keeps each connection (`link`). During the first dial, callers wait for
 //! its result. After a failure, calls are refused at once until the task has a connection again; it
-//! retries with growing pauses. [`Pool::wake`] ends a pause when the peer is known to be back.
+//! retries with growing pauses. [`Pool::redial`] ends a pause when the peer is known to be back.
 
 mod lane;
 mod link;
@@ -14,7 +14,7 @@ pub use lane::{IN_FLIGHT_MAX, Lane};
 use crate::net::Net;
 use crate::peer::handshake::Identity;
 use crate::random::SeededRandom;
-use link::{Connector, Link, keep, unreachable};
+use link::{Connector, Link, maintain, unreachable};
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Subject, decode_response};
@@ -28,20 +28,20 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// A broken link without calls for this long is removed.
-const FORGET_AFTER_MS: u64 = 60_000;
+const IDLE_LINK_TTL_MS: u64 = 60_000;
 
 /// The connections to all peers.
 #[derive(Debug)]
 pub struct Pool {
     dialler: Arc<Connector>,
-    links: Mutex<BTreeMap<Address, Arc<Link>>>,
+    links: Mutex<BTreeMap<LinkKey, Arc<Link>>>,
     /// The threads for the connections of [`Lane::Calls`]. The others stay with their first caller.
-    work: Handle,
+    worker_runtime: Handle,
 }
 
 /// The node, address and purpose of a link. A node that returns at another address gets a new link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Address {
+struct LinkKey {
     node: NodeId,
     at: SocketAddr,
     lane: Lane,
@@ -56,7 +56,7 @@ impl Pool {
         clock: Arc<dyn Clock>,
     ) -> Arc<Self> {
         let dialler = Arc::new(Connector { net, me, rng, clock });
-        Arc::new(Self { dialler, links: Mutex::default(), work: Handle::current() })
+        Arc::new(Self { dialler, links: Mutex::default(), worker_runtime: Handle::current() })
     }
 
     /// Sends an envelope to a peer and waits for its reply, until the envelope's deadline at most.
@@ -80,7 +80,7 @@ impl Pool {
         envelope: Envelope,
     ) -> Result<Reply, Refusal> {
         let within = Duration::from_millis(envelope.deadline_ms.into());
-        let link = self.link(Address { node: to, at, lane });
+        let link = self.link(LinkKey { node: to, at, lane });
         let called = tokio::time::timeout(within, link.call(&self.dialler, to, envelope)).await;
         called.unwrap_or_else(|_| Err(unreachable(to, "did not respond in time")))
     }
@@ -111,13 +111,13 @@ impl Pool {
 
     /// Returns true if the last dial of a peer has failed, so that calls to it fail at once.
     pub fn is_down(&self, node: NodeId, at: SocketAddr) -> bool {
-        let address = Address { node, at, lane: Lane::Calls };
+        let address = LinkKey { node, at, lane: Lane::Calls };
         self.links.lock().get(&address).is_some_and(|link| link.is_down())
     }
 
     /// Dials the broken links of a node now, because it has just started or is live again. Callers
     /// wait for that dial.
-    pub fn wake(&self, node: NodeId) {
+    pub fn redial(&self, node: NodeId) {
         self.links.lock().iter().filter(|(address, _)| address.node == node).for_each(
             |(_, link)| {
                 link.wake();
@@ -136,27 +136,28 @@ impl Pool {
         (links.values().filter(|link| link.is_up()).count(), links.len())
     }
 
-    fn link(self: &Arc<Self>, address: Address) -> Arc<Link> {
+    fn link(self: &Arc<Self>, address: LinkKey) -> Arc<Link> {
         let now = self.dialler.clock.mono();
         let mut links = self.links.lock();
         let link = links.entry(address).or_insert_with(|| {
             let dialler = Arc::clone(&self.dialler);
             let pool = Arc::downgrade(self);
-            let _entered = (address.lane == Lane::Calls).then(|| self.work.enter());
-            Arc::new(Link::kept(address.lane, now, move |end| {
-                keep(Arc::clone(&dialler), address, end, Weak::clone(&pool))
+            let _entered = (address.lane == Lane::Calls).then(|| self.worker_runtime.enter());
+            Arc::new(Link::spawn(address.lane, now, move |end| {
+                maintain(Arc::clone(&dialler), address, end, Weak::clone(&pool))
             }))
         });
-        link.requested(now);
+        link.mark_used(now);
         Arc::clone(link)
     }
 
     /// Removes a link if it had no calls for a while. Returns true if it is gone.
-    fn forget_unasked(&self, address: Address) -> bool {
+    fn remove_if_idle(&self, address: LinkKey) -> bool {
         let now = self.dialler.clock.mono();
         let mut links = self.links.lock();
-        let unasked =
-            links.get(&address).is_none_or(|link| now.since(link.sent_at()) > FORGET_AFTER_MS);
+        let unasked = links
+            .get(&address)
+            .is_none_or(|link| now.since(link.last_used_at()) > IDLE_LINK_TTL_MS);
         if unasked {
             links.remove(&address);
         }

@@ -1,14 +1,14 @@
 //! Probes: one request and one response on a connection of their own. They need only the cluster's
 //! name and key, so a node can send and serve them before it has an id, and across two clusters.
 
-use super::encryption::Private;
-use super::handshake::{self, HelloError, Identity};
+use super::encryption::EncryptedStream;
+use super::handshake::{self, HandshakeError, Identity};
 use crate::net::Net;
 use crate::random::SeededRandom;
 use connectors::stream::BoxStream;
 use futures_util::future::BoxFuture;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord, SeedStatus};
-use ledger::replicated::{ChangeRejected, Join, Strength};
+use ledger::replicated::{ChangeRejected, Join, Redundancy};
 use proto::NodeId;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -32,7 +32,7 @@ pub enum ProbeResponse {
     Joined(Result<MemberRecord, ChangeRejected>),
     /// The join may or may not have happened; the text says why. A retry is safe.
     Retry(String),
-    Strength(Strength),
+    Strength(Redundancy),
 }
 
 /// Serves probes.
@@ -49,11 +49,11 @@ pub(crate) async fn send(
     rng: &SeededRandom,
     to: SocketAddr,
     probe: &Probe,
-) -> Result<ProbeResponse, HelloError> {
+) -> Result<ProbeResponse, HandshakeError> {
     let mut stream = net.connect(to).await?;
     let session =
         handshake::dial(&mut stream, me, (NodeId::NONE, handshake::Priority::Urgent), rng).await?;
-    let mut stream = Private::new(stream, session);
+    let mut stream = EncryptedStream::new(stream, session);
     handshake::send(&mut stream, probe).await?;
     Ok(handshake::receive(&mut stream, u16::MAX).await?)
 }
@@ -88,7 +88,7 @@ mod tests {
             ProbeResponse::Status(SeedStatus::Member { cluster_id, initial }),
             ProbeResponse::Joined(Err(ChangeRejected::TooManyNodes)),
             ProbeResponse::Retry("why".into()),
-            ProbeResponse::Strength(Strength::Whole),
+            ProbeResponse::Strength(Redundancy::Whole),
         ];
         check("node/probe_response.hex", each_variant(responses));
     }

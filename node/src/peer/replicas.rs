@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 /// How long a vote, heartbeat or entry waits for its response, in milliseconds. The ledger's own
 /// deadlines are shorter.
-const CONSENSUS_MS: u32 = 1_000;
+const CONSENSUS_TIMEOUT_MS: u32 = 1_000;
 /// How long a chunk of a snapshot waits for its response, in milliseconds: the time that a slow
 /// disk needs for a megabyte.
-const SNAPSHOTS_MS: u32 = 5_000;
+const SNAPSHOT_TIMEOUT_MS: u32 = 5_000;
 
 /// A request's payload is a frame with a few bytes around it.
 const _: () = assert!(FRAME_MAX + 64 <= PAYLOAD_MAX);
@@ -49,8 +49,8 @@ impl LedgerPeers {
         let at = self.addresses.of(to);
         let at = at.ok_or_else(|| Refusal::new(Code::Retry, "its address is unknown"))?;
         let deadline_ms = match lane {
-            ledger::Lane::Consensus => CONSENSUS_MS,
-            ledger::Lane::Snapshots => SNAPSHOTS_MS,
+            ledger::Lane::Consensus => CONSENSUS_TIMEOUT_MS,
+            ledger::Lane::Snapshots => SNAPSHOT_TIMEOUT_MS,
         };
         let request = Consensus { node: to, frame: frame.into() };
         self.pool.request(Lane::from(lane), to, at, request, deadline_ms).await
@@ -66,7 +66,7 @@ impl Peers for LedgerPeers {
     ) -> BoxFuture<'_, Result<Vec<u8>, Unreachable>> {
         Box::pin(async move {
             let labels = FrameLabels { lane: Lane::from(lane).name(), outcome: "GIVEN_UP" };
-            let mut count = CountAtEnd { metrics: &self.metrics, labels };
+            let mut count = CountOnDrop { metrics: &self.metrics, labels };
             let result = self.request(to, lane, frame).await;
             count.labels.outcome = outcome(&result);
             match result {
@@ -78,12 +78,12 @@ impl Peers for LedgerPeers {
 }
 
 /// Counts a frame when its call ends, also if the ledger drops the call.
-struct CountAtEnd<'a> {
+struct CountOnDrop<'a> {
     metrics: &'a Metrics,
     labels: FrameLabels,
 }
 
-impl Drop for CountAtEnd<'_> {
+impl Drop for CountOnDrop<'_> {
     fn drop(&mut self) {
         self.metrics.ledger_frames.get_or_create(&self.labels).inc();
     }

@@ -4,11 +4,11 @@
 use super::pool::IN_FLIGHT_MAX;
 use super::probe::{self, ServeProbes};
 use super::{codec, gossip, handshake};
-use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
+use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
 use crate::net::{self, Listener};
 use crate::peer::calls::Peer;
-use crate::peer::encryption::{Private, Session};
-use crate::peer::handshake::{HandshakeRefusal, HelloError, Identity, Priority};
+use crate::peer::encryption::{EncryptedStream, Session};
+use crate::peer::handshake::{HandshakeError, HandshakeRefusal, Identity, Priority};
 use crate::random::SeededRandom;
 use connectors::stream::BoxStream;
 use futures_util::StreamExt;
@@ -25,21 +25,21 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
-/// The most connections of peers. Each peer dials one per lane and one for gossip, five at most. So
-/// this is enough for 64 peers, and for connections that are being replaced.
+/// Maximum number of connections of peers. Each peer dials one per lane and one for gossip, five at
+/// most. So this is enough for 64 peers, and for connections that are being replaced.
 const CONNECTIONS_MAX: usize = 400;
-/// The most requests in progress on one connection. A peer has at most [`IN_FLIGHT_MAX`]
+/// Maximum number of requests in progress on one connection. A peer has at most [`IN_FLIGHT_MAX`]
 /// outstanding calls, and may have given up on as many. Further requests are refused. Each
 /// connection has its own limit, so a peer's calls do not delay its ledger's frames or the calls of
 /// other peers.
-const SERVING_MAX: usize = 2 * IN_FLIGHT_MAX;
+const REQUESTS_PER_CONNECTION_MAX: usize = 2 * IN_FLIGHT_MAX;
 /// How long a handshake may take. An unauthenticated peer can't hold a connection longer.
-const HELLO_WITHIN: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a probe may take after its handshake. A join waits for a commit in group 0.
-const PROBE_WITHIN: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after the operating system refused to accept a connection, mostly because no file
 /// handle was free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Serves the requests of peers. The returned future may be dropped at any await, when the caller
 /// has disconnected. Work that must not be interrupted needs its own task.
@@ -55,30 +55,34 @@ pub struct Services {
     calls: OnceLock<(Arc<Identity>, Arc<dyn Serve>)>,
     gossip: OnceLock<gossip::Inbox>,
     /// The threads for connections of normal priority. Urgent ones stay with the listener.
-    work: Handle,
+    worker_runtime: Handle,
     /// The threads of the emergency service.
     emergencies: Handle,
 }
 
 impl Services {
     /// Serves only probes, until [`Self::attach`] is called.
-    pub fn of_probes(probes: Arc<dyn ServeProbes>, work: Handle, emergencies: Handle) -> Arc<Self> {
+    pub fn probes_only(
+        probes: Arc<dyn ServeProbes>,
+        worker_runtime: Handle,
+        emergencies: Handle,
+    ) -> Arc<Self> {
         Arc::new(Self {
             probes: Some(probes),
             calls: OnceLock::new(),
             gossip: OnceLock::new(),
-            work,
+            worker_runtime,
             emergencies,
         })
     }
 
     /// Serves only calls, for tests and benchmarks.
-    pub fn of_calls(me: Arc<Identity>, serve: Arc<dyn Serve>) -> Arc<Self> {
+    pub fn calls_only(me: Arc<Identity>, serve: Arc<dyn Serve>) -> Arc<Self> {
         Arc::new(Self {
             probes: None,
             calls: OnceLock::from((me, serve)),
             gossip: OnceLock::new(),
-            work: Handle::current(),
+            worker_runtime: Handle::current(),
             emergencies: Handle::current(),
         })
     }
@@ -102,22 +106,22 @@ impl Services {
 
     async fn serve(
         &self,
-        Admitted { member, priority, stream, session }: Admitted,
+        AcceptedConnection { member, priority, stream, session }: AcceptedConnection,
         from: SocketAddr,
     ) {
         let key = session.key.clone();
-        let encrypted = move |stream| Box::new(Private::new(stream, session)) as BoxStream;
+        let encrypted = move |stream| Box::new(EncryptedStream::new(stream, session)) as BoxStream;
         if member == NodeId::NONE {
             if let Some(probes) = self.probes.as_deref() {
                 let served = probe::respond(encrypted(stream), probes);
-                let _sender_repeats_it = tokio::time::timeout(PROBE_WITHIN, served).await;
+                let _sender_repeats_it = tokio::time::timeout(PROBE_TIMEOUT, served).await;
             }
             return;
         }
         let Some((me, serve)) = self.calls.get() else { return };
         let handler = Handler(Arc::clone(serve));
         let threads = match priority {
-            Priority::Normal => self.work.clone(),
+            Priority::Normal => self.worker_runtime.clone(),
             Priority::Urgent | Priority::Gossip => Handle::current(),
             Priority::Emergency => self.emergencies.clone(),
         };
@@ -125,8 +129,10 @@ impl Services {
         let conversation = async move {
             match (net::adopt(stream), inbox) {
                 (Ok(stream), Some(inbox)) => inbox.serve(encrypted(stream), from).await,
-                (Ok(stream), None) => converse(encrypted(stream), from, handler).await,
-                (Err(error), _) => tracing::warn!(%from, %error, "cannot serve a peer connection"),
+                (Ok(stream), None) => serve_calls(encrypted(stream), from, handler).await,
+                (Err(error), _) => {
+                    tracing::warn!(%from, %error, "failed to set up accepted peer connection")
+                }
             }
         };
         let mut ends_with_listener = JoinSet::new();
@@ -136,14 +142,14 @@ impl Services {
             _ = ends_with_listener.join_next() => {}
             // A peer with a stolen key must not stay once the operator has removed that key.
             () = me.keys.removed(&key) => {
-                tracing::warn!(%member, "ended a peer connection whose cluster key was removed");
+                tracing::warn!(%member, "closed peer connection: its cluster key was removed");
             }
         }
     }
 }
 
 /// A connection after its handshake.
-struct Admitted {
+struct AcceptedConnection {
     member: NodeId,
     priority: Priority,
     stream: BoxStream,
@@ -161,7 +167,7 @@ impl Peer for Handler {
 
 /// How often refusals are logged at most. They are counted in between, so that a scanner can't fill
 /// the log.
-const REFUSALS_TOLD_EVERY: Duration = Duration::from_mins(1);
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Accepts peers until dropped. Dropping it cuts every connection.
 pub async fn listen(
@@ -173,12 +179,12 @@ pub async fn listen(
     let refused = Arc::new(AtomicU64::new(0));
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
-    connections.spawn(tell_refusals(Arc::clone(&refused)));
+    connections.spawn(log_refusals(Arc::clone(&refused)));
     loop {
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.enter(from.ip()).await;
+                let permit = handshakes.acquire(from.ip()).await;
                 let services = Arc::clone(&services);
                 let rng = Arc::clone(&rng);
                 let permits = Arc::clone(&permits);
@@ -192,7 +198,7 @@ pub async fn listen(
                                 tracing::warn!(
                                     %from,
                                     error,
-                                    "peer refused; counting further refusals for a minute"
+                                    "rejected peer connection; suppressing this message for a minute"
                                 );
                             }
                         }
@@ -200,20 +206,20 @@ pub async fn listen(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a peer connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tracing::warn!(%error, "failed to accept peer connection");
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
 /// Logs how many connections were refused since the last time.
-async fn tell_refusals(refused: Arc<AtomicU64>) {
+async fn log_refusals(refused: Arc<AtomicU64>) {
     loop {
-        tokio::time::sleep(REFUSALS_TOLD_EVERY).await;
+        tokio::time::sleep(REFUSAL_LOG_INTERVAL).await;
         let connections = refused.swap(0, Ordering::Relaxed);
         if connections > 1 {
-            tracing::warn!(connections, "peers refused in the last minute");
+            tracing::warn!(connections, "peer connections rejected in the last minute");
         }
     }
 }
@@ -225,29 +231,30 @@ async fn admit(
     mut stream: BoxStream,
     services: &Services,
     rng: &SeededRandom,
-    (_permit, replaced): (Place, Replaced),
+    (_permit, replaced): (ConnectionPermit, EvictionSignal),
     permits: &Arc<Semaphore>,
-) -> Result<Option<(Admitted, OwnedSemaphorePermit)>, String> {
+) -> Result<Option<(AcceptedConnection, OwnedSemaphorePermit)>, String> {
     let hello = handshake::respond(&mut stream, |dialler| services.identity_for(dialler), rng);
-    let hello = tokio::time::timeout(HELLO_WITHIN, hello);
+    let hello = tokio::time::timeout(HANDSHAKE_TIMEOUT, hello);
     let member = tokio::select! {
         responded = hello => responded.map_err(|_| "handshake took too long")?,
         _ = replaced => return Err("handshake too slow, a newer connection waits".to_owned()),
     };
     let ((member, priority), session) = match member {
         Ok(admitted) => admitted,
-        Err(HelloError::TurnedAway(HandshakeRefusal::Starting)) => return Ok(None),
+        Err(HandshakeError::Rejected(HandshakeRefusal::Starting)) => return Ok(None),
         Err(error) => return Err(error.to_string()),
     };
     let permit = Arc::clone(permits).try_acquire_owned();
     let permit = permit.map_err(|_| format!("{CONNECTIONS_MAX} peer connections are open"))?;
-    tracing::debug!(%member, "peer connected");
-    Ok(Some((Admitted { member, priority, stream, session }, permit)))
+    tracing::debug!(%member, "accepted peer connection");
+    Ok(Some((AcceptedConnection { member, priority, stream, session }, permit)))
 }
 
-async fn converse(stream: BoxStream, from: SocketAddr, handler: Handler) {
+async fn serve_calls(stream: BoxStream, from: SocketAddr, handler: Handler) {
     let channel = BaseChannel::with_defaults(codec::transport(stream));
-    let mut requests = Box::pin(channel.max_concurrent_requests(SERVING_MAX).requests());
+    let mut requests =
+        Box::pin(channel.max_concurrent_requests(REQUESTS_PER_CONNECTION_MAX).requests());
     let mut tasks = JoinSet::new();
     while let Some(request) = requests.next().await {
         while tasks.try_join_next().is_some() {}
@@ -256,7 +263,7 @@ async fn converse(stream: BoxStream, from: SocketAddr, handler: Handler) {
                 tasks.spawn(request.execute(handler.clone().serve()));
             }
             Err(error) => {
-                tracing::debug!(%from, %error, "peer connection broken");
+                tracing::debug!(%from, %error, "peer connection failed");
                 return;
             }
         }

@@ -3,7 +3,7 @@
 
 mod detour;
 mod gossip;
-mod wires;
+mod pipe_net;
 
 use super::addresses::Addresses;
 use super::pool::{Lane, Pool};
@@ -18,6 +18,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use ledger::{FRAME_MAX, Peers, Receive};
 use membership::{ClusterKey, KeyRing, Member, Membership, Purpose, View};
+use pipe_net::{ManualClock, PipeNet};
 use proto::envelope::{Envelope, Reply, Route, Subject};
 use proto::rpc::{Consensus, Rpc};
 use proto::units::Clock;
@@ -31,15 +32,14 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
-use wires::{CommandContext, Wires};
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 const THREE: NodeId = NodeId(3);
 /// Shorter than any pause between dials.
-const AT_ONCE: Duration = Duration::from_millis(1);
+const SHORT_WAIT: Duration = Duration::from_millis(1);
 /// Longer than the longest pause between dials.
-const LONG: Duration = Duration::from_secs(10);
+const LONG_WAIT: Duration = Duration::from_secs(10);
 
 fn at(node: NodeId) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, u8::try_from(node.0).unwrap()], 7_100))
@@ -60,16 +60,16 @@ fn view(me: NodeId, others: &[(NodeId, u64)]) -> View {
 }
 
 /// Node 1, which dials the others.
-struct Dialling {
-    wires: Arc<Wires>,
-    clock: Arc<CommandContext>,
+struct DiallingNode {
+    wires: Arc<PipeNet>,
+    clock: Arc<ManualClock>,
     pool: Arc<Pool>,
 }
 
-impl Dialling {
+impl DiallingNode {
     fn new() -> Self {
-        let wires = Arc::<Wires>::default();
-        let clock = Arc::<CommandContext>::default();
+        let wires = Arc::<PipeNet>::default();
+        let clock = Arc::<ManualClock>::default();
         let net = Arc::clone(&wires) as Arc<dyn Net>;
         let pool = Pool::new(net, identity(ONE), rng(ONE), Arc::clone(&clock) as Arc<dyn Clock>);
         Self { wires, clock, pool }
@@ -78,7 +78,7 @@ impl Dialling {
         let listener = self.wires.bind(at(node)).await.unwrap();
         tokio::spawn(service::listen(
             listener,
-            service::Services::of_calls(identity(node), serve),
+            service::Services::calls_only(identity(node), serve),
             rng(node),
         ))
     }
@@ -128,13 +128,13 @@ impl Serve for Echo {
 
 /// A ledger that responds with the reversed frame. For an empty frame, it first waits for `go`.
 #[derive(Default)]
-struct Mirror {
+struct ReversingLedger {
     received: AtomicUsize,
     responded: AtomicUsize,
     go: Notify,
 }
 
-impl Receive for Mirror {
+impl Receive for ReversingLedger {
     fn receive(&self, mut frame: Vec<u8>) -> ledger::BoxFuture<'_, Vec<u8>> {
         Box::pin(async move {
             self.received.fetch_add(1, Ordering::Relaxed);
@@ -152,7 +152,7 @@ const LANES: [Lane; 3] = [Lane::Calls, Lane::Consensus, Lane::Snapshots];
 
 #[tokio::test(start_paused = true)]
 async fn each_lane_is_a_connection_of_its_own() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let _server = one.listen(TWO, Arc::new(Echo)).await;
     for lane in [LANES, LANES].concat() {
         assert_eq!(one.call(lane, "hello").await, Ok(Bytes::from("hello")), "{lane:?}");
@@ -162,9 +162,9 @@ async fn each_lane_is_a_connection_of_its_own() {
 }
 
 /// Responds after a second.
-struct Slow;
+struct SlowService;
 
-impl Serve for Slow {
+impl Serve for SlowService {
     fn serve(&self, envelope: Envelope) -> BoxFuture<'_, Reply> {
         Box::pin(async move {
             sleep(Duration::from_secs(1)).await;
@@ -182,9 +182,9 @@ async fn a_rotation_breaks_no_call_and_a_removed_key_ends_its_connections() {
     let [mine, theirs] = [(); 2].map(|()| ring(&["old", "new"]));
     let with =
         |node, keys: &KeyRing| Arc::new(Identity { cluster: "c".into(), node, keys: keys.clone() });
-    let mut one = Dialling::new();
+    let mut one = DiallingNode::new();
     one.pool = Pool::new(one.wires.clone(), with(ONE, &mine), rng(ONE), one.clock.clone());
-    let services = service::Services::of_calls(with(TWO, &theirs), Arc::new(Slow));
+    let services = service::Services::calls_only(with(TWO, &theirs), Arc::new(SlowService));
     tokio::spawn(service::listen(one.wires.bind(at(TWO)).await.unwrap(), services, rng(TWO)));
     let call_during = async |keys: &KeyRing, names| {
         let change = async {
@@ -201,7 +201,7 @@ async fn a_rotation_breaks_no_call_and_a_removed_key_ends_its_connections() {
 
 #[tokio::test(start_paused = true)]
 async fn a_lane_that_is_full_holds_up_no_other() {
-    let one = Arc::new(Dialling::new());
+    let one = Arc::new(DiallingNode::new());
     let _server = one.listen(TWO, Arc::new(Echo)).await;
     let stuck: Vec<JoinHandle<_>> = (0..128)
         .map(|_| {
@@ -209,10 +209,10 @@ async fn a_lane_that_is_full_holds_up_no_other() {
             tokio::spawn(async move { one.call(Lane::Snapshots, "sleep").await })
         })
         .collect();
-    sleep(AT_ONCE).await;
+    sleep(SHORT_WAIT).await;
     assert_eq!(one.call(Lane::Snapshots, "one more").await, Err(Code::Overloaded));
     for lane in [Lane::Calls, Lane::Consensus] {
-        let response = timeout(AT_ONCE, one.call(lane, "urgent")).await;
+        let response = timeout(SHORT_WAIT, one.call(lane, "urgent")).await;
         assert_eq!(response, Ok(Ok(Bytes::from("urgent"))), "{lane:?}");
     }
     stuck.iter().for_each(JoinHandle::abort);
@@ -223,9 +223,9 @@ async fn a_lane_that_is_full_holds_up_no_other() {
 #[tokio::test(start_paused = true)]
 async fn the_consensus_lane_dials_a_dead_peer_five_times_a_second_and_more() {
     let dials = async |lane| {
-        let one = Dialling::new();
+        let one = DiallingNode::new();
         assert_eq!(one.call(lane, "nobody there").await, Err(Code::Retry));
-        sleep(LONG).await;
+        sleep(LONG_WAIT).await;
         one.wires.dials(at(TWO))
     };
     let calls = dials(Lane::Calls).await;
@@ -237,43 +237,51 @@ async fn the_consensus_lane_dials_a_dead_peer_five_times_a_second_and_more() {
 #[tokio::test(start_paused = true)]
 async fn a_peer_that_comes_back_is_dialled_at_once_when_woken() {
     for lane in LANES {
-        let one = Dialling::new();
+        let one = DiallingNode::new();
         assert_eq!(one.call(lane, "nobody there").await, Err(Code::Retry));
-        sleep(LONG).await;
+        sleep(LONG_WAIT).await;
         let _server = one.listen(TWO, Arc::new(Echo)).await;
-        assert_eq!(timeout(AT_ONCE, one.call(lane, "x")).await, Ok(Err(Code::Retry)), "{lane:?}");
-        one.pool.wake(THREE);
+        assert_eq!(
+            timeout(SHORT_WAIT, one.call(lane, "x")).await,
+            Ok(Err(Code::Retry)),
+            "{lane:?}"
+        );
+        one.pool.redial(THREE);
         tokio::task::yield_now().await;
-        assert_eq!(timeout(AT_ONCE, one.call(lane, "x")).await, Ok(Err(Code::Retry)), "{lane:?}");
-        one.pool.wake(TWO);
+        assert_eq!(
+            timeout(SHORT_WAIT, one.call(lane, "x")).await,
+            Ok(Err(Code::Retry)),
+            "{lane:?}"
+        );
+        one.pool.redial(TWO);
         tokio::task::yield_now().await;
-        assert_eq!(timeout(AT_ONCE, one.call(lane, "x")).await, Ok(Ok("x".into())), "{lane:?}");
+        assert_eq!(timeout(SHORT_WAIT, one.call(lane, "x")).await, Ok(Ok("x".into())), "{lane:?}");
         // Waking a peer has no effect while its connection works.
         let dials = one.wires.dials(at(TWO));
-        one.pool.wake(TWO);
+        one.pool.redial(TWO);
         tokio::task::yield_now().await;
-        assert_eq!(timeout(AT_ONCE, one.call(lane, "x")).await, Ok(Ok("x".into())), "{lane:?}");
+        assert_eq!(timeout(SHORT_WAIT, one.call(lane, "x")).await, Ok(Ok("x".into())), "{lane:?}");
         assert_eq!(one.wires.dials(at(TWO)), dials);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_dial_without_a_response_is_begun_anew_when_woken() {
-    let one = Arc::new(Dialling::new());
-    one.wires.swallow(at(TWO));
+    let one = Arc::new(DiallingNode::new());
+    one.wires.drop_dials(at(TWO));
     let calling = tokio::spawn({
         let one = Arc::clone(&one);
         async move { one.call(Lane::Calls, "x").await }
     });
     sleep(Duration::from_millis(100)).await;
     let _server = one.listen(TWO, Arc::new(Echo)).await;
-    one.pool.wake(TWO);
-    assert_eq!(timeout(AT_ONCE, calling).await.unwrap().unwrap(), Ok("x".into()));
+    one.pool.redial(TWO);
+    assert_eq!(timeout(SHORT_WAIT, calling).await.unwrap().unwrap(), Ok("x".into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_link_works_again_after_a_panic_of_its_task() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let _server = one.listen(TWO, Arc::new(Echo)).await;
     one.wires.panic_once(at(TWO));
     assert_eq!(one.call(Lane::Calls, "x").await, Ok("x".into()));
@@ -282,7 +290,7 @@ async fn a_link_works_again_after_a_panic_of_its_task() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_starts_again_or_is_seen_again_is_dialled_at_once() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let (views, watched) = watch(view(ONE, &[(TWO, 1)]));
     let addresses = Addresses::new(watched, BTreeMap::new());
     tokio::spawn(Arc::clone(&addresses).follow(Arc::clone(&one.pool)));
@@ -294,7 +302,7 @@ async fn a_node_that_starts_again_or_is_seen_again_is_dialled_at_once() {
         (vec![view(ONE, &[(TWO, 2), (THREE, 1)])], false),
         (vec![view(ONE, &[(THREE, 1)]), view(ONE, &[(TWO, 2)])], true),
     ] {
-        sleep(LONG).await;
+        sleep(LONG_WAIT).await;
         let shown = format!("{seen:?}");
         let dials = one.wires.dials(at(TWO));
         for view in seen {
@@ -308,8 +316,8 @@ async fn a_node_that_starts_again_or_is_seen_again_is_dialled_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_is_where_it_lives_else_where_it_was_seen_else_where_it_was_said_to_be() {
-    let one = Dialling::new();
+async fn an_address_is_the_live_one_then_the_last_seen_then_the_stored() {
+    let one = DiallingNode::new();
     let (views, watched) = watch(view(ONE, &[]));
     let said: SocketAddr = "10.9.9.9:1".parse().unwrap();
     let addresses = Addresses::new(watched, [(TWO, said)].into());
@@ -326,7 +334,7 @@ async fn a_node_is_where_it_lives_else_where_it_was_seen_else_where_it_was_said_
 async fn a_silent_connection_is_dropped_although_its_callers_wait_for_less() {
     // This listener completes the handshake, then reads and sends nothing, like a network that has
     // lost the connection's state.
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let mut listener = one.wires.bind(at(TWO)).await.unwrap();
     let swallowing = tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
@@ -338,27 +346,28 @@ async fn a_silent_connection_is_dropped_although_its_callers_wait_for_less() {
     for _ in 0..10 {
         let call = timeout(Duration::from_millis(100), one.call(Lane::Consensus, "x"));
         let time_passes = async {
-            sleep(AT_ONCE).await;
-            one.clock.forward_ms(100);
+            sleep(SHORT_WAIT).await;
+            one.clock.advance_ms(100);
         };
         assert!(tokio::join!(call, time_passes).0.is_err() && !swallowing.is_finished());
     }
-    assert!(timeout(AT_ONCE, swallowing).await.is_ok());
+    assert!(timeout(SHORT_WAIT, swallowing).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
 async fn every_lane_works_two_seconds_after_a_black_hole_however_often_it_was_called() {
     for lane in LANES.into_iter().chain([Lane::Incidents]) {
         for calls in [1, 40] {
-            let one = Dialling::new();
+            let one = DiallingNode::new();
             let _server = one.listen(TWO, Arc::new(Echo)).await;
-            let works = async || timeout(AT_ONCE, one.call(lane, "x")).await == Ok(Ok("x".into()));
+            let works =
+                async || timeout(SHORT_WAIT, one.call(lane, "x")).await == Ok(Ok("x".into()));
             assert!(works().await);
             one.wires.black_hole(at(TWO));
             for second in 0..40 {
                 assert!(second >= calls || !works().await);
                 sleep(Duration::from_secs(1)).await;
-                one.clock.forward_ms(1_000);
+                one.clock.advance_ms(1_000);
             }
             one.wires.heal(at(TWO));
             sleep(Duration::from_secs(2)).await;
@@ -369,15 +378,15 @@ async fn every_lane_works_two_seconds_after_a_black_hole_however_often_it_was_ca
 
 #[tokio::test(start_paused = true)]
 async fn a_frame_goes_there_and_back_before_there_are_actors() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let (router, at_two) = one.router(TWO).await;
     let (peers, at_one) = one.peers();
     let frame = || b"frame".to_vec();
     let early = peers.call(TWO, ledger::Lane::Consensus, frame()).await.unwrap_err();
     assert!(early.to == TWO && early.why.starts_with("NOT_READY"), "{early}");
 
-    router.services().ledger.attach(Arc::new(Mirror::default()));
-    assert!(!router.serves());
+    router.services().ledger.attach(Arc::new(ReversingLedger::default()));
+    assert!(!router.is_serving());
     for lane in [ledger::Lane::Consensus, ledger::Lane::Snapshots] {
         assert_eq!(peers.call(TWO, lane, frame()).await, Ok(b"emarf".to_vec()), "{lane:?}");
         let mut largest = vec![7; FRAME_MAX];
@@ -401,7 +410,7 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
         (&sent, "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"OK\"} 2"),
         (&sent, "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"NOT_READY\"} 2"),
         (&sent, "hansom_ledger_frames_total{lane=\"snapshots\",outcome=\"TOO_LARGE\"} 1"),
-        (&served, "hansom_asks_total{ask=\"Consensus\",outcome=\"OK\"} 4"),
+        (&served, "hansom_actor_requests_total{request=\"Consensus\",outcome=\"OK\"} 4"),
     ] {
         assert!(text.contains(line), "{line} is not in {text}");
     }
@@ -409,9 +418,9 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
 
 #[tokio::test(start_paused = true)]
 async fn a_frame_for_another_node_is_refused_and_goes_no_farther() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let (router, _) = one.router(TWO).await;
-    let ledger = Arc::new(Mirror::default());
+    let ledger = Arc::new(ReversingLedger::default());
     router.services().ledger.attach(Arc::clone(&ledger) as Arc<dyn Receive>);
     let send = async |route, node| {
         let payload = codec::encode(&Consensus { node, frame: Bytes::new() }.wrap()).into();
@@ -425,10 +434,10 @@ async fn a_frame_for_another_node_is_refused_and_goes_no_farther() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_ledger_has_begun_it_ends_though_the_caller_gives_up() {
-    let one = Dialling::new();
+async fn the_ledger_finishes_a_frame_after_its_caller_gives_up() {
+    let one = DiallingNode::new();
     let (router, _) = one.router(TWO).await;
-    let ledger = Arc::new(Mirror::default());
+    let ledger = Arc::new(ReversingLedger::default());
     router.services().ledger.attach(Arc::clone(&ledger) as Arc<dyn Receive>);
     let (peers, metrics) = one.peers();
     let given_up =
@@ -438,7 +447,7 @@ async fn what_the_ledger_has_begun_it_ends_though_the_caller_gives_up() {
     assert!(in_time.why.starts_with("RETRY"), "{in_time}");
     assert_eq!(ledger.received.load(Ordering::Relaxed), 2);
     ledger.go.notify_waiters();
-    sleep(AT_ONCE).await;
+    sleep(SHORT_WAIT).await;
     assert_eq!(ledger.responded.load(Ordering::Relaxed), 2);
     let line = "hansom_ledger_frames_total{lane=\"consensus\",outcome=\"GIVEN_UP\"} 1";
     assert!(metrics.text().contains(line), "{}", metrics.text());

@@ -5,7 +5,7 @@ use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::people::{validate, views};
 use api::{Driver, DriverMeta, Eligibility, Empty, NewBan, Rider};
 use axum::extract::State;
@@ -34,11 +34,11 @@ pub(crate) async fn can_book(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let now = app.clock.wall();
-    let served = app.router.served(GetRider { rider }, call.context()).await;
-    let payment = app.documents.current().policy.load().usual_payment();
-    show(StatusCode::OK, served, |rider| Eligibility {
+    let served = app.router.send(GetRider { rider }, call.context()).await;
+    let payment = app.documents.current().policy.load().default_payment();
+    json_reply(StatusCode::OK, served, |rider| Eligibility {
         ban_reason: ban_reason(&call, rider.ban.as_ref(), now),
         ..views::eligibility(rider::can_book(&rider, payment, now))
     })
@@ -46,7 +46,7 @@ pub(crate) async fn can_book(
 
 /// Returns the reason of a ban in force, for operators. It may name the person who complained.
 fn ban_reason(call: &RequestContext, ban: Option<&Ban>, now: WallMs) -> Option<String> {
-    if call.acts_as().operates().is_err() || !is_banned(ban, now) {
+    if call.effective_identity().require_staff().is_err() || !is_banned(ban, now) {
         return None;
     }
     ban.map(|ban| ban.reason.clone()).filter(|reason| !reason.is_empty())
@@ -65,10 +65,10 @@ pub(crate) async fn can_accept(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let now = app.clock.wall();
-    let served = app.router.served(GetDriver { driver }, call.context()).await;
-    show(StatusCode::OK, served, |driver| Eligibility {
+    let served = app.router.send(GetDriver { driver }, call.context()).await;
+    json_reply(StatusCode::OK, served, |driver| Eligibility {
         ban_reason: ban_reason(&call, driver.ban.as_ref(), now),
         ..views::eligibility(driver::can_accept(&driver, now))
     })
@@ -89,11 +89,13 @@ pub(crate) async fn meta(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    let served = app.router.served(GetDriver { driver }, call.context()).await;
-    let fix = app.streams.fix(driver).await;
+    call.effective_identity().require_driver_access(driver)?;
+    let served = app.router.send(GetDriver { driver }, call.context()).await;
+    let fix = app.streams.last_position(driver).await;
     let served = served.and_then(|known| Ok((known, fix.ok_or(Code::DriverNotSeen)?)));
-    show(StatusCode::OK, served, |(known, fix)| views::driver_meta(known, fix, app.clock.wall()))
+    json_reply(StatusCode::OK, served, |(known, fix)| {
+        views::driver_meta(known, fix, app.clock.wall())
+    })
 }
 
 /// Bans a rider for a while.
@@ -103,7 +105,7 @@ pub(crate) async fn meta(
     put,
     path = "/v1/riders/{id}/ban",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = NewBan,
     responses((status = 200, description = "The rider", body = Rider), openapi::BanRider),
 )]
@@ -114,8 +116,14 @@ pub(crate) async fn ban_rider(
     sent: JsonBody<NewBan>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    set_rider(&app, &call, rider, Some(validate::ban(sent.value, app.clock.wall())?), idempotency)
-        .await
+    set_rider_ban(
+        &app,
+        &call,
+        rider,
+        Some(validate::ban(sent.value, app.clock.wall())?),
+        idempotency,
+    )
+    .await
 }
 
 /// Lifts a rider's ban.
@@ -125,7 +133,7 @@ pub(crate) async fn ban_rider(
     delete,
     path = "/v1/riders/{id}/ban",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The rider", body = Rider), openapi::BanRider),
 )]
 pub(crate) async fn unban_rider(
@@ -135,19 +143,19 @@ pub(crate) async fn unban_rider(
     sent: JsonBody<Empty>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    set_rider(&app, &call, rider, None, idempotency).await
+    set_rider_ban(&app, &call, rider, None, idempotency).await
 }
 
-async fn set_rider(
+async fn set_rider_ban(
     app: &App,
     call: &RequestContext,
     rider: RiderId,
     ban: Option<Ban>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let command = Command::BanRider { rider, ban };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
@@ -161,7 +169,7 @@ async fn set_rider(
     put,
     path = "/v1/drivers/{id}/ban",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = NewBan,
     responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
 )]
@@ -172,8 +180,14 @@ pub(crate) async fn ban_driver(
     sent: JsonBody<NewBan>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    set_driver(&app, &call, driver, Some(validate::ban(sent.value, app.clock.wall())?), idempotency)
-        .await
+    set_driver_ban(
+        &app,
+        &call,
+        driver,
+        Some(validate::ban(sent.value, app.clock.wall())?),
+        idempotency,
+    )
+    .await
 }
 
 /// Lifts a driver's ban.
@@ -183,7 +197,7 @@ pub(crate) async fn ban_driver(
     delete,
     path = "/v1/drivers/{id}/ban",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
 )]
 pub(crate) async fn unban_driver(
@@ -193,19 +207,19 @@ pub(crate) async fn unban_driver(
     sent: JsonBody<Empty>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    set_driver(&app, &call, driver, None, idempotency).await
+    set_driver_ban(&app, &call, driver, None, idempotency).await
 }
 
-async fn set_driver(
+async fn set_driver_ban(
     app: &App,
     call: &RequestContext,
     driver: DriverId,
     ban: Option<Ban>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let command = Command::BanDriver { driver, ban };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
@@ -213,15 +227,15 @@ async fn set_driver(
 }
 
 /// Refuses a banned party. It sees receipts and the current ride, but no other data of past rides.
-pub(crate) async fn not_banned(app: &App, call: &RequestContext) -> Result<(), Problem> {
+pub(crate) async fn check_not_banned(app: &App, call: &RequestContext) -> Result<(), Problem> {
     let now = app.clock.wall();
     let context = call.context();
-    let ban = match call.acts_as() {
-        Identity::Rider(rider) => app.router.served(GetRider { rider }, context).await.result?.ban,
+    let ban = match call.effective_identity() {
+        Identity::Rider(rider) => app.router.send(GetRider { rider }, context).await.result?.ban,
         Identity::Driver(driver) => {
-            app.router.served(GetDriver { driver }, context).await.result?.ban
+            app.router.send(GetDriver { driver }, context).await.result?.ban
         }
-        Identity::Believed
+        Identity::AuthDisabled
         | Identity::Gateway
         | Identity::Operator
         | Identity::Staff(_)

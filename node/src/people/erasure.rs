@@ -3,7 +3,7 @@
 use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use api::Erasure;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,8 +13,8 @@ use proto::record::people::party::Party;
 use proto::rpc::{GetDriver, GetRider, Submit};
 use proto::{Code, DriverId, RiderId};
 
-/// What remains of every person.
-const REMAINS: [&str; 5] = [
+/// The data that is kept after any erasure.
+const RETAINED_DATA: [&str; 5] = [
     "Sinks and consumers of events have their own copies. They get the message person.erased.",
     "Other regions erase their copies when they are reached, and after any ride under way there.",
     "Emergencies stay for the keep_days of the emergency settings.",
@@ -40,9 +40,9 @@ pub(crate) async fn erase_rider(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.identity().vouches()?;
-    call.acts_as().owns_rider(rider)?;
-    let record = app.router.served(GetRider { rider }, call.context()).await.result.ok();
+    call.identity().require_verification_access()?;
+    call.effective_identity().require_rider_access(rider)?;
+    let record = app.router.send(GetRider { rider }, call.context()).await.result.ok();
     let customer = match record.as_ref().and_then(|rider| rider.card.as_ref()) {
         Some(card) => {
             format!("Delete the customer {} at the provider {}.", card.customer, card.provider)
@@ -72,9 +72,9 @@ pub(crate) async fn erase_driver(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.identity().vouches()?;
-    call.acts_as().owns_driver(driver)?;
-    let record = app.router.served(GetDriver { driver }, call.context()).await.result.ok();
+    call.identity().require_verification_access()?;
+    call.effective_identity().require_driver_access(driver)?;
+    let record = app.router.send(GetDriver { driver }, call.context()).await.result.ok();
     let trips = "The trips of their riders keep the plate and the way. Name and phone leave a trip within \
                  two hours after its end.";
     let obstacle = record.as_ref().and_then(driver_obstacle);
@@ -90,13 +90,13 @@ async fn erase(
     remains: String,
 ) -> Reply {
     let command = Box::new(Command::Erase { party, repeats: None });
-    let mut served = app.router.served(Submit { command, idempotency: None }, call.context()).await;
+    let mut served = app.router.send(Submit { command, idempotency: None }, call.context()).await;
     if let Err(refusal) = &mut served.result
         && refusal.code == Code::ErasureBlocked
     {
         let other = "a refund or the end of a ride is under way; try again when it has ended";
         refusal.detail = format!("nothing was erased: {}", obstacle.as_deref().unwrap_or(other));
     }
-    let remains = std::iter::once(remains).chain(REMAINS.map(str::to_owned)).collect();
-    show(StatusCode::OK, served, |_| Erasure { remains })
+    let remains = std::iter::once(remains).chain(RETAINED_DATA.map(str::to_owned)).collect();
+    json_reply(StatusCode::OK, served, |_| Erasure { remains })
 }

@@ -14,7 +14,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(vehicles::vehicles))
         .routes(routes!(parties::register_rider))
         .routes(routes!(parties::rider, parties::change_rider, erasure::erase_rider))
@@ -29,5 +29,5 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(parties::go_online))
         .routes(routes!(parties::go_offline))
         .routes(routes!(ratings::rate));
-    Routes { served, ..Routes::default() }
+    Routes { client, ..Routes::default() }
 }

@@ -5,10 +5,10 @@ use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::http::stale::{self, Freshness};
-use crate::logins::may_change_phone;
-use crate::people::validate::{self, Newcomer};
+use crate::logins::check_phone_change;
+use crate::people::validate::{self, NewPerson};
 use crate::people::views;
 use crate::regions::redirect;
 use api::{
@@ -33,7 +33,7 @@ use sha2::{Digest as _, Sha256};
     post,
     path = "/v1/riders",
     tag = "riders",
-    params(openapi::Keyed),
+    params(openapi::IdempotencyHeader),
     request_body = NewRider,
     responses((status = 201, description = "The rider", body = Rider), openapi::RegisterRider),
 )]
@@ -42,21 +42,21 @@ pub(crate) async fn register_rider(
     call: RequestContext,
     mut sent: JsonBody<NewRider>,
 ) -> Reply {
-    sent.conceal("pin");
-    app.facts.has_room()?;
+    sent.exclude_from_digest("pin");
+    app.cluster_info.check_disk_space()?;
     if sent.value.account {
-        call.identity().administers("set account")?;
+        call.identity().require_operator("set account")?;
     }
     let idempotency = call.idempotency(&sent);
-    let Newcomer { external_id, name, profile } = validate::rider(sent.value)?;
-    let home = home(&app, &call)?;
+    let NewPerson { external_id, name, profile } = validate::rider(sent.value)?;
+    let home = registration_scope(&app, &call)?;
     let rider = match &external_id {
         Some(key) => RiderId::of_name_in(home, key),
         None => RiderId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let command = Command::RegisterRider { rider, external_id, name, profile };
-    show(
+    json_reply(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
@@ -64,7 +64,7 @@ pub(crate) async fn register_rider(
 }
 
 /// Returns the scope of a new person. The platform has no people of its own.
-fn home(app: &App, call: &RequestContext) -> Result<Scope, Refusal> {
+fn registration_scope(app: &App, call: &RequestContext) -> Result<Scope, Refusal> {
     if app.tenancy == Tenancy::Multi && call.scope() == Scope::All {
         let why = "people belong to a tenant; register them with a token of that tenant";
         return Err(Refusal::new(Code::Forbidden, why));
@@ -79,9 +79,9 @@ fn fresh_id(
     call: &RequestContext,
     idempotency: Option<Idempotency>,
 ) -> Result<u64, Problem> {
-    if call.identity().vouches().is_err() {
+    if call.identity().require_verification_access().is_err() {
         let why = "is missing; only gateways and operators register people without it";
-        return Err(Problem::bad("external_id", why));
+        return Err(Problem::bad_request("external_id", why));
     }
     Ok(idempotency.map_or_else(|| app.rng.random(), |idempotency| id_of(idempotency.key)))
 }
@@ -95,7 +95,7 @@ fn id_of(key: u64) -> u64 {
 }
 
 /// Refuses a city that does not exist in the tenant of a driver.
-fn serves(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
+fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     app.documents.ready()?;
     match app
         .documents
@@ -106,7 +106,9 @@ fn serves(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
         .has(app.tenancy.scope_of(driver.slot()), city)
     {
         true => Ok(()),
-        false => Err(Problem::bad("city_id", format!("there is no document city.{}", city.0))),
+        false => {
+            Err(Problem::bad_request("city_id", format!("there is no document city.{}", city.0)))
+        }
     }
 }
 
@@ -117,7 +119,7 @@ fn serves(app: &App, driver: DriverId, city: CityId) -> Result<(), Problem> {
     patch,
     path = "/v1/riders/{id}",
     tag = "riders",
-    params(("id" = RiderId, Path), openapi::Keyed),
+    params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = RiderChanges,
     responses((status = 200, description = "The rider", body = Rider), openapi::ChangeRider),
 )]
@@ -127,19 +129,19 @@ pub(crate) async fn change_rider(
     Id(rider): Id<RiderId>,
     mut sent: JsonBody<RiderChanges>,
 ) -> Reply {
-    sent.conceal("pin");
-    call.acts_as().owns_rider(rider)?;
+    sent.exclude_from_digest("pin");
+    call.effective_identity().require_rider_access(rider)?;
     if sent.value.account.is_some() {
-        call.identity().administers("set account")?;
+        call.identity().require_operator("set account")?;
     }
     if sent.value.tier.is_some() {
-        call.identity().operates()?;
+        call.identity().require_staff()?;
     }
     let idempotency = call.idempotency(&sent);
     let changes = validate::rider_changes(sent.value)?;
-    may_change_phone(&app, &call, Party::Rider(rider), changes.phone.as_ref()).await?;
+    check_phone_change(&app, &call, Party::Rider(rider), changes.phone.as_ref()).await?;
     let command = Command::ChangeRider { rider, changes };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
@@ -155,7 +157,7 @@ pub(crate) async fn change_rider(
     patch,
     path = "/v1/drivers/{id}",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = DriverChanges,
     responses((status = 200, description = "The driver", body = Driver), openapi::ChangeDriver),
 )]
@@ -165,22 +167,26 @@ pub(crate) async fn change_driver(
     Id(driver): Id<DriverId>,
     sent: JsonBody<DriverChanges>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     // A gateway that names the driver forwards a request of their phone.
-    let by = if call.acts_as().vouches().is_ok() { Initiator::System } else { Initiator::Driver };
+    let by = if call.effective_identity().require_verification_access().is_ok() {
+        Initiator::System
+    } else {
+        Initiator::Driver
+    };
     if let Some(city) = sent.value.city_id {
         if by == Initiator::Driver {
             let why = "a driver cannot change their city; a gateway or an operator can, without \
                        X-Driver-ID";
             return Err(Refusal::new(Code::Forbidden, why).into());
         }
-        serves(&app, driver, CityId(city))?;
+        check_city_exists(&app, driver, CityId(city))?;
     }
     let idempotency = call.idempotency(&sent);
     let changes = validate::driver_changes(&app, sent.value)?;
-    may_change_phone(&app, &call, Party::Driver(driver), changes.phone.as_ref()).await?;
+    check_phone_change(&app, &call, Party::Driver(driver), changes.phone.as_ref()).await?;
     let command = Command::ChangeDriver { driver, changes, by };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
@@ -194,7 +200,7 @@ pub(crate) async fn change_driver(
     put,
     path = "/v1/drivers/{id}/kyc",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = NewVerification,
     responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
 )]
@@ -204,12 +210,12 @@ pub(crate) async fn verify(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewVerification>,
 ) -> Reply {
-    call.acts_as().vouches()?;
+    call.effective_identity().require_verification_access()?;
     let idempotency = call.idempotency(&sent);
     let by = call.author().to_owned();
     let kyc = Some(validate::verification(&sent.value, by, app.clock.wall())?);
     let command = Command::SetKyc { driver, kyc };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
@@ -224,7 +230,7 @@ pub(crate) async fn verify(
     delete,
     path = "/v1/drivers/{id}/kyc",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     responses((status = 200, description = "The driver", body = Driver), openapi::BanDriver),
 )]
 pub(crate) async fn unverify(
@@ -233,9 +239,9 @@ pub(crate) async fn unverify(
     Id(driver): Id<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.acts_as().vouches()?;
+    call.effective_identity().require_verification_access()?;
     let command = Command::SetKyc { driver, kyc: None };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         views::driver,
@@ -256,7 +262,7 @@ pub(crate) async fn rider(
     Id(rider): Id<RiderId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
+    call.effective_identity().require_rider_access(rider)?;
     let read = (Key::Rider(rider), GetRider { rider });
     stale::read(&app, &call, freshness, read, |_| Ok(()), views::rider).await
 }
@@ -269,7 +275,7 @@ pub(crate) async fn rider(
     post,
     path = "/v1/drivers",
     tag = "drivers",
-    params(openapi::Keyed),
+    params(openapi::IdempotencyHeader),
     request_body = NewDriver,
     responses((status = 201, description = "The driver", body = Driver), openapi::RegisterDriver),
 )]
@@ -278,27 +284,27 @@ pub(crate) async fn register_driver(
     call: RequestContext,
     sent: JsonBody<NewDriver>,
 ) -> Reply {
-    app.facts.has_room()?;
+    app.cluster_info.check_disk_space()?;
     let idempotency = call.idempotency(&sent);
     let city = CityId(sent.value.city_id);
     let kyc_verified = sent.value.kyc_verified;
-    let (Newcomer { external_id, name, profile }, vehicle) = validate::driver(&app, sent.value)?;
-    let home = home(&app, &call)?;
+    let (NewPerson { external_id, name, profile }, vehicle) = validate::driver(&app, sent.value)?;
+    let home = registration_scope(&app, &call)?;
     let driver = match &external_id {
         Some(key) => DriverId::of_name_in(home, key),
         None => DriverId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
-    call.acts_as().owns_driver(driver)?;
-    serves(&app, driver, city)?;
+    call.effective_identity().require_driver_access(driver)?;
+    check_city_exists(&app, driver, city)?;
     let mut kyc = None;
     if kyc_verified {
-        call.acts_as().vouches()?;
-        let until = app.clock.wall().plus_ms(Kyc::LONG_MS);
+        call.effective_identity().require_verification_access()?;
+        let until = app.clock.wall().plus_ms(Kyc::DEFAULT_VALIDITY_MS);
         kyc = Some(Kyc { until, by: call.author().to_owned() });
     }
     let command =
         Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile };
-    show(
+    json_reply(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
@@ -319,7 +325,7 @@ pub(crate) async fn driver(
     Id(driver): Id<DriverId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     let read = (Key::Driver(driver), GetDriver { driver });
     stale::read(&app, &call, freshness, read, |_| Ok(()), views::driver).await
 }
@@ -332,7 +338,7 @@ pub(crate) async fn driver(
     post,
     path = "/v1/drivers/{id}/online",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = Empty,
     responses((status = 200, description = "The driver", body = Driver), openapi::GoOnline),
 )]
@@ -344,8 +350,8 @@ pub(crate) async fn go_online(
     sent: JsonBody<Empty>,
 ) -> Reply {
     if version.is_sent() {
-        call.acts_as().owns_driver(id.0)?;
-        let driver = app.router.served(GetDriver { driver: id.0 }, call.context()).await.result;
+        call.effective_identity().require_driver_access(id.0)?;
+        let driver = app.router.send(GetDriver { driver: id.0 }, call.context()).await.result;
         // What follows says better why there is no record.
         version.check(&app, driver.ok().map(|driver| driver.city))?;
     }
@@ -359,7 +365,7 @@ pub(crate) async fn go_online(
     post,
     path = "/v1/drivers/{id}/offline",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::Keyed),
+    params(("id" = DriverId, Path), openapi::IdempotencyHeader),
     request_body = Empty,
     responses((status = 200, description = "The driver", body = Driver), openapi::GoOffline),
 )]
@@ -379,12 +385,12 @@ async fn set_duty(
     sent: JsonBody<Empty>,
     online: bool,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     if online {
-        redirect::serves_driver(&app, call.context(), driver, &mut None).await?;
+        redirect::check_driver_region(&app, call.context(), driver, &mut None).await?;
     }
     let command = Command::SetDuty { driver, online };
-    show(
+    json_reply(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         views::driver,

@@ -3,7 +3,7 @@
 use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::people::validate;
 use api::{NewRating, TripRating};
 use axum::extract::State;
@@ -20,7 +20,7 @@ use proto::rpc::RateTrip;
     path = "/v1/trips/{id}/rating",
     operation_id = "rate_trip",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByEither, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::PartyHeaders, openapi::IdempotencyHeader),
     request_body = NewRating,
     responses((status = 200, description = "The rating", body = TripRating), openapi::RateTrip),
 )]
@@ -33,6 +33,6 @@ pub(crate) async fn rate(
     let by = call.party()?;
     let stars = validate::stars(sent.value)?;
     let request = RateTrip { trip, by, stars, idempotency: call.idempotency(&sent) };
-    let served = app.router.served(request, call.context()).await;
-    show(StatusCode::OK, served, |()| TripRating { trip_id: trip, stars })
+    let served = app.router.send(request, call.context()).await;
+    json_reply(StatusCode::OK, served, |()| TripRating { trip_id: trip, stars })
 }

@@ -13,28 +13,28 @@ use proto::record::rides::driver::Kyc;
 use proto::record::{Ban, CityId, Profile, Vehicle};
 
 /// A new rider or driver: the operator's key for the person, the name, and the profile.
-pub(crate) struct Newcomer {
+pub(crate) struct NewPerson {
     pub(crate) external_id: Option<String>,
     pub(crate) name: String,
     pub(crate) profile: Profile,
 }
 
 /// Checks a new rider.
-pub(crate) fn rider(new: api::NewRider) -> Result<Newcomer, Problem> {
+pub(crate) fn rider(new: api::NewRider) -> Result<NewPerson, Problem> {
     let api::NewRider { name, external_id, phone, pin, locale, quiet_ride, account } = new;
     let profile = Profile {
         phone: text::phone(phone)?,
-        pin: pin.as_deref().map(pin_of).transpose()?,
+        pin: pin.as_deref().map(parse_pin).transpose()?,
         locale: text::locale(locale)?,
         quiet_ride,
         account,
     };
     let external_id = text::external_id(external_id)?;
-    Ok(Newcomer { external_id, name: text::name(name)?, profile })
+    Ok(NewPerson { external_id, name: text::name(name)?, profile })
 }
 
-fn pin_of(text: &str) -> Result<Pin, Problem> {
-    text::pin(text).map_err(|error| Problem::bad("pin", error))
+fn parse_pin(text: &str) -> Result<Pin, Problem> {
+    text::pin(text).map_err(|error| Problem::bad_request("pin", error))
 }
 
 /// Checks new details of a rider.
@@ -43,7 +43,7 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
     Ok(RiderChanges {
         name: name.map(text::name).transpose()?,
         phone: phone.map(text::phone).transpose()?,
-        pin: pin.map(|pin| pin.as_deref().map(pin_of).transpose()).transpose()?,
+        pin: pin.map(|pin| pin.as_deref().map(parse_pin).transpose()).transpose()?,
         locale: locale.map(text::locale).transpose()?,
         quiet_ride,
         tier: tier.map(ride::tier).transpose()?,
@@ -64,14 +64,17 @@ pub(crate) fn driver_changes(app: &App, new: api::DriverChanges) -> Result<Drive
 }
 
 /// Checks a new driver.
-pub(crate) fn driver(app: &App, new: api::NewDriver) -> Result<(Newcomer, Vehicle), Problem> {
+pub(crate) fn driver(app: &App, new: api::NewDriver) -> Result<(NewPerson, Vehicle), Problem> {
     let profile = Profile {
         phone: text::phone(new.phone)?,
         locale: text::locale(new.locale)?,
         ..Profile::default()
     };
     let external_id = text::external_id(new.external_id)?;
-    Ok((Newcomer { external_id, name: text::name(new.name)?, profile }, vehicle(app, new.vehicle)?))
+    Ok((
+        NewPerson { external_id, name: text::name(new.name)?, profile },
+        vehicle(app, new.vehicle)?,
+    ))
 }
 
 /// Checks a vehicle. Its class must be in use. It has the seats of its class, unless it names fewer.
@@ -90,10 +93,10 @@ fn vehicle(app: &App, new: api::NewVehicle) -> Result<Vehicle, Problem> {
     app.documents.ready()?;
     let documents = app.documents.current();
     let catalog = documents.vehicles();
-    vehicles::one_of("vehicle.type", kind, catalog.in_use())?;
+    vehicles::check_one_of("vehicle.type", kind, catalog.in_use())?;
     let most = catalog.class(kind).and_then(|class| class.seats);
     let n = n.or(most).unwrap_or_else(|| documents.policy.load().seats);
-    most.map_or(Ok(()), |most| ride::within_class("vehicle.seats", n, kind, most))?;
+    most.map_or(Ok(()), |most| ride::check_seats_fit_class("vehicle.seats", n, kind, most))?;
     Ok(Vehicle {
         kind,
         seats: seats("vehicle.seats", n)?,
@@ -103,19 +106,22 @@ fn vehicle(app: &App, new: api::NewVehicle) -> Result<Vehicle, Problem> {
         make: text::line("vehicle.make", make)?,
         model: text::line("vehicle.model", model)?,
         color: text::line("vehicle.color", color)?,
-        call_sign: call_sign_of(call_sign)?,
+        call_sign: parse_call_sign(call_sign)?,
     })
 }
 
 /// The longest call sign, in characters. It must fit beside a car on the map.
-const CALL_SIGN_MAX: usize = 8;
+const CALL_SIGN_LEN_MAX: usize = 8;
 
 /// Checks a call sign. An empty one is none.
-fn call_sign_of(given: Option<String>) -> Result<Option<String>, Problem> {
+fn parse_call_sign(given: Option<String>) -> Result<Option<String>, Problem> {
     const FIELD: &str = "vehicle.call_sign";
     let sign = text::line(FIELD, given)?;
-    if sign.chars().count() > CALL_SIGN_MAX {
-        return Err(Problem::bad(FIELD, format!("must have at most {CALL_SIGN_MAX} characters")));
+    if sign.chars().count() > CALL_SIGN_LEN_MAX {
+        return Err(Problem::bad_request(
+            FIELD,
+            format!("must have at most {CALL_SIGN_LEN_MAX} characters"),
+        ));
     }
     Ok((!sign.is_empty()).then_some(sign))
 }
@@ -131,7 +137,7 @@ pub(crate) fn verification(
 ) -> Result<Kyc, Problem> {
     let for_s = new.for_s.unwrap_or(KYC_MAX_S);
     if !(1..=KYC_MAX_S).contains(&for_s) {
-        return Err(Problem::bad("for_s", format!("must be 1 to {KYC_MAX_S}")));
+        return Err(Problem::bad_request("for_s", format!("must be 1 to {KYC_MAX_S}")));
     }
     Ok(Kyc { until: now.plus_ms(u64::from(for_s) * 1_000), by })
 }
@@ -142,7 +148,7 @@ const BAN_MAX_S: u32 = 315_360_000;
 /// Returns a ban that begins at `now`.
 pub(crate) fn ban(new: api::NewBan, now: WallMs) -> Result<Ban, Problem> {
     if !(1..=BAN_MAX_S).contains(&new.for_s) {
-        return Err(Problem::bad("for_s", format!("must be 1 to {BAN_MAX_S}")));
+        return Err(Problem::bad_request("for_s", format!("must be 1 to {BAN_MAX_S}")));
     }
     let until = now.plus_ms(u64::from(new.for_s) * 1_000);
     Ok(Ban { until, reason: reason(new.reason)? })
@@ -152,6 +158,6 @@ pub(crate) fn ban(new: api::NewBan, now: WallMs) -> Result<Ban, Problem> {
 pub(crate) fn stars(rating: NewRating) -> Result<u8, Problem> {
     match rating.stars {
         stars @ 1..=5 => Ok(stars),
-        _ => Err(Problem::bad("stars", "must be 1 to 5")),
+        _ => Err(Problem::bad_request("stars", "must be 1 to 5")),
     }
 }

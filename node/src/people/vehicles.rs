@@ -17,7 +17,7 @@ use utoipa::IntoParams;
 /// The city whose classes to list.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct OfCity {
+pub(crate) struct CityQuery {
     /// Without it, the list has all classes, also retired ones. A tenant gets those of its cities.
     city_id: Option<u16>,
 }
@@ -29,20 +29,23 @@ pub(crate) struct OfCity {
     get,
     path = "/v1/vehicles",
     tag = "riders",
-    params(OfCity),
+    params(CityQuery),
     responses((status = 200, description = "The classes and capabilities", body = Vehicles), openapi::Operations),
 )]
 pub(crate) async fn vehicles(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(OfCity { city_id }): QueryParams<OfCity>,
+    QueryParams(CityQuery { city_id }): QueryParams<CityQuery>,
 ) -> Reply {
     app.documents.ready()?;
     let current = app.documents.current();
     let mut vehicles = current.vehicles().0.clone();
     if let Some(city) = city_id {
         if !current.policy.load().cities().has(call.scope(), CityId(city)) {
-            return Err(Problem::bad("city_id", format!("there is no document city.{city}")));
+            return Err(Problem::bad_request(
+                "city_id",
+                format!("there is no document city.{city}"),
+            ));
         }
         vehicles.classes = current.classes(CityId(city));
     } else if call.scope() != Scope::All {

@@ -15,7 +15,7 @@ mod limits;
 
 use crate::App;
 use crate::net::Listener;
-use crate::net::connections::{Connections, HANDSHAKES_MAX, Place, Replaced};
+use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal, HANDSHAKES_MAX};
 use crate::net::tls::{self, Tls};
 use crate::telemetry::metrics::OutcomeLabels;
 use connectors::stream::BoxStream;
@@ -28,11 +28,11 @@ use tokio::time::sleep;
 
 /// The pause after the operating system refused to accept a connection, mostly because no file
 /// handle was free.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Serves gateways until it is dropped. Dropping it also ends their connections.
 pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>>, app: App) {
-    let places = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
+    let limits = Arc::new(ConnectionLimits::new(app.metrics.edge_connections.clone()));
     let handshakes = Connections::new(HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
@@ -40,19 +40,19 @@ pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.enter(from.ip()).await;
+                let permit = handshakes.acquire(from.ip()).await;
                 connections.spawn(serve(
                     stream,
                     from,
                     tls.clone(),
                     app.clone(),
-                    Arc::clone(&places),
+                    Arc::clone(&limits),
                     permit,
                 ));
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept an edge connection");
-                sleep(ACCEPT_PAUSE).await;
+                tracing::warn!(%error, "failed to accept edge gateway connection");
+                sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -64,12 +64,12 @@ async fn serve(
     from: SocketAddr,
     tls: Option<Arc<Tls>>,
     app: App,
-    places: Arc<ConnectionLimits>,
-    (permit, replaced): (Place, Replaced),
+    limits: Arc<ConnectionLimits>,
+    (permit, replaced): (ConnectionPermit, EvictionSignal),
 ) {
     let entering = async {
         let stream = tls::accept(tls.as_deref(), stream).await.map_err(|_| "GONE")?;
-        connection::enter(stream, from, &app, &places).await
+        connection::handshake(stream, from, &app, &limits).await
     };
     let entered = tokio::select! {
         entered = entering => entered,
@@ -78,7 +78,7 @@ async fn serve(
     drop(permit);
     let outcome = *entered.as_ref().err().unwrap_or(&"OK");
     app.metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome }).inc();
-    if let Ok(guest) = entered {
-        guest.stay(&app).await;
+    if let Ok(client) = entered {
+        client.serve(&app).await;
     }
 }

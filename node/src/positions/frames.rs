@@ -3,7 +3,7 @@
 
 use crate::auth::Identity;
 use crate::input::position;
-use crate::router::scope::sees;
+use crate::router::scope::check_visible;
 use proto::Scope;
 use proto::WallMs;
 use proto::code::Refusal;
@@ -17,24 +17,28 @@ pub(crate) fn decode(frame: &Frame<'_>, now: WallMs, to: &mut Vec<Ping>) -> Resu
     let mut bad = 0;
     for ping in frame.pings().map_err(refusal)? {
         match ping {
-            Ok(ping) if position::usable(&ping).is_ok() => to.push(ping),
+            Ok(ping) if position::check_usable(&ping).is_ok() => to.push(ping),
             Ok(_) | Err(_) => bad += 1,
         }
     }
-    position::not_ahead(now, &mut to[before..]);
+    position::correct_future_times(now, &mut to[before..]);
     Ok(bad)
 }
 
 /// Checks that the client may send positions of the drivers in a frame. The drivers are only read
 /// if the client's role or tenant requires it.
-pub(crate) fn may_say(identity: Identity, scope: Scope, frame: &Frame<'_>) -> Result<(), Refusal> {
+pub(crate) fn check_sender(
+    identity: Identity,
+    scope: Scope,
+    frame: &Frame<'_>,
+) -> Result<(), Refusal> {
     if identity.acts_for_others() && scope == Scope::All {
         return Ok(());
     }
     // Pings that are not valid are refused later, one by one.
     for ping in frame.pings().map_err(refusal)?.flatten() {
-        sees(scope, Key::Driver(ping.driver))?;
-        identity.owns_driver(ping.driver).map_err(|problem| problem.refusal)?;
+        check_visible(scope, Key::Driver(ping.driver))?;
+        identity.require_driver_access(ping.driver).map_err(|problem| problem.refusal)?;
     }
     Ok(())
 }

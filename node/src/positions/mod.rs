@@ -13,10 +13,10 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(nearby::locate_one))
         .routes(routes!(nearby::locate))
         .routes(routes!(nearby::nearby))
         .routes(routes!(supply::supply));
-    Routes { served, ..Routes::default() }
+    Routes { client, ..Routes::default() }
 }

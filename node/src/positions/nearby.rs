@@ -5,7 +5,7 @@ use crate::http::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestConte
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::input::place::{Around, Checked, ping, point};
+use crate::input::place::{CheckedPings, NearbyParams, ping, point};
 use crate::input::position;
 use crate::people::views::driver_status;
 use actors::{NearbyQuery, NearbyResult};
@@ -17,20 +17,20 @@ use axum::response::IntoResponse;
 use domain::matching::dispatch::Prospect;
 use proto::code::Refusal;
 use proto::record::Key;
-use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
+use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::{Code, DriverId, Point, Scope};
 
-/// The highest number of positions in a request.
+/// Maximum number of positions in a request.
 const BATCH_MAX: usize = 1_000;
-/// The highest number of drivers in a reply.
-const SHOWN_MAX: u16 = 200;
+/// Maximum number of drivers in a reply.
+const RESULTS_MAX: u16 = 200;
 /// The default number of drivers in a reply.
-const SHOWN: u16 = 20;
+const DEFAULT_RESULTS: u16 = 20;
 /// The highest value of `within_s`, in seconds: ten minutes.
-const WITHIN_MAX_S: u32 = 600;
+const LOOKAHEAD_MAX_S: u32 = 600;
 /// The default search radius, in metres.
-const RADIUS_M: u32 = 2_000;
+const DEFAULT_RADIUS_M: u32 = 2_000;
 
 /// Updates the positions of drivers.
 ///
@@ -54,8 +54,8 @@ pub(crate) async fn locate(
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
     for fix in &positions {
-        call.sees(Key::Driver(fix.driver_id))?;
-        call.acts_as().owns_driver(fix.driver_id)?;
+        call.check_visible(Key::Driver(fix.driver_id))?;
+        call.effective_identity().require_driver_access(fix.driver_id)?;
     }
     apply(&app, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
 }
@@ -79,33 +79,33 @@ pub(crate) async fn locate_one(
     Id(driver): Id<DriverId>,
     sent: JsonBody<Fix>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
+    call.effective_identity().require_driver_access(driver)?;
     apply(&app, std::iter::once(ping(&sent.value, driver))).await
 }
 
 async fn apply(app: &App, all: impl Iterator<Item = Result<Ping, Problem>>) -> Reply {
-    let mut checked = Checked::of(all)?;
-    position::not_ahead(app.clock.wall(), &mut checked.pings);
+    let mut checked = CheckedPings::of(all)?;
+    position::correct_future_times(app.clock.wall(), &mut checked.pings);
     let PingCounts { applied, stale, refused, lost } = app.pings.apply(&checked.pings).await;
     let counts = FixCounts { applied, stale, refused: refused + lost + checked.refused };
     Ok((StatusCode::ACCEPTED, Json(counts)).into_response())
 }
 
 /// Checks the radius and the number of results of a search.
-pub(crate) fn within_sight(radius_m: u32, max: u16) -> Result<(), Problem> {
+pub(crate) fn check_search_limits(radius_m: u32, max: u16) -> Result<(), Problem> {
     let radius_max = domain::geo::SEARCH_RADIUS_MAX_M;
     if !(1..=radius_max).contains(&radius_m) {
-        return Err(Problem::bad("radius_m", format!("must be 1 to {radius_max}")));
+        return Err(Problem::bad_request("radius_m", format!("must be 1 to {radius_max}")));
     }
-    if !(1..=SHOWN_MAX).contains(&max) {
-        return Err(Problem::bad("limit", format!("must be 1 to {SHOWN_MAX}")));
+    if !(1..=RESULTS_MAX).contains(&max) {
+        return Err(Problem::bad_request("limit", format!("must be 1 to {RESULTS_MAX}")));
     }
     Ok(())
 }
 
-/// Returns a need with the city of a place, because only its drivers serve the bookings there.
-/// Outside all cities, the need keeps its own.
-pub(crate) fn need_at(app: &App, scope: Scope, center: Point, need: Need) -> Need {
+/// Restricts a search to the city that contains a point, because only its drivers serve the
+/// bookings there. Outside all cities, the need keeps its own.
+pub(crate) fn with_city_at(app: &App, scope: Scope, center: Point, need: Need) -> Need {
     let city = app.documents.current().policy.load().cities().at(scope, center);
     Need { city: city.unwrap_or(need.city), ..need }
 }
@@ -118,32 +118,32 @@ pub(crate) fn need_at(app: &App, scope: Scope, center: Point, need: Need) -> Nee
     get,
     path = "/v1/nearby",
     tag = "drivers",
-    params(Around),
+    params(NearbyParams),
     responses((status = 200, description = "Nearest first", body = Nearby), openapi::Nearby),
 )]
 pub(crate) async fn nearby(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(around): QueryParams<Around>,
+    QueryParams(around): QueryParams<NearbyParams>,
 ) -> Reply {
-    call.acts_as().oversees()?;
+    call.effective_identity().require_gateway_or_staff()?;
     let center = point("lat, lng", around.lat, around.lng)?;
-    let radius_m = around.radius_m.unwrap_or(RADIUS_M);
-    let max = around.limit.unwrap_or(SHOWN);
-    within_sight(radius_m, max)?;
-    app.documents.current().vehicles().knows("vehicle_type", around.vehicle_type)?;
+    let radius_m = around.radius_m.unwrap_or(DEFAULT_RADIUS_M);
+    let max = around.limit.unwrap_or(DEFAULT_RESULTS);
+    check_search_limits(radius_m, max)?;
+    app.documents.current().vehicles().check_known("vehicle_type", around.vehicle_type)?;
     let scope = call.scope();
-    let need = around.need()?.map(|need| need_at(&app, scope, center, need));
-    let seek = Seek::free_only(around.free_only);
+    let need = around.need()?.map(|need| with_city_at(&app, scope, center, need));
+    let seek = StatusFilter::free_only(around.free_only);
     let within_s = around.within_s.unwrap_or(0);
-    if within_s > WITHIN_MAX_S {
-        return Err(Problem::bad("within_s", format!("must be 0 to {WITHIN_MAX_S}")));
+    if within_s > LOOKAHEAD_MAX_S {
+        return Err(Problem::bad_request("within_s", format!("must be 0 to {LOOKAHEAD_MAX_S}")));
     }
     let fresh_ms = None;
     let within_ms = within_s * 1_000;
     let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
     let mut nearby = app.router.nearby(wanted).await?;
-    nearby.partial |= app.facts.ready().is_err();
+    nearby.partial |= app.cluster_info.ready().is_err();
     Ok(Json(view(nearby)).into_response())
 }
 

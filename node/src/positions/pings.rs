@@ -15,10 +15,10 @@ use crate::telemetry::metrics::Metrics;
 use actors::{CellPings, PingsByCell, Runtime};
 use ledger::TaskMonitor;
 use membership::Membership;
-use outbox::{Awaited, Outbox, Role};
+use outbox::{Outbox, PendingBatch, Role};
 use parking_lot::Mutex;
 use proto::NodeId;
-pub use proto::record::positions::cell::PingFate;
+pub use proto::record::positions::cell::PingResult;
 use proto::record::positions::cell::{Ping, PingCounts};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -47,7 +47,7 @@ pub struct Ingest {
 #[derive(Debug, Default)]
 struct Outboxes {
     /// One queue for each node that has ever owned cells.
-    of: BTreeMap<NodeId, Arc<Outbox>>,
+    by_node: BTreeMap<NodeId, Arc<Outbox>>,
     /// The tasks that send from these queues.
     senders: JoinSet<()>,
 }
@@ -66,24 +66,28 @@ impl Ingest {
         Arc::new(Self { me, router, runtime, metrics, monitor, outboxes })
     }
 
-    /// Returns a lane for a client that sends many pings.
-    pub fn lane(self: &Arc<Self>) -> Lane {
-        Lane { ingest: Arc::clone(self), groups: PingsByCell::default(), fates: Vec::new() }
+    /// Returns a writer for a client that sends many pings.
+    pub fn batch_writer(self: &Arc<Self>) -> BatchWriter {
+        BatchWriter {
+            ingest: Arc::clone(self),
+            groups: PingsByCell::default(),
+            results: Vec::new(),
+        }
     }
 
     /// Applies a batch at the replicas of its cells, and returns the sums of the results.
     pub async fn apply(self: &Arc<Self>, pings: &[Ping]) -> PingCounts {
-        self.lane().apply(pings).await.iter().copied().collect()
+        self.batch_writer().apply(pings).await.iter().copied().collect()
     }
 
     /// Accepts a ping whose sender does not wait for the result.
-    pub fn take(&self, ping: Ping) {
+    pub fn apply_without_waiting(&self, ping: Ping) {
         let Some(runtime) = self.runtime.get() else { return self.metrics.ping("refused", 1) };
-        let mut group = CellPings::of_one(runtime, &ping);
+        let mut group = CellPings::of_one(runtime.cells(), &ping);
         for (node, role) in self.peers(&group) {
             self.outbox(node).add(&[ping], group.items(), role, None);
         }
-        self.apply_here(runtime, &mut group, &[ping], &mut [PingFate::Refused]);
+        self.apply_locally(runtime, &mut group, &[ping], &mut [PingResult::Refused]);
     }
 
     /// Returns the replicas of a cell on other nodes.
@@ -93,27 +97,30 @@ impl Ingest {
     }
 
     /// Applies the pings of a cell if this node is a replica. Otherwise they are `Lost` so far.
-    fn apply_here(
+    fn apply_locally(
         &self,
         runtime: &Runtime,
         group: &mut CellPings,
         pings: &[Ping],
-        fates: &mut [PingFate],
+        results: &mut [PingResult],
     ) {
         if !group.replicas().contains(&self.me) {
-            return group.items().iter().for_each(|item| fates[*item as usize] = PingFate::Lost);
+            return group
+                .items()
+                .iter()
+                .for_each(|item| results[*item as usize] = PingResult::Lost);
         }
-        group.apply(runtime, pings, fates);
+        group.apply(runtime.cells(), pings, results);
         if group.replicas().first() == Some(&self.me) {
-            let fates = group.items().iter().map(|item| fates[*item as usize]);
-            self.metrics.count_pings(fates.collect());
+            let results = group.items().iter().map(|item| results[*item as usize]);
+            self.metrics.count_pings(results.collect());
         }
     }
 
     fn outbox(&self, node: NodeId) -> Arc<Outbox> {
         let mut outboxes = self.outboxes.lock();
-        let Outboxes { of, senders } = &mut *outboxes;
-        let outbox = of.entry(node).or_insert_with(|| {
+        let Outboxes { by_node, senders } = &mut *outboxes;
+        let outbox = by_node.entry(node).or_insert_with(|| {
             let outbox = Outbox::new(node, Arc::clone(&self.metrics));
             let sending = Arc::clone(&outbox).send_all(Arc::clone(&self.router));
             senders.spawn(self.monitor.must_run("positions for other nodes", sending));
@@ -123,54 +130,54 @@ impl Ingest {
     }
 }
 
-/// The intake of one client, with buffers that it reuses for each batch.
-pub struct Lane {
+/// Applies the pings of one client, and reuses its buffers for each batch.
+pub struct BatchWriter {
     ingest: Arc<Ingest>,
     groups: PingsByCell,
-    fates: Vec<PingFate>,
+    results: Vec<PingResult>,
 }
 
-impl Lane {
+impl BatchWriter {
     /// Applies a batch. Returns the result of each ping, in order, as soon as searches can find it.
     /// A ping is lost if no replica responds within a second and a half.
-    pub async fn apply(&mut self, pings: &[Ping]) -> &[PingFate] {
-        let Self { ingest, groups, fates } = self;
-        fates.clear();
-        fates.resize(pings.len(), PingFate::Refused);
-        let Some(runtime) = ingest.runtime.get() else { return fates };
-        groups.sort(runtime, pings);
-        let mut forwarded: Option<[Arc<Awaited>; 2]> = None;
+    pub async fn apply(&mut self, pings: &[Ping]) -> &[PingResult] {
+        let Self { ingest, groups, results } = self;
+        results.clear();
+        results.resize(pings.len(), PingResult::Refused);
+        let Some(runtime) = ingest.runtime.get() else { return results };
+        groups.sort(runtime.cells(), pings);
+        let mut forwarded: Option<[Arc<PendingBatch>; 2]> = None;
         for group in groups.touched() {
             let is_here = group.replicas().contains(&ingest.me);
             for (node, role) in ingest.peers(group) {
                 let awaited = (role == Role::Owner || !is_here).then(|| {
                     let [owners, copies] =
-                        forwarded.get_or_insert_with(|| [pings.len(); 2].map(Awaited::new));
+                        forwarded.get_or_insert_with(|| [pings.len(); 2].map(PendingBatch::new));
                     if role == Role::Owner { &*owners } else { &*copies }
                 });
                 ingest.outbox(node).add(pings, group.items(), role, awaited);
             }
-            ingest.apply_here(runtime, group, pings, fates);
+            ingest.apply_locally(runtime, group, pings, results);
         }
         if let Some([owners, copies]) = forwarded {
             let _slow = timeout(OWNER_TIMEOUT, owners.settled()).await;
-            let _lost = timeout(REPLICA_TIMEOUT, collect(&owners, &copies, fates)).await;
+            let _lost = timeout(REPLICA_TIMEOUT, collect(&owners, &copies, results)).await;
         }
-        fates
+        results
     }
 }
 
-/// Adds the results of other nodes to `fates`, until each ping has one or no more can come. The
+/// Adds the results of other nodes to `results`, until each ping has one or no more can come. The
 /// best result counts: a ping is stale for a replica that has just got it in a hand-over.
-async fn collect(owners: &Awaited, copies: &Awaited, fates: &mut [PingFate]) {
+async fn collect(owners: &PendingBatch, copies: &PendingBatch, results: &mut [PingResult]) {
     loop {
         let is_final = owners.is_settled() && copies.is_settled();
-        for (item, fate) in (0..).zip(&mut *fates) {
-            for other in [owners.fate(item), copies.fate(item)] {
-                *fate = std::cmp::min_by_key(*fate, other, |fate| *fate as u8);
+        for (item, result) in (0..).zip(&mut *results) {
+            for other in [owners.result(item), copies.result(item)] {
+                *result = std::cmp::min_by_key(*result, other, |result| *result as u8);
             }
         }
-        if is_final || !fates.contains(&PingFate::Lost) {
+        if is_final || !results.contains(&PingResult::Lost) {
             return;
         }
         sleep(POLL_INTERVAL).await;
@@ -188,12 +195,12 @@ mod tests {
         let (driver, point) = (DriverId::from_raw(1), Point::from_e7(1, 1).unwrap());
         let ping =
             Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(1) };
-        let [owners, copies] = [1; 2].map(Awaited::new);
+        let [owners, copies] = [1; 2].map(PendingBatch::new);
         Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], Role::Owner, Some(&owners));
-        for (fate, is_done) in [(PingFate::Applied, true), (PingFate::Lost, false)] {
-            let mut fates = [fate];
-            assert_eq!(collect(&owners, &copies, &mut fates).now_or_never().is_some(), is_done);
-            assert_eq!(fates, [fate]);
+        for (result, is_done) in [(PingResult::Applied, true), (PingResult::Lost, false)] {
+            let mut results = [result];
+            assert_eq!(collect(&owners, &copies, &mut results).now_or_never().is_some(), is_done);
+            assert_eq!(results, [result]);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! table that group 0 agrees on. The leader of group 0 collects the load of the cells from all
 //! members and sets the next table.
 
-use crate::config::Adaptive;
+use crate::config::AdaptiveSplitting;
 use crate::router::NodeRouter;
 use futures_util::future::join_all;
 use h3o::{CellIndex, Resolution};
@@ -16,13 +16,13 @@ use std::sync::Arc;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// How long a node may take to return the load of its cells, in milliseconds.
-const WITHIN_MS: u32 = 1_000;
+const LOAD_REQUEST_TIMEOUT_MS: u32 = 1_000;
 
 /// Why the split cells of group 0 can't become a table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum NoTable {
+enum SplitTableError {
     #[error("{0:x} is not an H3 cell")]
-    NoCell(u64),
+    InvalidCell(u64),
     #[error(transparent)]
     Refused(#[from] membership::SplitError),
 }
@@ -38,13 +38,17 @@ pub(crate) async fn follow(ledger: Replicated, membership: Membership) {
             version = splits.version;
             match table_of(&splits) {
                 Ok(table) => {
-                    tracing::info!(version, cells = table.len(), "the split cells have changed");
+                    tracing::info!(
+                        version,
+                        cells = table.len(),
+                        "applied new table of split H3 cells"
+                    );
                     membership.set_splits(table);
                 }
                 // Another build wrote this table. Other nodes can read it, and this node must not
                 // guess.
                 Err(error) => {
-                    tracing::error!(version, %error, "unreadable split cells, previous ones stay");
+                    tracing::error!(version, %error, "invalid table of split H3 cells; keeping the previous table");
                 }
             }
         }
@@ -54,9 +58,9 @@ pub(crate) async fn follow(ledger: Replicated, membership: Membership) {
     }
 }
 
-fn table_of(splits: &Splits) -> Result<SplitTable, NoTable> {
+fn table_of(splits: &Splits) -> Result<SplitTable, SplitTableError> {
     let cell = |split: &SplitCell| {
-        CellIndex::try_from(split.cell).map_err(|_| NoTable::NoCell(split.cell))
+        CellIndex::try_from(split.cell).map_err(|_| SplitTableError::InvalidCell(split.cell))
     };
     let cells = splits.cells.iter().map(cell).collect::<Result<Vec<_>, _>>()?;
     Ok(SplitTable::new(cells)?)
@@ -67,7 +71,7 @@ pub(crate) struct Balancer {
     pub(crate) ledger: Replicated,
     pub(crate) router: Arc<NodeRouter>,
     pub(crate) membership: Membership,
-    pub(crate) adaptive: Adaptive,
+    pub(crate) adaptive: AdaptiveSplitting,
     /// The configured table: the first table, whose cells are never merged.
     pub(crate) pinned: SplitTable,
 }
@@ -75,20 +79,20 @@ pub(crate) struct Balancer {
 impl Balancer {
     /// Measures the load and sets the next table, in each interval, until dropped.
     pub(crate) async fn run(self) {
-        let mut ticks = interval(self.adaptive.every);
+        let mut ticks = interval(self.adaptive.interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut planner = Planner::new(self.adaptive.rules, self.pinned.clone());
         loop {
             ticks.tick().await;
             if self.ledger.leadership().borrow().contains_key(&CLUSTER_GROUP) {
-                self.round(&mut planner).await;
+                self.rebalance(&mut planner).await;
             } else {
                 planner.forget();
             }
         }
     }
 
-    async fn round(&self, planner: &mut Planner) {
+    async fn rebalance(&self, planner: &mut Planner) {
         let view = self.membership.view();
         let (loads, complete) = self.loads(&view).await;
         let agreed = Arc::clone(&self.ledger.known().borrow().splits);
@@ -104,20 +108,26 @@ impl Balancer {
         match self.ledger.set_splits(agreed.version, with_reasons(&agreed, &next, &steps)).await {
             Ok(Ok(())) => {
                 for Step { cell, split, load, limit } in steps {
-                    let what = if split { "split a cell" } else { "merged a cell" };
+                    let what = if split {
+                        "split H3 cell under high load"
+                    } else {
+                        "merged H3 cell under low load"
+                    };
                     tracing::info!(%cell, load, limit, "{what}");
                 }
             }
-            Ok(Err(objection)) => tracing::debug!(%objection, "the split cells did not change"),
-            Err(refused) => tracing::debug!(%refused, "the split cells did not change"),
+            Ok(Err(objection)) => {
+                tracing::debug!(%objection, "failed to update table of split H3 cells")
+            }
+            Err(refused) => tracing::debug!(%refused, "failed to update table of split H3 cells"),
         }
     }
 
     /// Returns the load of all cells, and whether every member responded.
     async fn loads(&self, view: &View) -> (Loads, bool) {
         let requests = view.members().iter().map(|member| {
-            let context = self.router.own_context(WITHIN_MS);
-            self.router.served(rpc::Loads { node: member.id }, context)
+            let context = self.router.internal_context(LOAD_REQUEST_TIMEOUT_MS);
+            self.router.send(rpc::Loads { node: member.id }, context)
         });
         let mut loads = Loads::new();
         let mut complete = true;
@@ -183,12 +193,12 @@ mod tests {
     }
 
     #[test]
-    fn what_another_build_wrote_is_no_table() {
+    fn invalid_stored_cells_are_rejected() {
         let split =
             |cell: u64| Splits { version: 1, cells: vec![SplitCell { cell, load: 0, limit: 0 }] };
-        assert_eq!(table_of(&split(7)), Err(NoTable::NoCell(7)));
+        assert_eq!(table_of(&split(7)), Err(SplitTableError::InvalidCell(7)));
         let too_fine = cell("862a1072fffffff").center_child(Resolution::Nine).unwrap();
-        assert!(matches!(table_of(&split(too_fine.into())), Err(NoTable::Refused(_))));
+        assert!(matches!(table_of(&split(too_fine.into())), Err(SplitTableError::Refused(_))));
         assert_eq!(table_of(&Splits::default()), Ok(SplitTable::default()));
     }
 }

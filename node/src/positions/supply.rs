@@ -21,18 +21,18 @@ use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use utoipa::IntoParams;
 
-/// The highest number of rings around the central area: 91 areas, about 470 square kilometres.
+/// Maximum number of rings around the central area: 91 areas, about 470 square kilometres.
 const RINGS_MAX: u32 = 5;
 /// The default number of rings.
-const RINGS: u32 = 1;
+const DEFAULT_RINGS: u32 = 1;
 /// Timeout for the counts of one node, in milliseconds.
-const COUNT_WITHIN_MS: u32 = 200;
+const COUNT_TIMEOUT_MS: u32 = 200;
 
 /// The requested place.
 #[derive(Debug, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Here {
+pub(crate) struct SupplyQuery {
     #[param(minimum = -90, maximum = 90)]
     lat: f64,
     #[param(minimum = -180, maximum = 180)]
@@ -50,19 +50,19 @@ pub(crate) struct Here {
     get,
     path = "/v1/supply",
     tag = "drivers",
-    params(Here),
+    params(SupplyQuery),
     responses((status = 200, description = "Ordered by area", body = Supply), openapi::Supply),
 )]
 pub(crate) async fn supply(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(here): QueryParams<Here>,
+    QueryParams(here): QueryParams<SupplyQuery>,
 ) -> Reply {
-    call.acts_as().oversees()?;
+    call.effective_identity().require_gateway_or_staff()?;
     let center = point("lat, lng", here.lat, here.lng)?;
-    let rings = here.rings.unwrap_or(RINGS);
+    let rings = here.rings.unwrap_or(DEFAULT_RINGS);
     if rings > RINGS_MAX {
-        return Err(Problem::bad("rings", format!("must be 0 to {RINGS_MAX}")));
+        return Err(Problem::bad_request("rings", format!("must be 0 to {RINGS_MAX}")));
     }
     let middle = cell_of(center).parent(Resolution::Seven);
     let areas: Vec<CellIndex> = middle.map(|area| area.grid_disk(rings)).unwrap_or_default();
@@ -70,10 +70,10 @@ pub(crate) async fn supply(
     let requests = owners.into_iter().map(|(node, areas)| {
         let areas = areas.into_iter().map(u64::from).collect();
         let request = Areas { node, of: AreaSet::Cells(areas), scope: call.scope() };
-        app.router.served(request, call.context().unscoped().within_ms(COUNT_WITHIN_MS))
+        app.router.send(request, call.context().unscoped().within_ms(COUNT_TIMEOUT_MS))
     });
     let mut sums: BTreeMap<(u64, VehicleType), AreaCount> = BTreeMap::new();
-    let mut partial = app.facts.ready().is_err();
+    let mut partial = app.cluster_info.ready().is_err();
     for response in join_all(requests).await {
         let Ok(counts) = response.result else {
             partial = true;

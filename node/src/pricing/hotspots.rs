@@ -4,7 +4,7 @@ use crate::App;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::input::place::point;
 use api::{CitySurge, Hotspot, Hotspots, SurgeArea, text};
 use axum::Json;
@@ -24,16 +24,16 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// Hotspots are shown for this long after riders and cars were counted, in milliseconds.
-const FRESH_MS: u64 = 120_000;
+const HOTSPOT_TTL_MS: u64 = 120_000;
 /// The highest value of `km`.
-const KM_MAX: u32 = 100;
+const RADIUS_MAX_KM: u32 = 100;
 /// Number of tables in a response.
-const TABLES: u16 = 8;
+const TABLES_PER_PAGE: u16 = 8;
 
 /// The place whose city to show.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Here {
+pub(crate) struct HotspotsQuery {
     #[param(minimum = -90, maximum = 90)]
     lat: f64,
     #[param(minimum = -180, maximum = 180)]
@@ -53,27 +53,27 @@ pub(crate) struct Here {
     get,
     path = "/v1/hotspots",
     tag = "drivers",
-    params(Here),
+    params(HotspotsQuery),
     responses((status = 200, description = "The areas", body = Hotspots), openapi::Hotspots),
 )]
 pub(crate) async fn hotspots(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(here): QueryParams<Here>,
+    QueryParams(here): QueryParams<HotspotsQuery>,
 ) -> Reply {
-    call.acts_as().drives()?;
-    let Here { lat, lng, km, vehicle_type: kind } = here;
-    app.documents.current().vehicles().knows("vehicle_type", Some(kind))?;
+    call.effective_identity().require_driver_features()?;
+    let HotspotsQuery { lat, lng, km, vehicle_type: kind } = here;
+    app.documents.current().vehicles().check_known("vehicle_type", Some(kind))?;
     let center = point("lat, lng", lat, lng)?;
-    if km.is_some_and(|km| !(1..=KM_MAX).contains(&km)) {
-        return Err(Problem::bad("km", format!("must be 1 to {KM_MAX}")));
+    if km.is_some_and(|km| !(1..=RADIUS_MAX_KM).contains(&km)) {
+        return Err(Problem::bad_request("km", format!("must be 1 to {RADIUS_MAX_KM}")));
     }
     let book = app.documents.current().policy.load_full();
     let city =
         book.cities().at(call.scope(), center).ok_or_else(|| Refusal::from(Code::NotServed))?;
     let now = app.clock.wall();
     let table = app.surge_tables.newest(city).await;
-    let table = table.filter(|table| now.since(surge::counted_at(table)) <= FRESH_MS);
+    let table = table.filter(|table| now.since(surge::counted_at(table)) <= HOTSPOT_TTL_MS);
     let is_near = |area: u64| {
         let area = CellIndex::try_from(area).ok();
         area.is_some_and(|area| {
@@ -92,8 +92,8 @@ pub(crate) async fn hotspots(
         hotspots.push(Hotspot {
             h3_r7: format!("{area:x}"),
             at: at.into(),
-            score: share(score_bp),
-            surge: share(surge_bp),
+            score: from_basis_points(score_bp),
+            surge: from_basis_points(surge_bp),
         });
     }
     let counted_at_ms = table.map(|table| surge::counted_at(&table).0);
@@ -103,7 +103,7 @@ pub(crate) async fn hotspots(
 /// The requested time.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Before {
+pub(crate) struct SurgeHistoryQuery {
     /// Only return tables of minutes that began before this time, in milliseconds since 1970. Send
     /// the `at_ms` of the last table to get the next ones.
     before: Option<u64>,
@@ -118,16 +118,16 @@ pub(crate) struct Before {
     path = "/v1/cities/{id}/market",
     operation_id = "city_market",
     tag = "drivers",
-    params(("id" = u16, Path, description = "The number of the city"), Before),
+    params(("id" = u16, Path, description = "The number of the city"), SurgeHistoryQuery),
     responses((status = 200, description = "The tables", body = CitySurge), openapi::ReadDocument),
 )]
 pub(crate) async fn city_surge(
     State(app): State<App>,
     call: RequestContext,
     Id(city): Id<u16>,
-    QueryParams(Before { before }): QueryParams<Before>,
+    QueryParams(SurgeHistoryQuery { before }): QueryParams<SurgeHistoryQuery>,
 ) -> Reply {
-    call.acts_as().oversees()?;
+    call.effective_identity().require_gateway_or_staff()?;
     let city = CityId(city);
     if !app.documents.current().policy.load().cities().ids(call.scope()).contains(&city) {
         let detail = format!("there is no document city.{}", city.0);
@@ -135,9 +135,9 @@ pub(crate) async fn city_surge(
     }
     // The table of the next minute may exist already.
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
-    let request = GetSurgeTables { city, before: Some(before), max: TABLES };
-    let served = app.router.served(request, call.context().unscoped()).await;
-    show(StatusCode::OK, served, |tables| CitySurge {
+    let request = GetSurgeTables { city, before: Some(before), max: TABLES_PER_PAGE };
+    let served = app.router.send(request, call.context().unscoped()).await;
+    json_reply(StatusCode::OK, served, |tables| CitySurge {
         tables: tables.iter().map(table_view).collect(),
     })
 }
@@ -152,8 +152,8 @@ pub(crate) fn table_view(table: &SurgeTable) -> api::SurgeTable {
             asked: requested,
             found,
             free,
-            score: share(surge::score_bp(table, kind, area)),
-            surge: share(surge_bp),
+            score: from_basis_points(surge::score_bp(table, kind, area)),
+            surge: from_basis_points(surge_bp),
         }
     };
     let at_ms = table.minute.saturating_mul(MINUTE_MS);
@@ -161,6 +161,6 @@ pub(crate) fn table_view(table: &SurgeTable) -> api::SurgeTable {
 }
 
 /// Converts basis points to a number.
-fn share(bp: u32) -> f64 {
+fn from_basis_points(bp: u32) -> f64 {
     f64::from(bp) / f64::from(ONE_BP)
 }

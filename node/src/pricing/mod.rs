@@ -13,12 +13,12 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(quotes::quote))
         .routes(routes!(quotes::cars))
         .routes(routes!(prices::calculate_fare))
         .routes(routes!(prices::cancellation_fee))
         .routes(routes!(hotspots::hotspots))
         .routes(routes!(hotspots::city_surge));
-    Routes { served, ..Routes::default() }
+    Routes { client, ..Routes::default() }
 }

@@ -25,14 +25,14 @@ use std::ops::RangeInclusive;
 use utoipa::IntoParams;
 
 /// The valid distances, in kilometres.
-const DISTANCE_KM: RangeInclusive<f64> = 0.0..=1_000.0;
+const DISTANCE_RANGE_KM: RangeInclusive<f64> = 0.0..=1_000.0;
 /// The valid factors of surge. The policy allows no higher one.
-const SURGE: RangeInclusive<f64> = 1.0..=2.5;
+const SURGE_RANGE: RangeInclusive<f64> = 1.0..=2.5;
 
 /// The measures of a ride.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Ride {
+pub(crate) struct FareQuery {
     #[param(minimum = 0, maximum = 1_000)]
     distance_km: f64,
     /// The time on the way, in seconds.
@@ -52,18 +52,18 @@ pub(crate) struct Ride {
     get,
     path = "/v1/pricing/calculate-fare",
     tag = "trips",
-    params(Ride),
+    params(FareQuery),
     responses((status = 200, description = "The fare", body = Fare), openapi::Operations),
 )]
 pub(crate) async fn calculate_fare(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(ride): QueryParams<Ride>,
+    QueryParams(ride): QueryParams<FareQuery>,
 ) -> Reply {
-    let Ride { distance_km, duration_sec, surge, vehicle_type, city_id } = ride;
-    let metres = scaled("distance_km", distance_km, DISTANCE_KM, 1_000.0)?;
-    let surge_bp = scaled("surge", surge.unwrap_or(1.0), SURGE, f64::from(ONE_BP))?;
-    let tariff = current(&app, call.scope(), vehicle_type, city_id)?;
+    let FareQuery { distance_km, duration_sec, surge, vehicle_type, city_id } = ride;
+    let metres = scaled("distance_km", distance_km, DISTANCE_RANGE_KM, 1_000.0)?;
+    let surge_bp = scaled("surge", surge.unwrap_or(1.0), SURGE_RANGE, f64::from(ONE_BP))?;
+    let tariff = current_tariff(&app, call.scope(), vehicle_type, city_id)?;
     let distance_mm = u64::from(metres) * 1_000;
     let fare = fare::fare(&tariff, surge_bp, distance_mm, u64::from(duration_sec) * 1_000, 0);
     Ok(Json(fare_lines(&fare, surge_bp, tariff.currency)).into_response())
@@ -72,7 +72,7 @@ pub(crate) async fn calculate_fare(
 /// A cancellation.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Cancellation {
+pub(crate) struct CancellationQuery {
     /// The trip that its rider may want to cancel. With it, the other parameters are not needed.
     #[serde(default, deserialize_with = "api::text::maybe::deserialize")]
     trip_id: Option<TripId>,
@@ -99,16 +99,22 @@ pub(crate) struct Cancellation {
     get,
     path = "/v1/policies/cancellation-fee",
     tag = "trips",
-    params(Cancellation, openapi::ByEither),
+    params(CancellationQuery, openapi::PartyHeaders),
     responses((status = 200, description = "The fee", body = CancellationFee), openapi::CancellationFee),
 )]
 pub(crate) async fn cancellation_fee(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(cancellation): QueryParams<Cancellation>,
+    QueryParams(cancellation): QueryParams<CancellationQuery>,
 ) -> Reply {
-    let Cancellation { trip_id, status, cancelled_by, time_since_assigned, vehicle_type, city_id } =
-        cancellation;
+    let CancellationQuery {
+        trip_id,
+        status,
+        cancelled_by,
+        time_since_assigned,
+        vehicle_type,
+        city_id,
+    } = cancellation;
     if let Some(trip) = trip_id {
         return fee_of_trip(&app, &call, trip).await;
     }
@@ -116,18 +122,18 @@ pub(crate) async fn cancellation_fee(
         (status, cancelled_by, time_since_assigned)
     else {
         let needed = "needs trip_id, or status, cancelled_by and time_since_assigned";
-        return Err(Problem::bad("query", needed));
+        return Err(Problem::bad_request("query", needed));
     };
     let cancel = TripStep::Cancel { reason: String::new() };
     if let Err(code) = trip::next(trip_state(status), &cancel) {
-        return Err(Problem::bad("status", code.meaning().trim()));
+        return Err(Problem::bad_request("status", code.meaning().trim()));
     }
     let by = match cancelled_by {
         api::Initiator::Rider => Initiator::Rider,
         api::Initiator::Driver => Initiator::Driver,
         api::Initiator::System => Initiator::System,
     };
-    let tariff = current(&app, call.scope(), vehicle_type, city_id)?;
+    let tariff = current_tariff(&app, call.scope(), vehicle_type, city_id)?;
     let fee_minor = fare::cancellation_fee(&tariff, by, u64::from(time_since_assigned) * 1_000);
     let reason = match by {
         Initiator::Rider if fee_minor > 0 => CancellationFeeReason::Late,
@@ -139,10 +145,10 @@ pub(crate) async fn cancellation_fee(
 }
 
 async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
-    let trip = app.router.served(GetTrip { trip: id }, call.context()).await.value()?;
-    call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+    let trip = app.router.send(GetTrip { trip: id }, call.context()).await.value()?;
+    call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
     let fee_minor =
-        app.router.served(GetCancellationFee { trip: id }, call.context()).await.value()?;
+        app.router.send(GetCancellationFee { trip: id }, call.context()).await.value()?;
     let tariff = trip.quote.tariff;
     let since_ms = trip.transitions.first().map_or(0, |first| app.clock.wall().since(first.at));
     let reason = match (fee_minor, fare::cancellation_fee(&tariff, Initiator::Rider, since_ms)) {
@@ -155,7 +161,7 @@ async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
 }
 
 /// Returns the current prices of a vehicle type in a city.
-fn current(
+fn current_tariff(
     app: &App,
     scope: Scope,
     vehicle_type: Option<VehicleType>,
@@ -164,9 +170,12 @@ fn current(
     let book = app.documents.current().policy.load_full();
     let city = city_id.map_or_else(|| book.cities().usual(scope), CityId);
     if !book.cities().has(scope, city) {
-        return Err(Problem::bad("city_id", format!("there is no document city.{}", city.0)));
+        return Err(Problem::bad_request(
+            "city_id",
+            format!("there is no document city.{}", city.0),
+        ));
     }
-    app.documents.current().vehicles().knows("vehicle_type", vehicle_type)?;
+    app.documents.current().vehicles().check_known("vehicle_type", vehicle_type)?;
     let kind = Some(vehicle_type.unwrap_or(VehicleType::SEDAN));
     let subject = Subject { kind, ..book.subject_at(Some(city), app.clock.wall()) };
     Ok(tariff(&book, &book.for_subject(&subject), city))
@@ -176,7 +185,7 @@ fn current(
 fn scaled(field: &str, value: f64, valid: RangeInclusive<f64>, scale: f64) -> Result<u32, Problem> {
     if !valid.contains(&value) {
         let what = format!("must be {} to {}", valid.start(), valid.end());
-        return Err(Problem::bad(field, what));
+        return Err(Problem::bad_request(field, what));
     }
     #[expect(
         clippy::cast_possible_truncation,
@@ -193,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_value_outside_its_range_is_refused() {
-        let surge = |value| scaled("surge", value, SURGE, 10_000.0).ok();
+        let surge = |value| scaled("surge", value, SURGE_RANGE, 10_000.0).ok();
         assert_eq!([surge(1.0), surge(1.25)], [Some(10_000), Some(12_500)]);
         assert_eq!([surge(0.9), surge(2.6), surge(f64::NAN)], [None; 3]);
     }

@@ -5,9 +5,9 @@ use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::input::ride::Extras;
+use crate::input::ride::RideOptions;
 use crate::input::{place, ride};
-use crate::pricing::seal::{Sealed, VALID_MS, Way};
+use crate::pricing::seal::{QUOTE_TTL_MS, RidePlan, SealedQuote};
 use actors::NearbyQuery;
 use api::{Car, Cars, NewQuote, Quotes, RideQuote};
 use axum::Json;
@@ -24,7 +24,7 @@ use futures_util::future::join_all;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::code::{Code, Refusal};
 use proto::record::payments::PaymentTerms;
-use proto::record::positions::cell::{Candidate, Seek};
+use proto::record::positions::cell::{Candidate, StatusFilter};
 use proto::record::pricing::fare::{ONE_BP, Quote, Tariff};
 use proto::record::rides::booking::{Need, Terms};
 use proto::record::rides::itinerary::Company;
@@ -41,16 +41,16 @@ use utoipa::IntoParams;
 
 /// How long the search for the nearest cars may take: two rounds with an owner that does not respond. The prices do
 /// not wait for it.
-const CARS_WITHIN: Duration = Duration::from_millis(500);
+const CAR_SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of free cars of each type that riders see.
 const CARS_MAX: usize = 8;
 /// How far the cells of these cars may be away, in metres.
 const CARS_RADIUS_M: u32 = 3_000;
 /// More than the distance from the middle of such a cell to a corner, in metres.
-const CELL_M: u32 = 300;
+const CELL_RADIUS_M: u32 = 300;
 /// Number of cars of each type that a search returns. The nearest [`CARS_MAX`] by their cells are
 /// among them, unless the cells have dozens of cars.
-const CARS_SOUGHT: u16 = 64;
+const CAR_SEARCH_LIMIT: u16 = 64;
 
 /// Returns the prices of a ride with each vehicle class that its city offers, and that has enough seats.
 ///
@@ -59,7 +59,7 @@ const CARS_SOUGHT: u16 = 64;
     post,
     path = "/v1/quotes",
     tag = "bookings",
-    params(openapi::ByRider),
+    params(openapi::RiderHeader),
     request_body = NewQuote,
     responses((status = 200, description = "The prices", body = Quotes), openapi::Quote),
 )]
@@ -68,7 +68,7 @@ pub(crate) async fn quote(
     call: RequestContext,
     sent: JsonBody<NewQuote>,
 ) -> Reply {
-    call.identity().may_book()?;
+    call.identity().require_booking_access()?;
     app.documents.ready()?;
     let rider = call.only_rider();
     let NewQuote { pickup, destination, seats, capabilities, share, stops, pickup_at, delivery } =
@@ -77,13 +77,17 @@ pub(crate) async fn quote(
     let to = place::place("destination", destination)?.point;
     let stops: Vec<Point> = place::stops(stops)?.iter().map(|stop| stop.point).collect();
     let boxes = delivery.map(|delivery| delivery.boxes);
-    let extras =
-        Extras { share, has_stops: !stops.is_empty(), is_later: pickup_at.is_some(), boxes };
+    let extras = RideOptions {
+        share,
+        has_stops: !stops.is_empty(),
+        is_scheduled: pickup_at.is_some(),
+        boxes,
+    };
     let need = extras.add_to(ride::need(VehicleType::SEDAN, seats, &capabilities)?)?;
     let book = app.documents.current().policy.load_full();
-    let way = Way { stops, ..Way::direct(from, to) };
-    let Surveyed { need, way, drive } =
-        survey(&app, &book, call.scope(), need, way, pickup_at.as_deref())?;
+    let way = RidePlan { stops, ..RidePlan::direct(from, to) };
+    let PlannedRide { need, way, drive } =
+        plan_ride(&app, &book, call.scope(), need, way, pickup_at.as_deref())?;
     let city = need.city;
     let tier = tier(&app, &call, rider).await?;
     let now = app.clock.wall();
@@ -92,19 +96,20 @@ pub(crate) async fn quote(
         let need = Need { kind: class.name, ..need };
         let policy = policy_of(&book, &need, &way, tier, now);
         let also = policy.also_vehicles;
-        if has_seats(&app, &policy, &need).is_ok() {
+        if check_seats(&app, &policy, &need).is_ok() {
             requested.push((Need { also, ..need }, policy));
         }
     }
-    let search =
-        requested.iter().map(|(need, policy)| priced(&app, &book, policy, *need, (&way, drive)));
+    let search = requested
+        .iter()
+        .map(|(need, policy)| price_and_pickup_eta(&app, &book, policy, *need, (&way, drive)));
     let found = join_all(search).await;
     let mut currency = book.tariff.currency;
     let mut rides = Vec::new();
     for ((_, policy), (terms, pickup_s)) in requested.into_iter().zip(found) {
         currency = terms.quote.tariff.currency;
         let sealed = sealed(rider, &terms, &way, now);
-        rides.push(RideQuote { pickup_s, ..shown(&app, &policy, &terms, &sealed) });
+        rides.push(RideQuote { pickup_s, ..quote_view(&app, &policy, &terms, &sealed) });
     }
     // The order is that of all rides from here, so rules for single vehicle types do not matter.
     let here = Subject { tier, pickup: Some(from), ..book.subject_at(Some(city), now) };
@@ -126,35 +131,40 @@ pub(crate) async fn quote(
 }
 
 /// Returns a quote for a booking with these terms, which a rider needs after `PRICE_CHANGED`.
-pub(crate) fn new_quote(app: &App, rider: RiderId, terms: &Terms, way: &Way) -> Box<RideQuote> {
+pub(crate) fn new_quote(
+    app: &App,
+    rider: RiderId,
+    terms: &Terms,
+    way: &RidePlan,
+) -> Box<RideQuote> {
     let now = app.clock.wall();
     let book = app.documents.current().policy.load_full();
     let policy = policy_of(&book, &terms.need, way, terms.tier, now);
     let sealed = sealed(Some(rider), terms, way, now);
-    Box::new(shown(app, &policy, terms, &sealed))
+    Box::new(quote_view(app, &policy, terms, &sealed))
 }
 
 /// A ride that its city takes.
-pub(crate) struct Surveyed {
+pub(crate) struct PlannedRide {
     /// With the city.
     pub(crate) need: Need,
     /// With the time of the pickup.
-    pub(crate) way: Way,
+    pub(crate) way: RidePlan,
     /// All legs together.
     pub(crate) drive: Drive,
 }
 
 /// Finds the city of a ride, checks that it takes the ride, and reads `pickup_at` in its time zone.
-pub(crate) fn survey(
+pub(crate) fn plan_ride(
     app: &App,
     book: &Rulebook,
     scope: Scope,
     need: Need,
-    way: Way,
+    way: RidePlan,
     pickup_at: Option<&str>,
-) -> Result<Surveyed, Problem> {
-    let city = serving(book, scope, &way)?;
-    is_open(app, city)?;
+) -> Result<PlannedRide, Problem> {
+    let city = serving_city(book, scope, &way)?;
+    check_city_open(app, city)?;
     if need.company == Company::Riders && app.documents.current().is_off("sharing") {
         return Err(
             Refusal::new(Code::NotServed, "shared rides are off now; book a private one").into()
@@ -162,14 +172,18 @@ pub(crate) fn survey(
     }
     let read =
         |text| ride::pickup_at(text, &book.cities().time_zone(city), &need, app.clock.wall());
-    let way = Way { pickup_at: pickup_at.map(read).transpose()?, ..way };
-    let drive = drive(app, book, city, &way);
+    let way = RidePlan { pickup_at: pickup_at.map(read).transpose()?, ..way };
+    let drive = estimate_drive(app, book, city, &way);
     book.cities().allows(city, drive.road_m).map_err(Refusal::from)?;
-    Ok(Surveyed { need: Need { city, ..need }, way, drive })
+    Ok(PlannedRide { need: Need { city, ..need }, way, drive })
 }
 
 /// Returns the city of a ride. Each stop must be a possible destination.
-pub(crate) fn serving(book: &Rulebook, scope: Scope, way: &Way) -> Result<CityId, Refusal> {
+pub(crate) fn serving_city(
+    book: &Rulebook,
+    scope: Scope,
+    way: &RidePlan,
+) -> Result<CityId, Refusal> {
     for stop in &way.stops {
         book.cities().serving(scope, way.pickup, *stop)?;
     }
@@ -177,10 +191,10 @@ pub(crate) fn serving(book: &Rulebook, scope: Scope, way: &Way) -> Result<CityId
 }
 
 /// Returns the sum of the legs of a way, in the traffic at the time of its pickup.
-pub(crate) fn drive(app: &App, book: &Rulebook, city: CityId, way: &Way) -> Drive {
+pub(crate) fn estimate_drive(app: &App, book: &Rulebook, city: CityId, way: &RidePlan) -> Drive {
     let eta = app.eta.at(city, way.pickup_at);
     let (mut from, mut sum) = (way.pickup, Drive { ms: 0, road_m: 0 });
-    for to in way.goals() {
+    for to in way.waypoints() {
         let leg = eta.drive(book, from, to);
         (from, sum) =
             (to, Drive { ms: sum.ms + leg.ms, road_m: sum.road_m.saturating_add(leg.road_m) });
@@ -192,7 +206,7 @@ pub(crate) fn drive(app: &App, book: &Rulebook, city: CityId, way: &Way) -> Driv
 pub(crate) fn policy_of(
     book: &Rulebook,
     need: &Need,
-    way: &Way,
+    way: &RidePlan,
     tier: u8,
     now: WallMs,
 ) -> Arc<Policy> {
@@ -203,7 +217,7 @@ pub(crate) fn policy_of(
 pub(crate) fn subject_of(
     book: &Rulebook,
     need: &Need,
-    way: &Way,
+    way: &RidePlan,
     tier: u8,
     now: WallMs,
 ) -> Subject {
@@ -217,8 +231,8 @@ pub(crate) fn time_zone(book: &Rulebook, city: CityId) -> Option<String> {
 }
 
 /// Refuses a city while an operator has closed it, or while another region serves it.
-pub(crate) fn is_open(app: &App, city: CityId) -> Result<(), Refusal> {
-    app.documents.current().serves_city(city)?;
+pub(crate) fn check_city_open(app: &App, city: CityId) -> Result<(), Refusal> {
+    app.documents.current().check_serves_city(city)?;
     if app.documents.current().is_off(&format!("bookings.{}", city.0)) {
         return Err(Refusal::new(
             Code::CityClosed,
@@ -236,7 +250,7 @@ pub(crate) async fn tier(
 ) -> Result<u8, Refusal> {
     let matters = app.documents.current().policy.load().reads_tiers();
     let Some(rider) = rider.filter(|_| matters) else { return Ok(0) };
-    tier_of(app.router.served(GetRider { rider }, call.context()).await.result)
+    tier_of(app.router.send(GetRider { rider }, call.context()).await.result)
 }
 
 /// Returns the tier in a record. It is 0 if there is none.
@@ -262,12 +276,12 @@ pub(crate) async fn price(
     book: &Rulebook,
     policy: &Policy,
     need: Need,
-    (way, drive): (&Way, Drive),
+    (way, drive): (&RidePlan, Drive),
 ) -> Terms {
     let mut tariff = tariff(book, policy, need.city);
     // The rule of a fixed price knows pickup and destination only, and a stop can be anywhere.
     if !way.stops.is_empty() {
-        tariff = fare::charges::off_the_fixed_way(tariff);
+        tariff = fare::charges::without_fixed_price(tariff);
     }
     tariff.taximeter &= need.company == Company::Alone;
     let has_no_surge = tariff.fixed_minor > 0 || tariff.taximeter;
@@ -297,24 +311,28 @@ pub(crate) async fn price(
 }
 
 /// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
-pub(crate) async fn priced(
+pub(crate) async fn price_and_pickup_eta(
     app: &App,
     book: &Rulebook,
     policy: &Policy,
     need: Need,
-    (way, drive): (&Way, Drive),
+    (way, drive): (&RidePlan, Drive),
 ) -> (Terms, Option<u32>) {
     let soonest = async {
         let search = app.router.pickup_s(policy, need, (way.pickup, way.destination));
-        if way.pickup_at.is_some() { None } else { timeout(CARS_WITHIN, search).await.ok()? }
+        if way.pickup_at.is_some() {
+            None
+        } else {
+            timeout(CAR_SEARCH_TIMEOUT, search).await.ok()?
+        }
     };
     tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }
 
-fn sealed(rider: Option<RiderId>, terms: &Terms, way: &Way, now: WallMs) -> Sealed {
+fn sealed(rider: Option<RiderId>, terms: &Terms, way: &RidePlan, now: WallMs) -> SealedQuote {
     let Quote { tariff, surge_bp, discount_bp, .. } = terms.quote;
-    let until = now.plus_ms(VALID_MS);
-    Sealed { rider, need: terms.need, way: way.clone(), tariff, surge_bp, discount_bp, until }
+    let until = now.plus_ms(QUOTE_TTL_MS);
+    SealedQuote { rider, need: terms.need, way: way.clone(), tariff, surge_bp, discount_bp, until }
 }
 
 /// Returns by how much a way and a time that differ from the estimate may change the price. `None` if the
@@ -327,7 +345,7 @@ pub(crate) fn range_minor(policy: &Policy, need: &Need, quote: &Quote) -> Option
     (!is_fixed).then(|| quote.total_minor * u64::from(policy.quote_range_pct) / 100)
 }
 
-fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuote {
+fn quote_view(app: &App, policy: &Policy, terms: &Terms, sealed: &SealedQuote) -> RideQuote {
     let Terms { need, quote, .. } = terms;
     let range = range_minor(policy, need, quote);
     let part = range.unwrap_or(0);
@@ -344,17 +362,20 @@ fn shown(app: &App, policy: &Policy, terms: &Terms, sealed: &Sealed) -> RideQuot
         pickup_s: None,
         payment_methods: policy.payment_methods.clone(),
         quote: app.quotes.seal(sealed),
-        valid_s: u32::try_from(VALID_MS / 1_000).unwrap_or(u32::MAX),
+        valid_s: u32::try_from(QUOTE_TTL_MS / 1_000).unwrap_or(u32::MAX),
     }
 }
 
 /// Refuses a ride that needs more seats than its class has.
-pub(crate) fn has_seats(app: &App, policy: &Policy, need: &Need) -> Result<(), Problem> {
+pub(crate) fn check_seats(app: &App, policy: &Policy, need: &Need) -> Result<(), Problem> {
     match need.company {
         Company::Goods => Ok(()),
-        Company::Alone | Company::Riders => {
-            ride::within_class("seats", need.seats, need.kind, seats_of(app, policy, need.kind))
-        }
+        Company::Alone | Company::Riders => ride::check_seats_fit_class(
+            "seats",
+            need.seats,
+            need.kind,
+            seats_of(app, policy, need.kind),
+        ),
     }
 }
 
@@ -365,18 +386,18 @@ pub(crate) fn seats_of(app: &App, policy: &Policy, kind: VehicleType) -> u8 {
 }
 
 /// Returns the cells of free cars around a point.
-async fn free(app: &App, need: Need, center: Point) -> Vec<CellIndex> {
+async fn free_car_cells(app: &App, need: Need, center: Point) -> Vec<CellIndex> {
     let query = NearbyQuery {
         center,
-        radius_m: CARS_RADIUS_M + CELL_M,
+        radius_m: CARS_RADIUS_M + CELL_RADIUS_M,
         need: Some(need),
-        seek: Seek::Free,
-        max: CARS_SOUGHT,
+        seek: StatusFilter::Free,
+        max: CAR_SEARCH_LIMIT,
         fresh_ms: None,
         within_ms: 0,
         scope: app.documents.current().policy.load().cities().scope(need.city),
     };
-    match timeout(CARS_WITHIN, app.router.nearby(query)).await {
+    match timeout(CAR_SEARCH_TIMEOUT, app.router.nearby(query)).await {
         Ok(Ok(found)) => nearest_cells(&found.candidates, center),
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
@@ -403,7 +424,7 @@ fn nearest_cells(cars: &[Candidate], center: Point) -> Vec<CellIndex> {
 /// The place whose surroundings to show.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Here {
+pub(crate) struct CarsQuery {
     #[param(minimum = -90, maximum = 90)]
     pub(crate) lat: f64,
     #[param(minimum = -180, maximum = 180)]
@@ -418,13 +439,13 @@ pub(crate) struct Here {
     get,
     path = "/v1/cars",
     tag = "riders",
-    params(Here),
+    params(CarsQuery),
     responses((status = 200, description = "Nearest first", body = Cars), openapi::Cars),
 )]
 pub(crate) async fn cars(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(here): QueryParams<Here>,
+    QueryParams(here): QueryParams<CarsQuery>,
 ) -> Reply {
     let center = place::point("lat, lng", here.lat, here.lng)?;
     let city = app.documents.current().policy.load().cities().at(call.scope(), center);
@@ -436,11 +457,12 @@ pub(crate) async fn cars(
 pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car> {
     let minute = app.clock.wall().0 / 60_000;
     let kinds = app.documents.current().classes(city).into_iter().map(|class| class.name);
-    let search = kinds.clone().map(|kind| free(app, Need { city, ..Need::seat(kind) }, center));
+    let search =
+        kinds.clone().map(|kind| free_car_cells(app, Need { city, ..Need::seat(kind) }, center));
     let found = join_all(search).await;
     let mut cars: Vec<(u32, Car)> = Vec::new();
     for (vehicle_type, found) in kinds.zip(found) {
-        for point in blurred(&found, minute) {
+        for point in blurred_positions(&found, minute) {
             cars.push((distance_m(center, point), Car { vehicle_type, at: point.into() }));
         }
     }
@@ -450,7 +472,7 @@ pub(crate) async fn cars_near(app: &App, city: CityId, center: Point) -> Vec<Car
 
 /// Returns a place for each car in its cell. Only the cell, the car's number in it and the minute
 /// decide the place. So repeated requests reveal the cell, never the position.
-fn blurred(cars: &[CellIndex], minute: u64) -> Vec<Point> {
+fn blurred_positions(cars: &[CellIndex], minute: u64) -> Vec<Point> {
     let mut by_cell: BTreeMap<CellIndex, u8> = BTreeMap::new();
     for cell in cars {
         *by_cell.entry(*cell).or_default() += 1;
@@ -511,7 +533,8 @@ mod tests {
     #[test]
     fn a_shown_car_is_near_its_place_and_does_not_follow_it() {
         let here = car(1, 40.75).point;
-        let all = |cars: &[Candidate], minute| blurred(&nearest_cells(cars, here), minute);
+        let all =
+            |cars: &[Candidate], minute| blurred_positions(&nearest_cells(cars, here), minute);
         let shown = |lat, minute| all(&[car(1, lat)], minute);
         let place = shown(40.75, 7);
         assert!(distance_m(place[0], here) < 400, "{place:?}");

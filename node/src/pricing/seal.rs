@@ -14,15 +14,15 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// How long a quote is valid, in milliseconds.
-pub(crate) const VALID_MS: u64 = 180_000;
+pub(crate) const QUOTE_TTL_MS: u64 = 180_000;
 /// How far pickup and destination may each move after the quote, in metres. Riders correct the pin.
 const MOVED_MAX_M: u32 = 200;
 /// The longest text that is opened, in characters. A quote has some 200.
-const TEXT_MAX: usize = 1_024;
+const SEALED_LEN_MAX: usize = 1_024;
 
 /// Where and when a ride goes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Way {
+pub(crate) struct RidePlan {
     pub(crate) pickup: Point,
     pub(crate) stops: Vec<Point>,
     pub(crate) destination: Point,
@@ -30,35 +30,35 @@ pub(crate) struct Way {
     pub(crate) pickup_at: Option<WallMs>,
 }
 
-impl Way {
+impl RidePlan {
     /// Returns a way without stops that begins at once.
     pub(crate) const fn direct(pickup: Point, destination: Point) -> Self {
         Self { pickup, stops: Vec::new(), destination, pickup_at: None }
     }
 
     /// Returns the places after the pickup, in their order.
-    pub(crate) fn goals(&self) -> impl Iterator<Item = Point> {
+    pub(crate) fn waypoints(&self) -> impl Iterator<Item = Point> {
         self.stops.iter().copied().chain([self.destination])
     }
 }
 
 /// The price of a ride, as sealed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sealed {
+pub(crate) struct SealedQuote {
     /// The rider who requested it. `None` if a gateway requested it for no rider in particular.
     pub(crate) rider: Option<RiderId>,
     pub(crate) need: Need,
-    pub(crate) way: Way,
+    pub(crate) way: RidePlan,
     pub(crate) tariff: Tariff,
     pub(crate) surge_bp: u32,
     pub(crate) discount_bp: u32,
     pub(crate) until: WallMs,
 }
 
-impl Sealed {
+impl SealedQuote {
     /// Returns true if the quote holds for this booking. The types that may serve it too, and the
     /// prices, may have changed since.
-    pub(crate) fn covers(&self, rider: RiderId, need: &Need, way: &Way, now: WallMs) -> bool {
+    pub(crate) fn covers(&self, rider: RiderId, need: &Need, way: &RidePlan, now: WallMs) -> bool {
         let Need { city, kind, also: _, capabilities, seats, company: _ } = *need;
         let quoted = &self.need;
         now < self.until
@@ -72,8 +72,8 @@ impl Sealed {
 
     /// Returns true if the quote has the company, the stops and the time of a booking. If not, the rider has seen the
     /// price of something else.
-    pub(crate) fn is_for(&self, need: &Need, way: &Way) -> bool {
-        let Way { stops, pickup_at, .. } = &self.way;
+    pub(crate) fn is_for(&self, need: &Need, way: &RidePlan) -> bool {
+        let RidePlan { stops, pickup_at, .. } = &self.way;
         (self.need.company, stops.len(), *pickup_at)
             == (need.company, way.stops.len(), way.pickup_at)
             && stops.iter().zip(&way.stops).all(|(quoted, booked)| is_near(*quoted, *booked))
@@ -98,13 +98,13 @@ impl QuoteSeal {
     }
 
     /// Returns the text for the client.
-    pub(crate) fn seal(&self, quote: &Sealed) -> String {
+    pub(crate) fn seal(&self, quote: &SealedQuote) -> String {
         BASE64.encode(self.seal.seal(&mut self.rng.fork(), &codec::encode(quote)))
     }
 
     /// Opens a text. `None` if this cluster did not seal it, or has removed its key since.
-    pub(crate) fn open(&self, text: &str) -> Option<Sealed> {
-        let bytes = BASE64.decode(Some(text).filter(|text| text.len() <= TEXT_MAX)?).ok()?;
+    pub(crate) fn open(&self, text: &str) -> Option<SealedQuote> {
+        let bytes = BASE64.decode(Some(text).filter(|text| text.len() <= SEALED_LEN_MAX)?).ok()?;
         codec::decode(&self.seal.open(&bytes)?).ok()
     }
 }
@@ -118,8 +118,8 @@ impl QuoteSeal {
 /// | not valid | another tariff, or less discount | the rider has to see the price first |
 /// | not valid, or none | surge above 1.0 | the same |
 /// | not valid, or none | the same tariff, surge 1.0 | the current tariff |
-pub(crate) fn agreed(
-    held: Option<&Sealed>,
+pub(crate) fn agreed_price(
+    held: Option<&SealedQuote>,
     is_valid: bool,
     now: &Quote,
 ) -> Result<(Tariff, u32), Code> {
@@ -144,11 +144,11 @@ mod tests {
         Point::from_degrees(lat, 20.0).unwrap()
     }
 
-    fn quote() -> Sealed {
-        Sealed {
+    fn quote() -> SealedQuote {
+        SealedQuote {
             rider: Some(RiderId::from_raw(7)),
             need: Need::seat(VehicleType::SUV),
-            way: Way::direct(at(10.0), at(10.1)),
+            way: RidePlan::direct(at(10.0), at(10.1)),
             discount_bp: 0,
             tariff: Policy::default().tariff,
             surge_bp: 12_000,
@@ -168,7 +168,7 @@ mod tests {
         assert_eq!(ours.open(&text), Some(quote()));
         assert_eq!(other.open(&text), None);
         assert_eq!(ours.open(&text[1..]), None);
-        assert_eq!(ours.open(&"A".repeat(TEXT_MAX + 1)), None);
+        assert_eq!(ours.open(&"A".repeat(SEALED_LEN_MAX + 1)), None);
         assert!(text.len() < 400, "{} characters", text.len());
     }
 
@@ -184,7 +184,7 @@ mod tests {
             (None, 11_000, Err(Code::PriceChanged)),
         ] {
             let now = domain::pricing::fare::quote(dearer, surge_now, 5_000, 600);
-            let agreed = agreed(held, held.is_some(), &now);
+            let agreed = agreed_price(held, held.is_some(), &now);
             assert_eq!(agreed, result, "{held:?}, surge {surge_now}");
         }
     }
@@ -192,13 +192,13 @@ mod tests {
     #[test]
     fn a_rider_sees_a_new_tariff_before_they_book_with_an_expired_quote() {
         let expired = quote();
-        let agreed = |tariff| {
+        let agreed_price = |tariff| {
             let now = domain::pricing::fare::quote(tariff, ONE_BP, 5_000, 600);
-            agreed(Some(&expired), false, &now)
+            agreed_price(Some(&expired), false, &now)
         };
         let evening = Tariff { base_minor: 999, ..expired.tariff };
-        assert_eq!(agreed(evening), Err(Code::PriceChanged));
-        assert_eq!(agreed(expired.tariff), Ok((expired.tariff, ONE_BP)));
+        assert_eq!(agreed_price(evening), Err(Code::PriceChanged));
+        assert_eq!(agreed_price(expired.tariff), Ok((expired.tariff, ONE_BP)));
     }
 
     #[test]
@@ -207,7 +207,7 @@ mod tests {
         let rider = RiderId::from_raw(7);
         let need = quote.need;
         let holds = |rider, need, from, to, now| {
-            quote.covers(rider, &need, &Way::direct(from, to), WallMs(now))
+            quote.covers(rider, &need, &RidePlan::direct(from, to), WallMs(now))
         };
         assert!(holds(rider, need, at(10.0), at(10.1), 999));
         assert!(holds(rider, need, at(10.0015), at(10.1), 0), "167 m away");
@@ -223,8 +223,9 @@ mod tests {
     #[test]
     fn a_quote_keeps_its_bytes() {
         let (stops, pickup_at) = (vec![at(10.05)], Some(WallMs(900)));
-        let way = Way { stops, pickup_at, ..quote().way };
-        let quote = Sealed { way, tariff: samples::quote().tariff, discount_bp: 500, ..quote() };
+        let way = RidePlan { stops, pickup_at, ..quote().way };
+        let quote =
+            SealedQuote { way, tariff: samples::quote().tariff, discount_bp: 500, ..quote() };
         samples::frozen::check_one("node/quote.hex", quote);
     }
 }

@@ -27,10 +27,10 @@ use tokio::time::timeout;
 
 /// How long the leader may take to respond, and how long prices wait for a read, in milliseconds.
 /// On an overloaded node, a read can take longer than that.
-const READ_WITHIN_MS: u32 = 300;
+const READ_TIMEOUT_MS: u32 = 300;
 /// Time from one read to the next if the table is still missing, in milliseconds. Prices wait less
 /// long, so the end of a read serves all who wait for it.
-const READ_AGAIN_MS: u64 = 1_000;
+const RETRY_DELAY_MS: u64 = 1_000;
 
 /// The surge tables that this node has read.
 pub struct SurgeTables {
@@ -50,15 +50,15 @@ struct CachedSurge {
 }
 
 impl CachedSurge {
-    fn has(&self, minute: u64) -> bool {
+    fn has_minute(&self, minute: u64) -> bool {
         self.table.as_ref().is_some_and(|table| table.minute == minute)
     }
 
     /// Marks the beginning of a read if the table of this minute is missing. Returns false if no
     /// read may begin now.
-    fn begin(&mut self, minute: u64, now: MonoMs) -> bool {
-        let is_early = self.read_at.is_some_and(|at| now.since(at) < READ_AGAIN_MS);
-        if self.has(minute) || self.is_reading || is_early {
+    fn begin_read(&mut self, minute: u64, now: MonoMs) -> bool {
+        let is_early = self.read_at.is_some_and(|at| now.since(at) < RETRY_DELAY_MS);
+        if self.has_minute(minute) || self.is_reading || is_early {
             return false;
         }
         self.is_reading = true;
@@ -66,7 +66,7 @@ impl CachedSurge {
         true
     }
 
-    fn end(&mut self, read: Result<Vec<SurgeTable>, Refusal>) {
+    fn finish_read(&mut self, read: Result<Vec<SurgeTable>, Refusal>) {
         self.is_reading = false;
         // After an error, the last table applies for some minutes more.
         if let Ok(tables) = read {
@@ -104,13 +104,13 @@ impl SurgeTables {
         city: CityId,
         minute: u64,
     ) -> impl Future<Output = Result<Vec<SurgeTable>, Refusal>> + Send + use<> {
-        let context = self.router.own_context(READ_WITHIN_MS);
+        let context = self.router.internal_context(READ_TIMEOUT_MS);
         let request = GetSurgeTables { city, before: Some(minute + 1), max: 1 };
         let router = Arc::clone(&self.router);
         async move {
-            let read = router.served(request, context).await.result;
+            let read = router.send(request, context).await.result;
             read.inspect_err(|refusal| {
-                tracing::debug!(city = city.0, %refusal, "failed to read surge");
+                tracing::debug!(city = city.0, %refusal, "failed to read surge pricing table");
             })
         }
     }
@@ -145,18 +145,18 @@ async fn newest<R>(
 where
     R: Future<Output = Result<Vec<SurgeTable>, Refusal>> + Send + 'static,
 {
-    if known.send_if_modified(|known| known.begin(minute, now)) {
+    if known.send_if_modified(|known| known.begin_read(minute, now)) {
         let read = read();
         let known = Arc::clone(known);
         // The read is for all who wait, so it goes on if the client of this request leaves.
         tokio::spawn(async move {
             let read = read.await;
-            known.send_modify(|known| known.end(read));
+            known.send_modify(|known| known.finish_read(read));
         });
     }
     let mut news = known.subscribe();
-    let is_read = |known: &CachedSurge| known.has(minute) || !known.is_reading;
-    let within = Duration::from_millis(READ_WITHIN_MS.into());
+    let is_read = |known: &CachedSurge| known.has_minute(minute) || !known.is_reading;
+    let within = Duration::from_millis(READ_TIMEOUT_MS.into());
     drop(timeout(within, news.wait_for(is_read)).await);
     known.borrow().table.clone()
 }
@@ -183,7 +183,7 @@ mod tests {
             let clock = SystemClock::new();
             let city = Self { known: Arc::default(), clock, reads: AtomicUsize::new(0) };
             assert_eq!(city.newest(7, 1, true).await.0, Some(7));
-            sleep(Duration::from_millis(READ_AGAIN_MS)).await;
+            sleep(Duration::from_millis(RETRY_DELAY_MS)).await;
             city
         }
 
@@ -220,7 +220,7 @@ mod tests {
             }
             assert_eq!(city.newest(8, 100, succeeds).await, (Some(minute), 0));
             assert_eq!(city.reads(), before + 1);
-            sleep(Duration::from_millis(READ_AGAIN_MS)).await;
+            sleep(Duration::from_millis(RETRY_DELAY_MS)).await;
         }
     }
 

@@ -8,13 +8,13 @@
 //!    and drivers whose phones never return become free.
 //! 4. The leader of group 0 adds the counts of all nodes, and stores the result.
 
-use super::neighbours::NoResponse;
+use super::neighbours::RegionCallError;
 use super::phones::PhoneCopy;
 use super::rehearsal::TRIPS_MAX;
-use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
-use super::{AUTHOR, LEARN_WITHIN, RegionService};
+use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
+use super::{RegionService, SYSTEM_AUTHOR, TAKEOVER_POLL_TIMEOUT};
 use crate::documents::drill::LastDrill;
-use crate::documents::regions::{RegionTable, Round};
+use crate::documents::regions::{DrillRound, RegionTable};
 use actors::deps::{RandomSource as _, Vault as _};
 use futures_util::future::join_all;
 use ledger::Ledger as _;
@@ -29,65 +29,70 @@ use tokio::time::{MissedTickBehavior, interval};
 
 /// How long another region has to say whether a trip is over. The exchange with a phone has a
 /// second.
-const OVER_WITHIN: Duration = Duration::from_millis(400);
+const TRIP_STATUS_TIMEOUT: Duration = Duration::from_millis(400);
 /// How often nodes check whether they have to do something.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 /// How late the drill of an hour may start, in milliseconds. A new leader of group 0 may be late.
-const START_WITHIN_MS: u64 = 5 * 60 * 1_000;
+const START_WINDOW_MS: u64 = 5 * 60 * 1_000;
 /// How long copies are requested from phones, in milliseconds. During a trip, phones have an
 /// exchange at least every minute.
-pub(super) const PHONES_MS: u32 = 60_000;
+pub(super) const COPY_COLLECTION_MS: u32 = 60_000;
 /// How long the nodes have for their parts, in milliseconds. Then the result is stored without the
 /// nodes that are not done.
-const COUNT_WITHIN_MS: u64 = 60_000;
+const COUNT_TIMEOUT_MS: u64 = 60_000;
 /// How often other regions are queried about the trips of cities that have moved.
-const SETTLE_EVERY: Duration = Duration::from_secs(60);
-/// The most bytes of copies in a request. A node accepts 256 KiB by default.
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(60);
+/// Maximum number of bytes of copies in a request. A node accepts 256 KiB by default.
 const BYTES_MAX: usize = 128 << 10;
 /// The requests to another region at the same time.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// What the leader of group 0 must do.
 #[derive(Debug, PartialEq, Eq)]
-enum Due {
+enum DrillAction {
     Nothing,
     Start,
-    Count(Round),
+    Count(DrillRound),
 }
 
-fn due(table: &RegionTable, drill: &LastDrill, own: RegionId, now: WallMs) -> Due {
+fn next_action(table: &RegionTable, drill: &LastDrill, own: RegionId, now: WallMs) -> DrillAction {
     if let Some(round) = drill.running() {
-        return if now >= round.ends_at() { Due::Count(round) } else { Due::Nothing };
+        return if now >= round.ends_at() {
+            DrillAction::Count(round)
+        } else {
+            DrillAction::Nothing
+        };
     }
     let hour = |at: WallMs| at.0 / HOUR_MS;
     let is_new = drill.round().is_none_or(|last| hour(last.began_at) != hour(now));
     let has_others = table.others(own).next().is_some();
-    match has_others && is_new && now.0 % HOUR_MS < START_WITHIN_MS {
-        true => Due::Start,
-        false => Due::Nothing,
+    match has_others && is_new && now.0 % HOUR_MS < START_WINDOW_MS {
+        true => DrillAction::Start,
+        false => DrillAction::Nothing,
     }
 }
 
 impl RegionService {
     /// Starts a drill each hour, and stores the results. Only the leader of group 0 does it.
     pub(crate) async fn conduct_drills(self: Arc<Self>) {
-        let mut ticks = interval(LOOK_EVERY);
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             // Without seal keys, phones have no copies.
-            if !self.leads() || !self.vault.has_keys() {
+            if !self.leads_group_zero() || !self.seal_keys.has_keys() {
                 continue;
             }
             let now = self.clock.wall();
-            let done = match due(&self.store.table(), &self.store.drill(), self.region, now) {
-                Due::Nothing => continue,
-                Due::Start => self.begin_hourly(now).await,
-                Due::Count(round) => self.count(round).await,
+            let done = match next_action(&self.store.table(), &self.store.drill(), self.region, now)
+            {
+                DrillAction::Nothing => continue,
+                DrillAction::Start => self.begin_hourly(now).await,
+                DrillAction::Count(round) => self.collect_results(round).await,
             };
             if let Err(refusal) = done {
-                tracing::debug!(%refusal, "the drill waits for group 0");
+                tracing::debug!(%refusal, "failed to store failover drill state; will retry");
             }
         }
     }
@@ -95,21 +100,22 @@ impl RegionService {
     /// Stores the start of the drill of this hour, unless an operator has just started one.
     async fn begin_hourly(&self, now: WallMs) -> Result<(), Refusal> {
         let start = |drill: &mut LastDrill| {
-            if due(&self.store.table(), drill, self.region, now) == Due::Start {
-                drill.start(now, PHONES_MS);
+            if next_action(&self.store.table(), drill, self.region, now) == DrillAction::Start {
+                drill.start(now, COPY_COLLECTION_MS);
             }
             Ok(())
         };
-        self.store.change(AUTHOR, "drill", start).await.map(drop)
+        self.store.change(SYSTEM_AUTHOR, "drill", start).await.map(drop)
     }
 
     /// Adds the counts of all nodes and stores them, once all nodes are done or late.
-    async fn count(&self, round: Round) -> Result<(), Refusal> {
+    async fn collect_results(&self, round: DrillRound) -> Result<(), Refusal> {
         let view = self.membership.view();
         let began_at = round.began_at;
-        let requests = view.members().iter().map(|member| {
-            self.router.served(GetDrill { node: member.id, began_at }, self.context())
-        });
+        let requests = view
+            .members()
+            .iter()
+            .map(|member| self.router.send(GetDrill { node: member.id, began_at }, self.context()));
         let mut sum = DrillCounts::default();
         let mut all_done = true;
         for response in join_all(requests).await {
@@ -118,7 +124,7 @@ impl RegionService {
                 Ok(None) | Err(_) => all_done = false,
             }
         }
-        let is_late = self.clock.wall().since(round.ends_at()) > COUNT_WITHIN_MS;
+        let is_late = self.clock.wall().since(round.ends_at()) > COUNT_TIMEOUT_MS;
         if !all_done && !is_late {
             return Ok(());
         }
@@ -126,27 +132,27 @@ impl RegionService {
             drill.finish(round, sum);
             Ok(())
         };
-        self.store.change(AUTHOR, "result of the drill", finish).await?;
+        self.store.change(SYSTEM_AUTHOR, "result of the drill", finish).await?;
         let DrillCounts { trips, stored, restored } = sum;
-        tracing::info!(trips, stored, restored, "the drill is done");
+        tracing::info!(trips, stored, restored, "failover drill finished");
         Ok(())
     }
 
     /// Returns what this node has counted in a round. `None` if it is not done.
     pub(super) fn counts(&self, began_at: WallMs) -> Option<DrillCounts> {
-        let counted = self.counted.lock();
+        let counted = self.drill_counts.lock();
         counted.filter(|(round, _)| *round == began_at).map(|(_, counts)| counts)
     }
 
     /// Returns the drill in which copies are requested now.
-    pub(super) fn asking(&self) -> Option<WallMs> {
+    pub(super) fn collecting_round(&self) -> Option<WallMs> {
         let round = self.store.round()?;
-        round.requests(self.clock.wall()).then_some(round.began_at)
+        round.is_collecting_copies(self.clock.wall()).then_some(round.began_at)
     }
 
     /// Does this node's part of each round, as long as the node runs.
-    pub(crate) async fn take_part(self: Arc<Self>) {
-        let mut ticks = interval(LOOK_EVERY);
+    pub(crate) async fn participate_in_drills(self: Arc<Self>) {
+        let mut ticks = interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut last = WallMs(0);
         loop {
@@ -158,9 +164,9 @@ impl RegionService {
             }
             last = round.began_at;
             // A node that has just started has nothing to say about an old round.
-            if now.since(round.ends_at()) <= COUNT_WITHIN_MS {
-                let counts = self.tell_others(round).await;
-                let mut counted = self.counted.lock();
+            if now.since(round.ends_at()) <= COUNT_TIMEOUT_MS {
+                let counts = self.report_active_trips(round).await;
+                let mut counted = self.drill_counts.lock();
                 *counted = Some((round.began_at, counts));
             }
         }
@@ -169,44 +175,45 @@ impl RegionService {
     /// Ends the trips of moved cities that have ended in another region, as long as the node runs.
     /// A driver who goes off duty there does not return here. Without this, their rider could not
     /// book here before the next drill.
-    pub(crate) async fn settle_moved(self: Arc<Self>) {
-        let mut ticks = interval(SETTLE_EVERY);
+    pub(crate) async fn reconcile_moved_trips(self: Arc<Self>) {
+        let mut ticks = interval(RECONCILE_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let table = self.store.table();
-            let moving = table.moving(self.clock.wall());
-            if moving.is_empty() || !self.vault.has_keys() {
+            let moving = table.recently_moved(self.clock.wall());
+            if moving.is_empty() || !self.seal_keys.has_keys() {
                 continue;
             }
-            let others = self.read_others(LEARN_WITHIN).await;
+            let others = self.read_regions(TAKEOVER_POLL_TIMEOUT).await;
             let responds = |region: &RegionId| others.get(region).is_some_and(Option::is_some);
-            let mut by_region: BTreeMap<RegionId, Vec<NamedTrip>> = BTreeMap::new();
-            let trips = self.trips_under_way().await.into_iter();
+            let mut by_region: BTreeMap<RegionId, Vec<TripQuery>> = BTreeMap::new();
+            let trips = self.active_trips().await.into_iter();
             for (driver, city, trip) in trips.filter(|(_, city, _)| moving.contains(city)) {
-                for region in table.after(self.region, city).into_iter().filter(responds) {
-                    let named = NamedTrip { driver, trip, copy: None };
+                for region in table.fallback_regions(self.region, city).into_iter().filter(responds)
+                {
+                    let named = TripQuery { driver, trip, copy: None };
                     by_region.entry(region).or_default().push(named);
                 }
             }
             let told =
-                by_region.into_iter().map(|(region, all)| self.tell_all(&table, region, all));
+                by_region.into_iter().map(|(region, all)| self.send_trips(&table, region, all));
             join_all(told).await;
         }
     }
 
     /// Tells other regions of the trips under way in the partitions that this node leads.
-    async fn tell_others(&self, round: Round) -> DrillCounts {
+    async fn report_active_trips(&self, round: DrillRound) -> DrillCounts {
         let began = self.clock.mono();
         let table = self.store.table();
-        let mut copies = self.phones.lock().take(round.began_at);
+        let mut copies = self.phone_copies.lock().take(round.began_at);
         let mut counts = DrillCounts::default();
-        let mut by_region: BTreeMap<RegionId, Vec<NamedTrip>> = BTreeMap::new();
-        for (driver, city, trip) in self.trips_under_way().await {
+        let mut by_region: BTreeMap<RegionId, Vec<TripQuery>> = BTreeMap::new();
+        for (driver, city, trip) in self.active_trips().await {
             let copy = copies.remove(&(driver, trip));
             let lacks = match &copy {
                 Some(PhoneCopy::Current(..)) => None,
-                Some(PhoneCopy::Asked(_) | PhoneCopy::Missing) => Some("missing"),
+                Some(PhoneCopy::Requested(_) | PhoneCopy::Missing) => Some("missing"),
                 Some(PhoneCopy::Unreadable) => Some("unreadable"),
                 None => Some("silent"),
             };
@@ -217,17 +224,16 @@ impl RegionService {
             }
             let mut copy = match copy {
                 Some(PhoneCopy::Current(key, value)) => Some((key, value)),
-                Some(PhoneCopy::Asked(_) | PhoneCopy::Missing | PhoneCopy::Unreadable) | None => {
-                    None
-                }
+                Some(PhoneCopy::Requested(_) | PhoneCopy::Missing | PhoneCopy::Unreadable)
+                | None => None,
             };
-            for region in table.after(self.region, city) {
+            for region in table.fallback_regions(self.region, city) {
                 // Only the next region gets the copy.
-                let named = NamedTrip { driver, trip, copy: copy.take() };
+                let named = TripQuery { driver, trip, copy: copy.take() };
                 by_region.entry(region).or_default().push(named);
             }
         }
-        let told = by_region.into_iter().map(|(region, all)| self.tell_all(&table, region, all));
+        let told = by_region.into_iter().map(|(region, all)| self.send_trips(&table, region, all));
         counts.restored = join_all(told).await.into_iter().sum();
         if round.phones_ms > 0 {
             let took_ms = self.clock.mono().since(began);
@@ -237,7 +243,7 @@ impl RegionService {
     }
 
     /// Returns the drivers with a trip in the partitions that this node leads, and their cities.
-    async fn trips_under_way(&self) -> Vec<(DriverId, CityId, TripId)> {
+    async fn active_trips(&self) -> Vec<(DriverId, CityId, TripId)> {
         let Some(partitions) = self.router.partitions() else { return Vec::new() };
         let led = self.ledger.leadership().borrow().clone();
         let mut trips = Vec::new();
@@ -245,11 +251,11 @@ impl RegionService {
             let live = match partitions.ledger().live(group).await {
                 Ok(live) => live,
                 Err(refused) => {
-                    tracing::warn!(%group, %refused, "a drill misses the trips of a partition");
+                    tracing::warn!(%group, %refused, "failover drill skipped partition: failed to read its trips");
                     continue;
                 }
             };
-            let first = Key::of_drivers();
+            let first = Key::drivers_prefix();
             let drivers =
                 live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
             for (_, record) in drivers {
@@ -264,12 +270,14 @@ impl RegionService {
     /// Sends trips to another region, in several requests. Gives up once all requests at a time
     /// fail, because each may wait for half a minute. Returns the number of copies from which the
     /// region could restore a trip.
-    async fn tell_all(&self, table: &RegionTable, region: RegionId, all: Vec<NamedTrip>) -> u32 {
+    async fn send_trips(&self, table: &RegionTable, region: RegionId, all: Vec<TripQuery>) -> u32 {
         let mut restored = 0;
         let mut failed = None;
-        for some in batches(all).chunks(AT_ONCE) {
+        for some in batches(all).chunks(CONCURRENCY) {
             let told = match failed {
-                None => join_all(some.iter().map(|batch| self.tell(table, region, batch))).await,
+                None => {
+                    join_all(some.iter().map(|batch| self.send_batch(table, region, batch))).await
+                }
                 Some(result) => vec![Err(result); some.len()],
             };
             failed = told.iter().copied().reduce(Result::or).and_then(Result::err);
@@ -288,40 +296,40 @@ impl RegionService {
 
     /// Sends some trips to another region, and ends those that are over there. Returns the number
     /// of copies from which it could restore a trip, or how to count them if it does not respond.
-    async fn tell(
+    async fn send_batch(
         &self,
         table: &RegionTable,
         region: RegionId,
-        trips: &[NamedTrip],
+        trips: &[TripQuery],
     ) -> Result<u32, &'static str> {
         let fates = match self.request(table, region, trips).await {
             Ok(fates) => fates,
             Err(error) => {
-                tracing::warn!(%region, %error, "another region fails in a drill");
-                let is_sealed = error == NoResponse::OtherKeys;
+                tracing::warn!(%region, %error, "failover drill request to remote region failed");
+                let is_sealed = error == RegionCallError::KeyMismatch;
                 return Err(if is_sealed { "unreadable" } else { "unanswered" });
             }
         };
         let mut restored = 0;
-        for (named, fate) in trips.iter().zip(fates) {
+        for (named, trip_result) in trips.iter().zip(fates) {
             let has_copy = named.copy.is_some();
-            let result = match fate {
-                Fate::Over { ended, region } => {
-                    self.settle(SettleTrip { ended, region }).await;
+            let result = match trip_result {
+                TripResult::Over { ended, region } => {
+                    self.end_trip_locally(SettleTrip { ended, region }).await;
                     "over"
                 }
-                Fate::UnderWay | Fate::Restored if has_copy => "restored",
-                Fate::Refused(code) if has_copy => {
+                TripResult::UnderWay | TripResult::Restored if has_copy => "restored",
+                TripResult::Refused(code) if has_copy => {
                     let trip = named.trip;
-                    tracing::warn!(%trip, %code, "another region cannot restore a trip");
+                    tracing::warn!(%trip, %code, "remote region failed to restore trip in failover drill");
                     "refused"
                 }
-                Fate::Unreadable if has_copy => "unreadable",
-                Fate::UnderWay
-                | Fate::Restored
-                | Fate::Refused(_)
-                | Fate::Unreadable
-                | Fate::Unknown => continue, // counted as what the phone lacks
+                TripResult::Unreadable if has_copy => "unreadable",
+                TripResult::UnderWay
+                | TripResult::Restored
+                | TripResult::Refused(_)
+                | TripResult::Unreadable
+                | TripResult::Unknown => continue, // counted as what the phone lacks
             };
             restored += u32::from(has_copy && matches!(result, "over" | "restored"));
             self.metrics.regions.count(result);
@@ -329,12 +337,14 @@ impl RegionService {
         Ok(restored)
     }
 
-    async fn settle(&self, request: SettleTrip) {
+    async fn end_trip_locally(&self, request: SettleTrip) {
         let trip = request.ended.trip;
-        match self.router.served(request, self.context()).await.result {
-            Ok(_) => tracing::info!(%trip, "a trip ended in another region"),
+        match self.router.send(request, self.context()).await.result {
+            Ok(_) => tracing::info!(%trip, "closed trip that ended in another region"),
             // The next drill tries it again.
-            Err(refusal) => tracing::warn!(%trip, %refusal, "a trip that is over elsewhere stays"),
+            Err(refusal) => {
+                tracing::warn!(%trip, %refusal, "failed to close trip that ended in another region; will retry")
+            }
         }
     }
 
@@ -342,17 +352,18 @@ impl RegionService {
     /// one is lost, thousands of phones wait for this to bring their trips back.
     pub(super) async fn is_over_elsewhere(&self, driver: DriverId, trip: TripId) -> bool {
         let table = self.store.table();
-        let named = [NamedTrip { driver, trip, copy: None }];
+        let named = [TripQuery { driver, trip, copy: None }];
         let others = table.others(self.region).map(|(region, _)| region);
-        let requested = others
-            .map(|region| tokio::time::timeout(OVER_WITHIN, self.request(&table, region, &named)));
-        let responses = futures_util::future::join_all(requested).await;
+        let requests = others.map(|region| {
+            tokio::time::timeout(TRIP_STATUS_TIMEOUT, self.request(&table, region, &named))
+        });
+        let responses = futures_util::future::join_all(requests).await;
         responses
             .into_iter()
             .flatten()
             .flatten()
             .flatten()
-            .any(|fate| matches!(fate, Fate::Over { .. }))
+            .any(|trip_result| matches!(trip_result, TripResult::Over { .. }))
     }
 
     /// Returns what another region says about some trips, in their order.
@@ -360,27 +371,28 @@ impl RegionService {
         &self,
         table: &RegionTable,
         region: RegionId,
-        trips: &[NamedTrip],
-    ) -> Result<Vec<Fate>, NoResponse> {
+        trips: &[TripQuery],
+    ) -> Result<Vec<TripResult>, RegionCallError> {
         let place = table.others(self.region).find(|(known, _)| *known == region);
-        let unlisted = || NoResponse::Silent("it is not in the regions file".to_owned());
+        let unlisted = || RegionCallError::Unreachable("it is not in the regions file".to_owned());
         let (_, place) = place.ok_or_else(unlisted)?;
         let number = self.rng.random();
         let at = self.clock.wall();
         let request = TripsRequest { number, at, to: region, trips: trips.to_vec() };
-        let sealed = request.seal(&self.vault).ok_or(NoResponse::OtherKeys)?;
+        let sealed = request.seal(&self.seal_keys).ok_or(RegionCallError::KeyMismatch)?;
         let response = self.neighbours.send(place, &sealed).await?;
-        let response = TripsResponse::open(&self.vault, &response).ok_or(NoResponse::OtherKeys)?;
-        match response.number == number && response.fates.len() == trips.len() {
-            true => Ok(response.fates),
-            false => Err(NoResponse::Malformed("it responds to another request".to_owned())),
+        let response =
+            TripsResponse::open(&self.seal_keys, &response).ok_or(RegionCallError::KeyMismatch)?;
+        match response.number == number && response.results.len() == trips.len() {
+            true => Ok(response.results),
+            false => Err(RegionCallError::Malformed("it responds to another request".to_owned())),
         }
     }
 }
 
 /// Divides trips into requests that are not too long.
-fn batches(trips: Vec<NamedTrip>) -> Vec<Vec<NamedTrip>> {
-    let mut batches: Vec<Vec<NamedTrip>> = Vec::new();
+fn batches(trips: Vec<TripQuery>) -> Vec<Vec<TripQuery>> {
+    let mut batches: Vec<Vec<TripQuery>> = Vec::new();
     let mut bytes = 0;
     for named in trips {
         let more = named.copy.as_ref().map_or(0, |(_, value)| value.len());
@@ -418,18 +430,22 @@ mod tests {
         let own = RegionId::FIRST;
         let hour = WallMs(1_000 * HOUR_MS);
         let mut drill = LastDrill::default();
-        assert_eq!(due(&table(1), &drill, own, hour), Due::Nothing, "there is no other region");
+        assert_eq!(
+            next_action(&table(1), &drill, own, hour),
+            DrillAction::Nothing,
+            "there is no other region"
+        );
         let two = table(2);
-        let after = |drill: &LastDrill, ms: u64| due(&two, drill, own, hour.plus_ms(ms));
-        assert_eq!(after(&drill, START_WITHIN_MS), Due::Nothing);
-        assert_eq!(after(&drill, START_WITHIN_MS - 1), Due::Start);
-        drill.start(hour, PHONES_MS);
+        let after = |drill: &LastDrill, ms: u64| next_action(&two, drill, own, hour.plus_ms(ms));
+        assert_eq!(after(&drill, START_WINDOW_MS), DrillAction::Nothing);
+        assert_eq!(after(&drill, START_WINDOW_MS - 1), DrillAction::Start);
+        drill.start(hour, COPY_COLLECTION_MS);
         let round = drill.running().unwrap();
-        assert_eq!(after(&drill, 60_000), Due::Nothing);
-        assert_eq!(after(&drill, 62_000), Due::Count(round));
+        assert_eq!(after(&drill, 60_000), DrillAction::Nothing);
+        assert_eq!(after(&drill, 62_000), DrillAction::Count(round));
         drill.finish(round, DrillCounts::default());
-        assert_eq!(after(&drill, 70_000), Due::Nothing, "once an hour");
-        assert_eq!(after(&drill, HOUR_MS), Due::Start);
+        assert_eq!(after(&drill, 70_000), DrillAction::Nothing, "once an hour");
+        assert_eq!(after(&drill, HOUR_MS), DrillAction::Start);
     }
 
     #[test]
@@ -438,10 +454,10 @@ mod tests {
             let trip = TripId::from_raw(1 << 124);
             let key: BackupKey = format!("{trip}@1.1").parse().unwrap();
             let copy = (bytes > 0).then(|| (key, vec![0; bytes]));
-            NamedTrip { driver: DriverId::from_raw(1), trip, copy }
+            TripQuery { driver: DriverId::from_raw(1), trip, copy }
         };
         let sizes =
-            |trips: Vec<NamedTrip>| -> Vec<usize> { batches(trips).iter().map(Vec::len).collect() };
+            |trips: Vec<TripQuery>| -> Vec<usize> { batches(trips).iter().map(Vec::len).collect() };
         assert!(batches(Vec::new()).is_empty());
         assert_eq!(sizes(vec![named(0); 130]), [64, 64, 2]);
         assert_eq!(sizes(vec![named(BYTES_MAX / 2); 5]), [2, 2, 1]);

@@ -20,9 +20,9 @@ use std::ops::RangeInclusive;
 use utoipa::IntoParams;
 
 /// How long copies can be requested from phones, in seconds.
-const WITHIN_S: RangeInclusive<u16> = 1..=600;
+const COLLECTION_RANGE_S: RangeInclusive<u16> = 1..=600;
 /// How long the restoration of some trips may take, in milliseconds. The other region waits 10 s.
-const REHEARSE_WITHIN_MS: u32 = 5_000;
+const REHEARSE_TIMEOUT_MS: u32 = 5_000;
 
 /// Returns the regions, and which of them serves each city.
 ///
@@ -38,9 +38,9 @@ const REHEARSE_WITHIN_MS: u32 = 5_000;
 )]
 pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
     let all = app.regions.view();
-    let requested = identify(&app, &headers).await;
-    let oversees = requested.is_ok_and(|caller| caller.sees_cluster());
-    Json(if oversees { all } else { public(all) })
+    let identified = identify(&app, &headers).await;
+    let may_see_cluster = identified.is_ok_and(|caller| caller.may_see_cluster());
+    Json(if may_see_cluster { all } else { public(all) })
 }
 
 /// Sets the regions file, in this region only.
@@ -59,7 +59,7 @@ pub(crate) async fn set_regions(
     call: RequestContext,
     sent: JsonBody<RegionsFile>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     Ok(Json(app.regions.set_file(sent.value, call.author()).await?).into_response())
 }
 
@@ -79,13 +79,13 @@ pub(crate) async fn take_city(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.identity().operates()?;
-    Ok(Json(app.regions.take(city, call.author()).await?).into_response())
+    call.identity().require_staff()?;
+    Ok(Json(app.regions.take_over_city(city, call.author()).await?).into_response())
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct DrillTime {
+pub(crate) struct DrillQuery {
     /// How long copies are requested from phones, in seconds; 60 by default. During a trip, phones
     /// are in contact at least every minute.
     #[param(minimum = 1, maximum = 600)]
@@ -100,18 +100,19 @@ pub(crate) struct DrillTime {
     post,
     path = "/v1/regions/drill",
     tag = "regions",
-    params(DrillTime),
+    params(DrillQuery),
     responses((status = 202, description = "The drill has begun", body = Regions), openapi::Regions),
 )]
 pub(crate) async fn start_drill(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(DrillTime { within_s }): QueryParams<DrillTime>,
+    QueryParams(DrillQuery { within_s }): QueryParams<DrillQuery>,
 ) -> Reply {
-    call.identity().operates()?;
-    if within_s.is_some_and(|within_s| !WITHIN_S.contains(&within_s)) {
-        let range = format!("must be {} to {}", WITHIN_S.start(), WITHIN_S.end());
-        return Err(Problem::bad("within_s", range));
+    call.identity().require_staff()?;
+    if within_s.is_some_and(|within_s| !COLLECTION_RANGE_S.contains(&within_s)) {
+        let range =
+            format!("must be {} to {}", COLLECTION_RANGE_S.start(), COLLECTION_RANGE_S.end());
+        return Err(Problem::bad_request("within_s", range));
     }
     let phones_ms = within_s.map(|within_s| u32::from(within_s) * 1_000);
     let begun = app.regions.start_drill(phones_ms, call.author()).await?;
@@ -145,7 +146,7 @@ pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
     let context = Context {
         trace,
         subject: Subject::Anonymous,
-        deadline_ms: REHEARSE_WITHIN_MS,
+        deadline_ms: REHEARSE_TIMEOUT_MS,
         scope: Scope::All,
     };
     let response = app.regions.respond(&body, context).await?;
@@ -175,6 +176,6 @@ pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
 )]
 pub(crate) async fn copies(State(app): State<App>, request: Request) -> Reply {
     let body = read_body(request, &app).await?;
-    let response = app.regions.take_copies(&body).await?;
+    let response = app.regions.handle_copies(&body).await?;
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
 }

@@ -13,21 +13,21 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How long a node may take to return the regions. Three tries fit into the time between two reads.
-const READ_WITHIN: Duration = Duration::from_millis(1_500);
+const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a node may take to try the restoration of some trips.
-const TRIPS_WITHIN: Duration = Duration::from_secs(10);
-/// The most nodes that are called one after another.
-const TRIES: usize = 3;
+const TRIPS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of nodes that are called one after another.
+const ATTEMPTS_MAX: usize = 3;
 /// The longest response, in bytes. 64 regions with all their addresses have less.
-const RESPONSE_MAX: usize = 2 << 20;
+const RESPONSE_BYTES_MAX: usize = 2 << 20;
 /// The longest refusal whose reason is logged, in bytes.
-const PROBLEM_MAX: usize = 1 << 10;
+const ERROR_BODY_BYTES_MAX: usize = 1 << 10;
 
 /// Why a region gives no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoResponse {
+pub(super) enum RegionCallError {
     #[error("no response: {0}")]
-    Silent(String),
+    Unreachable(String),
     #[error("status {0}")]
     Refused(StatusCode),
     #[error("it refuses the request: {0}")]
@@ -35,55 +35,57 @@ pub(super) enum NoResponse {
     #[error("the response is not valid: {0}")]
     Malformed(String),
     #[error("another region responds there: {0}")]
-    Stranger(u16),
+    WrongRegion(u16),
     #[error("it has other --seal-keys")]
-    OtherKeys,
+    KeyMismatch,
 }
 
-impl NoResponse {
+impl RegionCallError {
     /// Returns true if another node of the region may respond.
-    fn may_repeat(&self) -> bool {
+    fn is_retryable(&self) -> bool {
         match self {
-            Self::Silent(_) => true,
+            Self::Unreachable(_) => true,
             Self::Refused(status) => {
                 status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
             }
-            Self::BadRequest(_) | Self::Malformed(_) | Self::Stranger(_) | Self::OtherKeys => false,
+            Self::BadRequest(_) | Self::Malformed(_) | Self::WrongRegion(_) | Self::KeyMismatch => {
+                false
+            }
         }
     }
 }
 
 /// The HTTP client for other regions.
-pub(super) struct Neighbours {
+pub(super) struct RegionClient {
     /// Created for the first request. A cluster that is alone needs none.
-    plain: OnceLock<Client>,
-    /// The same for `https://`.
-    encrypted: OnceLock<Client>,
+    http: OnceLock<Client>,
+    /// The client for `https://` addresses.
+    https: OnceLock<Client>,
     authorities: Vec<Certificate>,
     rng: Arc<SeededRandom>,
     /// Counts the bytes of requests and responses.
     metrics: Arc<Metrics>,
 }
 
-impl Neighbours {
+impl RegionClient {
     pub(super) fn new(
         authorities: Vec<Certificate>,
         rng: Arc<SeededRandom>,
         metrics: Arc<Metrics>,
     ) -> Self {
-        Self { plain: OnceLock::new(), encrypted: OnceLock::new(), authorities, rng, metrics }
+        Self { http: OnceLock::new(), https: OnceLock::new(), authorities, rng, metrics }
     }
 
-    fn client(&self, url: &Url) -> Result<Client, NoResponse> {
-        let kept = if url.scheme() == "https" { &self.encrypted } else { &self.plain };
+    fn client(&self, url: &Url) -> Result<Client, RegionCallError> {
+        let kept = if url.scheme() == "https" { &self.https } else { &self.http };
         if let Some(client) = kept.get() {
             return Ok(client.clone());
         }
         // Regions call each other directly, even if other services are behind a proxy.
-        let client = http_client::builder(url, TRIPS_WITHIN).no_proxy();
+        let client = http_client::builder(url, TRIPS_TIMEOUT).no_proxy();
         let authorities = self.authorities.iter().cloned();
         let client = authorities.fold(client, reqwest::ClientBuilder::add_root_certificate).build();
-        let client = client.map_err(|error| NoResponse::Silent(error.to_string()))?;
+        let client = client.map_err(|error| RegionCallError::Unreachable(error.to_string()))?;
         Ok(kept.get_or_init(|| client).clone())
     }
 
@@ -92,14 +94,14 @@ impl Neighbours {
         &self,
         region: RegionId,
         place: &RegionPlace,
-    ) -> Result<Regions, NoResponse> {
-        let get = |client: Client, url: Url| client.get(url).timeout(READ_WITHIN);
+    ) -> Result<Regions, RegionCallError> {
+        let get = |client: Client, url: Url| client.get(url).timeout(READ_TIMEOUT);
         let response = self.request(place, REGIONS_PATH, 0, get).await?;
         let regions: Regions = serde_json::from_slice(&response)
-            .map_err(|error| NoResponse::Malformed(error.to_string()))?;
+            .map_err(|error| RegionCallError::Malformed(error.to_string()))?;
         match regions.this == region.get() {
             true => Ok(regions),
-            false => Err(NoResponse::Stranger(regions.this)),
+            false => Err(RegionCallError::WrongRegion(regions.this)),
         }
     }
 
@@ -108,9 +110,9 @@ impl Neighbours {
         &self,
         place: &RegionPlace,
         sealed: &[u8],
-    ) -> Result<Vec<u8>, NoResponse> {
+    ) -> Result<Vec<u8>, RegionCallError> {
         match self.post(place, TRIPS_PATH, sealed).await {
-            Err(NoResponse::BadRequest(_)) => Err(NoResponse::OtherKeys),
+            Err(RegionCallError::BadRequest(_)) => Err(RegionCallError::KeyMismatch),
             response => response,
         }
     }
@@ -121,7 +123,7 @@ impl Neighbours {
         place: &RegionPlace,
         path: &'static str,
         sealed: &[u8],
-    ) -> Result<Vec<u8>, NoResponse> {
+    ) -> Result<Vec<u8>, RegionCallError> {
         let post = |client: Client, url: Url| {
             let request = client.post(url).header("content-type", "application/octet-stream");
             request.body(sealed.to_vec())
@@ -137,22 +139,22 @@ impl Neighbours {
         path: &'static str,
         bytes: usize,
         request: impl Fn(Client, Url) -> RequestBuilder,
-    ) -> Result<Vec<u8>, NoResponse> {
+    ) -> Result<Vec<u8>, RegionCallError> {
         let count = place.nodes.len();
         let first = usize::try_from(self.rng.random() % count.max(1) as u64).unwrap_or(0);
-        let nodes = place.nodes.iter().cycle().skip(first).take(count.min(TRIES));
-        let mut last = NoResponse::Silent("the region has no nodes".to_owned());
+        let nodes = place.nodes.iter().cycle().skip(first).take(count.min(ATTEMPTS_MAX));
+        let mut last = RegionCallError::Unreachable("the region has no nodes".to_owned());
         for node in nodes {
             let scheme = if node.starts_with("https://") { "" } else { "http://" };
             let url = Url::parse(&format!("{scheme}{}{path}", node.trim_end_matches('/')));
-            let url = url.map_err(|error| NoResponse::Silent(error.to_string()))?;
+            let url = url.map_err(|error| RegionCallError::Unreachable(error.to_string()))?;
             let client = self.client(&url)?;
             let sent = request(client, url).send().await;
             if sent.is_ok() {
                 self.metrics.regions.count_sent(path, bytes);
             }
-            match responded(sent).await {
-                Err(error) if error.may_repeat() => last = error,
+            match read_response(sent).await {
+                Err(error) if error.is_retryable() => last = error,
                 response => {
                     let received = response.as_ref().map_or(0, Vec::len);
                     self.metrics.regions.count_received(path, received);
@@ -164,19 +166,23 @@ impl Neighbours {
     }
 }
 
-async fn responded(sent: reqwest::Result<Response>) -> Result<Vec<u8>, NoResponse> {
-    let silent = |error: reqwest::Error| NoResponse::Silent(http_client::cause(&error));
+async fn read_response(sent: reqwest::Result<Response>) -> Result<Vec<u8>, RegionCallError> {
+    let silent = |error: reqwest::Error| RegionCallError::Unreachable(http_client::cause(&error));
     let response = sent.map_err(silent)?;
     if response.status() == StatusCode::BAD_REQUEST {
-        let body = http_client::body(response, PROBLEM_MAX).await.map_err(silent)?;
+        let body = http_client::body(response, ERROR_BODY_BYTES_MAX).await.map_err(silent)?;
         let problem: Value = serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_default();
-        return Err(NoResponse::BadRequest(problem["detail"].as_str().unwrap_or("").to_owned()));
+        return Err(RegionCallError::BadRequest(
+            problem["detail"].as_str().unwrap_or("").to_owned(),
+        ));
     }
     if !response.status().is_success() {
-        return Err(NoResponse::Refused(response.status()));
+        return Err(RegionCallError::Refused(response.status()));
     }
-    let body = http_client::body(response, RESPONSE_MAX).await.map_err(silent)?;
-    body.ok_or_else(|| NoResponse::Malformed(format!("longer than {RESPONSE_MAX} bytes")))
+    let body = http_client::body(response, RESPONSE_BYTES_MAX).await.map_err(silent)?;
+    body.ok_or_else(|| {
+        RegionCallError::Malformed(format!("longer than {RESPONSE_BYTES_MAX} bytes"))
+    })
 }
 
 #[cfg(test)]
@@ -195,8 +201,8 @@ mod tests {
         address
     }
 
-    fn neighbours(metrics: Arc<Metrics>) -> Neighbours {
-        Neighbours::new(Vec::new(), Arc::new(SeededRandom::from_seed(1)), metrics)
+    fn neighbours(metrics: Arc<Metrics>) -> RegionClient {
+        RegionClient::new(Vec::new(), Arc::new(SeededRandom::from_seed(1)), metrics)
     }
 
     #[tokio::test]
@@ -207,7 +213,7 @@ mod tests {
         let place = |node: String| RegionPlace { nodes: vec![node], ..RegionPlace::default() };
         // Nothing listens at port 1.
         let silent = neighbours.send(&place("127.0.0.1:1".to_owned()), b"lost").await;
-        assert!(matches!(silent, Err(NoResponse::Silent(_))), "{silent:?}");
+        assert!(matches!(silent, Err(RegionCallError::Unreachable(_))), "{silent:?}");
         let response = neighbours.send(&place(responding), b"sealed trips").await;
         assert_eq!(response, Ok(b"response".to_vec()));
         let text = metrics.text();
@@ -239,10 +245,10 @@ mod tests {
             assert_eq!(read.map(|regions| regions.this), Ok(2));
         }
         let read = neighbours.read(RegionId::FIRST, &place(&[&serves])).await;
-        assert_eq!(read, Err(NoResponse::Stranger(2)));
+        assert_eq!(read, Err(RegionCallError::WrongRegion(2)));
         let sent = neighbours.send(&place(&[&refuses]), b"sealed").await;
-        assert_eq!(sent, Err(NoResponse::OtherKeys));
+        assert_eq!(sent, Err(RegionCallError::KeyMismatch));
         let sent = neighbours.send(&place(&[&starts]), b"sealed").await;
-        assert_eq!(sent, Err(NoResponse::Refused(StatusCode::SERVICE_UNAVAILABLE)));
+        assert_eq!(sent, Err(RegionCallError::Refused(StatusCode::SERVICE_UNAVAILABLE)));
     }
 }

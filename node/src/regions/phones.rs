@@ -9,16 +9,16 @@ use std::collections::BTreeMap;
 
 /// How often a copy is requested from a phone. A response can get lost.
 const REQUESTS_MAX: u8 = 2;
-/// The most bytes of copies on a node: some 60,000 trips. Further phones get no request.
+/// Maximum number of bytes of copies on a node: some 60,000 trips. Further phones get no request.
 const BYTES_MAX: usize = 64 << 20;
-/// The most trips. A phone can name trips that do not exist.
+/// Maximum number of trips. A phone can name trips that do not exist.
 const TRIPS_MAX: usize = 1 << 16;
 
 /// What is known of the copy of a trip on its driver's phone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum PhoneCopy {
     /// It was requested from the phone so many times.
-    Asked(u8),
+    Requested(u8),
     /// It is current and readable.
     Current(BackupKey, Vec<u8>),
     /// The phone named it, and does not have it.
@@ -37,13 +37,13 @@ pub(super) struct SentCopies {
 
 /// The copies of one drill.
 #[derive(Debug, Default)]
-pub(super) struct Phones {
+pub(super) struct PhoneCopies {
     round: WallMs,
     copies: BTreeMap<(DriverId, TripId), PhoneCopy>,
     bytes: usize,
 }
 
-impl Phones {
+impl PhoneCopies {
     /// Forgets the copies of an earlier drill.
     fn begin(&mut self, round: WallMs) {
         if self.round != round {
@@ -51,9 +51,9 @@ impl Phones {
         }
     }
 
-    /// Notes an exchange after which the phone has nothing to do. Returns the trips whose copies it
-    /// must send next. `opens` returns true if a value is readable.
-    pub(super) fn note(
+    /// Records an exchange after which the phone has nothing to do. Returns the trips whose copies
+    /// it must send next. `opens` returns true if a value is readable.
+    pub(super) fn record_exchange(
         &mut self,
         round: WallMs,
         sent: &SentCopies,
@@ -62,10 +62,10 @@ impl Phones {
         self.begin(round);
         let mut get = Vec::new();
         for key in sent.keys.iter().filter(|key| !key.over) {
-            let requested = match self.copies.get(&(sent.driver, key.trip)) {
+            let request_count = match self.copies.get(&(sent.driver, key.trip)) {
                 None if self.bytes >= BYTES_MAX || self.copies.len() >= TRIPS_MAX => continue,
                 None => 0,
-                Some(PhoneCopy::Asked(times)) => *times,
+                Some(PhoneCopy::Requested(times)) => *times,
                 Some(PhoneCopy::Current(..) | PhoneCopy::Missing | PhoneCopy::Unreadable) => {
                     continue;
                 }
@@ -78,10 +78,10 @@ impl Phones {
                     PhoneCopy::Current(key.clone(), value.clone())
                 }
                 Some(_) => PhoneCopy::Unreadable,
-                None if values.is_some() || requested == REQUESTS_MAX => PhoneCopy::Missing,
+                None if values.is_some() || request_count == REQUESTS_MAX => PhoneCopy::Missing,
                 None => {
                     get.push(key.trip);
-                    PhoneCopy::Asked(requested + 1)
+                    PhoneCopy::Requested(request_count + 1)
                 }
             };
             self.copies.insert((sent.driver, key.trip), copy);
@@ -89,11 +89,12 @@ impl Phones {
         get
     }
 
-    /// Notes an exchange that was refused because a value does not open.
-    pub(super) fn note_unreadable(&mut self, round: WallMs, sent: &SentCopies) {
+    /// Records an exchange that was refused because a value does not open.
+    pub(super) fn record_unreadable(&mut self, round: WallMs, sent: &SentCopies) {
         self.begin(round);
         for trip in sent.values.keys() {
-            if let Some(copy @ PhoneCopy::Asked(_)) = self.copies.get_mut(&(sent.driver, *trip)) {
+            if let Some(copy @ PhoneCopy::Requested(_)) = self.copies.get_mut(&(sent.driver, *trip))
+            {
                 *copy = PhoneCopy::Unreadable;
             }
         }
@@ -134,9 +135,10 @@ mod tests {
 
     /// Returns what is known after some exchanges, and how often the copy was requested.
     fn after(exchanges: &[&SentCopies]) -> (PhoneCopy, usize) {
-        let mut phones = Phones::default();
-        let requested = exchanges.iter().map(|sent| phones.note(ROUND, sent, opens).len()).sum();
-        (phones.take(ROUND).pop_first().unwrap().1, requested)
+        let mut phones = PhoneCopies::default();
+        let request_count =
+            exchanges.iter().map(|sent| phones.record_exchange(ROUND, sent, opens).len()).sum();
+        (phones.take(ROUND).pop_first().unwrap().1, request_count)
     }
 
     #[test]
@@ -144,7 +146,7 @@ mod tests {
         let named = &sent("1.3", None);
         let good = &sent("1.3", Some(&[("1.2", "old"), ("1.3", "good")]));
         let current = PhoneCopy::Current(key("1.3"), b"good".to_vec());
-        assert_eq!(after(&[named]), (PhoneCopy::Asked(1), 1));
+        assert_eq!(after(&[named]), (PhoneCopy::Requested(1), 1));
         assert_eq!(after(&[named, good, named]), (current, 1));
         let other = &sent("1.3", Some(&[("1.2", "good")]));
         assert_eq!(after(&[named, other]), (PhoneCopy::Missing, 1));
@@ -156,14 +158,18 @@ mod tests {
 
     #[test]
     fn a_refused_value_is_unreadable_and_another_drill_begins_anew() {
-        let mut phones = Phones::default();
-        phones.note(ROUND, &sent("1.3", None), opens);
-        phones.note_unreadable(ROUND, &sent("1.3", Some(&[("1.3", "bad")])));
+        let mut phones = PhoneCopies::default();
+        phones.record_exchange(ROUND, &sent("1.3", None), opens);
+        phones.record_unreadable(ROUND, &sent("1.3", Some(&[("1.3", "bad")])));
         assert_eq!(phones.copies.values().next(), Some(&PhoneCopy::Unreadable));
         let next = WallMs(8);
-        assert_eq!(phones.note(next, &sent("1.3", None), opens).len(), 1);
+        assert_eq!(phones.record_exchange(next, &sent("1.3", None), opens).len(), 1);
         assert_eq!(phones.take(next).len(), 1);
         assert_eq!(phones.take(next).len(), 0);
-        assert_eq!(phones.note(next, &sent("1.4+over", None), opens).len(), 0, "it is over");
+        assert_eq!(
+            phones.record_exchange(next, &sent("1.4+over", None), opens).len(),
+            0,
+            "it is over"
+        );
     }
 }

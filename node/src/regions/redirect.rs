@@ -17,7 +17,7 @@ use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 /// that region.
 pub(crate) async fn serve(app: &App, request: Request, next: Next) -> Response {
     let table = app.documents.current().regions();
-    let made_in = if table.is_set() { made_in(request.uri().path()) } else { None };
+    let made_in = if table.is_set() { origin_region(request.uri().path()) } else { None };
     let mut response = next.run(request).await;
     let own = app.documents.current().region();
     let maker = made_in.filter(|region| table.others(own).any(|(other, _)| other == *region));
@@ -35,7 +35,7 @@ pub(crate) async fn serve(app: &App, request: Request, next: Next) -> Response {
 }
 
 /// Returns the region that made the booking, trip or payment in a path.
-fn made_in(path: &str) -> Option<RegionId> {
+fn origin_region(path: &str) -> Option<RegionId> {
     path.split('/').find_map(|part| {
         let booking = part.parse::<BookingId>().map(BookingId::region);
         let trip = booking.or_else(|_| part.parse::<TripId>().map(TripId::region));
@@ -45,22 +45,22 @@ fn made_in(path: &str) -> Option<RegionId> {
 
 /// Refuses a free driver whose city another region serves. `city` is what the caller knows of the
 /// driver. So the record is read only once, unless another region serves the city.
-pub(crate) async fn serves_driver(
+pub(crate) async fn check_driver_region(
     app: &App,
     context: Context,
     driver: DriverId,
     city: &mut Option<CityId>,
 ) -> Result<(), Refusal> {
     let current = app.documents.current();
-    let is_served = |city: CityId| current.serves_city(city).is_ok();
+    let is_served = |city: CityId| current.check_serves_city(city).is_ok();
     if !current.regions().is_set() || city.is_some_and(is_served) {
         return Ok(());
     }
-    match app.router.served(GetDriver { driver }, context).await.result {
+    match app.router.send(GetDriver { driver }, context).await.result {
         Ok(record) => {
             *city = Some(record.city);
             // A trip that is under way here goes on.
-            if record.jobs.is_empty() { current.serves_city(record.city) } else { Ok(()) }
+            if record.jobs.is_empty() { current.check_serves_city(record.city) } else { Ok(()) }
         }
         // The request itself will tell what is wrong.
         Err(_) => Ok(()),
@@ -69,7 +69,7 @@ pub(crate) async fn serves_driver(
 
 /// Refuses the receipt of a trip that another region has ended. That one has charged it, and this
 /// one has no amounts.
-pub(crate) fn has_receipt(app: &App, trip: &Trip) -> Result<(), Refusal> {
+pub(crate) fn check_receipt_region(app: &App, trip: &Trip) -> Result<(), Refusal> {
     let current = app.documents.current();
     let table = current.regions();
     let last = trip.transitions.last().filter(|last| last.reason == SETTLED);
@@ -91,10 +91,10 @@ mod tests {
         let two = RegionId::new(2).unwrap();
         let booking = BookingId::generate(Slot(7), WallMs(1), 1).made_in(two);
         let trip = TripId::generate(Slot(7), WallMs(1), 1);
-        assert_eq!(made_in(&format!("/v1/bookings/{booking}/stream")), Some(two));
-        assert_eq!(made_in(&format!("/v1/trips/{trip}")), Some(RegionId::FIRST));
+        assert_eq!(origin_region(&format!("/v1/bookings/{booking}/stream")), Some(two));
+        assert_eq!(origin_region(&format!("/v1/trips/{trip}")), Some(RegionId::FIRST));
         let payment = PaymentId::of(trip.made_in(two));
-        assert_eq!(made_in(&format!("/v1/payments/{payment}/pay")), Some(two));
-        assert_eq!(made_in("/v1/trips/active"), None);
+        assert_eq!(origin_region(&format!("/v1/payments/{payment}/pay")), Some(two));
+        assert_eq!(origin_region("/v1/trips/active"), None);
     }
 }

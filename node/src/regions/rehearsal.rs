@@ -2,7 +2,7 @@
 //! restore the others.
 
 use super::RegionService;
-use super::sealed::{Fate, Message as _, NamedTrip, TripsRequest, TripsResponse};
+use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
 use actors::deps::{Context, Vault as _};
 use domain::rides::trip::earned;
@@ -14,7 +14,7 @@ use proto::record::command::Command;
 use proto::record::rides::trip::Ended;
 use proto::rpc::{GetTrip, Submit};
 
-/// The most trips in a request.
+/// Maximum number of trips in a request.
 pub(super) const TRIPS_MAX: usize = 64;
 
 impl RegionService {
@@ -25,7 +25,7 @@ impl RegionService {
         context: Context,
     ) -> Result<Vec<u8>, Refusal> {
         let bad = |what: &str| Refusal::new(Code::BadRequest, format!("body: {what}"));
-        let Some(request) = TripsRequest::open(&self.vault, sealed) else {
+        let Some(request) = TripsRequest::open(&self.seal_keys, sealed) else {
             return Err(bad("is not sealed with a key that this region has; see --seal-keys"));
         };
         if !request.is_for(self.region, self.clock.wall()) || request.trips.len() > TRIPS_MAX {
@@ -33,58 +33,61 @@ impl RegionService {
         }
         // Only another region gets here, so others cannot take its places.
         self.metrics.regions.count_received(TRIPS_PATH, sealed.len());
-        let _place = self.places.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
+        let _place =
+            self.request_permits.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
         let TripsRequest { number, trips, .. } = request;
-        let fates = join_all(trips.into_iter().map(|named| self.fate(named, context))).await;
-        let response = TripsResponse { number, fates }.seal(&self.vault);
+        let results =
+            join_all(trips.into_iter().map(|named| self.trip_result(named, context))).await;
+        let response = TripsResponse { number, results }.seal(&self.seal_keys);
         let response = response.ok_or_else(|| bad("this region has no seal keys any more"))?;
         self.metrics.regions.count_sent(TRIPS_PATH, response.len());
         Ok(response)
     }
 
     /// Returns what this region knows of a trip, or whether it could restore it.
-    async fn fate(&self, named: NamedTrip, context: Context) -> Fate {
+    async fn trip_result(&self, named: TripQuery, context: Context) -> TripResult {
         let read = GetTrip { trip: named.trip };
-        match self.router.served(read, context).await.result {
-            Ok(trip) => known(&trip),
+        match self.router.send(read, context).await.result {
+            Ok(trip) => known_trip_result(&trip),
             Err(refusal) if refusal.code == Code::TripNotFound => {
-                self.rehearse(named, context).await
+                self.dry_run_restore(named, context).await
             }
-            Err(refusal) => Fate::Refused(refusal.code),
+            Err(refusal) => TripResult::Refused(refusal.code),
         }
     }
 
     /// Tries the restoration of a trip that this region does not know. It stores nothing.
-    async fn rehearse(&self, named: NamedTrip, context: Context) -> Fate {
-        let NamedTrip { driver, trip, copy } = named;
-        let Some((key, value)) = copy else { return Fate::Unknown };
-        let Some(Backup::UnderWay { driver, ride }) = self.vault.open(driver, &key, &value) else {
-            return Fate::Unreadable;
+    async fn dry_run_restore(&self, named: TripQuery, context: Context) -> TripResult {
+        let TripQuery { driver, trip, copy } = named;
+        let Some((key, value)) = copy else { return TripResult::Unknown };
+        let Some(Backup::UnderWay { driver, ride }) = self.seal_keys.open(driver, &key, &value)
+        else {
+            return TripResult::Unreadable;
         };
         let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
         let offer = offers.find(|offer| offer.id == ride.trip.offer).cloned();
-        let Some(offer) = offer else { return Fate::Unreadable };
+        let Some(offer) = offer else { return TripResult::Unreadable };
         let readmit =
             Command::Readmit { driver, offer: Box::new(offer), trip, after: ride.trip.after };
         let restore = Command::Restore { copy: ride, region: self.region };
         for command in [readmit, restore] {
             let command = Box::new(Command::Rehearse { command: Box::new(command) });
             let request = Submit { command, idempotency: None };
-            if let Err(refusal) = self.router.served(request, context).await.result {
-                return Fate::Refused(refusal.code);
+            if let Err(refusal) = self.router.send(request, context).await.result {
+                return TripResult::Refused(refusal.code);
             }
         }
-        Fate::Restored
+        TripResult::Restored
     }
 }
 
-/// Returns the fate of a trip that this region has.
-fn known(trip: &Trip) -> Fate {
+/// Returns the result for a trip that this region already has.
+fn known_trip_result(trip: &Trip) -> TripResult {
     match trip.transitions.last() {
         Some(last) if trip.state.is_over() => {
             let ended = Ended { trip: trip.id, state: trip.state, earned: earned(trip) };
-            Fate::Over { ended, region: last.region }
+            TripResult::Over { ended, region: last.region }
         }
-        Some(_) | None => Fate::UnderWay,
+        Some(_) | None => TripResult::UnderWay,
     }
 }

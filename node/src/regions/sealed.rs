@@ -2,7 +2,7 @@
 //! needs neither tokens nor TLS.
 
 use crate::backup::SealKeys;
-use crate::documents::copies::Stamps;
+use crate::documents::replication::VersionStamps;
 use ledger::replicated::Document;
 use proto::record::backup::BackupKey;
 use proto::record::regions::PersonCopy;
@@ -12,32 +12,32 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// How old a request may be, in milliseconds. The clocks of two regions can differ.
-const REQUEST_OLD_MS: u64 = 10 * 60 * 1_000;
-/// The most people in a request.
+const REQUEST_AGE_MAX_MS: u64 = 10 * 60 * 1_000;
+/// Maximum number of people in a request.
 pub(super) const PEOPLE_MAX: usize = 128;
 
 fn is_recent(at: WallMs, now: WallMs) -> bool {
-    now.since(at).max(at.since(now)) <= REQUEST_OLD_MS
+    now.since(at).max(at.since(now)) <= REQUEST_AGE_MAX_MS
 }
 
 /// A message between regions.
 pub(super) trait Message: Serialize + DeserializeOwned {
-    /// What the message is for. It does not open as anything else.
-    const ABOUT: &'static [u8];
+    /// The associated data, which keeps a message from being decrypted as another type.
+    const SEAL_CONTEXT: &'static [u8];
 
     /// Seals the message. `None` if this region has no seal keys.
     fn seal(&self, keys: &SealKeys) -> Option<Vec<u8>> {
-        keys.seal_bytes(Self::ABOUT, &codec::encode(self))
+        keys.seal_bytes(Self::SEAL_CONTEXT, &codec::encode(self))
     }
     /// Opens a message. `None` if it was changed, is another one, or its seal key is missing.
     fn open(keys: &SealKeys, sealed: &[u8]) -> Option<Self> {
-        codec::decode(&keys.open_bytes(Self::ABOUT, sealed)?).ok()
+        codec::decode(&keys.open_bytes(Self::SEAL_CONTEXT, sealed)?).ok()
     }
 }
 
 /// A trip under way, as another region is queried about it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct NamedTrip {
+pub(super) struct TripQuery {
     pub(super) driver: DriverId,
     pub(super) trip: TripId,
     /// The current copy from the driver's phone, still sealed. `None` if there is none.
@@ -46,7 +46,7 @@ pub(super) struct NamedTrip {
 
 /// What another region knows of a trip, or has tried with its copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Fate {
+pub(super) enum TripResult {
     /// The trip is over there.
     Over {
         /// How it ended.
@@ -73,7 +73,7 @@ pub(super) struct TripsRequest {
     pub(super) number: u64,
     pub(super) at: WallMs,
     pub(super) to: RegionId,
-    pub(super) trips: Vec<NamedTrip>,
+    pub(super) trips: Vec<TripQuery>,
 }
 
 impl TripsRequest {
@@ -87,20 +87,20 @@ impl TripsRequest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TripsResponse {
     pub(super) number: u64,
-    pub(super) fates: Vec<Fate>,
+    pub(super) results: Vec<TripResult>,
 }
 
 impl Message for TripsRequest {
-    const ABOUT: &'static [u8] = b"regions/trips/request";
+    const SEAL_CONTEXT: &'static [u8] = b"regions/trips/request";
 }
 
 impl Message for TripsResponse {
-    const ABOUT: &'static [u8] = b"regions/trips/answer";
+    const SEAL_CONTEXT: &'static [u8] = b"regions/trips/answer";
 }
 
 /// A person on their way to another region.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SentPerson {
+pub(super) struct ExportedPerson {
     /// The name of their tenant. Their id has only its number, which must mean the same there.
     pub(super) tenant: Option<String>,
     pub(super) copy: PersonCopy,
@@ -110,9 +110,9 @@ pub(super) struct SentPerson {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Copies {
     /// People to merge, at most [`PEOPLE_MAX`].
-    People(Vec<SentPerson>),
+    People(Vec<ExportedPerson>),
     /// The documents that the sender has. It wants the newer ones.
-    Documents(Stamps),
+    Documents(VersionStamps),
 }
 
 /// A request that keeps two regions equal. If it is replayed, it changes nothing.
@@ -143,11 +143,11 @@ pub(super) struct CopiesResponse {
 }
 
 impl Message for CopiesRequest {
-    const ABOUT: &'static [u8] = b"regions/copies/request";
+    const SEAL_CONTEXT: &'static [u8] = b"regions/copies/request";
 }
 
 impl Message for CopiesResponse {
-    const ABOUT: &'static [u8] = b"regions/copies/response";
+    const SEAL_CONTEXT: &'static [u8] = b"regions/copies/response";
 }
 
 #[cfg(test)]
@@ -184,10 +184,10 @@ mod tests {
     fn a_request_is_for_one_region_and_some_minutes() {
         let now = |ms| WallMs(1).plus_ms(ms);
         let request = request();
-        assert!(request.is_for(RegionId::FIRST, now(REQUEST_OLD_MS)));
-        assert!(!request.is_for(RegionId::FIRST, now(REQUEST_OLD_MS + 1)));
+        assert!(request.is_for(RegionId::FIRST, now(REQUEST_AGE_MAX_MS)));
+        assert!(!request.is_for(RegionId::FIRST, now(REQUEST_AGE_MAX_MS + 1)));
         assert!(!request.is_for(RegionId::new(2).unwrap(), now(0)));
-        let ahead = TripsRequest { at: now(REQUEST_OLD_MS + 1), ..request };
+        let ahead = TripsRequest { at: now(REQUEST_AGE_MAX_MS + 1), ..request };
         assert!(!ahead.is_for(RegionId::FIRST, now(0)), "the other clock is far ahead");
     }
 
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn messages_keep_their_bytes() {
-        use crate::documents::copies::Stamp;
+        use crate::documents::replication::VersionStamp;
         use proto::record::TripState;
         use proto::record::logins::Person;
         use samples::frozen::{check, check_one, each_variant};
@@ -211,25 +211,25 @@ mod tests {
         let (to, trip) = (RegionId::new(2).unwrap(), TripId::from_raw(5));
         let key = BackupKey::of(&samples::trip(&samples::nth_offer(1)));
         let copy = Some((key, b"sealed".into()));
-        let trips = vec![NamedTrip { driver: DriverId::from_raw(4), trip, copy }];
+        let trips = vec![TripQuery { driver: DriverId::from_raw(4), trip, copy }];
         check_one("node/trips_request.hex", TripsRequest { number, at, to, trips });
         let ended = Ended { trip, state: TripState::Completed, earned: None };
         let fates = vec![
-            Fate::Over { ended, region: to },
-            Fate::UnderWay,
-            Fate::Restored,
-            Fate::Refused(Code::Retry),
-            Fate::Unreadable,
-            Fate::Unknown,
+            TripResult::Over { ended, region: to },
+            TripResult::UnderWay,
+            TripResult::Restored,
+            TripResult::Refused(Code::Retry),
+            TripResult::Unreadable,
+            TripResult::Unknown,
         ];
-        let response = |(name, fate)| (name, TripsResponse { number, fates: vec![fate] });
+        let response = |(name, fate)| (name, TripsResponse { number, results: vec![fate] });
         check("node/trips_response.hex", each_variant(fates).into_iter().map(response).collect());
 
         let copy =
             PersonCopy { person: Person::Staff(9), home: None, erasure: None, parts: Vec::new() };
         let copies = vec![
-            Copies::People(vec![SentPerson { tenant: Some("blue".into()), copy }]),
-            Copies::Documents([("policy".into(), Stamp { at, body: 8 })].into()),
+            Copies::People(vec![ExportedPerson { tenant: Some("blue".into()), copy }]),
+            Copies::Documents([("policy".into(), VersionStamp { at, body: 8 })].into()),
         ];
         let request = |(name, copies)| (name, CopiesRequest { number, at, from, to, copies });
         check("node/copies_request.hex", each_variant(copies).into_iter().map(request).collect());

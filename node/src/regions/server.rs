@@ -59,28 +59,28 @@ impl RegionServer {
         elsewhere.filter(|_| is_done).map_or(Ok(orders), Err)
     }
 
-    /// Has the exchange. During a drill, requests the copies of a phone that has nothing else to
-    /// do.
+    /// Runs the backup exchange with a phone. During a drill, requests the copies of a phone that
+    /// has nothing else to do.
     async fn exchange(&self, phone: BackUp, context: Context) -> Result<BackupOrders, Refusal> {
         let router = &self.service.router;
-        let Some(round) = self.service.asking() else {
-            return router.served(ExchangeCopies { phone }, context).await.result;
+        let Some(round) = self.service.collecting_round() else {
+            return router.send(ExchangeCopies { phone }, context).await.result;
         };
         let BackUp { driver, keys, values, .. } = &phone;
         let sent = SentCopies { driver: *driver, keys: keys.clone(), values: values.clone() };
-        let mut orders = match router.served(ExchangeCopies { phone }, context).await.result {
+        let mut orders = match router.send(ExchangeCopies { phone }, context).await.result {
             Err(refusal) if refusal.code == Code::BadRequest => {
-                self.service.phones.lock().note_unreadable(round, &sent);
+                self.service.phone_copies.lock().record_unreadable(round, &sent);
                 return Err(refusal);
             }
             orders => orders?,
         };
         // With other orders, the phone repeats the exchange.
         if orders == BackupOrders::default() {
-            let vault = &self.service.vault;
+            let seal_keys = &self.service.seal_keys;
             let opens =
-                |key: &BackupKey, value: &[u8]| vault.open(sent.driver, key, value).is_some();
-            orders.get = self.service.phones.lock().note(round, &sent, opens);
+                |key: &BackupKey, value: &[u8]| seal_keys.open(sent.driver, key, value).is_some();
+            orders.get = self.service.phone_copies.lock().record_exchange(round, &sent, opens);
         }
         Ok(orders)
     }
@@ -100,10 +100,12 @@ impl RegionServer {
             return Ok(None);
         }
         let read = GetDriver { driver: request.driver };
-        let driver = self.service.router.served(read, context).await.result.ok();
+        let driver = self.service.router.send(read, context).await.result.ok();
         // An unknown driver comes back with the first trip.
-        let city = driver.as_ref().map(|driver| driver.city).or_else(|| self.city_in(request));
-        let Some(Err(elsewhere)) = city.map(|city| self.service.store.serves_city(city)) else {
+        let city =
+            driver.as_ref().map(|driver| driver.city).or_else(|| self.city_from_copies(request));
+        let Some(Err(elsewhere)) = city.map(|city| self.service.store.check_serves_city(city))
+        else {
             return Ok(None);
         };
         let is_bound = driver.as_ref().is_some_and(|driver| driver.accepted().next().is_some());
@@ -111,7 +113,7 @@ impl RegionServer {
         let sent = std::mem::take(&mut request.keys);
         let has_keys = !sent.is_empty();
         for key in sent.into_iter().take(KEYS_MAX) {
-            if own.contains(&key.trip) || self.may_know(key.trip, context).await {
+            if own.contains(&key.trip) || self.may_have_trip(key.trip, context).await {
                 request.keys.push(key);
             }
         }
@@ -135,10 +137,10 @@ impl RegionServer {
             let under_way = || values.iter().filter(|(key, _)| !key.over);
             // Only a copy that opens causes requests to other regions.
             let opens = |(key, value): &(BackupKey, Vec<u8>)| {
-                self.service.vault.open(request.driver, key, value).is_some()
+                self.service.seal_keys.open(request.driver, key, value).is_some()
             };
             if under_way().any(opens)
-                && !self.may_know(*trip, context).await
+                && !self.may_have_trip(*trip, context).await
                 && self.service.is_over_elsewhere(request.driver, *trip).await
             {
                 ended.extend(under_way().map(|(key, _)| key.clone()));
@@ -148,8 +150,8 @@ impl RegionServer {
     }
 
     /// Returns false if this region does not know a trip.
-    async fn may_know(&self, trip: TripId, context: Context) -> bool {
-        match self.service.router.served(GetTrip { trip }, context).await.result {
+    async fn may_have_trip(&self, trip: TripId, context: Context) -> bool {
+        match self.service.router.send(GetTrip { trip }, context).await.result {
             Err(refusal) => refusal.code != Code::TripNotFound,
             Ok(_) => true,
         }
@@ -157,11 +159,13 @@ impl RegionServer {
 
     /// Returns the driver's city in the copies that a phone sends. `None` if it sends none that
     /// opens.
-    fn city_in(&self, request: &BackUp) -> Option<CityId> {
+    fn city_from_copies(&self, request: &BackUp) -> Option<CityId> {
         let mut sent = request.values.values().flatten();
-        sent.find_map(|(key, value)| match self.service.vault.open(request.driver, key, value)? {
-            Backup::UnderWay { driver, .. } => Some(driver.city),
-            Backup::Over(_) => None,
+        sent.find_map(|(key, value)| {
+            match self.service.seal_keys.open(request.driver, key, value)? {
+                Backup::UnderWay { driver, .. } => Some(driver.city),
+                Backup::Over(_) => None,
+            }
         })
     }
 }

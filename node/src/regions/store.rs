@@ -1,7 +1,7 @@
 //! Reads and changes the documents `regions` and `drill`.
 
 use crate::documents::drill::{self, LastDrill};
-use crate::documents::regions::{RegionTable, Round};
+use crate::documents::regions::{DrillRound, RegionTable};
 use crate::documents::{Documents, Edit};
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
@@ -13,22 +13,22 @@ use tokio::time::sleep;
 
 /// How often a change is tried, if others change the document at the same time. A node receives
 /// their version within a second.
-const TRIES: u32 = 10;
-const PAUSE: Duration = Duration::from_millis(200);
+const ATTEMPTS_MAX: u32 = 10;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The content of one of the documents.
-pub(super) trait Content:
+pub(super) trait DocumentBody:
     Clone + Default + PartialEq + Serialize + DeserializeOwned
 {
     /// The name of the document.
     const NAME: &'static str;
 }
 
-impl Content for RegionTable {
+impl DocumentBody for RegionTable {
     const NAME: &'static str = "regions";
 }
 
-impl Content for LastDrill {
+impl DocumentBody for LastDrill {
     const NAME: &'static str = drill::NAME;
 }
 
@@ -55,23 +55,23 @@ impl RegionStore {
     }
 
     /// Returns the round in which this node takes part now, or took part last.
-    pub(super) fn round(&self) -> Option<Round> {
-        self.drill().or_move(self.table().round())
+    pub(super) fn round(&self) -> Option<DrillRound> {
+        self.drill().current_round(self.table().round())
     }
 
     /// Refuses a city that another region serves.
-    pub(super) fn serves_city(&self, city: CityId) -> Result<(), Refusal> {
-        self.0.current().serves_city(city)
+    pub(super) fn check_serves_city(&self, city: CityId) -> Result<(), Refusal> {
+        self.0.current().check_serves_city(city)
     }
 
     /// Changes a document, and returns it as it is stored. `change` may run several times.
-    pub(super) async fn change<T: Content>(
+    pub(super) async fn change<T: DocumentBody>(
         &self,
         by: &str,
         why: &str,
         change: impl Fn(&mut T) -> Result<(), Refusal>,
     ) -> Result<T, Refusal> {
-        for _ in 0..TRIES {
+        for _ in 0..ATTEMPTS_MAX {
             let (version, known) = self.read::<T>()?;
             let mut content = known.clone();
             change(&mut content)?;
@@ -84,7 +84,7 @@ impl RegionStore {
                 Edit { version: Some(version), by: by.to_owned(), why: why.to_owned(), body };
             match self.0.set(T::NAME, edit).await {
                 Ok(_) => return Ok(content),
-                Err(refusal) if refusal.code == Code::PolicyChanged => sleep(PAUSE).await,
+                Err(refusal) if refusal.code == Code::PolicyChanged => sleep(RETRY_DELAY).await,
                 Err(refusal) => return Err(refusal),
             }
         }
@@ -95,7 +95,7 @@ impl RegionStore {
     }
 
     /// Returns the version and the content of a document. The version is 0 if it was never set.
-    fn read<T: Content>(&self) -> Result<(u64, T), Refusal> {
+    fn read<T: DocumentBody>(&self) -> Result<(u64, T), Refusal> {
         let Some(document) = self.0.find(T::NAME)? else { return Ok((0, T::default())) };
         let unreadable = |error: serde_json::Error| {
             let name = T::NAME;

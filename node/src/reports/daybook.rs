@@ -1,7 +1,7 @@
 //! The daybook of all partitions, in pages and as totals. A report is complete, or it fails: if one
 //! partition does not respond, the client gets `RETRY` and no rows.
 
-use super::dates::Dates;
+use super::dates::DateRange;
 use super::views;
 use crate::App;
 use crate::http::extractors::{QueryParams, RequestContext};
@@ -33,25 +33,25 @@ use std::str::FromStr;
 use utoipa::IntoParams;
 
 /// The default number of rows in a page.
-const PAGE: u16 = 100;
-/// The highest number of rows in a page.
-const PAGE_MAX: u16 = 500;
+const DEFAULT_PAGE_SIZE: u16 = 100;
+/// Maximum number of rows in a page.
+const PAGE_SIZE_MAX: u16 = 500;
 /// Number of requests to partitions that are under way at the same time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 /// Timeout for one of them, in milliseconds.
-const PARTITION_WITHIN_MS: u32 = 10_000;
-/// The most rows in one total: a month of 1,500 cars with 20 rides a day.
+const PARTITION_TIMEOUT_MS: u32 = 10_000;
+/// Maximum number of rows in one total: a month of 1,500 cars with 20 rides a day.
 const ROWS_MAX: usize = 1_000_000;
-/// The most groups in one total: 3 MB of JSON.
+/// Maximum number of groups in one total: 3 MB of JSON.
 const GROUPS_MAX: usize = 10_000;
 /// The values of the filter `payment_method`.
-const METHODS: [Method; 5] =
+const PAYMENT_METHODS: [Method; 5] =
     [Method::Cash, Method::Card, Method::Wallet, Method::Account, Method::External];
 
 /// The rows that a report is about.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct FilterIn {
+pub(crate) struct FilterQuery {
     /// The city, whose midnight begins a day. A cluster with one city needs none.
     city: Option<u16>,
     /// The first day, such as `2026-12-01`. One date alone means that day, and none means today.
@@ -76,7 +76,7 @@ pub(crate) struct FilterIn {
 /// The requested page.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct RowsIn {
+pub(crate) struct RowsQuery {
     /// The `next_cursor` of the previous page. The first page needs none.
     cursor: Option<String>,
     /// The most rows in the page; 100 by default.
@@ -87,17 +87,17 @@ pub(crate) struct RowsIn {
 /// The requested totals.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct TotalsIn {
+pub(crate) struct TotalsQuery {
     /// What they are grouped by; `day` by default.
     #[param(inline)]
     by: Option<DaybookGrouping>,
 }
 
-fn parsed<T>(name: &'static str, text: Option<&str>) -> Result<Option<T>, Problem>
+fn parse_optional<T>(name: &'static str, text: Option<&str>) -> Result<Option<T>, Problem>
 where
     T: FromStr<Err: Display>,
 {
-    text.map(|text| text.parse().map_err(|error| Problem::bad(name, error))).transpose()
+    text.map(|text| text.parse().map_err(|error| Problem::bad_request(name, error))).transpose()
 }
 
 /// Returns the city of a report. It need not exist, because its rows outlive its document.
@@ -108,7 +108,10 @@ fn city(app: &App, scope: Scope, wanted: Option<u16>) -> Result<CityId, Problem>
         (None, [only]) => Ok(*only),
         (None, all) => {
             let ids: Vec<String> = all.iter().map(|city| city.0.to_string()).collect();
-            Err(Problem::bad("city", format!("is missing; the cities are {}", ids.join(", "))))
+            Err(Problem::bad_request(
+                "city",
+                format!("is missing; the cities are {}", ids.join(", ")),
+            ))
         }
     }
 }
@@ -118,7 +121,7 @@ fn cursor(text: &str) -> Result<Position, Problem> {
     let position = text.split_once('.').and_then(|(at, booking)| {
         Some(Position { at: WallMs(at.parse().ok()?), booking: booking.parse().ok()? })
     });
-    position.ok_or_else(|| Problem::bad("cursor", "must be the next_cursor of a page"))
+    position.ok_or_else(|| Problem::bad_request("cursor", "must be the next_cursor of a page"))
 }
 
 /// Which rows a request is about, and where they are.
@@ -133,16 +136,19 @@ struct Report {
 }
 
 impl Report {
-    fn new(app: &App, scope: Scope, wanted: FilterIn) -> Result<Self, Problem> {
-        let names = METHODS.map(Method::name);
+    fn new(app: &App, scope: Scope, wanted: FilterQuery) -> Result<Self, Problem> {
+        let names = PAYMENT_METHODS.map(Method::name);
         if wanted.payment_method.as_deref().is_some_and(|method| !names.contains(&method)) {
-            return Err(Problem::bad("payment_method", format!("must be {}", names.join(", "))));
+            return Err(Problem::bad_request(
+                "payment_method",
+                format!("must be {}", names.join(", ")),
+            ));
         }
         let city = city(app, scope, wanted.city)?;
         // Another tenant's city is like one that does not exist.
         let cities = app.documents.current().cities();
         let zone = if cities.has(scope, city) { cities.time_zone(city) } else { TimeZone::UTC };
-        let dates = Dates::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
+        let dates = DateRange::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
         let days = dates.days(&zone, app.clock.wall())?;
         let [since, until] =
             [days.bounds.first(), days.bounds.last()].map(|at| at.copied().unwrap_or_default());
@@ -150,8 +156,8 @@ impl Report {
             scope,
             city,
             since,
-            driver: parsed("driver_id", wanted.driver_id.as_deref())?,
-            rider: parsed("rider_id", wanted.rider_id.as_deref())?,
+            driver: parse_optional("driver_id", wanted.driver_id.as_deref())?,
+            rider: parse_optional("rider_id", wanted.rider_id.as_deref())?,
             kind: wanted.outcome.map(views::kind),
             method: wanted.payment_method,
         };
@@ -173,7 +179,7 @@ impl Report {
 
 /// Converts the refusal of one partition. It may name that partition's leader, who is of no use to the
 /// client.
-fn incomplete(refusal: Refusal) -> Problem {
+fn incomplete_report(refusal: Refusal) -> Problem {
     let detail = format!("the report would lack a partition ({refusal}); request it again");
     Refusal::new(Code::Retry, detail).into()
 }
@@ -181,12 +187,10 @@ fn incomplete(refusal: Refusal) -> Problem {
 /// Returns the responses of partitions, in the order of the requests.
 async fn read(app: &App, context: Context, requests: &[ReadDaybook]) -> Result<Vec<Page>, Problem> {
     let mut pages = Vec::new();
-    for some in requests.chunks(AT_ONCE) {
-        let reads = some
-            .iter()
-            .cloned()
-            .map(|it| async move { app.router.served(it, context).await.result });
-        pages.extend(try_join_all(reads).await.map_err(incomplete)?);
+    for some in requests.chunks(CONCURRENCY) {
+        let reads =
+            some.iter().cloned().map(|it| async move { app.router.send(it, context).await.result });
+        pages.extend(try_join_all(reads).await.map_err(incomplete_report)?);
     }
     Ok(pages)
 }
@@ -194,10 +198,10 @@ async fn read(app: &App, context: Context, requests: &[ReadDaybook]) -> Result<V
 async fn name(app: &App, context: Context, party: Party) -> Result<Option<String>, Refusal> {
     let found = match party {
         Party::Rider(rider) => {
-            app.router.served(GetRider { rider }, context).await.result.map(|it| it.name)
+            app.router.send(GetRider { rider }, context).await.result.map(|it| it.name)
         }
         Party::Driver(driver) => {
-            app.router.served(GetDriver { driver }, context).await.result.map(|it| it.name)
+            app.router.send(GetDriver { driver }, context).await.result.map(|it| it.name)
         }
     };
     match found {
@@ -215,9 +219,9 @@ async fn names(
     parties: BTreeSet<Party>,
 ) -> Result<BTreeMap<Party, String>, Problem> {
     let mut names = BTreeMap::new();
-    for some in Vec::from_iter(parties).chunks(AT_ONCE) {
+    for some in Vec::from_iter(parties).chunks(CONCURRENCY) {
         let found = try_join_all(some.iter().map(|party| name(app, context, *party)));
-        let found = some.iter().zip(found.await.map_err(incomplete)?);
+        let found = some.iter().zip(found.await.map_err(incomplete_report)?);
         names.extend(found.filter_map(|(party, name)| Some((*party, name?))));
     }
     Ok(names)
@@ -237,20 +241,20 @@ fn driver(line: &Line) -> Option<Party> {
     path = "/v1/daybook",
     operation_id = "list_daybook",
     tag = "payments",
-    params(FilterIn, RowsIn),
+    params(FilterQuery, RowsQuery),
     responses((status = 200, description = "A page", body = DaybookPage), openapi::Operations),
 )]
 pub(crate) async fn rows(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(filter): QueryParams<FilterIn>,
-    QueryParams(wanted): QueryParams<RowsIn>,
+    QueryParams(filter): QueryParams<FilterQuery>,
+    QueryParams(wanted): QueryParams<RowsQuery>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let report = Report::new(&app, call.scope(), filter)?;
-    let limit = wanted.limit.unwrap_or(PAGE);
-    if !(1..=PAGE_MAX).contains(&limit) {
-        return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
+    let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
+    if !(1..=PAGE_SIZE_MAX).contains(&limit) {
+        return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
     }
     let before = wanted.cursor.as_deref().map(cursor).transpose()?;
     let before = before.map_or(report.end, |before| before.min(report.end));
@@ -260,7 +264,7 @@ pub(crate) async fn rows(
     let request =
         |slot: &Slot| ReadDaybook { before, max, with_details: true, ..report.request(*slot) };
     let requests: Vec<ReadDaybook> = report.slots.iter().map(request).collect();
-    let context = call.context().within_ms(PARTITION_WITHIN_MS);
+    let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let Page { lines, next } = merge(read(&app, context, &requests).await?, limit.into());
     let names = names(&app, context, lines.iter().filter_map(driver).collect()).await?;
     let view = |line: Line| {
@@ -277,12 +281,12 @@ pub(crate) async fn rows(
 
 /// What the rows of one total have in common.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Group<'a> {
+enum GroupKey<'a> {
     Day(&'a str),
     Person(Party),
 }
 
-impl<'a> Group<'a> {
+impl<'a> GroupKey<'a> {
     fn of(line: &Line, by: DaybookGrouping, days: &'a Days) -> Option<Self> {
         let ride = line.row.ride;
         match by {
@@ -305,17 +309,17 @@ async fn sums<'a>(
     context: Context,
     report: &'a Report,
     by: DaybookGrouping,
-) -> Result<BTreeMap<(Group<'a>, Currency), Sums>, Problem> {
+) -> Result<BTreeMap<(GroupKey<'a>, Currency), Sums>, Problem> {
     let mut sums = BTreeMap::<_, Sums>::new();
     let mut open: Vec<ReadDaybook> =
         report.slots.iter().map(|slot| report.request(*slot)).collect();
     let mut rows = 0;
     while !open.is_empty() {
-        let some = open.split_off(open.len().saturating_sub(AT_ONCE));
+        let some = open.split_off(open.len().saturating_sub(CONCURRENCY));
         let pages = read(app, context, &some).await?;
         for (request, Page { lines, next }) in some.into_iter().zip(pages) {
             for line in &lines {
-                if let Some(group) = Group::of(line, by, &report.days) {
+                if let Some(group) = GroupKey::of(line, by, &report.days) {
                     sums.entry((group, line.row.ride.currency)).or_default().add(&line.row);
                 }
             }
@@ -341,24 +345,24 @@ async fn sums<'a>(
     path = "/v1/daybook/totals",
     operation_id = "daybook_totals",
     tag = "payments",
-    params(FilterIn, TotalsIn),
+    params(FilterQuery, TotalsQuery),
     responses((status = 200, description = "The totals", body = DaybookTotals), openapi::Operations),
 )]
 pub(crate) async fn totals(
     State(app): State<App>,
     call: RequestContext,
-    QueryParams(filter): QueryParams<FilterIn>,
-    QueryParams(wanted): QueryParams<TotalsIn>,
+    QueryParams(filter): QueryParams<FilterQuery>,
+    QueryParams(wanted): QueryParams<TotalsQuery>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let report = Report::new(&app, call.scope(), filter)?;
-    let context = call.context().within_ms(PARTITION_WITHIN_MS);
+    let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let sums = sums(&app, context, &report, wanted.by.unwrap_or(DaybookGrouping::Day)).await?;
     let people = sums.keys().filter_map(|(group, _)| group.person()).collect();
     let names = names(&app, context, people).await?;
     let totals = sums.iter().map(|((group, currency), sums)| match group {
-        Group::Day(date) => views::total((*date).to_owned(), None, *currency, sums),
-        Group::Person(party) => {
+        GroupKey::Day(date) => views::total((*date).to_owned(), None, *currency, sums),
+        GroupKey::Person(party) => {
             views::total(party.to_string(), names.get(party).cloned(), *currency, sums)
         }
     });

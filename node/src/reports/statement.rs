@@ -1,12 +1,12 @@
 //! The statement of a driver: their rides and adjustments in one list, each with the balance after it.
 
-use super::dates::Dates;
+use super::dates::DateRange;
 use super::views;
 use crate::App;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
-use crate::http::response::{Reply, show};
+use crate::http::paging::PageQuery;
+use crate::http::response::{Reply, json_reply};
 use crate::payments::views::{seller, zone_name};
 use api::Statement;
 use axum::extract::State;
@@ -19,7 +19,7 @@ use utoipa::IntoParams;
 /// The requested days.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct StatementIn {
+pub(crate) struct StatementQuery {
     /// The first day, such as `2026-12-01`, in the time zone of the driver's city.
     #[param(format = Date)]
     from: Option<String>,
@@ -37,25 +37,25 @@ pub(crate) struct StatementIn {
     path = "/v1/drivers/{id}/statement",
     operation_id = "driver_statement",
     tag = "payments",
-    params(("id" = DriverId, Path), StatementIn, PageIn, openapi::ByDriver),
+    params(("id" = DriverId, Path), StatementQuery, PageQuery, openapi::DriverHeader),
     responses((status = 200, description = "A page", body = Statement), openapi::ReadDriver),
 )]
 pub(crate) async fn statement(
     State(app): State<App>,
     call: RequestContext,
     Id(driver): Id<DriverId>,
-    QueryParams(wanted): QueryParams<StatementIn>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(wanted): QueryParams<StatementQuery>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    let dates = Dates::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
+    call.effective_identity().require_driver_access(driver)?;
+    let dates = DateRange::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
     let (cursor, max) = (page.cursor()?.map(WallMs), page.limit()?);
-    let city = app.router.served(GetDriver { driver }, call.context()).await.value()?.city;
+    let city = app.router.send(GetDriver { driver }, call.context()).await.value()?.city;
     let book = app.documents.current().policy.load_full();
     let zone = book.cities().time_zone(city);
     let (since, until) = dates.bounds(&zone);
     let request = GetStatement { driver, before: cursor.map_or(until, |at| at.min(until)), max };
-    show(StatusCode::OK, app.router.served(request, call.context()).await, |found| {
+    json_reply(StatusCode::OK, app.router.send(request, call.context()).await, |found| {
         let rides = found.trips.iter().filter_map(views::ride_entry);
         let mut entries: Vec<_> =
             rides.chain(found.adjustments.into_iter().map(views::adjustment_entry)).collect();

@@ -37,7 +37,7 @@ const fn outcome(kind: RowKind) -> DaybookOutcome {
     }
 }
 
-fn unless_empty(text: &str) -> Option<String> {
+fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
@@ -69,8 +69,8 @@ pub(super) fn row(line: Line, driver: Option<String>) -> api::DaybookRow {
         rider: details.map(|it| it.rider_name.clone()),
         passenger: details.and_then(|it| it.passenger.clone()),
         reference: details.and_then(|it| it.reference.clone()),
-        pickup_address: details.and_then(|it| unless_empty(&it.addresses[0])),
-        destination_address: details.and_then(|it| unless_empty(&it.addresses[1])),
+        pickup_address: details.and_then(|it| non_empty(&it.addresses[0])),
+        destination_address: details.and_then(|it| non_empty(&it.addresses[1])),
     }
 }
 
@@ -112,7 +112,7 @@ pub(super) fn balances(driver: &Driver) -> Vec<api::StatementBalance> {
 /// Converts a trip. `None` if it cost nothing.
 pub(super) fn ride_entry(past: &PastTrip) -> Option<api::StatementEntry> {
     let earned = past.earned?;
-    let posting = accounts::of_release(&earned);
+    let posting = accounts::release_posting(&earned);
     Some(api::StatementEntry {
         at_ms: past.at.0,
         kind: StatementKind::Ride,
@@ -143,8 +143,8 @@ pub(super) fn adjustment_entry(past: PastAdjustment) -> api::StatementEntry {
         payment_method: None,
         total_minor: None,
         driver_minor: None,
-        reason: unless_empty(&signature.reason),
-        change_minor: earnings::owed_by(accounts::of_adjustment(&adjustment).0),
+        reason: non_empty(&signature.reason),
+        change_minor: earnings::owed_by(accounts::adjustment_posting(&adjustment).0),
         balance_minor: owed_minor,
         currency: adjustment.currency.to_string(),
     }

@@ -6,13 +6,13 @@ use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::http::stale::{self, Freshness};
 use crate::payments::{charges, wallets};
 use crate::people::eligibility;
-use crate::pricing::quotes::{self, Surveyed, new_quote, price};
-use crate::pricing::seal::{Sealed, Way, agreed};
-use crate::rides::privacy::{self, Shown};
+use crate::pricing::quotes::{self, PlannedRide, new_quote, price};
+use crate::pricing::seal::{RidePlan, SealedQuote, agreed_price};
+use crate::rides::privacy::{self, VisibleBooking};
 use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{desk, fares};
@@ -26,7 +26,7 @@ use domain::seeded_bugs::SeededBug;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
 use proto::record::payments::{Method, PaymentTerms};
-use proto::record::people::party::{PINS, Pin};
+use proto::record::people::party::{PIN_COUNT, Pin};
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::{Need, Schedule, Terms};
 use proto::record::{self, Key};
@@ -37,15 +37,15 @@ use proto::{BookingId, Code, RiderId, WallMs};
 use std::slice;
 
 /// A booking request that load shedding lets in. A refusal comes before the body is parsed.
-pub(crate) struct Admitted(RequestContext);
+pub(crate) struct AdmittedRequest(RequestContext);
 
-impl FromRequestParts<App> for Admitted {
+impl FromRequestParts<App> for AdmittedRequest {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let call = RequestContext::from_request_parts(parts, app).await?;
-        app.facts.has_room()?;
+        app.cluster_info.check_disk_space()?;
         if let Some(rider) = call.only_rider() {
-            app.router.may_book(rider, call.stored_key())?;
+            app.router.admit_booking(rider, call.stored_key())?;
         }
         Ok(Self(call))
     }
@@ -64,13 +64,13 @@ impl FromRequestParts<App> for Admitted {
     post,
     path = "/v1/bookings",
     tag = "bookings",
-    params(openapi::ByRider, openapi::Keyed),
+    params(openapi::RiderHeader, openapi::IdempotencyHeader),
     request_body = NewBooking,
     responses((status = 201, description = "The booking", body = Booking), openapi::Book),
 )]
 pub(crate) async fn create(
     State(app): State<App>,
-    call: Admitted,
+    call: AdmittedRequest,
     version: AppVersion,
     sent: JsonBody<NewBooking>,
 ) -> Reply {
@@ -87,19 +87,19 @@ pub(crate) enum Source {
 /// Books a ride, as [`create`] describes.
 pub(crate) async fn book(
     app: App,
-    Admitted(call): Admitted,
+    AdmittedRequest(call): AdmittedRequest,
     version: AppVersion,
     sent: JsonBody<NewBooking>,
     source: Source,
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
-    desk::may_set(
+    desk::check_field_access(
         &call,
         sent.value.by_staff || sent.value.agreed_minor.is_some(),
         sent.value.tip_minor.is_some(),
     )?;
-    let mut valid = validate::valid(sent.value, || code(&app))?;
+    let mut valid = validate::new_booking(sent.value, || random_delivery_code(&app))?;
     if source == Source::Sms {
         valid.details.desk.get_or_insert_default().by_sms = Some(true);
     }
@@ -117,10 +117,10 @@ pub(crate) async fn book(
     };
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
-    let view = |booking| views::zoned(&app, views::booking(booking));
+    let view = |booking| views::with_time_zone(&app, views::booking(booking));
     let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
     let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
-    let reply = show(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
+    let reply = json_reply(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
         // Clients must learn of the other region even if the partition is down, or lacks the rider.
         Err(own)
             if own.refusal.code == Code::WrongRegion
@@ -142,11 +142,16 @@ pub(crate) async fn book(
         Ok(_) | Err(_) => problem,
     });
     let Some(reserve) = reserve else { return reply };
-    wallets::with_missing(&app, &call, reserve, reply).await
+    wallets::with_shortfall(&app, &call, reserve, reply).await
 }
 
 /// Adds what a wallet must set aside: the highest price that the rider was shown, and the tip.
-fn with_reserve(terms: PaymentTerms, policy: &Policy, need: &Need, quote: &Quote) -> PaymentTerms {
+fn with_wallet_reserve(
+    terms: PaymentTerms,
+    policy: &Policy,
+    need: &Need,
+    quote: &Quote,
+) -> PaymentTerms {
     if terms.method != Method::Wallet {
         return terms;
     }
@@ -155,8 +160,8 @@ fn with_reserve(terms: PaymentTerms, policy: &Policy, need: &Need, quote: &Quote
 }
 
 /// Returns random digits for a delivery.
-fn code(app: &App) -> Pin {
-    Pin(u16::try_from(app.rng.random() % u64::from(PINS)).unwrap_or_default())
+fn random_delivery_code(app: &App) -> Pin {
+    Pin(u16::try_from(app.rng.random() % u64::from(PIN_COUNT)).unwrap_or_default())
 }
 
 /// Returns a booking.
@@ -166,7 +171,7 @@ fn code(app: &App) -> Pin {
     get,
     path = "/v1/bookings/{id}",
     tag = "bookings",
-    params(("id" = BookingId, Path), Freshness, openapi::ByEither),
+    params(("id" = BookingId, Path), Freshness, openapi::PartyHeaders),
     responses(
         (status = 200, description = "The booking, or the driver's open offer", body = BookingOrOffer),
         openapi::ReadBooking,
@@ -180,35 +185,34 @@ pub(crate) async fn booking(
 ) -> Reply {
     let read = (Key::Booking(booking), GetBooking { booking });
     let may = |booking: &record::Booking| {
-        let requested = booking.offers.iter().map(|(offer, _)| offer.driver);
-        call.acts_as().concerns(booking.rider, requested)
+        let offered_to = booking.offers.iter().map(|(offer, _)| offer.driver);
+        call.effective_identity().require_participant(booking.rider, offered_to)
     };
     let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {
-        eligibility::not_banned(&app, &call).await?;
+        eligibility::check_not_banned(&app, &call).await?;
     }
     if let Ok(booking) = &mut served.result {
         charges::mark_paid(&app, &call, slice::from_mut(booking)).await;
     }
     let now = app.clock.wall();
-    let mut served = served.and_then(|booking| privacy::booking(&call, booking, now));
-    if let Ok(Shown::Offer(made)) = &mut served.result {
+    let mut served = served.and_then(|booking| privacy::redact_booking(&call, booking, now));
+    if let Ok(VisibleBooking::Offer(made)) = &mut served.result {
         let (offer, _) = &mut **made;
         // Only the driver's leader has the time left.
         let request = GetDriver { driver: offer.driver };
-        let driver = app.router.served(request, call.context()).await.result.ok();
+        let driver = app.router.send(request, call.context()).await.result.ok();
         let held = driver.as_ref().and_then(|driver| driver.job(offer.id));
         offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer.ttl_ms);
     }
-    stale::tell(served, old, |shown| match shown {
-        Shown::Booking(booking) => BookingOrOffer::Booking(Box::new(views::zoned(
-            &app,
-            views::booking_for(call.acts_as(), *booking),
-        ))),
-        Shown::Offer(made) => {
+    stale::with_stale_header(served, old, |shown| match shown {
+        VisibleBooking::Booking(booking) => BookingOrOffer::Booking(Box::new(
+            views::with_time_zone(&app, views::booking_for(call.effective_identity(), *booking)),
+        )),
+        VisibleBooking::Offer(made) => {
             let (offer, booking) = &*made;
             let mut offer = views::offer(offer);
-            fares::set_ride(&mut offer, booking);
+            fares::set_ride_details(&mut offer, booking);
             BookingOrOffer::Offer(Box::new(offer))
         }
     })
@@ -216,7 +220,7 @@ pub(crate) async fn booking(
 
 /// Timeout of a cancellation, in milliseconds. It covers a commit, and then the messages to the
 /// drivers with offers.
-const CANCEL_WITHIN_MS: u32 = 2_600;
+const CANCEL_TIMEOUT_MS: u32 = 2_600;
 
 /// Cancels a booking, in any state before its ride has started.
 ///
@@ -230,7 +234,7 @@ const CANCEL_WITHIN_MS: u32 = 2_600;
     path = "/v1/bookings/{id}/cancel",
     operation_id = "cancel_booking",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::ByRider, openapi::Keyed),
+    params(("id" = BookingId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
     request_body = BookingCancellation,
     responses((status = 200, description = "The booking", body = Booking), openapi::CancelBooking),
 )]
@@ -242,34 +246,33 @@ pub(crate) async fn cancel(
 ) -> Reply {
     let rider = call.rider_or_staff()?;
     let idempotency = call.idempotency(&sent);
-    let reason = validate::own_reason(sent.value.reason)?;
-    let context = call.context().within_ms(CANCEL_WITHIN_MS);
+    let reason = validate::party_cancel_reason(sent.value.reason)?;
+    let context = call.context().within_ms(CANCEL_TIMEOUT_MS);
     let request = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
-    let served = app.router.served(request, context).await;
+    let served = app.router.send(request, context).await;
     if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
-        return show(StatusCode::OK, served, views::booking);
+        return json_reply(StatusCode::OK, served, views::booking);
     }
     // The first refusal is stored under the client's key, so a repeat also gets here. The step has
     // a key of its own, and its repeat gets the first result.
-    let read = || app.router.served(GetBooking { booking }, context);
+    let read = || app.router.send(GetBooking { booking }, context);
     let trip = read().await.value()?.trip.ok_or_else(|| Refusal::from(Code::Retry))?;
     let step = TripStep::Cancel { reason };
-    let idempotency =
-        idempotency.map(|requested| Idempotency { key: requested.key ^ 2, ..requested });
+    let idempotency = idempotency.map(|original| Idempotency { key: original.key ^ 2, ..original });
     let cancelled = match rider {
         Some(rider) => {
             app.router
-                .served(RiderStep { trip, rider, step, staff: call.staff(), idempotency }, context)
+                .send(RiderStep { trip, rider, step, staff: call.staff(), idempotency }, context)
                 .await
         }
         None => {
             app.router
-                .served(OperatorStep { trip, step, staff: call.staff(), idempotency }, context)
+                .send(OperatorStep { trip, step, staff: call.staff(), idempotency }, context)
                 .await
         }
     };
     match cancelled.value() {
-        Ok(_) => show(StatusCode::OK, read().await, views::booking),
+        Ok(_) => json_reply(StatusCode::OK, read().await, views::booking),
         // The driver or the rider was faster.
         Err(problem)
             if matches!(problem.refusal.code, Code::TripCancelled | Code::TripAlreadyCompleted) =>
@@ -287,7 +290,7 @@ pub(crate) async fn cancel(
 
 /// Timeout of an operator's offer, in milliseconds. It covers the claim, two commits, and the
 /// messages between them.
-const OFFER_WITHIN_MS: u32 = 2_600;
+const OFFER_TIMEOUT_MS: u32 = 2_600;
 
 /// Offers a booking to a driver of your choice.
 ///
@@ -299,7 +302,7 @@ const OFFER_WITHIN_MS: u32 = 2_600;
     path = "/v1/bookings/{id}/offers",
     operation_id = "offer_booking",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::Keyed),
+    params(("id" = BookingId, Path), openapi::IdempotencyHeader),
     request_body = NewOffer,
     responses(
         (status = 201, description = "The booking, with the new offer", body = Booking),
@@ -312,14 +315,14 @@ pub(crate) async fn offer(
     Id(booking): Id<BookingId>,
     sent: JsonBody<NewOffer>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let idempotency = call.idempotency(&sent);
     let request = OfferTo { booking, driver: sent.value.driver_id, idempotency };
     // Not even the platform offers one tenant's booking to another's driver.
     let scope = app.tenancy.scope_of(booking.slot());
-    let context = Context { scope, ..call.context() }.within_ms(OFFER_WITHIN_MS);
+    let context = Context { scope, ..call.context() }.within_ms(OFFER_TIMEOUT_MS);
     let view = |booking| views::booking_for(call.identity(), booking);
-    show(StatusCode::CREATED, app.router.served(request, context).await, view)
+    json_reply(StatusCode::CREATED, app.router.send(request, context).await, view)
 }
 
 /// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem
@@ -329,12 +332,13 @@ async fn terms(
     rider: RiderId,
     tier: u8,
     valid: &mut ValidBooking,
-) -> Result<(Terms, Way), Problem> {
+) -> Result<(Terms, RidePlan), Problem> {
     let details = &mut valid.details;
     let stops = details.stops.iter().map(|stop| stop.point).collect();
-    let way = Way { stops, ..Way::direct(details.pickup.point, details.destination.point) };
+    let way =
+        RidePlan { stops, ..RidePlan::direct(details.pickup.point, details.destination.point) };
     let book = app.documents.current().policy.load_full();
-    let Surveyed { need, way, drive } = quotes::survey(
+    let PlannedRide { need, way, drive } = quotes::plan_ride(
         app,
         &book,
         book.scope_of(rider.slot()),
@@ -344,17 +348,17 @@ async fn terms(
     )?;
     let classes = app.documents.current().classes(need.city);
     let now = app.clock.wall();
-    let has_seats = |kind| {
+    let check_seats = |kind| {
         let need = Need { kind, ..need };
         let policy = book.for_subject(&quotes::subject_of(&book, &need, &way, tier, now));
-        quotes::has_seats(app, &policy, &need)
+        quotes::check_seats(app, &policy, &need)
     };
     // A booking without a class gets one that has its seats: the default class, or else the city's first.
     let choice = classes.iter().map(|class| class.name).filter(|_| !valid.has_class);
-    let kind = choice.min_by_key(|kind| (has_seats(*kind).is_err(), *kind != need.kind));
+    let kind = choice.min_by_key(|kind| (check_seats(*kind).is_err(), *kind != need.kind));
     let kind = kind.unwrap_or(need.kind);
-    vehicles::one_of("vehicle_type", kind, &classes)?;
-    has_seats(kind)?;
+    vehicles::check_one_of("vehicle_type", kind, &classes)?;
+    check_seats(kind)?;
     let need = Need { kind, ..need };
     let subject = quotes::subject_of(&book, &need, &way, tier, now);
     let policy = book.for_subject(&subject);
@@ -362,7 +366,7 @@ async fn terms(
     let need = Need { also: policy.also_vehicles, ..need };
     let (payment_method, payment) = policy.payment(&details.payment_method).ok_or_else(|| {
         let allowed = policy.payment_methods.join(", ");
-        Problem::bad("payment_method", format!("this ride can be paid with {allowed}"))
+        Problem::bad_request("payment_method", format!("this ride can be paid with {allowed}"))
     })?;
     details.payment_method = payment_method;
     let schedule = way.pickup_at.map(|pickup_at| Schedule {
@@ -383,7 +387,7 @@ async fn terms(
     let held = valid.quote.as_deref().and_then(|text| app.quotes.open(text));
     let kept = held.as_ref().filter(|held| held.covers(rider, &need, &way, now));
     // A pin may move a little after the quote, but not across the border of a zone with another price.
-    let has_crossed = |held: &Sealed| {
+    let has_crossed = |held: &SealedQuote| {
         let zones = book.queue_zones.seen_by(book.scope_of(rider.slot()));
         held.tariff != current.quote.tariff
             && !(zones.are_together(held.way.pickup, way.pickup)
@@ -393,7 +397,7 @@ async fn terms(
         // Surge and a new tariff do not matter to a caller with whom staff have agreed a price.
         _ if valid.agreed_minor.is_some() => Ok((current.quote.tariff, ONE_BP)),
         Some(held) if !held.is_for(&need, &way) || has_crossed(held) => Err(Code::PriceChanged),
-        held => agreed(held.as_ref(), kept.is_some(), &current.quote),
+        held => agreed_price(held.as_ref(), kept.is_some(), &current.quote),
     };
     match agreed {
         Ok((mut tariff, surge_bp)) => {
@@ -406,7 +410,7 @@ async fn terms(
             let quote = Quote { tariff, surge_bp, discount_bp, ..current.quote };
             let quote =
                 desk::repriced(quote, valid.agreed_minor.map(Some), valid.tip_minor.map(Some))?;
-            let payment = with_reserve(payment, &policy, &need, &quote);
+            let payment = with_wallet_reserve(payment, &policy, &need, &quote);
             Ok((Terms { quote, payment, ..current }, way))
         }
         Err(code) => {

@@ -6,7 +6,7 @@ use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::rides::{validate, views};
 use api::{AllowedExtras, Booking, BookingChanges, Empty, TripEnd};
 use axum::Json;
@@ -35,7 +35,7 @@ use proto::{BookingId, Code, TripId};
     path = "/v1/bookings/{id}",
     operation_id = "change_booking",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::ByRider, openapi::Keyed),
+    params(("id" = BookingId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
     request_body = BookingChanges,
     responses((status = 200, description = "The booking", body = Booking), openapi::ChangeBooking),
 )]
@@ -47,22 +47,28 @@ pub(crate) async fn change(
 ) -> Reply {
     let rider = call.rider_or_staff()?;
     let BookingChanges { agreed_minor, tip_minor, .. } = sent.value;
-    may_set(&call, agreed_minor.is_some(), tip_minor.is_some())?;
+    check_field_access(&call, agreed_minor.is_some(), tip_minor.is_some())?;
     let idempotency = call.idempotency(&sent);
     let changes = Box::new(validate::changes(sent.value)?);
     let command = Command::ChangeBooking { booking, rider, changes };
     let served = app.router.submit::<record::Booking>(command, idempotency, call.context()).await;
     if served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BadRequest) {
         // The log stores only the code. The same check of the same quote says which limit it was.
-        let booking = app.router.served(GetBooking { booking }, call.context()).await.value()?;
+        let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
         repriced(booking.quote, agreed_minor, tip_minor)?;
     }
-    show(StatusCode::OK, served, |it| views::zoned(&app, views::booking_for(call.acts_as(), it)))
+    json_reply(StatusCode::OK, served, |it| {
+        views::with_time_zone(&app, views::booking_for(call.effective_identity(), it))
+    })
 }
 
 /// Checks whether the caller may send fields that are for staff, and a tip, which is the rider's money.
-pub(super) fn may_set(call: &RequestContext, for_staff: bool, tip: bool) -> Result<(), Problem> {
-    let why = if for_staff && call.identity().operates().is_err() {
+pub(super) fn check_field_access(
+    call: &RequestContext,
+    for_staff: bool,
+    tip: bool,
+) -> Result<(), Problem> {
+    let why = if for_staff && call.identity().require_staff().is_err() {
         "only staff may set agreed_minor and by_staff"
     } else if tip && matches!(call.identity(), Identity::Staff(_)) {
         "only the rider may set tip_minor"
@@ -79,16 +85,16 @@ pub(super) fn repriced(
     tip_minor: Option<Option<u32>>,
 ) -> Result<Quote, Problem> {
     desk::repriced(quote, agreed_minor, tip_minor)
-        .map_err(|(field, limit)| outside(field, limit, ""))
+        .map_err(|(field, limit)| out_of_range(field, limit, ""))
 }
 
-fn outside(field: &str, Limit { max_minor, step }: Limit, hint: &str) -> Problem {
+fn out_of_range(field: &str, Limit { max_minor, step }: Limit, hint: &str) -> Problem {
     let steps = if step > 1 { format!(", in steps of {step}") } else { String::new() };
-    Problem::bad(field, format!("must be 0 to {max_minor}{steps}{hint}"))
+    Problem::bad_request(field, format!("must be 0 to {max_minor}{steps}{hint}"))
 }
 
 /// Timeout of a new search, in milliseconds. It covers a commit, and the messages to drivers with offers.
-const SEARCH_AGAIN_WITHIN_MS: u32 = 2_600;
+const SEARCH_AGAIN_TIMEOUT_MS: u32 = 2_600;
 
 /// Begins the search for a driver again.
 ///
@@ -99,7 +105,7 @@ const SEARCH_AGAIN_WITHIN_MS: u32 = 2_600;
     post,
     path = "/v1/bookings/{id}/search-again",
     tag = "bookings",
-    params(("id" = BookingId, Path), openapi::Keyed),
+    params(("id" = BookingId, Path), openapi::IdempotencyHeader),
     request_body = Empty,
     responses((status = 201, description = "The new booking", body = Booking), openapi::SearchAgain),
 )]
@@ -109,10 +115,10 @@ pub(crate) async fn search_again(
     Id(booking): Id<BookingId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.identity().operates()?;
+    call.identity().require_staff()?;
     let request = SearchAgain { booking, idempotency: call.idempotency(&sent) };
-    let served = app.router.served(request, call.context().within_ms(SEARCH_AGAIN_WITHIN_MS)).await;
-    show(StatusCode::CREATED, served, |booking| views::booking_for(call.identity(), booking))
+    let served = app.router.send(request, call.context().within_ms(SEARCH_AGAIN_TIMEOUT_MS)).await;
+    json_reply(StatusCode::CREATED, served, |booking| views::booking_for(call.identity(), booking))
 }
 
 /// Lists the tolls and surcharges that the driver may add to a trip.
@@ -120,7 +126,7 @@ pub(crate) async fn search_again(
     get,
     path = "/v1/trips/{id}/extras",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByEither),
+    params(("id" = TripId, Path), openapi::PartyHeaders),
     responses((status = 200, description = "The extras", body = AllowedExtras), openapi::ReadTrip),
 )]
 pub(crate) async fn extras(
@@ -128,14 +134,14 @@ pub(crate) async fn extras(
     call: RequestContext,
     Id(trip): Id<TripId>,
 ) -> Reply {
-    let trip = app.router.served(GetTrip { trip }, call.context()).await.value()?;
-    call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+    let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
+    call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
     let view = |AllowedExtra { name, max_minor }| api::AllowedExtra { name, max_minor };
-    let extras = allowed(&app, &call, &trip).await?.into_iter().map(view).collect();
+    let extras = allowed_extras(&app, &call, &trip).await?.into_iter().map(view).collect();
     Ok(Json(AllowedExtras { extras }).into_response())
 }
 
-async fn allowed(
+async fn allowed_extras(
     app: &App,
     call: &RequestContext,
     trip: &record::Trip,
@@ -145,7 +151,7 @@ async fn allowed(
     }
     app.documents.ready()?;
     let request = GetBooking { booking: trip.booking };
-    let booking = app.router.served(request, call.context()).await.value()?;
+    let booking = app.router.send(request, call.context()).await.value()?;
     Ok(app.documents.current().policy.load().of(&booking).extras.clone())
 }
 
@@ -159,7 +165,7 @@ pub(super) async fn check_amounts(
     if end.extras.is_empty() && end.meter_minor.is_none() {
         return Ok(());
     }
-    let trip = app.router.served(GetTrip { trip }, call.context()).await.value()?;
+    let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
     let is_stranger = by == Initiator::Driver && call.driver()? != trip.driver;
     if is_stranger || trip.state.is_over() {
         return Ok(()); // The step is refused, or is a repeat that gets its first response.
@@ -168,12 +174,12 @@ pub(super) async fn check_amounts(
     if charges::has_taximeter(&trip.quote) && !limit.allows(end.meter_minor) {
         let hint =
             if by == Initiator::Driver { "; above that, the office must end the trip" } else { "" };
-        return Err(outside("meter_minor", limit, hint));
+        return Err(out_of_range("meter_minor", limit, hint));
     }
     if end.extras.is_empty() {
         return Ok(());
     }
-    let mut left = allowed(app, call, &trip).await?;
+    let mut left = allowed_extras(app, call, &trip).await?;
     let names: Vec<&str> = left.iter().map(|extra| extra.name.as_str()).collect();
     let unknown = match names.is_empty() {
         true => "this trip has none".to_owned(),
@@ -181,10 +187,11 @@ pub(super) async fn check_amounts(
     };
     for extra in &end.extras {
         let place = left.iter().position(|allowed| allowed.name == extra.name);
-        let allowed = left.swap_remove(place.ok_or_else(|| Problem::bad("extras", &unknown))?);
+        let allowed =
+            left.swap_remove(place.ok_or_else(|| Problem::bad_request("extras", &unknown))?);
         let limit = Limit::new(trip.quote.tariff.currency, allowed.max_minor.into());
         if !limit.allows(Some(extra.amount_minor)) {
-            return Err(outside(&format!("extras: {}", allowed.name), limit, ""));
+            return Err(out_of_range(&format!("extras: {}", allowed.name), limit, ""));
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! What a record does not have itself: the ride of an offer, and costs and addresses of past rides.
+//! Adds details from other records: the ride of an offer, and the costs and addresses of past
+//! rides.
 
 use crate::App;
 use crate::http::stale;
@@ -12,10 +13,10 @@ use std::collections::BTreeMap;
 
 /// How long an offer waits for another node, in milliseconds: half of the time that a push to a
 /// driver's phone has.
-pub(crate) const OFFER_WAITS_MS: u32 = 250;
+pub(crate) const OFFER_DETAILS_TIMEOUT_MS: u32 = 250;
 
 /// Adds to an offer what its driver decides by: money, length and addresses of the ride.
-pub(crate) fn set_ride(offer: &mut Offer, booking: &Booking) {
+pub(crate) fn set_ride_details(offer: &mut Offer, booking: &Booking) {
     let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
     let fare = domain::pricing::fare::quoted(&booking.quote);
     offer.estimated_fare_minor = Some(total_minor);
@@ -34,25 +35,25 @@ fn address(place: &Place) -> Option<String> {
     Some(place.address.clone()).filter(|address| !address.is_empty())
 }
 
-/// Does the same with the booking of the offer. The offer stays as it is if the booking can't be
-/// read in time.
-pub(crate) async fn add_ride(app: &App, context: Context, offer: &mut Offer) {
+/// Reads the booking of an offer, and adds its ride details. The offer stays as it is if the
+/// booking can't be read in time.
+pub(crate) async fn fetch_ride_details(app: &App, context: Context, offer: &mut Offer) {
     let id = offer.booking_id;
     // These fields change only during a trip, so an old copy of the booking has the right ones.
-    let mut booking = stale::at_hand::<Booking>(app, Key::Booking(id));
+    let mut booking = stale::read_local::<Booking>(app, Key::Booking(id));
     if booking.is_none() {
-        let context = context.within_ms(OFFER_WAITS_MS);
-        booking = app.router.served(GetBooking { booking: id }, context).await.result.ok();
+        let context = context.within_ms(OFFER_DETAILS_TIMEOUT_MS);
+        booking = app.router.send(GetBooking { booking: id }, context).await.result.ok();
     }
     if let Some(booking) = booking {
-        set_ride(offer, &booking);
+        set_ride_details(offer, &booking);
     }
 }
 
 /// Adds the exact places to a trip in a driver's history, if the trip can be read now. The history has rounded
 /// ones, because it outlives an erasure of the rider.
 pub(crate) async fn add_places(app: &App, context: Context, past: &mut PastTrip) {
-    if let Ok(trip) = app.router.served(GetTrip { trip: past.trip_id }, context).await.result {
+    if let Ok(trip) = app.router.send(GetTrip { trip: past.trip_id }, context).await.result {
         (past.pickup, past.destination) = (trip.pickup.point.into(), trip.destination.point.into());
         past.pickup_address = address(&trip.pickup);
         past.destination_address = address(&trip.destination);
@@ -70,5 +71,5 @@ pub(crate) async fn totals(
     let trips: Vec<TripId> = ended.filter_map(|booking| booking.trip).collect();
     let Some(first) = trips.first() else { return BTreeMap::new() };
     let request = GetBills { slot: first.slot(), trips };
-    app.router.served(request, context).await.result.unwrap_or_default().into_iter().collect()
+    app.router.send(request, context).await.result.unwrap_or_default().into_iter().collect()
 }

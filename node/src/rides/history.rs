@@ -6,13 +6,13 @@
 use crate::App;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
-use crate::http::response::{Reply, show};
+use crate::http::paging::PageQuery;
+use crate::http::response::{Reply, json_reply};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::rides::fares;
 use crate::rides::privacy;
-use crate::rides::views::{booking_for, past_trip, zoned};
+use crate::rides::views::{booking_for, past_trip, with_time_zone};
 use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -31,21 +31,21 @@ use std::str::FromStr;
     get,
     path = "/v1/riders/{id}/bookings",
     tag = "riders",
-    params(("id" = RiderId, Path), PageIn, openapi::ByRider),
+    params(("id" = RiderId, Path), PageQuery, openapi::RiderHeader),
     responses((status = 200, description = "A page", body = BookingsPage), openapi::RiderBookings),
 )]
 pub(crate) async fn bookings(
     State(app): State<App>,
     call: RequestContext,
     Id(rider): Id<RiderId>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.acts_as().owns_rider(rider)?;
-    eligibility::not_banned(&app, &call).await?;
+    call.effective_identity().require_rider_access(rider)?;
+    eligibility::check_not_banned(&app, &call).await?;
     let before = page.cursor::<BookingId>()?;
     let max = page.limit()?;
     let request = RiderBookings { rider, before, max };
-    let mut served = app.router.served(request, call.context()).await;
+    let mut served = app.router.send(request, call.context()).await;
     let mut totals = BTreeMap::new();
     if let Ok(found) = &mut served.result {
         charges::mark_paid(&app, &call, found).await;
@@ -53,9 +53,12 @@ pub(crate) async fn bookings(
     }
     let view = |booking: Booking| {
         let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
-        api::Booking { total_minor, ..zoned(&app, booking_for(call.acts_as(), booking)) }
+        api::Booking {
+            total_minor,
+            ..with_time_zone(&app, booking_for(call.effective_identity(), booking))
+        }
     };
-    show(StatusCode::OK, served, |found: Vec<Booking>| {
+    json_reply(StatusCode::OK, served, |found: Vec<Booking>| {
         // A page that is not full is the last one.
         let last = found.last().filter(|_| found.len() == usize::from(max));
         BookingsPage {
@@ -66,9 +69,9 @@ pub(crate) async fn bookings(
 }
 
 /// The last entry of a page of trips: its end and its id.
-struct DrivenBefore(WallMs, TripId);
+struct TripCursor(WallMs, TripId);
 
-impl FromStr for DrivenBefore {
+impl FromStr for TripCursor {
     type Err = &'static str;
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let wrong = "must be the next_cursor of a page";
@@ -83,24 +86,24 @@ impl FromStr for DrivenBefore {
     get,
     path = "/v1/drivers/{id}/bookings",
     tag = "drivers",
-    params(("id" = DriverId, Path), PageIn, openapi::ByDriver),
+    params(("id" = DriverId, Path), PageQuery, openapi::DriverHeader),
     responses((status = 200, description = "A page", body = TripsPage), openapi::DriverBookings),
 )]
 pub(crate) async fn driven(
     State(app): State<App>,
     call: RequestContext,
     Id(driver): Id<DriverId>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    eligibility::not_banned(&app, &call).await?;
-    let before = page.cursor::<DrivenBefore>()?;
+    call.effective_identity().require_driver_access(driver)?;
+    eligibility::check_not_banned(&app, &call).await?;
+    let before = page.cursor::<TripCursor>()?;
     let max = page.limit()?;
-    let before = before.map(|DrivenBefore(at, trip)| (at, trip));
+    let before = before.map(|TripCursor(at, trip)| (at, trip));
     let request = DriverTrips { driver, before, max };
     let now = app.clock.wall();
     let mut served =
-        app.router.served(request, call.context()).await.and_then(|found: Vec<PastTrip>| {
+        app.router.send(request, call.context()).await.and_then(|found: Vec<PastTrip>| {
             let last = found.last().filter(|_| found.len() == usize::from(max));
             Ok(TripsPage {
                 next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),
@@ -108,7 +111,7 @@ pub(crate) async fn driven(
             })
         });
     let trips = served.result.iter_mut().flat_map(|page| &mut page.bookings);
-    let recent = trips.filter(|past| !privacy::is_past(WallMs(past.ended_at_ms), now));
+    let recent = trips.filter(|past| !privacy::are_places_hidden(WallMs(past.ended_at_ms), now));
     join_all(recent.map(|past| fares::add_places(&app, call.context(), past))).await;
-    show(StatusCode::OK, served, |page| page)
+    json_reply(StatusCode::OK, served, |page| page)
 }

@@ -8,7 +8,7 @@ use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use crate::rides::fares::OFFER_WAITS_MS;
+use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
 use crate::rides::views::{self, Approach};
 use actors::deps::Context;
 use api::{Itinerary, ItineraryStop, StopAction};
@@ -26,26 +26,26 @@ use proto::rpc::{GetBooking, GetDriver, GetTrip, LastPosition};
 use proto::{Code, DriverId, OfferId, Point, TripId};
 
 /// A driver with their trips.
-pub(crate) struct Workload {
+pub(crate) struct DriverTrips {
     driver: Driver,
     trips: Vec<Trip>,
     car: Option<LastPosition>,
 }
 
-impl Workload {
+impl DriverTrips {
     /// Reads a driver, their trips and their position.
     pub(crate) async fn read(
         app: &App,
         context: Context,
         driver: DriverId,
     ) -> Result<Self, Refusal> {
-        Self::of(app, context, app.router.served(GetDriver { driver }, context).await.result?).await
+        Self::of(app, context, app.router.send(GetDriver { driver }, context).await.result?).await
     }
 
     /// Reads the trips and the position of a driver.
     pub(crate) async fn of(app: &App, context: Context, driver: Driver) -> Result<Self, Refusal> {
         let trips = try_join_all(driver.accepted().map(|job| trip_of(app, context, job)));
-        let (trips, car) = tokio::join!(trips, app.streams.fix(driver.id));
+        let (trips, car) = tokio::join!(trips, app.streams.last_position(driver.id));
         let trips = trips?.into_iter().flatten().collect();
         Ok(Self { driver, trips, car })
     }
@@ -56,11 +56,11 @@ impl Workload {
 
     /// Returns the remaining stops of the trips.
     pub(crate) fn itinerary(&self, app: &App) -> Itinerary {
-        self.with(app, None)
+        self.itinerary_with_offer(app, None)
     }
 
     /// Returns the same, and the stops of an offer among them.
-    fn with(&self, app: &App, offer: Option<OfferId>) -> Itinerary {
+    fn itinerary_with_offer(&self, app: &App, offer: Option<OfferId>) -> Itinerary {
         let book = app.documents.current().policy.load();
         let mut car = self.car.map(|car| (car.point, 0));
         let mut eta_sec = |to: Point| {
@@ -94,7 +94,7 @@ impl Workload {
     }
 
     /// Returns the trip that needs the driver first: one whose cash they must report, or that of the first stop.
-    pub(crate) fn first(&self) -> Option<TripId> {
+    pub(crate) fn next_trip(&self) -> Option<TripId> {
         let stops = remaining(&self.driver, |offer| self.trip(offer).map(Trip::progress));
         let ahead = stops.iter().filter_map(|(job, _)| self.trip(job.offer.id));
         self.trips.iter().filter(|trip| awaits_cash(trip)).chain(ahead).next().map(|trip| trip.id)
@@ -123,11 +123,8 @@ async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>,
         Some(trip) => trip,
         // The driver's record names the trip a moment later than the booking does.
         None => {
-            let booking = app
-                .router
-                .served(GetBooking { booking: job.offer.booking }, context)
-                .await
-                .result?;
+            let booking =
+                app.router.send(GetBooking { booking: job.offer.booking }, context).await.result?;
             let BookingState::Assigned { offer, trip, .. } = booking.state else { return Ok(None) };
             if offer != job.offer.id {
                 return Ok(None);
@@ -135,7 +132,7 @@ async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>,
             trip
         }
     };
-    match app.router.served(GetTrip { trip }, context).await.result {
+    match app.router.send(GetTrip { trip }, context).await.result {
         Err(refusal) if refusal.code == Code::TripNotFound => Ok(None),
         trip => trip.map(Some),
     }
@@ -149,7 +146,7 @@ async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>,
     get,
     path = "/v1/drivers/{id}/itinerary",
     tag = "drivers",
-    params(("id" = DriverId, Path), openapi::ByDriver),
+    params(("id" = DriverId, Path), openapi::DriverHeader),
     responses((status = 200, description = "The stops", body = Itinerary), openapi::ReadDriver),
 )]
 pub(crate) async fn itinerary(
@@ -157,16 +154,18 @@ pub(crate) async fn itinerary(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    Ok(Json(Workload::read(&app, call.context(), driver).await?.itinerary(&app)).into_response())
+    call.effective_identity().require_driver_access(driver)?;
+    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app)).into_response())
 }
 
 /// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
 /// read in time.
 pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::Offer) {
-    let read = Workload::read(app, context.within_ms(OFFER_WAITS_MS), offer.driver_id).await;
+    let read =
+        DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
     let Some(workload) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
-    let (with, without) = (workload.with(app, Some(offer.offer_id)), workload.itinerary(app));
+    let (with, without) =
+        (workload.itinerary_with_offer(app, Some(offer.offer_id)), workload.itinerary(app));
     let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
     offer.adds_sec =
         ends(&with).zip(ends(&without)).map(|(with, without)| with.saturating_sub(without));
@@ -181,7 +180,8 @@ pub(crate) async fn after_step(
     trip: Option<&Trip>,
 ) -> Option<Itinerary> {
     let driver = trip.filter(|trip| !trip.is_plain())?.driver;
-    let read = Box::pin(Workload::read(app, context.within_ms(OFFER_WAITS_MS), driver));
+    let read =
+        Box::pin(DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), driver));
     Some(read.await.ok()?.itinerary(app))
 }
 
@@ -189,8 +189,12 @@ pub(crate) async fn after_step(
 pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
     let Some(to) = trip.heading() else { return Approach::default() };
     if (trip.spec.company != Company::Alone || trip.after.is_some())
-        && let Ok(workload) =
-            Box::pin(Workload::read(app, context.within_ms(OFFER_WAITS_MS), trip.driver)).await
+        && let Ok(workload) = Box::pin(DriverTrips::read(
+            app,
+            context.within_ms(OFFER_DETAILS_TIMEOUT_MS),
+            trip.driver,
+        ))
+        .await
         && let Some((stop, before)) = workload
             .itinerary(app)
             .stops
@@ -200,7 +204,7 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
     {
         return Approach { at: workload.car.zip(stop.eta_sec), stops_before: Some(before) };
     }
-    let car = app.streams.fix(trip.driver).await;
+    let car = app.streams.last_position(trip.driver).await;
     let book = app.documents.current().policy.load_full();
     let city = book.cities().at(book.scope_of(trip.id.slot()), trip.pickup.point);
     let at = car.map(|car| (car, app.streams.eta_s(city, car.point, to)));

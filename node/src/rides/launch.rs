@@ -10,8 +10,10 @@ use crate::http::openapi;
 use crate::http::problem::{Problem, title};
 use crate::http::response::Reply;
 use crate::input::place;
-use crate::pricing::quotes::{Here, cars_near, is_open, priced, seats_of, tier_of};
-use crate::pricing::seal::Way;
+use crate::pricing::quotes::{
+    CarsQuery, cars_near, check_city_open, price_and_pickup_eta, seats_of, tier_of,
+};
+use crate::pricing::seal::RidePlan;
 use crate::rides::views;
 use crate::{App, people};
 use actors::deps::Context;
@@ -39,13 +41,13 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// The time for reading a record, in milliseconds.
-const READ_WITHIN_MS: u32 = 250;
+const READ_TIMEOUT_MS: u32 = 250;
 /// The time for a part, which may read two records. The whole response takes 400 ms at most.
-const PART_WITHIN: Duration = Duration::from_millis(350);
+const SECTION_TIMEOUT: Duration = Duration::from_millis(350);
 /// The number of earlier bookings whose places are shown.
-const BOOKINGS: u16 = 10;
+const RECENT_BOOKINGS: u16 = 10;
 /// How far such a place may be away, in metres.
-const PLACES_WITHIN_M: u32 = 5_000;
+const RECENT_PLACES_RADIUS_M: u32 = 5_000;
 /// Places that are nearer to each other than this are shown once, in metres.
 const SAME_PLACE_M: u32 = 100;
 
@@ -59,7 +61,7 @@ type Record<'a> = Shared<BoxFuture<'a, Result<Rider, Refusal>>>;
     get,
     path = "/v1/launch",
     tag = "apps",
-    params(Here, openapi::ByRider),
+    params(CarsQuery, openapi::RiderHeader),
     responses((status = 200, description = "The parts", body = Launch), openapi::Launch),
 )]
 pub(crate) async fn launch(
@@ -67,22 +69,22 @@ pub(crate) async fn launch(
     call: RequestContext,
     headers: HeaderMap,
     version: AppVersion,
-    QueryParams(here): QueryParams<Here>,
+    QueryParams(here): QueryParams<CarsQuery>,
 ) -> Reply {
     let id = call.rider()?;
     let here = place::point("lat, lng", here.lat, here.lng)?;
     let now = app.clock.wall();
     let book = app.documents.current().policy.load_full();
     let city = book.cities().at(book.scope_of(id.slot()), here);
-    let context = call.context().within_ms(READ_WITHIN_MS);
-    let record = async { app.router.served(GetRider { rider: id }, context).await.result };
+    let context = call.context().within_ms(READ_TIMEOUT_MS);
+    let record = async { app.router.send(GetRider { rider: id }, context).await.result };
     let record: Record<'_> = record.boxed().shared();
     let (rider, current, places, rides, cars) = tokio::join!(
-        part(record.clone()),
-        part(current(&app, record.clone(), context)),
-        part(places(&app, record.clone(), id, context, here)),
-        part(rides(&app, &book, record.clone(), city, here)),
-        part(cars(&app, city, here)),
+        with_timeout(record.clone()),
+        with_timeout(active_booking(&app, record.clone(), context)),
+        with_timeout(recent_places(&app, record.clone(), id, context, here)),
+        with_timeout(ride_types(&app, &book, record.clone(), city, here)),
+        with_timeout(cars(&app, city, here)),
     );
 
     // An app that restarts during a ride finds it here.
@@ -90,7 +92,7 @@ pub(crate) async fn launch(
         version.check(&app, city)?;
     }
     let languages = headers.get(header::ACCEPT_LANGUAGE);
-    let told = |refusal: Refusal| {
+    let error_view = |refusal: Refusal| {
         let title = title(&app, languages, refusal.code);
         Box::new(Problem::from(refusal).body(context.trace, title))
     };
@@ -98,34 +100,34 @@ pub(crate) async fn launch(
     // Without the record, flags are those of a rider without a tier.
     let tier = known.map_or(0, |rider| rider.tier);
     let subject = Subject { tier, pickup: Some(here), ..book.subject_at(city, now) };
-    let payment = book.for_subject(&subject).usual_payment();
+    let payment = book.for_subject(&subject).default_payment();
     let can_book =
         known.map(|rider| people::views::eligibility(rider::can_book(rider, payment, now)));
-    let city = city.map(|city| about(&book, city)).ok_or(Refusal::from(Code::NotServed));
+    let city = city.map(|city| city_view(&book, city)).ok_or(Refusal::from(Code::NotServed));
     Ok(Json(Launch {
-        city: city.map_err(told).into(),
-        can_book: can_book.map_err(|refusal| told(refusal.clone())).into(),
-        current: current.map_err(told).into(),
-        to_rate: known.map(to_rate).map_err(|refusal| told(refusal.clone())).into(),
-        rides: rides.map_err(told).into(),
-        cars: cars.map_err(told).into(),
-        places: places.map_err(told).into(),
-        flags: LaunchFlags::Ok(flags::all(book.flags(), &subject, Some(id.to_raw()))),
+        city: city.map_err(error_view).into(),
+        can_book: can_book.map_err(|refusal| error_view(refusal.clone())).into(),
+        current: current.map_err(error_view).into(),
+        to_rate: known.map(trip_to_rate).map_err(|refusal| error_view(refusal.clone())).into(),
+        rides: rides.map_err(error_view).into(),
+        cars: cars.map_err(error_view).into(),
+        places: places.map_err(error_view).into(),
+        flags: LaunchFlags::Ok(flags::evaluate_all(book.flags(), &subject, Some(id.to_raw()))),
     })
     .into_response())
 }
 
 /// Limits the time for a part.
-fn part<'a, T: 'a>(
+fn with_timeout<'a, T: 'a>(
     part: impl Future<Output = Result<T, Refusal>> + Send + 'a,
 ) -> BoxFuture<'a, Result<T, Refusal>> {
     Box::pin(async move {
         let late = |_| Err(Refusal::new(Code::Retry, "this part was not ready in time"));
-        timeout(PART_WITHIN, part).await.unwrap_or_else(late)
+        timeout(SECTION_TIMEOUT, part).await.unwrap_or_else(late)
     })
 }
 
-fn about(book: &Rulebook, id: CityId) -> City {
+fn city_view(book: &Rulebook, id: CityId) -> City {
     let about = book.cities().about(id);
     let currency = about.and_then(|about| about.currency).unwrap_or(book.tariff.currency);
     City {
@@ -137,44 +139,44 @@ fn about(book: &Rulebook, id: CityId) -> City {
     }
 }
 
-fn to_rate(rider: &Rider) -> Option<TripToRate> {
+fn trip_to_rate(rider: &Rider) -> Option<TripToRate> {
     let LastTrip { trip, driver, rated_by_rider, .. } = rider.last_trip?;
     (!rated_by_rider).then_some(TripToRate { trip_id: trip, driver_id: driver })
 }
 
 /// Returns the rider's booking that has not ended yet.
-async fn current(
+async fn active_booking(
     app: &App,
     record: Record<'_>,
     context: Context,
 ) -> Result<Option<Box<api::Booking>>, Refusal> {
     let Some(booking) = record.await?.active else { return Ok(None) };
-    let booking = app.router.served(GetBooking { booking }, context).await.result?;
+    let booking = app.router.send(GetBooking { booking }, context).await.result?;
     Ok(Some(Box::new(views::booking(booking))))
 }
 
 /// Returns the places of the rider's last bookings near this point.
-async fn places(
+async fn recent_places(
     app: &App,
     record: Record<'_>,
     rider: RiderId,
     context: Context,
     here: Point,
 ) -> Result<Vec<api::Place>, Refusal> {
-    let request = RiderBookings { rider, before: None, max: BOOKINGS };
-    let (record, found) = tokio::join!(record, app.router.served(request, context));
+    let request = RiderBookings { rider, before: None, max: RECENT_BOOKINGS };
+    let (record, found) = tokio::join!(record, app.router.send(request, context));
     if is_banned(record?.ban.as_ref(), app.clock.wall()) {
         let why = "a banned party sees only receipts of past rides";
         return Err(Refusal::new(Code::Forbidden, why));
     }
     let ends = found.result?.into_iter().flat_map(|booking| [booking.destination, booking.pickup]);
-    Ok(near(here, ends).into_iter().map(views::place).collect())
+    Ok(distinct_places_near(here, ends).into_iter().map(views::place).collect())
 }
 
 /// Returns the places near a point in their order, each once.
-fn near(here: Point, all: impl Iterator<Item = Place>) -> Vec<Place> {
+fn distinct_places_near(here: Point, all: impl Iterator<Item = Place>) -> Vec<Place> {
     let mut places: Vec<Place> = Vec::new();
-    for place in all.filter(|place| distance_m(here, place.point) <= PLACES_WITHIN_M) {
+    for place in all.filter(|place| distance_m(here, place.point) <= RECENT_PLACES_RADIUS_M) {
         let is_same = |known: &Place| distance_m(known.point, place.point) <= SAME_PLACE_M;
         if !places.iter().any(is_same) {
             places.push(place);
@@ -184,7 +186,7 @@ fn near(here: Point, all: impl Iterator<Item = Place>) -> Vec<Place> {
 }
 
 /// Returns the ride types in the order of the policy.
-async fn rides(
+async fn ride_types(
     app: &App,
     book: &Rulebook,
     record: Record<'_>,
@@ -192,12 +194,12 @@ async fn rides(
     here: Point,
 ) -> Result<Vec<RideType>, Refusal> {
     let city = city.ok_or(Code::NotServed)?;
-    is_open(app, city)?;
+    check_city_open(app, city)?;
     // Without rules for tiers, the prices do not wait for the rider's record.
     let tier = if book.reads_tiers() { tier_of(record.await)? } else { 0 };
     let need = |kind| Need { city, ..Need::seat(kind) };
     let classes = app.documents.current().classes(city);
-    let search = classes.iter().map(|class| ride(app, book, need(class.name), here, tier));
+    let search = classes.iter().map(|class| ride_type(app, book, need(class.name), here, tier));
     let mut rides = join_all(search).await;
     let now = app.clock.wall();
     let subject = Subject { tier, pickup: Some(here), ..book.subject_at(Some(city), now) };
@@ -208,13 +210,14 @@ async fn rides(
     Ok(rides)
 }
 
-async fn ride(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8) -> RideType {
+async fn ride_type(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8) -> RideType {
     let policy = book.for_subject(&book.subject(&need, here, tier, app.clock.wall()));
     let need = Need { also: policy.also_vehicles, ..need };
     // The price of no distance is the lowest price.
     let nowhere = Drive { ms: 0, road_m: 0 };
     let (Terms { quote, .. }, pickup_s) =
-        priced(app, book, &policy, need, (&Way::direct(here, here), nowhere)).await;
+        price_and_pickup_eta(app, book, &policy, need, (&RidePlan::direct(here, here), nowhere))
+            .await;
     RideType {
         vehicle_type: need.kind,
         seats: seats_of(app, &policy, need.kind),
@@ -243,28 +246,28 @@ mod tests {
         };
         let all =
             [at(40.76, "home"), at(40.80, "6 km away"), at(40.7605, "door"), at(40.74, "work")];
-        let shown = near(here, all.into_iter());
+        let shown = distinct_places_near(here, all.into_iter());
         let names: Vec<&str> = shown.iter().map(|place| place.address.as_str()).collect();
         assert_eq!(names, ["home", "work"]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_part_has_a_deadline() {
-        let silent = part(std::future::pending::<Result<(), Refusal>>()).await;
+        let silent = with_timeout(std::future::pending::<Result<(), Refusal>>()).await;
         assert_eq!(silent.map_err(|refusal| refusal.code), Err(Code::Retry));
     }
 
     #[test]
     fn a_trip_is_to_rate_until_its_rider_has_rated_it() {
         let id = RiderId::from_raw(7);
-        let mut rider = rider::newcomer(id, None, "ada".to_owned(), Profile::default());
-        assert_eq!(to_rate(&rider), None);
+        let mut rider = rider::new_rider(id, None, "ada".to_owned(), Profile::default());
+        assert_eq!(trip_to_rate(&rider), None);
         let trip = TripId::generate(id.slot(), WallMs(1), 1);
         let driver = DriverId::from_raw(8);
         for rated_by_rider in [false, true] {
             let last = LastTrip { trip, driver, rated_by_rider, rated_by_driver: true };
             rider.last_trip = Some(last);
-            assert_eq!(to_rate(&rider).is_some(), !rated_by_rider);
+            assert_eq!(trip_to_rate(&rider).is_some(), !rated_by_rider);
         }
     }
 }

@@ -23,7 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let served = OpenApiRouter::new()
+    let client = OpenApiRouter::new()
         .routes(routes!(history::bookings))
         .routes(routes!(trips::offers))
         .routes(routes!(history::driven))
@@ -54,5 +54,5 @@ pub(crate) fn routes() -> Routes {
         .routes(routes!(itinerary::itinerary))
         .routes(routes!(trips::report_cash))
         .routes(routes!(trips::cancel));
-    Routes { served, ..Routes::default() }
+    Routes { client, ..Routes::default() }
 }

@@ -4,16 +4,16 @@
 
 use crate::auth::Identity;
 use crate::http::extractors::RequestContext;
-use domain::rides::history::rough;
+use domain::rides::history::coarsen;
 use proto::code::{Code, Refusal};
 use proto::record::rides::delivery::Delivery;
 use proto::record::{Booking, Offer, OfferState, Place, Trip};
 use proto::{DriverId, RiderId, WallMs};
 
 /// How long after a ride both sides see phone numbers, in milliseconds.
-const CONTACT_MS: u64 = 30 * 60 * 1_000;
+const PHONE_VISIBLE_MS: u64 = 30 * 60 * 1_000;
 /// How long after a ride its driver sees addresses and exact places, in milliseconds.
-const PLACES_MS: u64 = 24 * 60 * 60 * 1_000;
+const PLACES_VISIBLE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The role in which a caller reads data of a ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,9 +37,9 @@ impl Reader {
     }
 }
 
-/// Returns true if the ride ended at least [`PLACES_MS`] ago.
-pub(crate) fn is_past(ended_at: WallMs, now: WallMs) -> bool {
-    now.since(ended_at) >= PLACES_MS
+/// Returns true if the ride ended at least [`PLACES_VISIBLE_MS`] ago.
+pub(crate) fn are_places_hidden(ended_at: WallMs, now: WallMs) -> bool {
+    now.since(ended_at) >= PLACES_VISIBLE_MS
 }
 
 /// When a trip ended. `None` if it has not.
@@ -49,7 +49,7 @@ fn ended_at(trip: &Trip) -> Option<WallMs> {
 
 /// Checks whether the reader may still see the trail of a trip. A driver may for a day after it.
 pub(crate) fn may_see_trail(reader: Reader, trip: &Trip, now: WallMs) -> Result<(), Refusal> {
-    let past = ended_at(trip).is_some_and(|at| is_past(at, now));
+    let past = ended_at(trip).is_some_and(|at| are_places_hidden(at, now));
     match reader {
         Reader::Driver if past => {
             Err(Refusal::new(Code::Forbidden, "a driver sees the trail for a day after the ride"))
@@ -59,23 +59,23 @@ pub(crate) fn may_see_trail(reader: Reader, trip: &Trip, now: WallMs) -> Result<
 }
 
 /// Removes what the reader may not see of a trip.
-pub(crate) fn trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
-    let Some(ended_at) = ended_at(&trip).filter(|at| now.since(*at) >= CONTACT_MS) else {
+pub(crate) fn redact_trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
+    let Some(ended_at) = ended_at(&trip).filter(|at| now.since(*at) >= PHONE_VISIBLE_MS) else {
         return trip;
     };
     match reader {
         Reader::Office => {}
         Reader::Rider => trip.driver_card.phone = None,
-        Reader::Driver if !is_past(ended_at, now) => hide_phones(&mut trip),
+        Reader::Driver if !are_places_hidden(ended_at, now) => hide_phones(&mut trip),
         Reader::Driver => {
             hide_phones(&mut trip);
             trip.rider_card.note = None;
             trip.handover.iter_mut().for_each(|handover| hide_recipient(&mut handover.delivery));
-            trip.route.stops.iter_mut().for_each(|(place, _)| *place = rough_place(place));
-            trip.pickup = rough_place(&trip.pickup);
-            trip.destination = rough_place(&trip.destination);
+            trip.route.stops.iter_mut().for_each(|(place, _)| *place = approximate_place(place));
+            trip.pickup = approximate_place(&trip.pickup);
+            trip.destination = approximate_place(&trip.destination);
             if let Some(ending) = &mut trip.ending {
-                ending.dropoff = ending.dropoff.map(rough);
+                ending.dropoff = ending.dropoff.map(coarsen);
             }
         }
     }
@@ -83,7 +83,7 @@ pub(crate) fn trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
 }
 
 /// The part of a booking that a caller gets.
-pub(crate) enum Shown {
+pub(crate) enum VisibleBooking {
     /// The booking, without the details that the caller may not see.
     Booking(Box<Booking>),
     /// The open offer of a driver, and the booking that describes its ride.
@@ -101,13 +101,13 @@ pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
 
 /// Returns the part of a booking that the caller may see. A driver who only got an offer sees that
 /// offer while it is open.
-pub(crate) fn booking(
+pub(crate) fn redact_booking(
     call: &RequestContext,
     mut booking: Booking,
     now: WallMs,
-) -> Result<Shown, Refusal> {
+) -> Result<VisibleBooking, Refusal> {
     let driver = driver_of(&booking);
-    if let Identity::Driver(own) = call.acts_as()
+    if let Identity::Driver(own) = call.effective_identity()
         && driver != Some(own)
     {
         let is_mine = |(offer, state): &(Offer, OfferState)| {
@@ -115,18 +115,20 @@ pub(crate) fn booking(
         };
         let mine = booking.offers.iter().cloned().rfind(is_mine);
         let other = || Refusal::new(Code::Forbidden, "the booking belongs to another driver");
-        return mine.map(|(offer, _)| Shown::Offer(Box::new((offer, booking)))).ok_or_else(other);
+        return mine
+            .map(|(offer, _)| VisibleBooking::Offer(Box::new((offer, booking))))
+            .ok_or_else(other);
     }
     if Reader::of(call, booking.rider, driver) == Reader::Driver
         && booking.state.is_over()
-        && is_past(booking.updated_at, now)
+        && are_places_hidden(booking.updated_at, now)
     {
-        booking.pickup = rough_place(&booking.pickup);
-        booking.destination = rough_place(&booking.destination);
-        booking.stops = booking.stops.iter().map(rough_place).collect();
+        booking.pickup = approximate_place(&booking.pickup);
+        booking.destination = approximate_place(&booking.destination);
+        booking.stops = booking.stops.iter().map(approximate_place).collect();
         booking.delivery.iter_mut().for_each(|delivery| hide_recipient(delivery));
     }
-    Ok(Shown::Booking(Box::new(booking)))
+    Ok(VisibleBooking::Booking(Box::new(booking)))
 }
 
 fn hide_phones(trip: &mut Trip) {
@@ -140,8 +142,8 @@ fn hide_recipient(delivery: &mut Delivery) {
     delivery.note.clear();
 }
 
-fn rough_place(place: &Place) -> Place {
-    Place { point: rough(place.point), address: String::new() }
+fn approximate_place(place: &Place) -> Place {
+    Place { point: coarsen(place.point), address: String::new() }
 }
 
 #[cfg(test)]
@@ -169,7 +171,7 @@ mod tests {
         ended.driver_card.phone = Some(Phone("+49 30 555 0143".to_owned()));
         // Whether the reader sees the rider's number, and the driver's.
         let numbers = |reader, now| {
-            let seen = trip(reader, ended.clone(), WallMs(now));
+            let seen = redact_trip(reader, ended.clone(), WallMs(now));
             (seen.rider_card.phone.is_some(), seen.driver_card.phone.is_some())
         };
         for (reader, later) in [
@@ -177,16 +179,16 @@ mod tests {
             (Reader::Driver, (false, true)),
             (Reader::Office, (true, true)),
         ] {
-            assert_eq!(numbers(reader, CONTACT_MS), (true, true), "{reader:?}");
-            assert_eq!(numbers(reader, 1 + CONTACT_MS), later, "{reader:?}");
+            assert_eq!(numbers(reader, PHONE_VISIBLE_MS), (true, true), "{reader:?}");
+            assert_eq!(numbers(reader, 1 + PHONE_VISIBLE_MS), later, "{reader:?}");
         }
     }
 
     #[test]
     fn places_are_rounded_to_a_hundredth_of_a_degree() {
         let at = |lat, lng| proto::Point::from_degrees(lat, lng).unwrap();
-        assert_eq!(rough(at(40.7512, -73.9881)), at(40.75, -73.99));
-        assert_eq!(rough(at(-33.8651, 179.999)), at(-33.87, 180.0));
-        assert_eq!(rough(at(90.0, -180.0)), at(90.0, -180.0));
+        assert_eq!(coarsen(at(40.7512, -73.9881)), at(40.75, -73.99));
+        assert_eq!(coarsen(at(-33.8651, 179.999)), at(-33.87, 180.0));
+        assert_eq!(coarsen(at(90.0, -180.0)), at(90.0, -180.0));
     }
 }

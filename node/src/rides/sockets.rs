@@ -13,32 +13,32 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot};
 
-/// The most messages that wait for one phone. A driver has at most one offer and one trip, each
-/// with a few steps. A phone with this many unread messages has lost its connection, and gets the
-/// current state when it reconnects.
+/// Maximum number of messages that wait for one phone. A driver has at most one offer and one trip,
+/// each with a few steps. A phone with this many unread messages has lost its connection, and gets
+/// the current state when it reconnects.
 pub const QUEUE_MAX: usize = 32;
 /// How many ended offers a socket remembers, so that it does not show one of them late.
-const ENDED_MAX: usize = 32;
+const ENDED_OFFERS_MAX: usize = 32;
 
 /// All sockets of this node.
 #[derive(Debug, Default)]
 pub struct SocketRegistry {
-    open: Mutex<BTreeMap<u64, Open>>,
-    last: AtomicU64,
+    open: Mutex<BTreeMap<u64, SocketEntry>>,
+    last_id: AtomicU64,
     dropped: AtomicU64,
 }
 
 /// One open socket, as the registry stores it.
 #[derive(Debug)]
-struct Open {
+struct SocketEntry {
     driver: DriverId,
     session: Session,
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<QueuedPush>,
 }
 
 /// A waiting message. `written` is notified when the message has been written.
 #[derive(Debug)]
-struct Waiting {
+struct QueuedPush {
     push: Push,
     written: Option<oneshot::Sender<()>>,
 }
@@ -47,10 +47,10 @@ struct Waiting {
 /// was written.
 #[derive(Debug)]
 pub struct Queue {
-    waiting: mpsc::Receiver<Waiting>,
+    waiting: mpsc::Receiver<QueuedPush>,
     /// Notified when the message that was taken last has been written.
     writing: Option<oneshot::Sender<()>>,
-    ended: VecDeque<OfferId>,
+    ended_offers: VecDeque<OfferId>,
 }
 
 impl Queue {
@@ -61,15 +61,15 @@ impl Queue {
             let _nobody_waits = written.send(());
         }
         loop {
-            let Waiting { push, written } = self.waiting.recv().await?;
+            let QueuedPush { push, written } = self.waiting.recv().await?;
             match &push {
                 // The end of this offer arrived first. Dropping `written` also notifies the sender.
-                Push::Offer(offer) if self.ended.contains(&offer.id) => continue,
+                Push::Offer(offer) if self.ended_offers.contains(&offer.id) => continue,
                 Push::OfferEnded { offer, .. } => {
-                    if self.ended.len() == ENDED_MAX {
-                        self.ended.pop_front();
+                    if self.ended_offers.len() == ENDED_OFFERS_MAX {
+                        self.ended_offers.pop_front();
                     }
-                    self.ended.push_back(*offer);
+                    self.ended_offers.push_back(*offer);
                 }
                 Push::Offer(_) | Push::Trip { .. } | Push::Advice(_) => {}
             }
@@ -93,10 +93,10 @@ impl SocketRegistry {
     /// Adds a driver's socket, opened at `epoch`. `node` is the id of this node.
     pub fn open(self: &Arc<Self>, driver: DriverId, node: NodeId, epoch: WallMs) -> Connection {
         let (sender, waiting) = mpsc::channel(QUEUE_MAX);
-        let queue = Queue { waiting, writing: None, ended: VecDeque::new() };
-        let connection = self.last.fetch_add(1, Ordering::Relaxed) + 1;
+        let queue = Queue { waiting, writing: None, ended_offers: VecDeque::new() };
+        let connection = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let session = Session { epoch: epoch.0, node, connection };
-        self.open.lock().insert(connection, Open { driver, session, queue: sender });
+        self.open.lock().insert(connection, SocketEntry { driver, session, queue: sender });
         Connection { session, queue, registry: Arc::clone(self) }
     }
     /// Returns the drivers and sessions of all open sockets, in the order of their numbers.
@@ -118,7 +118,7 @@ impl SocketRegistry {
 }
 
 impl SocketRegistry {
-    fn queue(&self, session: Session, waiting: Waiting) -> bool {
+    fn queue(&self, session: Session, waiting: QueuedPush) -> bool {
         let table = self.open.lock();
         // The sender may address a socket that this node had before its last restart.
         let open = table.get(&session.connection).filter(|open| open.session == session);
@@ -133,16 +133,16 @@ impl SocketRegistry {
 
 impl Sockets for SocketRegistry {
     fn push(&self, session: Session, push: Push) -> bool {
-        self.queue(session, Waiting { push, written: None })
+        self.queue(session, QueuedPush { push, written: None })
     }
 
     fn has(&self, session: Session) -> bool {
         self.open.lock().get(&session.connection).is_some_and(|open| open.session == session)
     }
 
-    fn show(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
+    fn push_and_flush(&self, session: Session, push: Push) -> BoxFuture<'static, bool> {
         let (written, shown) = oneshot::channel();
-        let queued = self.queue(session, Waiting { push, written: Some(written) });
+        let queued = self.queue(session, QueuedPush { push, written: Some(written) });
         // A socket that closes in the meantime also ends the wait, because it shows nothing more.
         Box::pin(async move {
             let _closed = shown.await;
@@ -190,18 +190,18 @@ mod tests {
     async fn a_message_is_shown_once_the_one_after_it_is_requested() {
         let registry = Arc::new(SocketRegistry::default());
         let mut connection = registry.open(DriverId::from_raw(7), NodeId(1), WallMs(5));
-        let mut shown = registry.show(connection.session, push());
+        let mut shown = registry.push_and_flush(connection.session, push());
         assert_eq!((&mut shown).now_or_never(), None, "it waits");
         assert_eq!(connection.queue.recv().await, Some(push()));
         assert_eq!((&mut shown).now_or_never(), None, "it is being written");
         assert_eq!(connection.queue.recv().now_or_never(), None);
         assert_eq!(shown.now_or_never(), Some(true));
 
-        let unwritten = registry.show(connection.session, push());
+        let unwritten = registry.push_and_flush(connection.session, push());
         let session = connection.session;
         drop(connection);
         assert_eq!(unwritten.now_or_never(), Some(true), "a closed socket shows no more messages");
-        assert_eq!(registry.show(session, push()).now_or_never(), Some(false));
+        assert_eq!(registry.push_and_flush(session, push()).now_or_never(), Some(false));
     }
 
     #[tokio::test]

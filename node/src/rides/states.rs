@@ -10,7 +10,7 @@ use utoipa::Modify;
 
 /// The states of bookings and offers, as text. They have no table, because dispatch makes most of
 /// their changes.
-const OTHERS: &str = "\n\n**States of a booking:**\n\n\
+const BOOKING_AND_OFFER_STATES: &str = "\n\n**States of a booking:**\n\n\
     * `SCHEDULED`: it is for later, and its search has not begun.\n\
     * `PENDING`: dispatch is searching for a driver.\n\
     * `ASSIGNED`: it has a driver and a trip. The driver may have other trips too: see `share` \
@@ -40,19 +40,19 @@ pub(crate) struct States;
 impl Modify for States {
     fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
         let description = api.info.description.get_or_insert_default();
-        description.push_str(OTHERS);
-        description.push_str(&trips());
+        description.push_str(BOOKING_AND_OFFER_STATES);
+        description.push_str(&trip_state_table());
     }
 }
 
 /// Returns the name of a trip's state in JSON.
-fn word(state: TripState) -> String {
+fn state_name(state: TripState) -> String {
     let word = serde_json::to_value(trip_status(state)).unwrap_or_default();
     word.as_str().unwrap_or_default().to_owned()
 }
 
 /// Returns the table of trip states and steps, in Markdown.
-fn trips() -> String {
+fn trip_state_table() -> String {
     let steps = [
         ("arrive", TripStep::Arrive),
         ("start", TripStep::Start { pin: None }),
@@ -68,11 +68,11 @@ fn trips() -> String {
         format!("| from \\ step | {} |\n|{}\n", names.join(" | "), "---|".repeat(steps.len() + 1));
     for state in TripState::ALL {
         let cell = |(_, step): &(&str, TripStep)| match trip::next(state, step) {
-            Ok(to) => format!("**{}**", word(to)),
+            Ok(to) => format!("**{}**", state_name(to)),
             Err(code) => code.to_string(),
         };
         let cells: Vec<String> = steps.iter().map(cell).collect();
-        table += &format!("| `{}` | {} |\n", word(state), cells.join(" | "));
+        table += &format!("| `{}` | {} |\n", state_name(state), cells.join(" | "));
     }
     table
 }
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn the_table_has_a_row_for_each_state_and_says_what_the_machine_does() {
-        let table = trips();
+        let table = trip_state_table();
         assert_eq!(table.lines().count(), 2 + TripState::ALL.len());
         let row = "| `PAUSED` | TRIP_ALREADY_STARTED | TRIP_ALREADY_STARTED | TRIP_ALREADY_PAUSED | \
                    **IN_PROGRESS** | **COMPLETED** | CANNOT_CANCEL_IN_PROGRESS |";

@@ -6,7 +6,7 @@ use crate::http::openapi;
 use crate::http::response::Reply;
 use crate::input::place;
 use crate::pricing::quotes;
-use crate::pricing::seal::Way;
+use crate::pricing::seal::RidePlan;
 use crate::rides::trips::respond;
 use axum::extract::State;
 use domain::pricing::fare;
@@ -29,7 +29,7 @@ use proto::{Code, Point, TripId};
     put,
     path = "/v1/trips/{id}/stops",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByRider, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::RiderHeader, openapi::IdempotencyHeader),
     request_body = api::NewRoute,
     responses((status = 200, description = "The trip", body = api::Trip), openapi::Reroute),
 )]
@@ -43,19 +43,20 @@ pub(crate) async fn reroute(
     let idempotency = call.idempotency(&sent);
     let api::NewRoute { stops, destination, stops_version: version } = sent.value;
     let (stops, destination) = (place::stops(stops)?, place::place("destination", destination)?);
-    let before = app.router.served(GetTrip { trip }, call.context()).await.value()?;
+    let before = app.router.send(GetTrip { trip }, call.context()).await.value()?;
     // The errors of the estimate would tell a stranger where the trip begins.
     if rider.is_some_and(|rider| rider != before.rider) {
         return Err(Refusal::from(Code::Unauthorized).into());
     }
     let ahead = stops.iter().map(|stop| stop.point).collect();
-    let ahead = Way { stops: ahead, ..Way::direct(before.pickup.point, destination.point) };
+    let ahead =
+        RidePlan { stops: ahead, ..RidePlan::direct(before.pickup.point, destination.point) };
     let quote = estimate(&app, &before, ahead).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let served = match rider {
         Some(rider) => {
             app.router
-                .served(
+                .send(
                     RiderStep { trip, rider, step, staff: call.staff(), idempotency },
                     call.context(),
                 )
@@ -63,10 +64,7 @@ pub(crate) async fn reroute(
         }
         None => {
             app.router
-                .served(
-                    OperatorStep { trip, step, staff: call.staff(), idempotency },
-                    call.context(),
-                )
+                .send(OperatorStep { trip, step, staff: call.staff(), idempotency }, call.context())
                 .await
         }
     };
@@ -75,17 +73,22 @@ pub(crate) async fn reroute(
 
 /// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,
 /// so a change never forgets the way that was driven.
-async fn estimate(app: &App, trip: &Trip, ahead: Way) -> Result<Quote, Refusal> {
+async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
-    let city = quotes::serving(&book, book.scope_of(trip.id.slot()), &ahead)?;
+    let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead)?;
     let car = match fare::started_at(trip) {
-        Some(_) => app.streams.fix(trip.driver).await,
+        Some(_) => app.streams.last_position(trip.driver).await,
         None => None,
     };
     let stops: Vec<Point> = trip.route.those(StopState::Reached).map(|stop| stop.point).collect();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
-    let behind = quotes::drive(app, &book, city, &Way { stops, ..Way::direct(ahead.pickup, here) });
-    let ahead = quotes::drive(app, &book, city, &Way { pickup: here, ..ahead });
+    let behind = quotes::estimate_drive(
+        app,
+        &book,
+        city,
+        &RidePlan { stops, ..RidePlan::direct(ahead.pickup, here) },
+    );
+    let ahead = quotes::estimate_drive(app, &book, city, &RidePlan { pickup: here, ..ahead });
     let (driven_m, driven_s) = fare::so_far(trip, app.clock.wall());
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());

@@ -20,14 +20,14 @@ mod table;
 use crate::router::NodeRouter;
 use actors::Runtime;
 use actors::deps::Context;
-use actors::matching::eta::Estimator;
-use actors::positions::locate::Directory;
+use actors::eta::Estimator;
+use actors::locate::Directory;
 use arc_swap::ArcSwap;
 use booking::BookingStream;
-pub(crate) use booking::{Down, Records};
+pub(crate) use booking::{Records, RiderUpdate};
 use domain::policy::rulebook::Rulebook;
 use driver::DriverStream;
-pub(crate) use driver::{DriverEvent, Job, Place, Told, Why};
+pub(crate) use driver::{DriverCursor, DriverEvent, DriverUpdate, Job, OfferEnding};
 use futures_util::future::join_all;
 use membership::Membership;
 use parking_lot::Mutex;
@@ -42,32 +42,33 @@ use table::{StreamId, StreamState, Table};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
-/// The most streams of riders. Each has a booking and its trip in memory, 20 KB at most and usually
-/// 2 KB, and a connection. 4,096 are a city's current rides at one of several nodes.
+/// Maximum number of streams of riders. Each has a booking and its trip in memory, 20 KB at most
+/// and usually 2 KB, and a connection. 4,096 are a city's current rides at one of several nodes.
 pub(crate) const STREAMS_MAX: usize = 4_096;
-/// The most streams of drivers, half a KB each. This equals the default limit of connections.
+/// Maximum number of streams of drivers, half a KB each. This equals the default limit of
+/// connections.
 pub(crate) const SOCKETS_MAX: usize = 16_384;
 /// How often the leaders are polled for events of bookings.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How often the leaders are polled for events of drivers. Pushes trigger earlier polls.
-const DRIVERS_LOOK_EVERY: Duration = Duration::from_millis(500);
+const DRIVER_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Positions are sent in every fourth interval: once a second.
-const LOOKS_A_FIX: u32 = 4;
-/// The most queries in one message. A leader accepts no more.
+const POLLS_PER_POSITION: u32 = 4;
+/// Maximum number of queries in one message. A leader accepts no more.
 const BATCH_MAX: usize = 256;
 /// How long a node may take to respond, in milliseconds. The other streams wait for it.
-const WITHIN_MS: u32 = 500;
+const REQUEST_TIMEOUT_MS: u32 = 500;
 
 /// How many driving times are estimated before other tasks run. With roads, one takes up to about
 /// 0.1 ms, so this many take 3 ms.
-const ESTIMATES_AT_ONCE: usize = 32;
+const ESTIMATES_PER_YIELD: usize = 32;
 
 /// A driver, and the place to which they are heading.
-type Heading = (DriverId, Point, CityId);
+type DriverDestination = (DriverId, Point, CityId);
 
 /// The role of the replica that responds to a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Source {
+enum ReplicaRole {
     Leader,
     /// Its log may lack what the leader has just acknowledged.
     Follower,
@@ -87,27 +88,27 @@ pub(crate) struct StreamDeps {
 }
 
 /// The streams of one kind of client.
-struct Kind<S: StreamState> {
+struct StreamSet<S: StreamState> {
     table: Mutex<Table<S>>,
     /// Notified when a stream must be polled at once.
-    hurried: Notify,
+    poll_now: Notify,
 }
 
-impl<S: StreamState> Kind<S> {
+impl<S: StreamState> StreamSet<S> {
     fn new(max: usize) -> Self {
-        Self { table: Mutex::new(Table::new(max)), hurried: Notify::new() }
+        Self { table: Mutex::new(Table::new(max)), poll_now: Notify::new() }
     }
 
-    fn open(&self, follower: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
-        let opened = self.table.lock().open(follower);
-        self.hurried.notify_one();
+    fn open(&self, stream: S) -> Option<(StreamId, mpsc::Receiver<S::Update>)> {
+        let opened = self.table.lock().open(stream);
+        self.poll_now.notify_one();
         opened
     }
 
-    /// Has the streams that follow these records read their events now.
+    /// Polls the streams that follow these records immediately.
     fn wake(&self, subjects: &[Key]) {
         if self.table.lock().wake(subjects) {
-            self.hurried.notify_one();
+            self.poll_now.notify_one();
         }
     }
 }
@@ -115,8 +116,8 @@ impl<S: StreamState> Kind<S> {
 /// All streams of this node.
 pub struct Streams {
     deps: StreamDeps,
-    riders: Kind<BookingStream>,
-    drivers: Kind<DriverStream>,
+    riders: StreamSet<BookingStream>,
+    drivers: StreamSet<DriverStream>,
 }
 
 impl fmt::Debug for Streams {
@@ -133,54 +134,54 @@ pub(crate) struct DriverStreamHandle {
     streams: Arc<Streams>,
     /// The events to send, in order. The channel ends if the driver's phone reads too slowly, or if
     /// the driver has too many streams.
-    pub(crate) news: mpsc::Receiver<Told>,
+    pub(crate) events: mpsc::Receiver<DriverUpdate>,
 }
 
 impl DriverStreamHandle {
     /// Handles a message that was pushed to the driver's phone. Sends its event now, or polls the
     /// driver's log at once.
-    pub(crate) fn pushed(&self, push: Push) {
+    pub(crate) fn on_push(&self, push: Push) {
         let drivers = &self.streams.drivers;
         let mut table = drivers.table.lock();
-        table.tell(self.id, |stream| stream.pushed(push));
-        table.hurry(self.id);
+        table.send_with(self.id, |stream| stream.on_push(push));
+        table.poll_now(self.id);
         drop(table);
-        drivers.hurried.notify_one();
+        drivers.poll_now.notify_one();
     }
 
     /// Sends the current position in the log, if no event is waiting.
-    pub(crate) fn still(&self) {
-        let say = |stream: &mut DriverStream| stream.still().into_iter().collect();
-        self.streams.drivers.table.lock().tell(self.id, say);
+    pub(crate) fn send_cursor(&self) {
+        let say = |stream: &mut DriverStream| stream.cursor_update().into_iter().collect();
+        self.streams.drivers.table.lock().send_with(self.id, say);
     }
 }
 
 impl Streams {
     pub(crate) fn new(deps: StreamDeps) -> Arc<Self> {
-        let riders = Kind::new(STREAMS_MAX);
-        let drivers = Kind::new(SOCKETS_MAX);
+        let riders = StreamSet::new(STREAMS_MAX);
+        let drivers = StreamSet::new(SOCKETS_MAX);
         Arc::new(Self { deps, riders, drivers })
     }
 
     /// Opens a stream of the events of a booking after a mark in the log. Without a mark, it begins
     /// with the current state. Returns `None` if there are too many streams. If the rider has too
     /// many, their oldest is closed.
-    pub(crate) fn of_booking(
+    pub(crate) fn open_booking_stream(
         &self,
         booking: &Booking,
         after: Option<Mark>,
-    ) -> Option<mpsc::Receiver<Down>> {
+    ) -> Option<mpsc::Receiver<RiderUpdate>> {
         Some(self.riders.open(BookingStream::new(booking, after))?.1)
     }
 
     /// Opens a stream of the events of a driver, under the same rules.
-    pub(crate) fn of_driver(
+    pub(crate) fn open_driver_stream(
         self: &Arc<Self>,
         driver: DriverId,
-        after: Option<Place>,
+        after: Option<DriverCursor>,
     ) -> Option<DriverStreamHandle> {
-        let (id, news) = self.drivers.open(DriverStream::new(driver, after))?;
-        Some(DriverStreamHandle { id, streams: Arc::clone(self), news })
+        let (id, events) = self.drivers.open(DriverStream::new(driver, after))?;
+        Some(DriverStreamHandle { id, streams: Arc::clone(self), events })
     }
 
     /// Returns the numbers of open streams of riders and of drivers.
@@ -191,12 +192,12 @@ impl Streams {
     /// Sends events to the streams until dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         tokio::join!(
-            self.look(&self.riders, LOOK_EVERY),
-            self.look(&self.drivers, DRIVERS_LOOK_EVERY),
-            self.look_hurried(&self.riders),
-            self.look_hurried(&self.drivers),
+            self.poll_periodically(&self.riders, POLL_INTERVAL),
+            self.poll_periodically(&self.drivers, DRIVER_POLL_INTERVAL),
+            self.poll_on_demand(&self.riders),
+            self.poll_on_demand(&self.drivers),
             self.follow_replicas(),
-            self.show_positions(),
+            self.poll_positions(),
         );
     }
 
@@ -205,7 +206,7 @@ impl Streams {
         let mut applied = self.deps.applied.clone();
         while applied.changed().await.is_ok() {
             if let Some(runtime) = self.deps.runtime.get() {
-                let subjects = runtime.changed_subjects().await;
+                let subjects = runtime.followers().changed_subjects().await;
                 self.riders.wake(&subjects);
                 self.drivers.wake(&subjects);
             }
@@ -213,115 +214,120 @@ impl Streams {
     }
 
     /// Polls for all streams of a kind, in each interval.
-    async fn look<S: StreamState>(&self, kind: &Kind<S>, every: Duration) {
+    async fn poll_periodically<S: StreamState>(&self, kind: &StreamSet<S>, every: Duration) {
         let mut every = interval(every);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         for turn in 0.. {
             every.tick().await;
-            self.tell_news(kind, Some(turn)).await;
+            self.send_new_events(kind, Some(turn)).await;
         }
     }
 
     /// Polls at once for streams that can't wait. Both loops may send the same query at the same
     /// time. A stream ignores the second response.
-    async fn look_hurried<S: StreamState>(&self, kind: &Kind<S>) {
+    async fn poll_on_demand<S: StreamState>(&self, kind: &StreamSet<S>) {
         loop {
-            kind.hurried.notified().await;
-            self.tell_news(kind, None).await;
+            kind.poll_now.notified().await;
+            self.send_new_events(kind, None).await;
         }
     }
 
-    async fn show_positions(&self) {
-        let mut every = interval(LOOK_EVERY * LOOKS_A_FIX);
+    async fn poll_positions(&self) {
+        let mut every = interval(POLL_INTERVAL * POLLS_PER_POSITION);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             every.tick().await;
-            self.tell_positions().await;
+            self.send_positions().await;
         }
     }
 
     /// Reads new events and sends them to the streams. Without a turn, only streams that can't wait
     /// are served: from this node's replica if that is enough, and otherwise by the leaders. While a
     /// partition has no leader, its streams wait.
-    async fn tell_news<S: StreamState>(&self, kind: &Kind<S>, turn: Option<u64>) {
+    async fn send_new_events<S: StreamState>(&self, kind: &StreamSet<S>, turn: Option<u64>) {
         let Some(partitions) = self.deps.router.partitions() else { return };
         let me = self.deps.node;
         let is_here = |group: &GroupId| partitions.ledger().replicas(*group).contains(&me);
         let here: BTreeSet<GroupId> = partitions.groups().filter(is_here).collect();
         let has_replica = |slot| here.contains(&partitions.group(slot));
-        let questions = kind.table.lock().questions(turn, has_replica);
-        let is_local = |(_, question): &(StreamId, Following)| {
-            let slot = question.of.slot();
+        let queries = kind.table.lock().queries(turn, has_replica);
+        let is_local = |(_, query): &(StreamId, Following)| {
+            let slot = query.of.slot();
             turn.is_none()
-                && !question.confirm
+                && !query.confirm
                 && has_replica(slot)
                 && partitions.leader(slot) != Some(me)
         };
-        let (local, mut for_leaders): (Vec<_>, Vec<_>) = questions.into_iter().partition(is_local);
+        let (local, mut for_leaders): (Vec<_>, Vec<_>) = queries.into_iter().partition(is_local);
         for batch in local.chunks(BATCH_MAX) {
-            for_leaders.extend(self.request_news(kind, me, batch, Source::Follower).await);
+            for_leaders.extend(self.query_node(kind, me, batch, ReplicaRole::Follower).await);
         }
         let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
-        for (id, question) in for_leaders {
-            if let Some(leader) = partitions.leader(question.of.slot()) {
-                by_leader.entry(leader).or_default().push((id, question));
+        for (id, query) in for_leaders {
+            if let Some(leader) = partitions.leader(query.of.slot()) {
+                by_leader.entry(leader).or_default().push((id, query));
             }
         }
-        let requests = by_leader.iter().flat_map(|(node, questions)| {
-            questions
+        let requests = by_leader.iter().flat_map(|(node, queries)| {
+            queries
                 .chunks(BATCH_MAX)
-                .map(|batch| self.request_news(kind, *node, batch, Source::Leader))
+                .map(|batch| self.query_node(kind, *node, batch, ReplicaRole::Leader))
         });
         join_all(requests.collect::<Vec<_>>()).await;
     }
 
     /// Sends queries to a node, and its responses to the streams. Returns the queries for which a
     /// follower's response is not good enough.
-    async fn request_news<S: StreamState>(
+    async fn query_node<S: StreamState>(
         &self,
-        kind: &Kind<S>,
+        kind: &StreamSet<S>,
         node: NodeId,
         batch: &[(StreamId, Following)],
-        source: Source,
+        source: ReplicaRole,
     ) -> Vec<(StreamId, Following)> {
-        let follows = batch.iter().map(|(_, question)| *question).collect();
+        let follows = batch.iter().map(|(_, query)| *query).collect();
         let responses = self.request(Follow { node, follows }).await.unwrap_or_default();
         let mut table = kind.table.lock();
         let mut due = false;
         let mut for_leaders = Vec::new();
-        for ((id, question), response) in batch.iter().zip(responses) {
+        for ((id, query), response) in batch.iter().zip(responses) {
             let Some(response) = response else { continue };
-            if source == Source::Follower && table.needs_leader(*id, &response) {
-                for_leaders.push((*id, *question));
+            if source == ReplicaRole::Follower && table.needs_leader(*id, &response) {
+                for_leaders.push((*id, *query));
             } else {
-                due |= table.apply_events(*id, question, response);
+                due |= table.apply_events(*id, query, response);
             }
         }
         drop(table);
         if due {
-            kind.hurried.notify_one();
+            kind.poll_now.notify_one();
         }
         for_leaders
     }
 
     /// Gets the positions of drivers who are on their way, and sends them to the riders.
-    async fn tell_positions(&self) {
-        let ways: BTreeSet<Heading> =
-            self.riders.table.lock().states().filter_map(BookingStream::way).collect();
+    async fn send_positions(&self) {
+        let ways: BTreeSet<DriverDestination> = self
+            .riders
+            .table
+            .lock()
+            .states()
+            .filter_map(BookingStream::driver_destination)
+            .collect();
         if ways.is_empty() {
             return;
         }
         let positions = self.positions(ways.iter().map(|(driver, ..)| *driver).collect()).await;
         let eta_s = |city, from, to| self.eta_s(Some(city), from, to);
         let estimates = estimates(ways, &positions, eta_s).await;
-        self.riders.table.lock().tell_all(|follower| {
-            let (fix, eta_s) = estimates.get(&follower.way()?)?;
-            follower.position(*fix, *eta_s)
+        self.riders.table.lock().broadcast(|stream| {
+            let (fix, eta_s) = estimates.get(&stream.driver_destination()?)?;
+            stream.position(*fix, *eta_s)
         });
     }
 
     /// Returns the last position of a driver, if it is at most a minute old.
-    pub(crate) async fn fix(&self, driver: DriverId) -> Option<LastPosition> {
+    pub(crate) async fn last_position(&self, driver: DriverId) -> Option<LastPosition> {
         self.positions(BTreeSet::from([driver])).await.remove(&driver)
     }
 
@@ -342,26 +348,26 @@ impl Streams {
 
     async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {
         // If a node does not respond, the next poll repeats the query, perhaps to a new leader.
-        self.deps.router.served(request, self.context()).await.result.ok()
+        self.deps.router.send(request, self.context()).await.result.ok()
     }
 
     fn context(&self) -> Context {
-        self.deps.router.own_context(WITHIN_MS)
+        self.deps.router.internal_context(REQUEST_TIMEOUT_MS)
     }
 }
 
 /// Returns the position of each driver, and the estimated time to their place in seconds. The lock
 /// of the table must be free meanwhile: a thousand rides take up to 0.1 s.
 async fn estimates(
-    ways: BTreeSet<Heading>,
+    ways: BTreeSet<DriverDestination>,
     positions: &BTreeMap<DriverId, LastPosition>,
     eta_s: impl Fn(CityId, Point, Point) -> u32,
-) -> BTreeMap<Heading, (LastPosition, u32)> {
+) -> BTreeMap<DriverDestination, (LastPosition, u32)> {
     let mut estimates = BTreeMap::new();
     for (driver, to, city) in ways {
         let Some(fix) = positions.get(&driver) else { continue };
         estimates.insert((driver, to, city), (*fix, eta_s(city, fix.point, to)));
-        if estimates.len().is_multiple_of(ESTIMATES_AT_ONCE) {
+        if estimates.len().is_multiple_of(ESTIMATES_PER_YIELD) {
             tokio::task::yield_now().await;
         }
     }
@@ -378,7 +384,7 @@ mod tests {
 
     #[tokio::test]
     async fn other_tasks_run_while_the_driving_times_of_many_rides_are_estimated() {
-        const RIDES: usize = 3 * ESTIMATES_AT_ONCE + 1;
+        const RIDES: usize = 3 * ESTIMATES_PER_YIELD + 1;
         let point = Point::from_degrees(40.75, -73.98).unwrap();
         let fix = |driver| LastPosition { driver, point, at: WallMs(1), accuracy_m: 0 };
         let drivers = || (1..).take(RIDES).map(DriverId::from_raw);
@@ -391,7 +397,7 @@ mod tests {
         };
         let mut all = pin!(estimates(ways, &positions, eta_s));
         assert_eq!(all.as_mut().now_or_never(), None);
-        assert_eq!(estimated.get(), ESTIMATES_AT_ONCE);
+        assert_eq!(estimated.get(), ESTIMATES_PER_YIELD);
         assert_eq!(all.await.len(), RIDES);
     }
 }

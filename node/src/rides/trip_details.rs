@@ -4,17 +4,19 @@ use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::paging::PageIn;
+use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::regions::redirect;
-use crate::rides::itinerary::{self, Workload};
+use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::privacy::{self, Reader};
-use crate::rides::validate::{Recorded, recorded};
-use crate::rides::views::{self, Approach, trip_at, trip_for, trip_paid, trip_status};
+use crate::rides::validate::{ValidPositions, recorded};
+use crate::rides::views::{
+    self, Approach, trip_for, trip_status, with_approach, with_payment_status,
+};
 use crate::router::Served;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -40,7 +42,7 @@ macro_rules! locate {
             $method,
             path = "/v1/trips/{id}/location",
             tag = "trips",
-            params(("id" = TripId, Path), openapi::ByDriver),
+            params(("id" = TripId, Path), openapi::DriverHeader),
             request_body = api::TrailUpload,
             responses((status = 202, description = "The result", body = api::TrailReceived), openapi::Trail),
         )]
@@ -67,59 +69,60 @@ async fn add_trail(
     sent: &api::TrailUpload,
 ) -> Reply {
     let driver = call.driver()?;
-    let Recorded { points, current } = recorded(sent, driver, app.clock.wall())?;
+    let ValidPositions { points, current } = recorded(sent, driver, app.clock.wall())?;
     let request = AddTrail { trip, driver, piece: TrailPiece::pack(&points) };
-    let context = call.context().within_ms(TRAIL_WITHIN_MS);
-    let served = app.router.served(request, context).await;
+    let context = call.context().within_ms(TRAIL_TIMEOUT_MS);
+    let served = app.router.send(request, context).await;
     if let Some(current) = current
         && matches!(&served.result, Ok(trip) if !trip.state.is_over())
     {
-        app.pings.take(current);
+        app.pings.apply_without_waiting(current);
     }
-    show(StatusCode::ACCEPTED, served, |trip: Trip| {
+    json_reply(StatusCode::ACCEPTED, served, |trip: Trip| {
         let started_at = if trip.state.is_over() { None } else { fare::started_at(&trip) };
         let now = app.clock.wall();
-        let counted =
-            |point: &&TrailPoint| started_at.is_some_and(|at| meter::belongs(point, at, now));
+        let counted = |point: &&TrailPoint| {
+            started_at.is_some_and(|at| meter::is_within_trip(point, at, now))
+        };
         let processed = points.iter().filter(counted).count();
         api::TrailReceived { processed, trip_status: trip_status(trip.state) }
     })
 }
 
 /// Timeout of an upload, in milliseconds. Its positions wait up to a second for others.
-const TRAIL_WITHIN_MS: u32 = 2_500;
+const TRAIL_TIMEOUT_MS: u32 = 2_500;
 
-/// The highest number of pieces in a page. With a thousand points each, they fit into a frame.
-const PIECES_MAX: u16 = 20;
+/// Maximum number of pieces in a page. With a thousand points each, they fit into a frame.
+const TRAIL_PAGE_SIZE_MAX: u16 = 20;
 
 /// Returns the trail of a trip, the latest uploads first.
 #[utoipa::path(
     get,
     path = "/v1/trips/{id}/trail",
     tag = "trips",
-    params(("id" = TripId, Path), PageIn, openapi::ByEither),
+    params(("id" = TripId, Path), PageQuery, openapi::PartyHeaders),
     responses((status = 200, description = "A page", body = api::Trail), openapi::ReadTrail),
 )]
 pub(crate) async fn trail(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,
-    QueryParams(page): QueryParams<PageIn>,
+    QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
     let before = page.cursor::<u64>()?.map(WallMs);
-    let max = page.limit()?.min(PIECES_MAX);
-    let read = app.router.served(GetTrip { trip }, call.context()).await.and_then(|trip| {
+    let max = page.limit()?.min(TRAIL_PAGE_SIZE_MAX);
+    let read = app.router.send(GetTrip { trip }, call.context()).await.and_then(|trip| {
         let reader = Reader::of(&call, trip.rider, Some(trip.driver));
         privacy::may_see_trail(reader, &trip, app.clock.wall())?;
-        call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
+        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
         Ok(trip)
     });
     if read.value()?.state.is_over() {
-        eligibility::not_banned(&app, &call).await?;
+        eligibility::check_not_banned(&app, &call).await?;
     }
     let request = ReadTrail { trip, before, max };
-    let served = app.router.served(request, call.context()).await;
-    show(StatusCode::OK, served, |pieces: Vec<_>| views::trail(&pieces, max))
+    let served = app.router.send(request, call.context()).await;
+    json_reply(StatusCode::OK, served, |pieces: Vec<_>| views::trail(&pieces, max))
 }
 
 /// Returns the receipt of a trip that has ended.
@@ -127,7 +130,7 @@ pub(crate) async fn trail(
     get,
     path = "/v1/trips/{id}/receipt",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByEither),
+    params(("id" = TripId, Path), openapi::PartyHeaders),
     responses((status = 200, description = "The receipt", body = api::Receipt), openapi::Receipt),
 )]
 pub(crate) async fn receipt(
@@ -135,29 +138,30 @@ pub(crate) async fn receipt(
     call: RequestContext,
     Id(trip): Id<TripId>,
 ) -> Reply {
-    let served = app.router.served(GetTrip { trip }, call.context()).await;
+    let served = app.router.send(GetTrip { trip }, call.context()).await;
     let for_rider = call.rider().is_ok();
     let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
     let booking = match &served.result {
         Ok(trip) => {
-            app.router.served(GetBooking { booking: trip.booking }, call.context()).await.result
+            app.router.send(GetBooking { booking: trip.booking }, call.context()).await.result
         }
         Err(refusal) => Err(refusal.clone()),
     };
     let book = app.documents.current().policy.load_full();
     let served = served.and_then(|trip| {
-        call.acts_as().concerns(trip.rider, [trip.driver].into_iter())?;
-        redirect::has_receipt(&app, &trip)?;
-        let (trip, booking) = (seen(&app, &call, trip), booking?);
+        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+        redirect::check_receipt_region(&app, &trip)?;
+        let (trip, booking) = (redact(&app, &call, trip), booking?);
         let receipt = views::receipt(trip, for_rider, paid, (book.cities(), booking.need.city));
-        let reference =
-            booking.reference().filter(|_| !matches!(call.acts_as(), Identity::Driver(_)));
+        let reference = booking
+            .reference()
+            .filter(|_| !matches!(call.effective_identity(), Identity::Driver(_)));
         Ok(api::Receipt {
             reference: reference.map(str::to_owned),
             ..receipt.ok_or(Code::TripNotOver)?
         })
     });
-    show(StatusCode::OK, served, |receipt| receipt)
+    json_reply(StatusCode::OK, served, |receipt| receipt)
 }
 
 /// Returns a trip.
@@ -168,7 +172,7 @@ pub(crate) async fn receipt(
     get,
     path = "/v1/trips/{id}",
     tag = "trips",
-    params(("id" = TripId, Path), Freshness, openapi::ByEither),
+    params(("id" = TripId, Path), Freshness, openapi::PartyHeaders),
     responses((status = 200, description = "The trip", body = api::Trip), openapi::ReadTrip),
 )]
 pub(crate) async fn trip(
@@ -178,34 +182,37 @@ pub(crate) async fn trip(
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
     let read = (Key::Trip(trip), GetTrip { trip });
-    let may = |trip: &Trip| call.acts_as().concerns(trip.rider, [trip.driver].into_iter());
+    let may = |trip: &Trip| {
+        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())
+    };
     // Only its owner adds the driver to an archived trip.
-    let freshness = freshness
-        .unless(|| stale::at_hand(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip)));
+    let freshness = freshness.require_fresh_if(|| {
+        stale::read_local(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip))
+    });
     let (served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
-        eligibility::not_banned(&app, &call).await?;
+        eligibility::check_not_banned(&app, &call).await?;
     }
-    let at = on_its_way(&app, &call, &served).await;
+    let at = car_approach(&app, &call, &served).await;
     let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
     let view = |trip: Trip| {
         let authors: Vec<_> = trip.transitions.iter().map(|it| it.staff.clone()).collect();
-        let mut trip = trip_for(call.only_rider(), seen(&app, &call, trip));
+        let mut trip = trip_for(call.only_rider(), redact(&app, &call, trip));
         if call.staff().is_some() {
             trip.transitions.iter_mut().zip(authors).for_each(|(shown, by)| shown.staff = by);
         }
-        trip_paid(paid, trip_at(at, trip))
+        with_payment_status(paid, with_approach(at, trip))
     };
-    stale::tell(served, old, view)
+    stale::with_stale_header(served, old, view)
 }
 
 /// Removes what the caller may not see of a trip.
-fn seen(app: &App, call: &RequestContext, trip: Trip) -> Trip {
+fn redact(app: &App, call: &RequestContext, trip: Trip) -> Trip {
     let reader = Reader::of(call, trip.rider, Some(trip.driver));
-    privacy::trip(reader, trip, app.clock.wall())
+    privacy::redact_trip(reader, trip, app.clock.wall())
 }
 
-async fn on_its_way(app: &App, call: &RequestContext, served: &Served<Trip>) -> Approach {
+async fn car_approach(app: &App, call: &RequestContext, served: &Served<Trip>) -> Approach {
     match &served.result {
         Ok(trip) => itinerary::approach(app, call.context(), trip).await,
         Err(_) => Approach::default(),
@@ -220,51 +227,57 @@ async fn on_its_way(app: &App, call: &RequestContext, served: &Served<Trip>) -> 
     get,
     path = "/v1/trips/active",
     tag = "trips",
-    params(openapi::ByEither),
+    params(openapi::PartyHeaders),
     responses((status = 200, description = "The trip", body = api::Trip), openapi::ActiveTrip),
 )]
 pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Reply {
     let trip = match call.party()? {
-        Party::Driver(driver) => accepted(&app, &call, driver).await?,
+        Party::Driver(driver) => accepted_trip(&app, &call, driver).await?,
         Party::Rider(rider) => {
-            let rider = app.router.served(GetRider { rider }, call.context()).await;
-            let booking = rider.and_then(|rider| needed(rider.active)).value()?;
-            let booking = app.router.served(GetBooking { booking }, call.context()).await;
-            booking.and_then(|booking| needed(booking.trip)).value()?
+            let rider = app.router.send(GetRider { rider }, call.context()).await;
+            let booking = rider.and_then(|rider| or_no_active_trip(rider.active)).value()?;
+            let booking = app.router.send(GetBooking { booking }, call.context()).await;
+            booking.and_then(|booking| or_no_active_trip(booking.trip)).value()?
         }
     };
-    let served = app.router.served(GetTrip { trip }, call.context()).await;
+    let served = app.router.send(GetTrip { trip }, call.context()).await;
     let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
-    let served = served.and_then(|trip| needed(Some(trip).filter(is_active)));
-    let at = on_its_way(&app, &call, &served).await;
+    let served = served.and_then(|trip| or_no_active_trip(Some(trip).filter(is_active)));
+    let at = car_approach(&app, &call, &served).await;
     // A trip whose cash nobody reports stays the driver's active one for ever.
-    let view = |trip| trip_at(at, trip_for(call.only_rider(), seen(&app, &call, trip)));
-    show(StatusCode::OK, served, view)
+    let view = |trip| with_approach(at, trip_for(call.only_rider(), redact(&app, &call, trip)));
+    json_reply(StatusCode::OK, served, view)
 }
 
 /// Returns the trip of the offer that a driver has accepted. Their record names the trip a moment
 /// later than the booking does.
-async fn accepted(app: &App, call: &RequestContext, driver: DriverId) -> Result<TripId, Problem> {
-    let driver = app.router.served(GetDriver { driver }, call.context()).await.value()?;
+async fn accepted_trip(
+    app: &App,
+    call: &RequestContext,
+    driver: DriverId,
+) -> Result<TripId, Problem> {
+    let driver = app.router.send(GetDriver { driver }, call.context()).await.value()?;
     if driver.accepted().count() > 1 {
-        return Ok(needed(Workload::of(app, call.context(), driver).await?.first())?);
+        return Ok(or_no_active_trip(
+            DriverTrips::of(app, call.context(), driver).await?.next_trip(),
+        )?);
     }
-    let job = needed(driver.accepted().next())?;
+    let job = or_no_active_trip(driver.accepted().next())?;
     let (Offer { id, booking, .. }, trip) = (job.offer.clone(), job.trip());
     if let Some(trip) = trip {
         return Ok(trip);
     }
-    let booking = app.router.served(GetBooking { booking }, call.context()).await;
+    let booking = app.router.send(GetBooking { booking }, call.context()).await;
     let decided = booking.and_then(|booking| {
         let made = booking.offers.iter().find(|(offer, _)| offer.id == id);
-        decided(&booking.state, id, made.map(|(_, state)| *state))
+        assigned_trip(&booking.state, id, made.map(|(_, state)| *state))
     });
     decided.value()
 }
 
 /// Returns the trip that a booking has made of an accepted offer. Refused with `RETRY` while the
 /// booking has not decided.
-fn decided(
+fn assigned_trip(
     booking: &BookingState,
     accepted: OfferId,
     made: Option<OfferState>,
@@ -282,7 +295,7 @@ fn decided(
 }
 
 /// Refuses a missing part of an active trip with `NO_ACTIVE_TRIP`.
-fn needed<T>(part: Option<T>) -> Result<T, Refusal> {
+fn or_no_active_trip<T>(part: Option<T>) -> Result<T, Refusal> {
     part.ok_or(Code::NoActiveTrip.into())
 }
 
@@ -303,7 +316,7 @@ mod tests {
             (assigned(offer(2)), Some(OfferState::Cancelled), Err(Code::NoActiveTrip)),
             (BookingState::Open, None, Err(Code::NoActiveTrip)),
         ] {
-            let found = decided(&booking, offer(1), made).map_err(|refusal| refusal.code);
+            let found = assigned_trip(&booking, offer(1), made).map_err(|refusal| refusal.code);
             assert_eq!(found, result, "{booking:?}");
         }
     }

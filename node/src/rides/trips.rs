@@ -3,7 +3,7 @@
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use crate::rides::{desk, fares, itinerary, validate, views};
 use crate::router::Served;
 use crate::{App, people};
@@ -16,7 +16,7 @@ use axum::http::StatusCode;
 use domain::pricing::fare;
 use domain::rides::trip::waiting;
 use proto::record::command::{Idempotency, TripStep};
-use proto::record::rides::trip::TRIES_MAX;
+use proto::record::rides::trip::CODE_ATTEMPTS_MAX;
 use proto::record::{self, Initiator};
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, DriverId, OfferId, TripId};
@@ -24,7 +24,7 @@ use proto::{Code, DriverId, OfferId, TripId};
 /// Timeout of an accept, in milliseconds: three commits in two partitions. With this much time, an
 /// overloaded node can respond to the first request, and does not get all the work again with a
 /// retry.
-const ACCEPT_WITHIN_MS: u32 = 2_000;
+const ACCEPT_TIMEOUT_MS: u32 = 2_000;
 
 /// Accepts an offer.
 ///
@@ -36,7 +36,7 @@ const ACCEPT_WITHIN_MS: u32 = 2_000;
     post,
     path = "/v1/trips/accept",
     tag = "offers",
-    params(openapi::ByDriver, openapi::Keyed),
+    params(openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = Acceptance,
     responses((status = 201, description = "The trip", body = Trip), openapi::Accept),
 )]
@@ -48,11 +48,11 @@ pub(crate) async fn accept(
     let driver = call.driver()?;
     let idempotency = call.idempotency(&sent);
     let offer = sent.value.offer_id;
-    let context = call.context().within_ms(ACCEPT_WITHIN_MS);
+    let context = call.context().within_ms(ACCEPT_TIMEOUT_MS);
     let request = Accept { driver, offer, idempotency };
-    let served = app.router.served(request, context).await;
+    let served = app.router.send(request, context).await;
     let itinerary = itinerary::after_step(&app, context, served.result.as_ref().ok()).await;
-    show(StatusCode::CREATED, served, |trip| Trip { itinerary, ..views::trip(trip) })
+    json_reply(StatusCode::CREATED, served, |trip| Trip { itinerary, ..views::trip(trip) })
 }
 
 /// Declines an offer.
@@ -60,7 +60,7 @@ pub(crate) async fn accept(
     post,
     path = "/v1/offers/{id}/decline",
     tag = "offers",
-    params(("id" = OfferId, Path), openapi::ByDriver, openapi::Keyed),
+    params(("id" = OfferId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = Empty,
     responses((status = 200, description = "The driver", body = Driver), openapi::Decline),
 )]
@@ -73,7 +73,11 @@ pub(crate) async fn decline(
     let driver = call.driver()?;
     let idempotency = call.idempotency(&sent);
     let request = Decline { driver, offer, idempotency };
-    show(StatusCode::OK, app.router.served(request, call.context()).await, people::views::driver)
+    json_reply(
+        StatusCode::OK,
+        app.router.send(request, call.context()).await,
+        people::views::driver,
+    )
 }
 
 macro_rules! driver_steps {
@@ -83,7 +87,7 @@ macro_rules! driver_steps {
             post,
             path = $path,
             tag = "trips",
-            params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+            params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
             request_body = Empty,
             responses((status = 200, description = "The trip", body = Trip), openapi::$codes),
         )]
@@ -113,13 +117,13 @@ driver_steps! {
     ///
     /// `WAIT_LONGER` has the time left as `retry_after_ms`. Try again with a new
     /// `Idempotency-Key`. An operator need not wait, and sends no `X-Driver-ID`.
-    no_show "/v1/trips/{id}/no-show" NoShow => either_step(TripStep::NoShow);
+    no_show "/v1/trips/{id}/no-show" NoShow => driver_or_staff_step(TripStep::NoShow);
     /// Gives up waiting for the recipient of a delivery, so that the goods go back.
     ///
     /// Send `pause` on arrival at the destination, and wait there as for a no-show. The pickup
     /// then becomes the last stop of the itinerary. `end` needs no proof there, and the sender
     /// pays the quote twice.
-    undeliverable "/v1/trips/{id}/undeliverable" Undeliverable => either_step(TripStep::Undeliverable);
+    undeliverable "/v1/trips/{id}/undeliverable" Undeliverable => driver_or_staff_step(TripStep::Undeliverable);
 }
 
 /// Pauses a trip.
@@ -129,7 +133,7 @@ driver_steps! {
     post,
     path = "/v1/trips/{id}/pause",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = TripPause,
     responses((status = 200, description = "The trip", body = Trip), openapi::Pause),
 )]
@@ -152,7 +156,7 @@ pub(crate) async fn pause(
     post,
     path = "/v1/trips/{id}/start",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = TripStart,
     responses((status = 200, description = "The trip", body = Trip), openapi::Start),
 )]
@@ -164,7 +168,7 @@ pub(crate) async fn start(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let step = TripStep::Start { pin: validate::pin(sent.value)? };
-    either_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, idempotency).await
 }
 
 /// Completes a trip, which sets its fare.
@@ -178,7 +182,7 @@ pub(crate) async fn start(
     post,
     path = "/v1/trips/{id}/end",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = TripEnd,
     responses((status = 200, description = "The trip", body = Trip), openapi::End),
 )]
@@ -192,7 +196,7 @@ pub(crate) async fn end(
     let by = if is_by_staff(&call) { Initiator::System } else { Initiator::Driver };
     Box::pin(desk::check_amounts(&app, &call, (trip, by), &sent.value)).await?;
     let step = validate::end(sent.value)?;
-    either_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, idempotency).await
 }
 
 /// Reports whether the rider has paid in cash.
@@ -205,7 +209,7 @@ pub(crate) async fn end(
     post,
     path = "/v1/trips/{id}/cash",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByDriver, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
     request_body = TripCash,
     responses((status = 200, description = "The trip", body = Trip), openapi::ReportCash),
 )]
@@ -217,7 +221,7 @@ pub(crate) async fn report_cash(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let step = TripStep::Cash { paid: sent.value.paid };
-    either_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, idempotency).await
 }
 
 /// Cancels a trip before it is started.
@@ -236,7 +240,7 @@ pub(crate) async fn report_cash(
     path = "/v1/trips/{id}/cancel",
     operation_id = "cancel_trip",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByEither, openapi::Keyed),
+    params(("id" = TripId, Path), openapi::PartyHeaders, openapi::IdempotencyHeader),
     request_body = TripCancellation,
     responses((status = 200, description = "The trip", body = Trip), openapi::CancelTrip),
 )]
@@ -251,7 +255,7 @@ pub(crate) async fn cancel(
         (Ok(_), _) => Initiator::Driver,
         (_, Ok(_)) => Initiator::Rider,
         // Other callers get the error that a party is missing.
-        _ if call.identity().operates().is_ok() => Initiator::System,
+        _ if call.identity().require_staff().is_ok() => Initiator::System,
         (Err(missing), _) => return Err(missing),
     };
     let step = TripStep::Cancel { reason: validate::cancel_reason(sent.value, by)? };
@@ -261,18 +265,18 @@ pub(crate) async fn cancel(
         Initiator::Rider => {
             let request =
                 RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
-            show(StatusCode::OK, app.router.served(request, call.context()).await, views::trip)
+            json_reply(StatusCode::OK, app.router.send(request, call.context()).await, views::trip)
         }
     }
 }
 
 /// Returns true if staff send a request in their own name.
 fn is_by_staff(call: &RequestContext) -> bool {
-    call.driver().is_err() && call.rider().is_err() && call.identity().operates().is_ok()
+    call.driver().is_err() && call.rider().is_err() && call.identity().require_staff().is_ok()
 }
 
 /// Takes a step of the driver, also for an operator who names no party.
-async fn either_step(
+async fn driver_or_staff_step(
     app: &App,
     call: &RequestContext,
     trip: TripId,
@@ -293,7 +297,7 @@ async fn operator_step(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request = OperatorStep { trip, step, staff: call.staff(), idempotency };
-    respond(app, call, trip, app.router.served(request, call.context()).await, None).await
+    respond(app, call, trip, app.router.send(request, call.context()).await, None).await
 }
 
 async fn driver_step(
@@ -305,7 +309,7 @@ async fn driver_step(
 ) -> Reply {
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency };
-    let served = app.router.served(request, call.context()).await;
+    let served = app.router.send(request, call.context()).await;
     let itinerary = itinerary::after_step(app, call.context(), served.result.as_ref().ok()).await;
     respond(app, call, trip, served, itinerary).await
 }
@@ -318,20 +322,20 @@ pub(super) async fn respond(
     served: Served<record::Trip>,
     itinerary: Option<api::Itinerary>,
 ) -> Reply {
-    match show(StatusCode::OK, served, |trip| Trip { itinerary, ..views::trip(trip) }) {
-        Err(problem) => Err(Box::pin(explained(app, call, trip, problem)).await),
+    match json_reply(StatusCode::OK, served, |trip| Trip { itinerary, ..views::trip(trip) }) {
+        Err(problem) => Err(Box::pin(add_refusal_details(app, call, trip, problem)).await),
         shown => shown,
     }
 }
 
 /// Adds to the refusal of a step what the caller needs to go on. The log stores only its code.
-async fn explained(
+async fn add_refusal_details(
     app: &App,
     call: &RequestContext,
     trip: TripId,
     mut problem: Problem,
 ) -> Problem {
-    let read = async || app.router.served(GetTrip { trip }, call.context()).await.result.ok();
+    let read = async || app.router.send(GetTrip { trip }, call.context()).await.result.ok();
     let refusal = &mut problem.refusal;
     if refusal.code == Code::StopsChanged {
         problem.route = read().await.map(|trip| Box::new(views::route(&trip)));
@@ -347,7 +351,7 @@ async fn explained(
     {
         refusal.detail = format!(
             "the recipient has another code; {} tries are left",
-            TRIES_MAX.saturating_sub(goods.wrong)
+            CODE_ATTEMPTS_MAX.saturating_sub(goods.wrong)
         );
     } else if refusal.code == Code::WaitLonger
         && let Some(trip) = read().await
@@ -376,17 +380,17 @@ pub(crate) async fn offers(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    let served = app.router.served(GetDriver { driver }, call.context()).await;
+    call.effective_identity().require_driver_access(driver)?;
+    let served = app.router.send(GetDriver { driver }, call.context()).await;
     let has_trips = served.result.as_ref().is_ok_and(|driver| driver.trips().next().is_some());
     let mut served = served.and_then(|driver| Ok(views::offers(&driver)));
     if let Ok(Offers { offers }) = &mut served.result {
         for offer in offers {
-            fares::add_ride(&app, call.context(), offer).await;
+            fares::fetch_ride_details(&app, call.context(), offer).await;
             if has_trips {
                 itinerary::add_to_offer(&app, call.context(), offer).await;
             }
         }
     }
-    show(StatusCode::OK, served, |offers| offers)
+    json_reply(StatusCode::OK, served, |offers| offers)
 }

@@ -1,13 +1,13 @@
 //! Validates requests about bookings and trips, and converts them to records.
 
 use crate::http::problem::Problem;
-use crate::input::place::{Checked, Spot, place, stops};
-use crate::input::position::{self, MILLISECONDS_FROM};
-use crate::input::ride::{self, Extras};
+use crate::input::place::{CheckedPings, RawPosition, place, stops};
+use crate::input::position::{self, TIMESTAMP_MIN_MS};
+use crate::input::ride::{self, RideOptions};
 use crate::input::text::{self, reason};
 use crate::people::views::initiator;
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
-use domain::rides::trip::OWN_REASONS;
+use domain::rides::trip::RESERVED_REASONS;
 use proto::code::Refusal;
 use proto::record::command::{BookingChanges, TripStep};
 use proto::record::payments::{METHODS, ON_ACCOUNT};
@@ -23,14 +23,15 @@ use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
 /// Checks a place that may be unknown. 0,0 means unknown.
-fn spot(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
-    let point = at.map(|at| at.point().map_err(|_| Problem::off_the_globe(field))).transpose()?;
+fn optional_point(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
+    let point =
+        at.map(|at| at.point().map_err(|_| Problem::coordinate_out_of_range(field))).transpose()?;
     Ok(point.filter(|point| point.to_e7() != (0, 0)))
 }
 
 /// Returns the code with which a trip is started.
 pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
-    spot("location", start.location)?;
+    optional_point("location", start.location)?;
     start.otp.as_deref().map(code).transpose()
 }
 
@@ -40,9 +41,9 @@ fn code(otp: &str) -> Result<Pin, Problem> {
 }
 
 /// Checks what the driver reports at the end of a trip.
-fn ending(end: TripEnd) -> Result<Ending, Problem> {
+fn trip_end_report(end: TripEnd) -> Result<Ending, Problem> {
     Ok(Ending {
-        dropoff: spot("dropoff", end.dropoff)?,
+        dropoff: optional_point("dropoff", end.dropoff)?,
         odometer_m: end.odometer_km.map(odometer_m).transpose()?,
         duration_s: end.actual_duration_sec,
         extras: end
@@ -57,7 +58,7 @@ fn ending(end: TripEnd) -> Result<Ending, Problem> {
 /// Converts the odometer value to metres.
 fn odometer_m(km: f64) -> Result<u32, Problem> {
     if !(0.0..=4_000_000.0).contains(&km) {
-        return Err(Problem::bad("odometer_km", "must be 0 to 4000000"));
+        return Err(Problem::bad_request("odometer_km", "must be 0 to 4000000"));
     }
     #[expect(
         clippy::cast_possible_truncation,
@@ -76,25 +77,28 @@ pub(crate) fn cancel_reason(
     cancellation: TripCancellation,
     by: Initiator,
 ) -> Result<String, Problem> {
-    spot("location", cancellation.location)?;
+    optional_point("location", cancellation.location)?;
     if cancellation.cancelled_by.is_some_and(|named| named != initiator(by)) {
-        return Err(Problem::bad("cancelled_by", "must be the party that sends the request"));
+        return Err(Problem::bad_request(
+            "cancelled_by",
+            "must be the party that sends the request",
+        ));
     }
-    own_reason(cancellation.reason)
+    party_cancel_reason(cancellation.reason)
 }
 
 /// Normalises the reason that a party gives for a cancellation.
-pub(crate) fn own_reason(given: Option<String>) -> Result<String, Problem> {
+pub(crate) fn party_cancel_reason(given: Option<String>) -> Result<String, Problem> {
     let reason = reason(given)?;
-    Ok(if OWN_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
+    Ok(if RESERVED_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
 }
 
 /// If the newest position is older than this, in milliseconds, the phone was offline. The position
 /// then does not show where the vehicle is now.
-const CURRENT_MS: u64 = 60_000;
+const LIVE_POSITION_AGE_MAX_MS: u64 = 60_000;
 
 /// The usable positions of an upload.
-pub(crate) struct Recorded {
+pub(crate) struct ValidPositions {
     /// In order of time.
     pub(crate) points: Vec<TrailPoint>,
     /// The current position of the vehicle. `None` if the newest position is too old.
@@ -106,20 +110,20 @@ pub(crate) fn recorded(
     upload: &TrailUpload,
     driver: DriverId,
     now: WallMs,
-) -> Result<Recorded, Problem> {
+) -> Result<ValidPositions, Problem> {
     if upload.locations.len() > PIECE_MAX {
         let detail = format!("{} positions, the limit is {PIECE_MAX}", upload.locations.len());
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
-    if upload.sent_at_ms.is_some_and(|sent| sent < MILLISECONDS_FROM) {
-        return Err(Problem::bad("sent_at_ms", position::Unusable::Seconds));
+    if upload.sent_at_ms.is_some_and(|sent| sent < TIMESTAMP_MIN_MS) {
+        return Err(Problem::bad_request("sent_at_ms", position::PositionError::TimeInSeconds));
     }
-    let checked = Checked::of(upload.locations.iter().map(|it| {
+    let checked = CheckedPings::of(upload.locations.iter().map(|it| {
         let RecordedPosition { lat, lng, accuracy_m, speed_kmh, bearing, recorded_at_ms } = *it;
         let heading_deg = bearing;
         let at = recorded_at_ms;
         let at_field = "recorded_at_ms";
-        Spot { lat, lng, speed_kmh, heading_deg, accuracy_m, at, at_field }.check(driver)
+        RawPosition { lat, lng, speed_kmh, heading_deg, accuracy_m, at, at_field }.check(driver)
     }))?;
     let mut pings = checked.pings;
     // How far the phone's clock is behind or ahead of this node's clock.
@@ -130,18 +134,22 @@ pub(crate) fn recorded(
         ping.at = WallMs(ping.at.0.saturating_add(behind_ms).saturating_sub(ahead_ms));
     }
     pings.sort_by_key(|ping| ping.at);
-    let mut newest = [*pings.last().ok_or_else(|| Problem::bad("locations", "is empty"))?];
-    position::not_ahead(now, &mut newest);
+    let mut newest =
+        [*pings.last().ok_or_else(|| Problem::bad_request("locations", "is empty"))?];
+    position::correct_future_times(now, &mut newest);
     // If the phone's clock is behind, live positions have its time. With a corrected time, this one
     // would seem newer than those that follow.
     let as_live = |ping: Ping| Ping { at: WallMs(ping.at.0.saturating_sub(behind_ms)), ..ping };
-    let current = newest.into_iter().find(|newest| now.since(newest.at) <= CURRENT_MS).map(as_live);
+    let current = newest
+        .into_iter()
+        .find(|newest| now.since(newest.at) <= LIVE_POSITION_AGE_MAX_MS)
+        .map(as_live);
     let recorded = |ping: &Ping| TrailPoint {
         point: ping.point,
         recorded_at: ping.at,
         accuracy_m: ping.accuracy_m,
     };
-    Ok(Recorded { points: pings.iter().map(recorded).collect(), current })
+    Ok(ValidPositions { points: pings.iter().map(recorded).collect(), current })
 }
 
 /// The checked values of a new booking.
@@ -161,14 +169,14 @@ pub(crate) struct ValidBooking {
 }
 
 /// Checks a new booking. `code` makes the digits that a delivery may need.
-pub(crate) fn valid(
+pub(crate) fn new_booking(
     new: api::NewBooking,
     code: impl FnOnce() -> Pin,
 ) -> Result<ValidBooking, Problem> {
-    let extras = Extras {
+    let extras = RideOptions {
         share: new.share,
         has_stops: !new.stops.is_empty(),
-        is_later: new.pickup_at.is_some(),
+        is_scheduled: new.pickup_at.is_some(),
         boxes: new.delivery.as_ref().map(|delivery| delivery.boxes),
     };
     let kind = new.vehicle_type.unwrap_or(VehicleType::SEDAN);
@@ -213,36 +221,36 @@ fn passenger(new: api::Passenger) -> Result<Passenger, Problem> {
 }
 
 fn note(given: Option<String>) -> Result<Option<String>, Problem> {
-    Ok(Some(text::line_of(NOTE_MAX, "note", given)?).filter(|note| !note.is_empty()))
+    Ok(Some(text::line_with_limit(NOTE_LEN_MAX, "note", given)?).filter(|note| !note.is_empty()))
 }
 
 /// Checks the reference of a booking. One that is cut would be useless on an invoice.
 fn reference(given: Option<String>) -> Result<Option<String>, Problem> {
-    let reference = text::line_of(OWN_REFERENCE_MAX + 1, "reference", given)?;
-    if reference.chars().count() > OWN_REFERENCE_MAX {
-        return Err(Problem::bad(
+    let reference = text::line_with_limit(BOOKING_REFERENCE_LEN_MAX + 1, "reference", given)?;
+    if reference.chars().count() > BOOKING_REFERENCE_LEN_MAX {
+        return Err(Problem::bad_request(
             "reference",
-            format!("may have at most {OWN_REFERENCE_MAX} characters"),
+            format!("may have at most {BOOKING_REFERENCE_LEN_MAX} characters"),
         ));
     }
     Ok(Some(reference).filter(|reference| !reference.is_empty()))
 }
 
 /// The longest reference of a booking, in characters.
-const OWN_REFERENCE_MAX: usize = 40;
+const BOOKING_REFERENCE_LEN_MAX: usize = 40;
 /// The longest note of a booking or a delivery, in characters.
-const NOTE_MAX: usize = 280;
+const NOTE_LEN_MAX: usize = 280;
 /// The longest reference that proves a handover, in characters.
-const REFERENCE_MAX: usize = 200;
+const PROOF_REFERENCE_LEN_MAX: usize = 200;
 
 fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Delivery, Problem> {
     let Some(api::Recipient { name, phone: phone @ Some(_) }) = new.recipient else {
-        return Err(Problem::bad("delivery.recipient", "needs a name and a phone"));
+        return Err(Problem::bad_request("delivery.recipient", "needs a name and a phone"));
     };
     Ok(Delivery {
         name: text::name(name)?,
         phone: text::phone(phone)?,
-        note: text::line_of(NOTE_MAX, "delivery.note", new.note)?,
+        note: text::line_with_limit(NOTE_LEN_MAX, "delivery.note", new.note)?,
         proof: match new.proof {
             None => ProofRule::None,
             Some(api::Proof::Code) => ProofRule::Code(code()),
@@ -254,24 +262,25 @@ fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Deliver
 /// Returns the step that ends a trip, with the proof of a delivery if the driver sends one.
 pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
     let proof = match (end.otp.take(), end.reference.take()) {
-        (None, None) => return Ok(TripStep::End(ending(end)?)),
+        (None, None) => return Ok(TripStep::End(trip_end_report(end)?)),
         (Some(otp), None) => Proof::Code(code(&otp)?),
         (None, reference @ Some(_)) => {
             // A reference that is cut would be useless.
-            let reference = text::line_of(REFERENCE_MAX + 1, "reference", reference)?;
-            if !(1..=REFERENCE_MAX).contains(&reference.chars().count()) {
-                return Err(Problem::bad(
+            let reference =
+                text::line_with_limit(PROOF_REFERENCE_LEN_MAX + 1, "reference", reference)?;
+            if !(1..=PROOF_REFERENCE_LEN_MAX).contains(&reference.chars().count()) {
+                return Err(Problem::bad_request(
                     "reference",
-                    format!("must have 1 to {REFERENCE_MAX} characters"),
+                    format!("must have 1 to {PROOF_REFERENCE_LEN_MAX} characters"),
                 ));
             }
             Proof::Reference(reference)
         }
         (Some(_), Some(_)) => {
-            return Err(Problem::bad("reference", "send either otp or reference"));
+            return Err(Problem::bad_request("reference", "send either otp or reference"));
         }
     };
-    Ok(TripStep::HandOver(ending(end)?, proof))
+    Ok(TripStep::HandOver(trip_end_report(end)?, proof))
 }
 
 /// Checks a payment method. It stays empty if the booking names none.
@@ -282,7 +291,7 @@ pub(crate) fn payment_method(given: &str) -> Result<String, Problem> {
     let known = METHODS.iter().chain([&ON_ACCOUNT]).find(|known| known.eq_ignore_ascii_case(given));
     known.map(|known| (*known).to_owned()).ok_or_else(|| {
         // The detail does not repeat the text, because it may be a card number.
-        Problem::bad(
+        Problem::bad_request(
             "payment_method",
             format!("must be one of {}, {ON_ACCOUNT}", METHODS.join(", ")),
         )
@@ -295,7 +304,7 @@ mod tests {
 
     const NOW: WallMs = WallMs(1_700_000_000_000);
 
-    fn recorded(ages_ms: &[u64], lat: f64) -> Result<Recorded, Problem> {
+    fn recorded(ages_ms: &[u64], lat: f64) -> Result<ValidPositions, Problem> {
         let location = |age_ms: &u64| RecordedPosition {
             lat,
             lng: 2.0,
@@ -347,9 +356,9 @@ mod tests {
 
     #[test]
     fn a_place_of_a_step_that_is_0_0_is_unknown() {
-        let spot = |lat, lng| spot("location", Some(LatLng { lat, lng }));
-        assert_eq!(spot(0.0, 0.0).unwrap(), None);
-        assert!(spot(0.0, 1.0).unwrap().is_some() && spot(91.0, 0.0).is_err());
+        let optional_point = |lat, lng| optional_point("location", Some(LatLng { lat, lng }));
+        assert_eq!(optional_point(0.0, 0.0).unwrap(), None);
+        assert!(optional_point(0.0, 1.0).unwrap().is_some() && optional_point(91.0, 0.0).is_err());
         assert!(recorded(&[1], 91.0).is_err() && recorded(&[1], 0.0).is_ok());
     }
 }

@@ -6,8 +6,8 @@ mod trip;
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 pub(crate) use trip::{
-    Approach, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_at,
-    trip_for, trip_paid, trip_status,
+    Approach, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_for,
+    trip_status, with_approach, with_payment_status,
 };
 
 use crate::App;
@@ -84,7 +84,7 @@ pub(crate) const fn booking_status(phase: BookingPhase) -> api::BookingStatus {
 }
 
 /// Adds the time zone to a booking for later.
-pub(crate) fn zoned(app: &App, booking: api::Booking) -> api::Booking {
+pub(crate) fn with_time_zone(app: &App, booking: api::Booking) -> api::Booking {
     let zone =
         |_| quotes::time_zone(&app.documents.current().policy.load(), CityId(booking.city_id));
     api::Booking { time_zone: booking.pickup_at_ms.and_then(zone), ..booking }
@@ -95,7 +95,7 @@ pub(crate) fn booking(booking: Booking) -> api::Booking {
     booking_for(Identity::Rider(booking.rider), booking)
 }
 
-/// Shows a booking without the ids of drivers that `asker` may not see.
+/// Shows a booking without the ids of drivers that `caller` may not see.
 pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
     let status = booking_status(BookingPhase::from(&booking.state));
     let mut cancelled_by = None;

@@ -5,7 +5,7 @@
 use super::{NodeRouter, Owner, Served};
 use actors::deps::Context;
 use actors::has_responded;
-use domain::load_shedding::SAVED_MS;
+use domain::load_shedding::BURST_MS;
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::envelope::Route;
 use proto::record::Booking;
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 
 /// How long a refusal holds for other bookings at most, in milliseconds. The overloaded node saves
 /// its unused admissions for twice this time, so it still admits as many bookings as it can serve.
-const HOLDS_MAX_MS: u64 = SAVED_MS / 2;
+const REFUSAL_TTL_MAX_MS: u64 = BURST_MS / 2;
 /// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for further
 /// nodes are sent to them.
 const NODES_MAX: usize = 256;
@@ -26,12 +26,12 @@ pub(super) struct OverloadedNodes(BTreeMap<NodeId, (MonoMs, Refusal)>);
 
 impl OverloadedNodes {
     /// Stores the refusal of a node. It holds for the retry delay that the node requested, at most
-    /// for [`HOLDS_MAX_MS`].
-    fn refused(&mut self, now: MonoMs, node: NodeId, refusal: &Refusal) {
+    /// for [`REFUSAL_TTL_MAX_MS`].
+    fn record_refusal(&mut self, now: MonoMs, node: NodeId, refusal: &Refusal) {
         self.0.retain(|_, (until, _)| now < *until);
         if self.0.len() < NODES_MAX || self.0.contains_key(&node) {
-            let sent_ms = refusal.retry_after_ms.unwrap_or(RETRY_AFTER_MS);
-            let until = now.plus_ms(u64::from(sent_ms).min(HOLDS_MAX_MS));
+            let retry_delay_ms = refusal.retry_after_ms.unwrap_or(RETRY_AFTER_MS);
+            let until = now.plus_ms(u64::from(retry_delay_ms).min(REFUSAL_TTL_MAX_MS));
             let detail =
                 format!("{node} is overloaded; this request created no booking; retry later");
             self.0.insert(node, (until, Refusal { detail, ..refusal.clone() }));
@@ -39,7 +39,7 @@ impl OverloadedNodes {
     }
 
     /// Returns the refusal that holds for new bookings of a node. `None` if they may be sent there.
-    fn refusal(&self, now: MonoMs, node: NodeId) -> Option<Refusal> {
+    fn cached_refusal(&self, now: MonoMs, node: NodeId) -> Option<Refusal> {
         let (until, refusal) = self.0.get(&node)?;
         (now < *until).then(|| refusal.clone())
     }
@@ -49,9 +49,9 @@ impl NodeRouter {
     /// Refuses a new booking if the leader of the rider's partition has just refused another one
     /// because of overload. A repeat of an admitted booking is not refused; `key` is its
     /// idempotency key.
-    pub fn may_book(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
+    pub fn admit_booking(&self, rider: RiderId, key: Option<u64>) -> Result<(), Refusal> {
         let Some(leader) = self.leader_of(rider) else { return Ok(()) };
-        let refusal = self.overloaded.lock().refusal(self.clock.mono(), leader);
+        let refusal = self.overloaded.lock().cached_refusal(self.clock.mono(), leader);
         match refusal.filter(|_| self.is_new(rider, key)) {
             Some(refusal) => {
                 self.count_refusal(&refusal);
@@ -63,13 +63,13 @@ impl NodeRouter {
 
     /// Sends a new booking to the leader of the rider's partition.
     pub async fn book(&self, request: CreateBooking, context: Context) -> Served<Booking> {
-        let served = self.served(request, context).await;
+        let served = self.send(request, context).await;
         if let Err(refusal) = &served.result
             && refusal.code == Code::Overloaded
         {
             // A node that has too many calls to the owner names the owner.
             let node = refusal.owner.unwrap_or(served.by);
-            self.overloaded.lock().refused(self.clock.mono(), node, refusal);
+            self.overloaded.lock().record_refusal(self.clock.mono(), node, refusal);
         }
         served
     }
@@ -78,7 +78,7 @@ impl NodeRouter {
         match self.owner(Route::Slot(rider.slot())) {
             Owner::Me => Some(self.me),
             Owner::Other { id, .. } => Some(id),
-            Owner::Nobody | Owner::Unknown => None,
+            Owner::NoLeader | Owner::Unknown => None,
         }
     }
 
@@ -109,27 +109,27 @@ mod tests {
     #[test]
     fn a_refusal_holds_for_one_node_and_no_longer_than_it_says() {
         let mut nodes = OverloadedNodes::default();
-        nodes.refused(MonoMs(1_000), ONE, &overloaded(200));
-        let held = nodes.refusal(MonoMs(1_199), ONE).unwrap();
+        nodes.record_refusal(MonoMs(1_000), ONE, &overloaded(200));
+        let held = nodes.cached_refusal(MonoMs(1_199), ONE).unwrap();
         assert_eq!((held.code, held.retry_after_ms), (Code::Overloaded, Some(200)));
         assert!(held.detail.starts_with("n1 is overloaded"), "{held}");
-        assert_eq!(nodes.refusal(MonoMs(1_200), ONE), None);
-        assert_eq!(nodes.refusal(MonoMs(1_000), TWO), None);
-        nodes.refused(MonoMs(2_000), ONE, &overloaded(3_000));
-        let until = MonoMs(2_000).plus_ms(HOLDS_MAX_MS);
-        assert_eq!(nodes.refusal(MonoMs(2_400), ONE).unwrap().retry_after_ms, Some(3_000));
-        assert_eq!(nodes.refusal(until, ONE), None);
+        assert_eq!(nodes.cached_refusal(MonoMs(1_200), ONE), None);
+        assert_eq!(nodes.cached_refusal(MonoMs(1_000), TWO), None);
+        nodes.record_refusal(MonoMs(2_000), ONE, &overloaded(3_000));
+        let until = MonoMs(2_000).plus_ms(REFUSAL_TTL_MAX_MS);
+        assert_eq!(nodes.cached_refusal(MonoMs(2_400), ONE).unwrap().retry_after_ms, Some(3_000));
+        assert_eq!(nodes.cached_refusal(until, ONE), None);
     }
 
     #[test]
     fn refusals_of_more_nodes_than_there_is_room_for_are_not_stored() {
         let mut nodes = OverloadedNodes::default();
         for node in 0..=NODES_MAX as u64 {
-            nodes.refused(MonoMs(0), NodeId(node), &overloaded(300));
+            nodes.record_refusal(MonoMs(0), NodeId(node), &overloaded(300));
         }
         let last = NodeId(NODES_MAX as u64);
-        assert_eq!((nodes.0.len(), nodes.refusal(MonoMs(1), last)), (NODES_MAX, None));
-        nodes.refused(MonoMs(300), last, &overloaded(300));
+        assert_eq!((nodes.0.len(), nodes.cached_refusal(MonoMs(1), last)), (NODES_MAX, None));
+        nodes.record_refusal(MonoMs(300), last, &overloaded(300));
         assert_eq!(nodes.0.len(), 1, "refusals that no longer hold are removed");
     }
 
@@ -155,12 +155,12 @@ mod tests {
                     measured_at = at;
                 }
                 let other = &mut others[usize::try_from(at / 3 % 3).unwrap()];
-                if at % 3 == 0 && other.refusal(now, ONE).is_none() {
+                if at % 3 == 0 && other.cached_refusal(now, ONE).is_none() {
                     sent += counts;
-                    if node.admits(now, Work::New) {
+                    if node.admits(now, Work::NewBooking) {
                         admitted += counts;
                     } else {
-                        other.refused(now, ONE, &overloaded(retry_after_ms));
+                        other.record_refusal(now, ONE, &overloaded(retry_after_ms));
                     }
                 }
             }

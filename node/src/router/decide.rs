@@ -17,7 +17,7 @@ pub enum Owner {
         at: Option<SocketAddr>,
     },
     /// The partition has no leader at the moment, as far as this node knows.
-    Nobody,
+    NoLeader,
     /// Unknown: this node has not received enough information about the cluster yet.
     Unknown,
 }
@@ -49,7 +49,7 @@ pub fn decide(hops: u8, owner: Owner) -> Decision {
             owner: Some(id),
             ..Refusal::new(Code::Retry, format!("the owner {id} is down"))
         }),
-        Owner::Nobody => {
+        Owner::NoLeader => {
             Decision::Refuse(Refusal::new(Code::Retry, "the partition has no leader at the moment"))
         }
         Owner::Unknown => {
@@ -78,9 +78,9 @@ mod tests {
             (dead, 0, "RETRY, try n2"),
             (dead, 1, "RETRY, try n2"),
             (dead, 2, "NOT_OWNER, try n2"),
-            (Owner::Nobody, 0, "RETRY"),
-            (Owner::Nobody, 1, "RETRY"),
-            (Owner::Nobody, 2, "RETRY"),
+            (Owner::NoLeader, 0, "RETRY"),
+            (Owner::NoLeader, 1, "RETRY"),
+            (Owner::NoLeader, 2, "RETRY"),
             (Owner::Unknown, 0, "NOT_READY"),
             (Owner::Unknown, 1, "NOT_READY"),
             (Owner::Unknown, 2, "NOT_READY"),

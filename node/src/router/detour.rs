@@ -7,8 +7,8 @@ use proto::envelope::{Envelope, HOPS_MAX, Reply};
 use proto::{MonoMs, NodeId};
 use std::net::SocketAddr;
 
-/// The most members that are tried for a detour. Peers consider a dead owner alive for another
-/// second, and each request to it costs as many calls.
+/// Maximum number of members that are tried for a detour. Peers consider a dead owner alive for
+/// another second, and each request to it costs as many calls.
 const DETOURS_MAX: usize = 3;
 
 impl NodeRouter {

@@ -2,7 +2,7 @@
 //! through the partitions, the actors and their admission. A cluster that is overloaded or has no
 //! actors yet must still be able to elect leaders.
 
-use super::attached::Attached;
+use super::service_slot::ServiceSlot;
 use bytes::Bytes;
 use ledger::{FRAME_MAX, Receive};
 use proto::NodeId;
@@ -11,23 +11,23 @@ use proto::rpc::{Consensus, Rpc};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// The most frames in progress. Peers limit what they send on each lane. This is enough for a
-/// thousand urgent frames from each of three peers, while each of eight peers sends all the chunks
-/// that it may.
-const RECEIVING_MAX: usize = 4_096;
+/// Maximum number of frames in progress. Peers limit what they send on each lane. This is enough
+/// for a thousand urgent frames from each of three peers, while each of eight peers sends all the
+/// chunks that it may.
+const IN_FLIGHT_MAX: usize = 4_096;
 
 /// The access to this node's ledger.
 #[derive(Debug)]
-pub struct Frames {
+pub struct LedgerFrames {
     me: NodeId,
-    ledger: Attached<dyn Receive>,
+    ledger: ServiceSlot<dyn Receive>,
     admission: Arc<Semaphore>,
 }
 
-impl Frames {
+impl LedgerFrames {
     pub(super) fn new(me: NodeId) -> Self {
-        let admission = Arc::new(Semaphore::new(RECEIVING_MAX));
-        Self { me, ledger: Attached::empty(), admission }
+        let admission = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+        Self { me, ledger: ServiceSlot::empty(), admission }
     }
     /// Lets this ledger receive frames from now on.
     pub fn attach(&self, ledger: Arc<dyn Receive>) {
@@ -38,7 +38,7 @@ impl Frames {
     }
 
     /// Returns the ledger's response to a frame.
-    pub(super) async fn take(&self, request: Consensus) -> Result<Vec<u8>, Refusal> {
+    pub(super) async fn handle(&self, request: Consensus) -> Result<Vec<u8>, Refusal> {
         let responder = request.responder();
         let Consensus { node, frame } = request;
         if node != self.me {
@@ -47,7 +47,7 @@ impl Frames {
         }
         let ledger = self.ledger.get()?;
         let Ok(permit) = Arc::clone(&self.admission).try_acquire_owned() else {
-            let detail = format!("{RECEIVING_MAX} frames are in progress");
+            let detail = format!("{IN_FLIGHT_MAX} frames are in progress");
             return Err(Refusal::new(Code::Overloaded, detail));
         };
         // The ledger's deadlines are short, and a caller that gives up must not interrupt a frame.

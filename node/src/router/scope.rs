@@ -11,7 +11,7 @@ use proto::rpc::{ActorRequest, EventRequest, RegionRequest, Request};
 
 /// Refuses a record outside a scope as if it did not exist.
 #[expect(clippy::wildcard_enum_match_arm, reason = "clients name no other records")]
-pub(crate) fn sees(scope: Scope, key: Key) -> Result<(), Refusal> {
+pub(crate) fn check_visible(scope: Scope, key: Key) -> Result<(), Refusal> {
     if scope.owns(key.slot()) {
         return Ok(());
     }
@@ -34,7 +34,7 @@ pub(super) fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
     if scope == Scope::All {
         return Ok(());
     }
-    let sees = |key| sees(scope, key);
+    let check_visible = |key| check_visible(scope, key);
     let allow = |may: bool| if may { Ok(()) } else { Err(Refusal::from(Code::Forbidden)) };
     let by_route = || allow(matches!(request.route(), Route::Slot(slot) if scope.owns(slot)));
     match request {
@@ -43,22 +43,26 @@ pub(super) fn check(scope: Scope, request: &Request) -> Result<(), Refusal> {
             Actor::FindPeople(it) => allow(scope.covers(it.scope)),
             Actor::GetAccounts(it) => allow(scope.covers(it.scope)),
             Actor::ReadDaybook(it) => allow(scope.covers(it.filter.scope)),
-            Actor::Submit(it) => sees(it.command.subject()),
-            Actor::GetRider(it) => sees(Key::Rider(it.rider)),
-            Actor::GetDriver(it) => sees(Key::Driver(it.driver)),
-            Actor::GetBooking(it) => sees(Key::Booking(it.booking)),
-            Actor::Explain(it) => sees(Key::Booking(it.booking)),
-            Actor::GetTrip(it) => sees(Key::Trip(it.trip)),
-            Actor::DriverStep(it) => sees(Key::Trip(it.trip)),
-            Actor::OfferTo(it) => sees(Key::Booking(it.booking)).and(sees(Key::Driver(it.driver))),
-            Actor::GetBills(it) => it.trips.iter().try_for_each(|id| sees(Key::Trip(*id))),
-            Actor::GetPayments(it) => it.payments.iter().try_for_each(|id| sees(Key::Payment(*id))),
+            Actor::Submit(it) => check_visible(it.command.subject()),
+            Actor::GetRider(it) => check_visible(Key::Rider(it.rider)),
+            Actor::GetDriver(it) => check_visible(Key::Driver(it.driver)),
+            Actor::GetBooking(it) => check_visible(Key::Booking(it.booking)),
+            Actor::Explain(it) => check_visible(Key::Booking(it.booking)),
+            Actor::GetTrip(it) => check_visible(Key::Trip(it.trip)),
+            Actor::DriverStep(it) => check_visible(Key::Trip(it.trip)),
+            Actor::OfferTo(it) => {
+                check_visible(Key::Booking(it.booking)).and(check_visible(Key::Driver(it.driver)))
+            }
+            Actor::GetBills(it) => it.trips.iter().try_for_each(|id| check_visible(Key::Trip(*id))),
+            Actor::GetPayments(it) => {
+                it.payments.iter().try_for_each(|id| check_visible(Key::Payment(*id)))
+            }
             _ => by_route(),
         },
         Request::Events(EventRequest::ReadEvents(it)) => allow(scope.covers(it.scope)),
         Request::Regions(RegionRequest::BackUp(it)) => {
             let mut trips = it.keys.iter().map(|key| key.trip).chain(it.values.keys().copied());
-            by_route().and(trips.try_for_each(|trip| sees(Key::Trip(trip))))
+            by_route().and(trips.try_for_each(|trip| check_visible(Key::Trip(trip))))
         }
         _ => allow(false),
     }

@@ -1,8 +1,8 @@
 //! The services of this node, and the one place that hands a request to its service. The table in
 //! [`proto::rpc`] says which service that is.
 
-use super::attached::Attached;
-use super::frames::Frames;
+use super::frames::LedgerFrames;
+use super::service_slot::ServiceSlot;
 use actors::deps::Context;
 use actors::{NearbyQuery, NearbyResult, Runtime};
 use domain::policy::Policy;
@@ -47,7 +47,7 @@ impl Service<ActorRequest> for Runtime {
 
 impl Actors for Runtime {
     fn nearby(&self, wanted: NearbyQuery) -> BoxFuture<'_, NearbyResult> {
-        Box::pin(Self::nearby(self, wanted))
+        Box::pin(self.searcher().nearby(wanted))
     }
 
     fn pickup_s<'a>(
@@ -56,7 +56,7 @@ impl Actors for Runtime {
         need: Need,
         ride: (Point, Point),
     ) -> BoxFuture<'a, Option<u32>> {
-        Box::pin(Self::pickup_s(self, policy, need, ride))
+        Box::pin(self.matcher().pickup_s(policy, need, ride))
     }
 }
 
@@ -64,21 +64,21 @@ impl Actors for Runtime {
 /// long before the others.
 #[derive(Debug)]
 pub struct Services {
-    pub ledger: Frames,
-    pub actors: Attached<dyn Actors>,
-    pub sos: Attached<dyn Service<SosRequest>>,
-    pub events: Attached<dyn Service<EventRequest>>,
-    pub regions: Attached<dyn Service<RegionRequest>>,
+    pub ledger: LedgerFrames,
+    pub actors: ServiceSlot<dyn Actors>,
+    pub sos: ServiceSlot<dyn Service<SosRequest>>,
+    pub events: ServiceSlot<dyn Service<EventRequest>>,
+    pub regions: ServiceSlot<dyn Service<RegionRequest>>,
 }
 
 impl Services {
     pub(super) fn new(me: NodeId) -> Self {
         Self {
-            ledger: Frames::new(me),
-            actors: Attached::empty(),
-            sos: Attached::empty(),
-            events: Attached::empty(),
-            regions: Attached::empty(),
+            ledger: LedgerFrames::new(me),
+            actors: ServiceSlot::empty(),
+            sos: ServiceSlot::empty(),
+            events: ServiceSlot::empty(),
+            regions: ServiceSlot::empty(),
         }
     }
 
@@ -97,7 +97,7 @@ impl Services {
         context: Context,
     ) -> Result<Vec<u8>, Refusal> {
         match request {
-            Request::Ledger(LedgerRequest::Consensus(frame)) => self.ledger.take(frame).await,
+            Request::Ledger(LedgerRequest::Consensus(frame)) => self.ledger.handle(frame).await,
             Request::Ledger(LedgerRequest::HealthCheck(check)) => check.responder().encode(Ok(())),
             Request::Actors(request) => self.actors.get()?.serve(request, context).await,
             Request::Sos(request) => self.sos.get()?.serve(request, context).await,

@@ -16,7 +16,7 @@ use proto::{IncidentId, TripId};
 /// The author of notes about the answers of riders.
 const AUTHOR: &str = "safety check";
 /// While this node has reported more riders who do not answer, it reports no further ones. In a
-/// blocked city there may be thousands, and real callers need the places.
+/// blocked city there may be thousands, and real callers need the quota.
 const PENDING_MAX: usize = 100;
 
 impl Alarms for Sos {
@@ -30,7 +30,7 @@ impl Alarms for Sos {
             let (Some(id), _) = self.incidents_of(trip, false) else { return };
             let noted = self.note(id, AUTHOR, "The rider answers that they are safe.").await;
             if let Err(refusal) = noted {
-                tracing::warn!(incident = %id, %refusal, "cannot note that a rider is safe");
+                tracing::warn!(incident = %id, %refusal, "failed to record that rider is safe");
             }
         })
     }
@@ -59,7 +59,7 @@ impl Sos {
         }
     }
 
-    /// Notes that a rider does not answer. Returns false if too many such incidents are open.
+    /// Records that a rider does not answer. Returns false if too many such incidents are open.
     fn may_report(&self, id: IncidentId) -> bool {
         let table = self.store.table();
         let mut pending = self.pending.lock();
@@ -84,10 +84,10 @@ impl Sos {
             return Err(Refusal::new(Code::RateLimited, detail));
         }
         let key = EntryKey { incident: id, source: PHONE, n: 0 };
-        let (raised, records) = raised(alarm);
+        let (raised, records) = initial_entries(alarm);
         let entry = Entry { key, at: self.clock.wall(), kind: EntryKind::Raised(Box::new(raised)) };
         let sender = Sender { caller, origin: Origin::Cluster(Box::new(records)) };
-        match self.take(id, vec![entry], sender).await? {
+        match self.accept_entries(id, vec![entry], sender).await? {
             0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time")),
             _ => Ok(id),
         }
@@ -95,7 +95,7 @@ impl Sos {
 }
 
 /// Returns the tap, and what the cluster knows of the ride.
-fn raised(alarm: Alarm) -> (Raised, Caller) {
+fn initial_entries(alarm: Alarm) -> (Raised, Caller) {
     let Alarm { trip, car, sign, wants_help, contacts, language } = alarm;
     let response = match wants_help {
         true => "The rider asks for help.",
@@ -113,5 +113,8 @@ fn raised(alarm: Alarm) -> (Raised, Caller) {
         text: Private(format!("{response}{why}")),
         ..Raised::default()
     };
-    (raised, Caller { language, contacts, ..records::of_trip(&trip, Party::Rider(trip.rider)) })
+    (
+        raised,
+        Caller { language, contacts, ..records::caller_from_trip(&trip, Party::Rider(trip.rider)) },
+    )
 }

@@ -2,13 +2,13 @@
 //! decides what is due. Each message has a task of its own, so that none waits for another.
 
 use super::Sos;
-use super::settings::Reach;
+use super::settings::ContactMethod;
 use super::table::{StoredIncident, Table};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient, Service};
-use connectors::sos::RESPONSE_WITHIN;
+use connectors::sos::RESPONSE_TIMEOUT;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident::contacts::InformedContacts;
-use domain::sos::incident::escalation::{Due, due, is_mine, order};
+use domain::sos::incident::escalation::{Due, due, is_responsible, order};
 use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
 use proto::record::Phone;
 use proto::record::sos::incident::{
@@ -21,21 +21,21 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// How often a node looks for what is due. New entries wake it at once.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The pauses after failures, in milliseconds. The last one repeats.
-const PAUSES_MS: [u64; 4] = [1_000, 2_000, 4_000, 5_000];
+const RETRY_DELAYS_MS: [u64; 4] = [1_000, 2_000, 4_000, 5_000];
 /// How long the first messages wait for the records of the caller, in milliseconds. They usually
 /// take a few. After that time, the other nodes read them too.
 const RECORDS_WAIT_MS: u64 = 500;
 /// The pause after a refusal. An operator may correct the settings meanwhile.
-const REFUSED_MS: u64 = 60_000;
+const REFUSED_RETRY_DELAY_MS: u64 = 60_000;
 /// How long a message is of use, in milliseconds. A service does not deliver it later.
-const VALID_MS: u64 = 3_600_000;
+const MESSAGE_TTL_MS: u64 = 3_600_000;
 
 /// A message that this node sends, by incident, action, recipient and turn.
-type Job = (IncidentId, Action, String, Turn);
+type DeliveryKey = (IncidentId, Action, String, Turn);
 
-fn job(id: IncidentId, due: &Due) -> Job {
+fn delivery_key(id: IncidentId, due: &Due) -> DeliveryKey {
     (id, due.action, due.recipient.clone(), due.turn)
 }
 
@@ -47,22 +47,22 @@ pub(crate) struct Attempt {
     next_at: Option<MonoMs>,
 }
 
-pub(crate) type Attempts = BTreeMap<Job, Attempt>;
+pub(crate) type Attempts = BTreeMap<DeliveryKey, Attempt>;
 
 /// Does what is due until the service ends.
 pub(crate) async fn run(sos: Weak<Sos>) {
     loop {
         let Some(sos) = sos.upgrade() else { return };
-        look(&sos);
+        start_due_actions(&sos);
         let woken = sos.wake.notified();
-        let _or_time = timeout(LOOK_EVERY, woken).await;
+        let _or_time = timeout(POLL_INTERVAL, woken).await;
     }
 }
 
 /// Starts all that this node must do now.
-fn look(sos: &Arc<Sos>) {
+fn start_due_actions(sos: &Arc<Sos>) {
     let now = sos.clock.mono();
-    let live: BTreeSet<_> = sos.live().into_iter().collect();
+    let live: BTreeSet<_> = sos.live_members().into_iter().collect();
     let settings = sos.settings.load();
     let mut all = Vec::new();
     let mut open = BTreeSet::new();
@@ -72,9 +72,9 @@ fn look(sos: &Arc<Sos>) {
     for (id, known) in table.open() {
         open.insert(id);
         let order = order(id, &live);
-        let ages = known.seen.ages(now);
-        let accepted = known.seen.accepted;
-        let lacks_records = sos.reads_records() && lacks_records(&known.incident);
+        let ages = known.local_times.ages(now);
+        let accepted = known.local_times.accepted;
+        let lacks_records = sos.can_read_records() && lacks_records(&known.incident);
         let verified_ms = ages.verified_ms.unwrap_or(0);
         if lacks_records && (accepted || verified_ms >= RECORDS_WAIT_MS) {
             unread.push(id);
@@ -84,20 +84,26 @@ fn look(sos: &Arc<Sos>) {
         }
         let is_spoken_for = is_anonymous(&known.incident) && Some(id) != representative;
         let place = known.incident.fix.as_ref().map(|fix| fix.value.point);
-        let recipients = settings.recipients(place, |service| sos.has(service));
+        let recipients = settings.recipients(place, |service| sos.has_channel(service));
         for due in due(&known.incident, &recipients, ages) {
             if is_spoken_for && due.action == Action::InformSupport {
                 continue;
             }
             let is_left = sos.seeded_bugs.has(SeededBug::SosNoTakeover) && !accepted;
-            let can = due.action != Action::InformContact || sos.has(Service::Sms);
-            if can && !is_left && is_mine(&known.incident, &due, sos.node(), accepted, &order) {
+            let can = due.action != Action::InformContact || sos.has_channel(Service::Sms);
+            if can
+                && !is_left
+                && is_responsible(&known.incident, &due, sos.node(), accepted, &order)
+            {
                 all.push((id, due));
             }
         }
     }
     sos.metrics.sos.open_incidents.set(crate::telemetry::metrics::gauge(open.len()));
-    sos.metrics.sos.anonymous_incidents.set(crate::telemetry::metrics::gauge(table.anonymous()));
+    sos.metrics
+        .sos
+        .anonymous_incidents
+        .set(crate::telemetry::metrics::gauge(table.count_anonymous()));
     let mut attempts = sos.attempts.lock();
     attempts.retain(|(id, ..), _| open.contains(id));
     let all = within_limits(all, &table, &attempts, sos.clock.wall());
@@ -105,10 +111,10 @@ fn look(sos: &Arc<Sos>) {
     read_records(sos, &unread, now);
     for (id, due) in all {
         let attempt = Attempt { failures: 0, next_at: Some(now) };
-        let attempt = attempts.entry(job(id, &due)).or_insert(attempt);
+        let attempt = attempts.entry(delivery_key(id, &due)).or_insert(attempt);
         if attempt.next_at.is_some_and(|at| at <= now) {
             attempt.next_at = None;
-            tokio::spawn(act(Arc::clone(sos), id, due));
+            tokio::spawn(run_action(Arc::clone(sos), id, due));
         }
     }
 }
@@ -139,9 +145,9 @@ fn read_records(sos: &Arc<Sos>, unread: &[IncidentId], now: MonoMs) {
         let sos = Arc::clone(sos);
         tokio::spawn(async move {
             if let Err(refusal) = Arc::clone(&sos).add_records(id).await {
-                tracing::debug!(incident = %id, %refusal, "cannot read the records of a caller yet");
+                tracing::debug!(incident = %id, %refusal, "failed to read emergency caller's records; will retry");
             }
-            let next_at = sos.clock.mono().plus_ms(PAUSES_MS[0]);
+            let next_at = sos.clock.mono().plus_ms(RETRY_DELAYS_MS[0]);
             sos.lookups.lock().insert(id, Some(next_at));
         });
     }
@@ -155,7 +161,7 @@ fn within_limits(
     now: WallMs,
 ) -> Vec<(IncidentId, Due)> {
     let is_new = |(id, due): &(IncidentId, Due)| {
-        due.action == Action::InformContact && !attempts.contains_key(&job(*id, due))
+        due.action == Action::InformContact && !attempts.contains_key(&delivery_key(*id, due))
     };
     if !all.iter().any(is_new) {
         return all;
@@ -178,11 +184,11 @@ fn within_limits(
 }
 
 /// Does one thing, and notes how it ended.
-async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
+async fn run_action(sos: Arc<Sos>, id: IncidentId, due: Due) {
     let result = match due.action.task() {
         // A task is delivered when it is in the list.
         Some(_) => Ok(Delivered::Sent),
-        None => inform(&sos, id, &due).await,
+        None => send_message(&sos, id, &due).await,
     };
     let Due { action, recipient, turn, .. } = due;
     let (outcome, detail) = match &result {
@@ -190,7 +196,7 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
         Ok(Delivered::Confirmed) => (DeliveryOutcome::Confirmed, String::new()),
         Err(error) => (DeliveryOutcome::Failed, cut(&error.to_string(), DETAIL_MAX).to_owned()),
     };
-    sos.metrics.sos.count_delivery(action.as_str(), outcome_word(outcome));
+    sos.metrics.sos.count_delivery(action.as_str(), outcome_label(outcome));
     let job = (id, action, recipient.clone(), turn);
     let is_first_failure = {
         let now = sos.clock.mono();
@@ -198,10 +204,10 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
         let Some(attempt) = attempts.get_mut(&job) else { return }; // the incident is closed
         let pause_ms = match &result {
             Ok(_) => None,
-            Err(error) if error.may_repeat() => {
-                Some(PAUSES_MS[attempt.failures.min(PAUSES_MS.len() - 1)])
+            Err(error) if error.is_retryable() => {
+                Some(RETRY_DELAYS_MS[attempt.failures.min(RETRY_DELAYS_MS.len() - 1)])
             }
-            Err(_) => Some(REFUSED_MS),
+            Err(_) => Some(REFUSED_RETRY_DELAY_MS),
         };
         attempt.next_at = pause_ms.map(|ms| now.plus_ms(ms));
         attempt.failures += 1;
@@ -211,22 +217,22 @@ async fn act(sos: Arc<Sos>, id: IncidentId, due: Due) {
         && is_first_failure
     {
         let action = action.as_str();
-        tracing::warn!(incident = %id, action, error, "cannot deliver a message, trying again");
+        tracing::warn!(incident = %id, action, error, "failed to deliver emergency message; will retry");
     }
     if result.is_ok() || is_first_failure {
         let node = sos.node();
         let delivery = Delivery { node, action, recipient, turn, outcome, detail };
         let noted = sos.write(id, |_| Ok(vec![EntryKind::Delivery(delivery)])).await;
         if let Err(refusal) = noted {
-            tracing::warn!(incident = %id, %refusal, "cannot store a delivery, it may be repeated");
+            tracing::warn!(incident = %id, %refusal, "failed to record delivery of emergency message; it may be sent again");
             if let Some(attempt) = sos.attempts.lock().get_mut(&job) {
-                attempt.next_at = Some(sos.clock.mono().plus_ms(PAUSES_MS[0]));
+                attempt.next_at = Some(sos.clock.mono().plus_ms(RETRY_DELAYS_MS[0]));
             }
         }
     }
 }
 
-const fn outcome_word(outcome: DeliveryOutcome) -> &'static str {
+const fn outcome_label(outcome: DeliveryOutcome) -> &'static str {
     match outcome {
         DeliveryOutcome::Failed => "failed",
         DeliveryOutcome::Sent => "sent",
@@ -235,17 +241,19 @@ const fn outcome_word(outcome: DeliveryOutcome) -> &'static str {
 }
 
 /// Sends one message.
-async fn inform(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Failed> {
+async fn send_message(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Failed> {
     let gone = || Failed::NotSent("the incident or its recipient is not known any more".to_owned());
     let incident =
         sos.store.table().get(id).map(|known| known.incident.clone()).ok_or_else(gone)?;
     let settings = sos.settings.load_full();
-    let person = settings.person(&due.recipient).map(|person| &person.reach);
+    let person = settings.person(&due.recipient).map(|person| &person.contact_method);
     let own = settings.centres.iter().map(|(centre, _)| centre).find(|it| it.name == due.recipient);
     let (recipient, own) = match (due.action, person) {
         (Action::InformContact, _) => (Recipient::Phone(Phone(due.recipient.clone())), None),
-        (Action::InformSupport, Some(Reach::Service(recipient))) => (recipient.clone(), None),
-        (Action::InformSupport, Some(Reach::Url(url))) => {
+        (Action::InformSupport, Some(ContactMethod::Service(recipient))) => {
+            (recipient.clone(), None)
+        }
+        (Action::InformSupport, Some(ContactMethod::Url(url))) => {
             (Recipient::Centre(due.recipient.clone()), Some(url))
         }
         (Action::InformSupport, None) => return Err(gone()),
@@ -261,7 +269,7 @@ async fn inform(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered, Faile
         (None, Some(centre)) => centre.deliver(&key, &notification),
         (None, None) => sos.channels.deliver(&key, &notification),
     };
-    let sent = timeout(RESPONSE_WITHIN, sending).await;
+    let sent = timeout(RESPONSE_TIMEOUT, sending).await;
     sent.unwrap_or_else(|_| Err(Failed::NoResponse("no response in time".to_owned())))
 }
 
@@ -277,7 +285,7 @@ fn notification(
     let language = if language.is_empty() { "en" } else { &language };
     let text = sos.text(id, incident, action);
     let mut notification =
-        Notification::new(recipient, language, text, sos.clock.wall().plus_ms(VALID_MS));
+        Notification::new(recipient, language, text, sos.clock.wall().plus_ms(MESSAGE_TTL_MS));
     if action == Action::InformContact {
         notification.budget = connectors::notifications::Budget::Contacts;
     }
@@ -285,7 +293,8 @@ fn notification(
     notification.data =
         [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();
     if matches!(notification.recipient, Recipient::Centre(_)) {
-        notification.incident = serde_json::to_value(sos.shown(id, incident, Vec::new())).ok();
+        notification.incident =
+            serde_json::to_value(sos.details_view(id, incident, Vec::new())).ok();
     }
     notification
 }

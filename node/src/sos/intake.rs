@@ -6,7 +6,7 @@ use super::lenient;
 use crate::input::card_numbers;
 use api::{SosCaller, SosEntry, SosPosition, SosRaised};
 use domain::sos::incident::State;
-use proto::record::notifications::{EMERGENCY_MAX, EmergencyContact, Private};
+use proto::record::notifications::{EMERGENCY_CONTACTS_MAX, EmergencyContact, Private};
 use proto::record::people::party::Phone;
 use proto::record::sos::incident::{
     Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, TEXT_MAX, UNVERIFIED, cut,
@@ -15,10 +15,11 @@ use proto::slot::frozen_hash;
 use proto::{IncidentId, Point, WallMs};
 use serde_json::{Value, json};
 
-/// The most entries that a node takes of a request. The response lists the others as missing.
+/// Maximum number of entries that a node takes of a request. The response lists the others as
+/// missing.
 const ENTRIES_MAX: usize = 120;
 /// The highest number of an entry.
-const NUMBER_MAX: u32 = 99_999;
+const ENTRY_NUMBER_MAX: u32 = 99_999;
 
 /// Returns the entries in a request. `state` is `None` if the node does not know the incident.
 pub(crate) fn entries(
@@ -27,20 +28,25 @@ pub(crate) fn entries(
     now: WallMs,
     state: Option<State>,
 ) -> Vec<Entry> {
-    let odd = |item: &Value, text: &str| odd(incident, text, now, may_be_tap(item, state));
+    let unnumbered_entry =
+        |item: &Value, text: &str| unnumbered_entry(incident, text, now, may_be_tap(item, state));
     let value: Option<Value> = serde_json::from_slice(body).ok();
     let list = value.as_ref().and_then(|value| value.get("entries")).and_then(Value::as_array);
     match list {
         Some(list) if !list.is_empty() => {
             let read = |item: &Value| {
-                entry(incident, item, now).unwrap_or_else(|| odd(item, &item.to_string()))
+                entry(incident, item, now)
+                    .unwrap_or_else(|| unnumbered_entry(item, &item.to_string()))
             };
             list.iter().take(ENTRIES_MAX).map(read).collect()
         }
         // The phone requests the state.
         Some(_) if state.is_some() => Vec::new(),
         Some(_) | None => {
-            vec![odd(value.as_ref().unwrap_or(&Value::Null), &String::from_utf8_lossy(body))]
+            vec![unnumbered_entry(
+                value.as_ref().unwrap_or(&Value::Null),
+                &String::from_utf8_lossy(body),
+            )]
         }
     }
 }
@@ -48,9 +54,9 @@ pub(crate) fn entries(
 /// Returns an entry as one of a sender who is not the caller. It keeps its position, and its words
 /// become a short text that says where it comes from. A tap does not count as one, because it would
 /// inform the centres and the contacts again.
-pub(crate) fn unverified(entry: Entry) -> Entry {
+pub(crate) fn mark_unverified(entry: Entry) -> Entry {
     let Entry { key, at, kind } = entry;
-    let marked = |text: &str| private(&format!("Unverified sender: {text}"), DETAIL_MAX);
+    let marked = |text: &str| mask_card_numbers(&format!("Unverified sender: {text}"), DETAIL_MAX);
     let note = |text: &str| EntryKind::Note { agent: None, text: marked(text) };
     let kind = if let EntryKind::Raised(raised) = kind {
         raised.fix.map_or_else(|| note("has pressed the emergency button."), EntryKind::Position)
@@ -68,23 +74,26 @@ pub(crate) fn unverified(entry: Entry) -> Entry {
 /// Returns true if an entry without a valid number counts as a tap. While the incident is open,
 /// support knows of it. After the closing, a late position must not open it again.
 fn may_be_tap(item: &Value, state: Option<State>) -> bool {
-    let has = |field| has(item, field);
+    let has_field = |field| has_field(item, field);
     match state {
         None => true,
         Some(State::Open | State::Acknowledged) => false,
-        Some(State::Closed) => has("raised") || !(has("position") || has("note") || has("safe")),
+        Some(State::Closed) => {
+            has_field("raised")
+                || !(has_field("position") || has_field("note") || has_field("safe"))
+        }
     }
 }
 
 /// Returns true if an entry has a field. Some apps send all fields, as `null` or `false`.
-fn has(item: &Value, field: &str) -> bool {
+fn has_field(item: &Value, field: &str) -> bool {
     !matches!(item.get(field), None | Some(Value::Null | Value::Bool(false)))
 }
 
 /// Returns the entry of a text without a valid number.
-fn odd(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
+fn unnumbered_entry(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
     let source = frozen_hash(&[&[u8::from(!is_tap)], text.as_bytes()].concat()).max(UNVERIFIED + 1);
-    let text = private(text, TEXT_MAX);
+    let text = mask_card_numbers(text, TEXT_MAX);
     let kind = match is_tap {
         true => EntryKind::Raised(Box::new(Raised { text, ..Raised::default() })),
         false => EntryKind::Note { agent: None, text },
@@ -96,17 +105,17 @@ fn odd(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
 /// does not send it again and again.
 fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
     let (numbered, _) = lenient::read::<SosEntry>(&json!({ "n": item.get("n")? }))?;
-    let n = Some(numbered.n).filter(|n| *n <= NUMBER_MAX)?;
-    let (read, is_complete) = lenient::read::<SosEntry>(&shortened(item)).unwrap_or_default();
+    let n = Some(numbered.n).filter(|n| *n <= ENTRY_NUMBER_MAX)?;
+    let (read, is_complete) = lenient::read::<SosEntry>(&trim_contacts(item)).unwrap_or_default();
     let at = if read.at_ms > 0 { WallMs(read.at_ms) } else { now };
     // Support reads what the node cannot.
-    let text = || private(&item.to_string(), TEXT_MAX);
+    let text = || mask_card_numbers(&item.to_string(), TEXT_MAX);
     let kind = match kind(read) {
         Some(EntryKind::Raised(raised)) if !is_complete => {
             EntryKind::Raised(Box::new(Raised { text: text(), ..*raised }))
         }
         Some(raised @ EntryKind::Raised(_)) => raised,
-        _ if has(item, "raised") => {
+        _ if has_field(item, "raised") => {
             EntryKind::Raised(Box::new(Raised { text: text(), ..Raised::default() }))
         }
         kind => kind.unwrap_or_else(|| EntryKind::Note { agent: None, text: text() }),
@@ -116,10 +125,10 @@ fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
 
 /// Returns an entry without the contacts that nobody would inform. An address book full of odd
 /// values would otherwise use up the repairs, and cost the position.
-fn shortened(item: &Value) -> Value {
+fn trim_contacts(item: &Value) -> Value {
     let mut item = item.clone();
     if let Some(Value::Array(contacts)) = item.pointer_mut("/raised/caller/contacts") {
-        contacts.truncate(2 * EMERGENCY_MAX);
+        contacts.truncate(2 * EMERGENCY_CONTACTS_MAX);
     }
     item
 }
@@ -127,32 +136,32 @@ fn shortened(item: &Value) -> Value {
 fn kind(entry: SosEntry) -> Option<EntryKind> {
     let SosEntry { raised, position, note, safe, .. } = entry;
     if let Some(raised) = raised {
-        return Some(EntryKind::Raised(Box::new(tap(raised))));
+        return Some(EntryKind::Raised(Box::new(parse_tap(raised))));
     }
     if let Some(position) = position {
         // A phone without a position sends 0,0. That is no news for support.
         let nowhere = || EntryKind::Note { agent: None, text: Private::default() };
-        return Some(fix(position).map_or_else(nowhere, EntryKind::Position));
+        return Some(parse_position(position).map_or_else(nowhere, EntryKind::Position));
     }
     if let Some(text) = note {
-        return Some(EntryKind::Note { agent: None, text: private(&text, TEXT_MAX) });
+        return Some(EntryKind::Note { agent: None, text: mask_card_numbers(&text, TEXT_MAX) });
     }
     safe.then_some(EntryKind::Safe)
 }
 
-fn tap(raised: SosRaised) -> Raised {
+fn parse_tap(raised: SosRaised) -> Raised {
     let SosRaised { silent, lat, lng, accuracy_m, battery_pct, caller } = raised;
     let position = lat.zip(lng).map(|(lat, lng)| SosPosition { lat, lng, accuracy_m });
     Raised {
         silent,
         battery_pct,
-        fix: position.and_then(fix),
+        fix: position.and_then(parse_position),
         caller: caller.map(details),
         text: Private::default(),
     }
 }
 
-fn fix(position: SosPosition) -> Option<Fix> {
+fn parse_position(position: SosPosition) -> Option<Fix> {
     let SosPosition { lat, lng, accuracy_m } = position;
     let point = Point::from_degrees(lat, lng).ok().filter(|point| point.to_e7() != (0, 0))?;
     #[expect(
@@ -176,28 +185,28 @@ fn details(caller: SosCaller) -> Caller {
         language,
         contacts,
     } = caller;
-    let detail = |text: &str| private(text, DETAIL_MAX).0;
+    let detail = |text: &str| mask_card_numbers(text, DETAIL_MAX).0;
     // A long number with a dialling prefix can look like a card's. Masked, nobody could call it.
     let number = |text: &str| Phone(cut(text, DETAIL_MAX).to_owned());
-    let contacts = contacts.iter().take(EMERGENCY_MAX).map(|contact| EmergencyContact {
-        name: private(&contact.name, DETAIL_MAX),
+    let contacts = contacts.iter().take(EMERGENCY_CONTACTS_MAX).map(|contact| EmergencyContact {
+        name: mask_card_numbers(&contact.name, DETAIL_MAX),
         phone: number(&contact.phone),
     });
     Caller {
-        name: private(&name, DETAIL_MAX),
+        name: mask_card_numbers(&name, DETAIL_MAX),
         phone: number(&phone),
-        other_name: private(&other_name, DETAIL_MAX),
+        other_name: mask_card_numbers(&other_name, DETAIL_MAX),
         trip: detail(&trip_id),
         vehicle: detail(&vehicle),
         plate: detail(&plate),
-        destination: private(&destination, DETAIL_MAX),
+        destination: mask_card_numbers(&destination, DETAIL_MAX),
         language: detail(&language),
         contacts: contacts.collect(),
     }
 }
 
 /// An emergency is never refused, so numbers of payment cards are masked in it.
-fn private(text: &str, max: usize) -> Private {
+fn mask_card_numbers(text: &str, max: usize) -> Private {
     Private(cut(&card_numbers::masked(text), max).to_owned())
 }
 

@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::Segment;
 
-/// The most values of one document that are repaired. Each repair reads the document again.
+/// Maximum number of values of one document that are repaired. Each repair reads the document
+/// again.
 const REPAIRS_MAX: usize = 32;
 
 /// Returns what can be read of a document, and true if nothing had to be left out. Members that are

@@ -6,7 +6,7 @@
 
 use super::Sos;
 use actors::deps::{Context, Router};
-use domain::notifications::described;
+use domain::notifications::describe_vehicle;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident;
 use futures_util::future::try_join_all;
@@ -21,10 +21,10 @@ use proto::{IncidentId, Scope, WallMs};
 use std::sync::{Arc, Weak};
 
 /// How long each read may take, in milliseconds.
-const READ_WITHIN_MS: u32 = 1_000;
+const READ_TIMEOUT_MS: u32 = 1_000;
 /// A trip that has ended still belongs to an emergency for this long, in milliseconds. A rider may
 /// press the button after they have got out.
-const AFTER_TRIP_MS: u64 = 30 * 60 * 1_000;
+const RECENT_TRIP_MS: u64 = 30 * 60 * 1_000;
 
 impl Sos {
     /// Gives the service its way to the partitions.
@@ -33,13 +33,13 @@ impl Sos {
     }
 
     /// Returns true if this node has a way to the partitions.
-    pub(crate) fn reads_records(&self) -> bool {
+    pub(crate) fn can_read_records(&self) -> bool {
         self.records.get().is_some() && !self.seeded_bugs.has(SeededBug::SosWithoutRecords)
     }
 
     /// Reads the records of the caller of an incident, and stores them.
     pub(crate) async fn add_records(self: Arc<Self>, id: IncidentId) -> Result<(), Refusal> {
-        let known = self.seen(id)?;
+        let known = self.visible_incident(id)?;
         let router = self.records.get().and_then(Weak::upgrade).ok_or(Code::NotReady)?;
         let party = known.party.ok_or(Code::IncidentNotFound)?;
         let named = known.caller.as_ref().map_or("", |claimed| &claimed.value.trip);
@@ -66,7 +66,7 @@ async fn read(
     let context = Context {
         trace: 0,
         subject: Subject::Anonymous,
-        deadline_ms: READ_WITHIN_MS,
+        deadline_ms: READ_TIMEOUT_MS,
         scope: Scope::All,
     };
     let (name, vehicle, trips): (_, _, Vec<_>) = match party {
@@ -96,12 +96,12 @@ async fn read(
     let trips = try_join_all(reads).await?;
     let is_recent = |trip: &Trip| {
         let last = trip.transitions.last();
-        !trip.state.is_over() || last.is_some_and(|ended| now.since(ended.at) <= AFTER_TRIP_MS)
+        !trip.state.is_over() || last.is_some_and(|ended| now.since(ended.at) <= RECENT_TRIP_MS)
     };
     let mut caller =
-        of_trips(trips.into_iter().flatten().filter(is_recent).collect(), party, named);
+        caller_from_trips(trips.into_iter().flatten().filter(is_recent).collect(), party, named);
     if let Some(vehicle) = vehicle {
-        caller.vehicle = detail(&described(&vehicle));
+        caller.vehicle = detail(&describe_vehicle(&vehicle));
         caller.plate = detail(&vehicle.plate);
     }
     let reach = router.request(GetReach { party }, context).await?;
@@ -117,7 +117,7 @@ async fn read(
 /// Returns what the trips of a caller say about them. A rider can have several cars under way, and sit in any of
 /// them, so the result lists all. The likeliest trip is first, and gives the other details: the one that the
 /// phone names, or else one with a passenger on board.
-fn of_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
+fn caller_from_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
     let is_named = |trip: &Trip| trip.id.to_string() == named;
     if trips.iter().any(|trip| !trip.state.is_over()) {
         trips.retain(|trip| !trip.state.is_over() || is_named(trip));
@@ -129,11 +129,11 @@ fn of_trips(mut trips: Vec<Trip>, party: Party, named: &str) -> Caller {
         plate: detail(&format!("{} / {}", first.plate, next.plate)),
         ..first
     };
-    trips.iter().map(|trip| of_trip(trip, party)).reduce(add).unwrap_or_default()
+    trips.iter().map(|trip| caller_from_trip(trip, party)).reduce(add).unwrap_or_default()
 }
 
 /// Returns what a trip says about one of its parties.
-pub(crate) fn of_trip(trip: &Trip, party: Party) -> Caller {
+pub(crate) fn caller_from_trip(trip: &Trip, party: Party) -> Caller {
     let rider = (&trip.rider_card.name, &trip.rider_card.phone);
     let driver = (&trip.driver_card.name, &trip.driver_card.phone);
     let ((name, phone), (other_name, _)) = match party {
@@ -146,7 +146,7 @@ pub(crate) fn of_trip(trip: &Trip, party: Party) -> Caller {
         phone: phone.clone().unwrap_or_default(),
         other_name: Private(detail(other_name)),
         trip: trip.id.to_string(),
-        vehicle: detail(&described(vehicle)),
+        vehicle: detail(&describe_vehicle(vehicle)),
         plate: detail(&vehicle.plate),
         destination: Private(detail(&trip.destination.address)),
         ..Caller::default()

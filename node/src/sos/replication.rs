@@ -7,7 +7,7 @@
 //! fills new nodes.
 
 use super::Sos;
-use super::store::{Numbered, OnSynced};
+use super::store::{IncidentDigest, OnSynced};
 use crate::peer::pool::{Lane, Pool};
 use crate::router::Service;
 use actors::deps::Context;
@@ -30,33 +30,33 @@ use tokio::time::{sleep, timeout};
 /// the next comparison.
 const QUEUE_MAX: usize = 1_024;
 /// Requests whose entries go into one message. Each has 64 KiB at most.
-const TOGETHER_MAX: usize = 8;
+const BATCH_MAX: usize = 8;
 /// How long a message waits for its response, in milliseconds. The other node syncs its disk.
-const RESPONSE_MS: u32 = 1_000;
+const RESPONSE_TIMEOUT_MS: u32 = 1_000;
 /// The pause between two comparisons with a member.
-const COMPARE_EVERY: Duration = Duration::from_secs(2);
+const ANTI_ENTROPY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a response to a phone waits for a second copy. A sync and a round trip take less.
-const SECOND_WITHIN: Duration = Duration::from_millis(150);
+const SECOND_COPY_TIMEOUT: Duration = Duration::from_millis(150);
 /// How much longer it waits for a copy on any disk. The phone has its response within 500 ms.
-const FIRST_WITHIN: Duration = Duration::from_millis(250);
-/// The most disks that a request waits for: this node's and those of 64 members.
-const HOLDERS_MAX: usize = 65;
+const FIRST_COPY_TIMEOUT: Duration = Duration::from_millis(250);
+/// Maximum number of disks that a request waits for: this node's and those of 64 members.
+const ACKS_MAX: usize = 65;
 
 /// Counts the disks that have the entries of a request.
-pub(crate) struct Copies {
-    told: mpsc::Sender<()>,
-    held: mpsc::Receiver<()>,
+pub(crate) struct WriteAcks {
+    sender: mpsc::Sender<()>,
+    receiver: mpsc::Receiver<()>,
 }
 
-impl Copies {
+impl WriteAcks {
     pub(crate) fn new() -> Self {
-        let (told, held) = mpsc::channel(HOLDERS_MAX);
-        Self { told, held }
+        let (sender, receiver) = mpsc::channel(ACKS_MAX);
+        Self { sender, receiver }
     }
 
     /// Returns what a disk calls when it has the entries.
-    pub(crate) fn holder(&self) -> OnSynced {
-        let told = self.told.clone();
+    pub(crate) fn ack_callback(&self) -> OnSynced {
+        let told = self.sender.clone();
         Box::new(move |is_held| {
             if is_held {
                 let _ = told.try_send(()); // the phone has its response already
@@ -66,20 +66,20 @@ impl Copies {
 
     /// Waits until enough disks have the entries, but not too long for the phone. Returns how many.
     pub(crate) async fn wait(self, members: usize) -> u32 {
-        let Self { told, mut held } = self;
-        drop(told);
+        let Self { sender, mut receiver } = self;
+        drop(sender);
         let mut count = 0;
         for (within, enough) in
-            [(SECOND_WITHIN, if members > 0 { 2 } else { 1 }), (FIRST_WITHIN, 1)]
+            [(SECOND_COPY_TIMEOUT, if members > 0 { 2 } else { 1 }), (FIRST_COPY_TIMEOUT, 1)]
         {
             let waiting = async {
-                while count < enough && held.recv().await.is_some() {
+                while count < enough && receiver.recv().await.is_some() {
                     count += 1;
                 }
             };
             let _or_not = timeout(within, waiting).await;
         }
-        while held.try_recv().is_ok() {
+        while receiver.try_recv().is_ok() {
             count += 1;
         }
         count
@@ -87,9 +87,9 @@ impl Copies {
 }
 
 /// The entries of a request on their way to a member.
-struct Parcel {
+struct QueuedEntries {
     entries: Arc<[Entry]>,
-    held: OnSynced,
+    on_synced: OnSynced,
 }
 
 /// The connections to the emergency services of other nodes.
@@ -102,7 +102,7 @@ pub(crate) struct Peers {
 
 /// The queue to a member. Dropping it ends its tasks.
 struct Member {
-    queue: mpsc::Sender<Parcel>,
+    queue: mpsc::Sender<QueuedEntries>,
     _tasks: JoinSet<()>,
 }
 
@@ -117,12 +117,14 @@ impl Peers {
     }
 
     /// Sends entries to all live members. Returns how many there are.
-    pub(crate) fn send(&self, entries: &Arc<[Entry]>, copies: Option<&Copies>) -> usize {
+    pub(crate) fn send(&self, entries: &Arc<[Entry]>, copies: Option<&WriteAcks>) -> usize {
         let members = self.members.lock();
         for member in members.values() {
-            let held = copies.map_or_else(|| Box::new(|_: bool| {}) as OnSynced, Copies::holder);
+            let on_synced =
+                copies.map_or_else(|| Box::new(|_: bool| {}) as OnSynced, WriteAcks::ack_callback);
             // If the queue is full, the member fetches the entries.
-            let _ = member.queue.try_send(Parcel { entries: Arc::clone(entries), held });
+            let _ =
+                member.queue.try_send(QueuedEntries { entries: Arc::clone(entries), on_synced });
         }
         members.len()
     }
@@ -150,7 +152,7 @@ impl Peers {
     async fn request<A: Rpc>(&self, to: NodeId, request: A) -> Result<A::Response, Refusal> {
         let at = self.membership.view().member(to).map(|member| member.peer);
         let at = at.ok_or_else(|| Refusal::new(Code::Retry, format!("{to} is not live")))?;
-        self.pool.request(Lane::Incidents, to, at, request, RESPONSE_MS).await
+        self.pool.request(Lane::Incidents, to, at, request, RESPONSE_TIMEOUT_MS).await
     }
 }
 
@@ -161,34 +163,34 @@ impl Member {
         tasks.spawn(deliver(Arc::downgrade(sos), id, parcels));
         let comparing = Arc::downgrade(sos);
         tasks.spawn(restarted("copies of emergencies", move || {
-            compare(Weak::clone(&comparing), id)
+            run_anti_entropy(Weak::clone(&comparing), id)
         }));
         Self { queue, _tasks: tasks }
     }
 }
 
 /// Sends entries to a member, one message at a time. Those that arrive meanwhile go into the next.
-async fn deliver(sos: Weak<Sos>, to: NodeId, mut parcels: mpsc::Receiver<Parcel>) {
+async fn deliver(sos: Weak<Sos>, to: NodeId, mut parcels: mpsc::Receiver<QueuedEntries>) {
     let mut some = Vec::new();
-    while parcels.recv_many(&mut some, TOGETHER_MAX).await > 0 {
+    while parcels.recv_many(&mut some, BATCH_MAX).await > 0 {
         let Some(sos) = sos.upgrade() else { return };
         let Some(peers) = sos.peers() else { return };
-        let entries = SentEntries::new(some.iter().flat_map(|parcel| parcel.entries.iter()));
+        let entries = SentEntries::new(some.iter().flat_map(|queued| queued.entries.iter()));
         let stored = peers.request(to, StoreEntries { node: to, entries }).await;
         if let Err(refusal) = &stored {
-            tracing::debug!(member = %to, %refusal, "a member has not taken entries of incidents");
+            tracing::debug!(member = %to, %refusal, "failed to replicate emergency incidents to peer");
         }
-        some.drain(..).for_each(|parcel| (parcel.held)(stored.is_ok()));
+        some.drain(..).for_each(|queued| (queued.on_synced)(stored.is_ok()));
     }
 }
 
 /// Compares the incidents with those of a member, again and again.
-async fn compare(sos: Weak<Sos>, with: NodeId) {
+async fn run_anti_entropy(sos: Weak<Sos>, with: NodeId) {
     loop {
-        sleep(COMPARE_EVERY).await;
+        sleep(ANTI_ENTROPY_INTERVAL).await;
         let Some(sos) = sos.upgrade() else { return };
         if let Err(refusal) = fetch(&sos, with).await {
-            tracing::debug!(member = %with, %refusal, "cannot compare incidents with a member");
+            tracing::debug!(member = %with, %refusal, "failed to sync emergency incidents with peer");
         }
     }
 }
@@ -200,7 +202,7 @@ async fn fetch(sos: &Sos, from: NodeId) -> Result<(), Refusal> {
     let differing = peers.request(from, CompareIncidents { node: from, hashes }).await?;
     for (incident, theirs) in differing {
         loop {
-            let Numbered { hash, known } = sos.store.numbered(incident);
+            let IncidentDigest { hash, known } = sos.store.digest(incident);
             if hash == theirs {
                 break;
             }
@@ -226,7 +228,7 @@ impl Service<SosRequest> for Sos {
                     rpc.responder().encode(Ok(self.store.differing(&rpc.hashes)))
                 }
                 SosRequest::FetchEntries(rpc) => {
-                    let entries = self.store.lacking(rpc.incident, &rpc.known).await?;
+                    let entries = self.store.missing_entries(rpc.incident, &rpc.known).await?;
                     rpc.responder().encode(Ok(SentEntries::new(&entries)))
                 }
             }
@@ -271,9 +273,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_response_waits_for_a_second_copy_but_not_long() {
         let count = async |members, holders: usize, after_ms: u64| {
-            let copies = Copies::new();
-            let holders: Vec<OnSynced> = (0..holders).map(|_| copies.holder()).collect();
-            let silent = copies.holder();
+            let copies = WriteAcks::new();
+            let holders: Vec<OnSynced> = (0..holders).map(|_| copies.ack_callback()).collect();
+            let silent = copies.ack_callback();
             tokio::spawn(async move {
                 sleep(Duration::from_millis(after_ms)).await;
                 holders.into_iter().for_each(|held| held(true));

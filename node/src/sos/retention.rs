@@ -1,4 +1,4 @@
-//! Lets incidents leave that were closed long ago, and measures what is stored. The core says what
+//! Expires incidents that were closed long ago, and updates the storage metrics. The core says what
 //! remains of an incident.
 
 use super::Sos;
@@ -12,47 +12,47 @@ use std::sync::Weak;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// How often a node looks for incidents that leave.
-const EVERY: Duration = Duration::from_mins(1);
+/// Interval between checks for expired incidents.
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
 /// The unit in which the operating system counts disk space, in bytes.
-const BLOCK: u64 = 512;
+const BLOCK_BYTES: u64 = 512;
 
-/// Lets incidents leave until the service ends.
+/// Expires incidents until the service stops.
 pub(crate) async fn run(sos: Weak<Sos>) {
     loop {
         let Some(sos) = sos.upgrade() else { return };
         let keep_ms = sos.settings.load().keep_ms;
         if let Err(refusal) = sos.store.archive_expired(keep_ms).await {
-            tracing::debug!(%refusal, "old incidents stay for another minute");
+            tracing::debug!(%refusal, "failed to delete expired emergency incidents; will retry");
         }
         drop(sos);
-        sleep(EVERY).await;
+        sleep(SWEEP_INTERVAL).await;
     }
 }
 
 impl Sos {
     /// Returns true if an incident was closed so long ago that nobody sees it any more.
-    pub(crate) fn has_left(&self, incident: &Incident) -> bool {
-        retention::has_left(incident, self.clock.trusted(), self.settings.load().keep_ms)
+    pub(crate) fn is_expired(&self, incident: &Incident) -> bool {
+        retention::is_past_retention(incident, self.clock.trusted(), self.settings.load().keep_ms)
     }
 
     /// Updates the metrics of what is stored. `directory` has the incidents.
-    pub(crate) fn measure(&self, directory: &Path) {
+    pub(crate) fn update_storage_metrics(&self, directory: &Path) {
         let stored = {
             let table = self.store.table();
-            table.iter().filter(|(_, known)| !self.has_left(&known.incident)).count()
+            table.iter().filter(|(_, known)| !self.is_expired(&known.incident)).count()
         };
         self.metrics.sos.stored_incidents.set(gauge(stored));
-        self.metrics.sos.stored_bytes.set(gauge(bytes_in(directory)));
+        self.metrics.sos.stored_bytes.set(gauge(disk_usage(directory)));
     }
 }
 
 /// Returns the disk space of a directory, 0 if there is none.
-fn bytes_in(directory: &Path) -> u64 {
+fn disk_usage(directory: &Path) -> u64 {
     let Ok(entries) = read_dir(directory) else { return 0 };
     let bytes = |entry: DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() => bytes_in(&entry.path()),
-        Ok(found) => found.blocks() * BLOCK,
+        Ok(found) if found.is_dir() => disk_usage(&entry.path()),
+        Ok(found) => found.blocks() * BLOCK_BYTES,
         Err(_) => 0, // the store has just removed it
     };
     entries.flatten().map(bytes).sum()
@@ -68,14 +68,14 @@ mod tests {
     fn the_files_of_all_folders_count() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        assert_eq!(bytes_in(&path.join("none")), 0);
+        assert_eq!(disk_usage(&path.join("none")), 0);
         create_dir(path.join("pages")).unwrap();
         for name in ["pages/1", "owner"] {
             let mut file = File::create(path.join(name)).unwrap();
             file.write_all(&[1; 100_000]).unwrap();
             file.sync_all().unwrap(); // some file systems allocate blocks only now
         }
-        let bytes = bytes_in(path);
+        let bytes = disk_usage(path);
         assert!((200_000..400_000).contains(&bytes), "{bytes}");
     }
 }

@@ -3,7 +3,7 @@
 use crate::App;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, show};
+use crate::http::response::{Reply, json_reply};
 use api::{SafetyAnswer, SafetyOutcome};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -11,7 +11,7 @@ use proto::TripId;
 use proto::rpc::AnswerSafetyCheck;
 
 /// Timeout of an answer, in milliseconds: the cluster looks for the car and stores an incident.
-const WITHIN_MS: u32 = 2_000;
+const REQUEST_TIMEOUT_MS: u32 = 2_000;
 
 /// Takes the answer of a rider whom the app has asked whether they are safe.
 ///
@@ -24,7 +24,7 @@ const WITHIN_MS: u32 = 2_000;
     path = "/v1/trips/{id}/safety-check",
     operation_id = "answer_safety_check",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::ByRider),
+    params(("id" = TripId, Path), openapi::RiderHeader),
     request_body = SafetyAnswer,
     responses(
         (status = 200, description = "What follows", body = SafetyOutcome),
@@ -38,6 +38,6 @@ pub(crate) async fn respond(
     sent: JsonBody<SafetyAnswer>,
 ) -> Reply {
     let request = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
-    let served = app.router.served(request, call.context().within_ms(WITHIN_MS)).await;
-    show(StatusCode::OK, served, |incident_id| SafetyOutcome { incident_id })
+    let served = app.router.send(request, call.context().within_ms(REQUEST_TIMEOUT_MS)).await;
+    json_reply(StatusCode::OK, served, |incident_id| SafetyOutcome { incident_id })
 }

@@ -15,14 +15,14 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 
 /// The emergency number in most countries.
-const DIAL: &str = "112";
-/// The most listeners, centres, tiers, and people in a tier.
+const DEFAULT_EMERGENCY_NUMBER: &str = "112";
+/// Maximum number of listeners, centres, tiers, and people in a tier.
 const LIST_MAX: usize = 16;
 /// The longest name, in bytes.
-const NAME_MAX: usize = 100;
+const NAME_LEN_MAX: usize = 100;
 /// How many days a closed incident stays, unless the file says otherwise, and the most.
-const KEEP_DAYS: u16 = 90;
-const KEEP_DAYS_MAX: u16 = 365;
+const DEFAULT_RETENTION_DAYS: u16 = 90;
+const RETENTION_DAYS_MAX: u16 = 365;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The settings, checked.
@@ -45,12 +45,12 @@ pub(crate) struct Settings {
 #[derive(Debug, Clone)]
 pub(crate) struct Person {
     pub(crate) name: String,
-    pub(crate) reach: Reach,
+    pub(crate) contact_method: ContactMethod,
 }
 
 /// How a person is reached.
 #[derive(Debug, Clone)]
-pub(crate) enum Reach {
+pub(crate) enum ContactMethod {
     /// By a system that takes the same requests as a dispatch centre, such as a pager service.
     Url(Centre),
     /// By SMS, mail or push.
@@ -59,13 +59,14 @@ pub(crate) enum Reach {
 
 impl Default for Settings {
     fn default() -> Self {
-        let app = SosSettings { dial: DIAL.to_owned(), ..SosSettings::default() };
+        let app =
+            SosSettings { dial: DEFAULT_EMERGENCY_NUMBER.to_owned(), ..SosSettings::default() };
         Self {
             app,
-            agent_dial: DIAL.to_owned(),
+            agent_dial: DEFAULT_EMERGENCY_NUMBER.to_owned(),
             centres: Vec::new(),
             tiers: Vec::new(),
-            keep_ms: u64::from(KEEP_DAYS) * DAY_MS,
+            keep_ms: u64::from(DEFAULT_RETENTION_DAYS) * DAY_MS,
         }
     }
 }
@@ -74,7 +75,7 @@ impl Default for Settings {
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct EmergencyTable {
     listeners: Vec<String>,
-    dial: Dial,
+    dial: EmergencyNumbers,
     text: Option<SosText>,
     centres: Vec<CentreEntry>,
     tiers: Vec<Vec<PersonEntry>>,
@@ -83,14 +84,17 @@ pub(crate) struct EmergencyTable {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Dial {
+struct EmergencyNumbers {
     caller: String,
     agent: String,
 }
 
-impl Default for Dial {
+impl Default for EmergencyNumbers {
     fn default() -> Self {
-        Self { caller: DIAL.to_owned(), agent: DIAL.to_owned() }
+        Self {
+            caller: DEFAULT_EMERGENCY_NUMBER.to_owned(),
+            agent: DEFAULT_EMERGENCY_NUMBER.to_owned(),
+        }
     }
 }
 
@@ -126,9 +130,9 @@ struct PersonEntry {
 /// Checks the table. No error contains a secret or a phone number.
 pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
     let EmergencyTable { listeners, dial, text, centres, tiers, keep_days } = table;
-    let keep_days = keep_days.unwrap_or(KEEP_DAYS);
-    if !(1..=KEEP_DAYS_MAX).contains(&keep_days) {
-        return Err(format!("keep_days: must be 1 to {KEEP_DAYS_MAX}"));
+    let keep_days = keep_days.unwrap_or(DEFAULT_RETENTION_DAYS);
+    if !(1..=RETENTION_DAYS_MAX).contains(&keep_days) {
+        return Err(format!("keep_days: must be 1 to {RETENTION_DAYS_MAX}"));
     }
     let lengths = [listeners.len(), centres.len(), tiers.len()].into_iter();
     if lengths.chain(tiers.iter().map(Vec::len)).any(|length| length > LIST_MAX) {
@@ -144,7 +148,7 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
     let mut name = |name: String| -> Result<String, String> {
         // Names are parts of idempotency keys, which are sent as a header.
         let is_plain = |c: char| c.is_ascii_graphic() && c != '/' || c == ' ';
-        if name.trim().is_empty() || name.len() > NAME_MAX || !name.chars().all(is_plain) {
+        if name.trim().is_empty() || name.len() > NAME_LEN_MAX || !name.chars().all(is_plain) {
             return Err("a name must have 1 to 100 ASCII characters and no slash".to_owned());
         }
         match names.insert(name.clone()) {
@@ -166,18 +170,24 @@ pub(crate) fn checked(table: EmergencyTable) -> Result<Settings, String> {
         let mut people = Vec::new();
         for PersonEntry { name: wanted, url, token_file, phone, mail, device } in tier {
             let name = name(wanted)?;
-            let reach = match (url, phone, mail, device) {
-                (Some(url), None, None, None) => Reach::Url(centre(&name, &url, token_file)?),
-                (None, Some(phone), None, None) => Reach::Service(Recipient::Phone(Phone(phone))),
-                (None, None, Some(mail), None) => Reach::Service(Recipient::Mail(Private(mail))),
+            let contact_method = match (url, phone, mail, device) {
+                (Some(url), None, None, None) => {
+                    ContactMethod::Url(centre(&name, &url, token_file)?)
+                }
+                (None, Some(phone), None, None) => {
+                    ContactMethod::Service(Recipient::Phone(Phone(phone)))
+                }
+                (None, None, Some(mail), None) => {
+                    ContactMethod::Service(Recipient::Mail(Private(mail)))
+                }
                 (None, None, None, Some(device)) => {
                     let device = checked_device(Private(name.clone()), device);
                     let device = device.map_err(|error| format!("device of {name}: {error}"))?;
-                    Reach::Service(Recipient::Device(device))
+                    ContactMethod::Service(Recipient::Device(device))
                 }
                 _ => return Err(format!("{name} must have one of url, phone, mail and device")),
             };
-            people.push(Person { name, reach });
+            people.push(Person { name, contact_method });
         }
         checked_tiers.push(people);
     }
@@ -199,7 +209,7 @@ fn area(cells: &[String]) -> Result<Vec<CellIndex>, String> {
 }
 
 /// Returns true if a centre with these cells serves a place.
-fn serves(cells: &[CellIndex], place: Point) -> bool {
+fn covers(cells: &[CellIndex], place: Point) -> bool {
     let Ok(place) = LatLng::new(place.lat(), place.lng()) else { return true };
     // The children of a cell do not cover it exactly, so a place is looked up at each resolution.
     let mut resolutions = Resolution::range(Resolution::Zero, Resolution::Fifteen);
@@ -226,10 +236,10 @@ impl Settings {
         has: impl Fn(Service) -> bool,
     ) -> Recipients {
         let centres =
-            self.centres.iter().filter(|(_, cells)| at.is_none_or(|at| serves(cells, at)));
-        let is_reached = |person: &&Person| match &person.reach {
-            Reach::Url(_) => true,
-            Reach::Service(recipient) => Service::of(recipient).is_some_and(&has),
+            self.centres.iter().filter(|(_, cells)| at.is_none_or(|at| covers(cells, at)));
+        let is_reached = |person: &&Person| match &person.contact_method {
+            ContactMethod::Url(_) => true,
+            ContactMethod::Service(recipient) => Service::of(recipient).is_some_and(&has),
         };
         let names = |tier: &Vec<Person>| {
             tier.iter().filter(is_reached).map(|person| person.name.clone()).collect()
@@ -241,7 +251,7 @@ impl Settings {
     }
 
     /// Returns the names of the people for whom the node has no service.
-    pub(crate) fn unreached(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
+    pub(crate) fn unreachable_staff(&self, has: impl Fn(Service) -> bool) -> Vec<&str> {
         let reached = self.recipients(None, has).tiers.concat();
         let names = self.tiers.iter().flatten().map(|person| person.name.as_str());
         names.filter(|name| reached.iter().all(|reached| reached != name)).collect()
@@ -288,8 +298,8 @@ mod tests {
             settings.recipients(None, |service| service == Service::Mail).tiers,
             [vec![], vec!["pager".to_owned()]]
         );
-        assert_eq!(settings.unreached(|service| service == Service::Mail), ["night desk"]);
-        assert!(settings.unreached(|_| true).is_empty());
+        assert_eq!(settings.unreachable_staff(|service| service == Service::Mail), ["night desk"]);
+        assert!(settings.unreachable_staff(|_| true).is_empty());
         assert!(settings.person("pager").is_some() && settings.person("city").is_none());
     }
 

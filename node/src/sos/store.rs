@@ -7,9 +7,9 @@
 //! | other entry | `e`, key of the entry | time and content |
 //! | summary | `s`, incident | [`Incident`] |
 //!
-//! `leaving` deletes what was closed long ago. `limits`: how much phones may store.
+//! `expiry` deletes what was closed long ago. `limits`: how much phones may store.
 
-mod leaving;
+mod expiry;
 mod limits;
 
 pub(crate) use limits::is_full;
@@ -25,7 +25,7 @@ use proto::IncidentId;
 use proto::code::{Code, Refusal};
 use proto::codec::{self, CodecError};
 use proto::record::sos::incident::{
-    Entry, EntryKey, EntryKind, Incident, Numbers, PHONE, UNVERIFIED,
+    Entry, EntryKey, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED,
 };
 use proto::units::Clock;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,19 +34,19 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-const POSITION: u8 = b'p';
-const EVENT: u8 = b'e';
-const SUMMARY: u8 = b's';
+const POSITION_PREFIX: u8 = b'p';
+const EVENT_PREFIX: u8 = b'e';
+const SUMMARY_PREFIX: u8 = b's';
 
 /// Writes that wait for the disk: ten for each incident of the load target.
 const QUEUE_MAX: usize = 1_024;
-/// How long a request waits for a place in that queue.
-const QUEUE_WITHIN: Duration = Duration::from_millis(200);
+/// How long a request waits while the write queue is full.
+const ENQUEUE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Rows in one read.
-const PAGE: usize = 1_000;
-/// The most bytes of entries in one response to another node.
+const PAGE_SIZE: usize = 1_000;
+/// Maximum number of bytes of entries in one response to another node.
 const FETCH_BYTES_MAX: usize = 512 << 10;
-/// The most incidents in the response to a comparison.
+/// Maximum number of incidents in the response to a comparison.
 const DIFFERING_MAX: usize = 10_000;
 
 /// Called with true once entries are on disk, or with false if the disk has failed.
@@ -54,14 +54,14 @@ pub(crate) type OnSynced = Box<dyn FnOnce(bool) + Send>;
 
 struct Write {
     batch: Batch,
-    held: OnSynced,
+    on_synced: OnSynced,
 }
 
-/// What the numbers of an incident are, for a comparison with another node.
+/// The hash and the entry numbers of an incident, for anti-entropy with another node.
 #[derive(Debug, Default)]
-pub(crate) struct Numbered {
+pub(crate) struct IncidentDigest {
     pub(crate) hash: u64,
-    pub(crate) known: BTreeMap<u64, Numbers>,
+    pub(crate) known: BTreeMap<u64, RangeSet>,
 }
 
 /// The incidents of this node.
@@ -82,7 +82,7 @@ impl std::fmt::Debug for IncidentStore {
 }
 
 fn summary_key(id: IncidentId) -> Vec<u8> {
-    [&[SUMMARY][..], &id.to_raw().to_be_bytes()].concat()
+    [&[SUMMARY_PREFIX][..], &id.to_raw().to_be_bytes()].concat()
 }
 
 fn entry_key(kind: u8, key: EntryKey) -> Vec<u8> {
@@ -90,7 +90,8 @@ fn entry_key(kind: u8, key: EntryKey) -> Vec<u8> {
 }
 
 fn row(entry: &Entry) -> Pair {
-    let kind = if matches!(entry.kind, EntryKind::Position(_)) { POSITION } else { EVENT };
+    let kind =
+        if matches!(entry.kind, EntryKind::Position(_)) { POSITION_PREFIX } else { EVENT_PREFIX };
     (entry_key(kind, entry.key), codec::encode(&(entry.at, &entry.kind)))
 }
 
@@ -104,7 +105,7 @@ fn decode(key: EntryKey, value: &[u8]) -> Result<Entry, CodecError> {
 fn entry(row: &Pair) -> Option<Entry> {
     let key = EntryKey::from_bytes(row.0.get(1..)?)?;
     let unread = |error: &CodecError| {
-        tracing::warn!(incident = %key.incident, %error, "cannot read an entry on disk");
+        tracing::warn!(incident = %key.incident, %error, "failed to decode stored emergency incident entry");
     };
     decode(key, &row.1).inspect_err(unread).ok()
 }
@@ -117,7 +118,7 @@ pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, St
     let mut incidents = 0;
     let mut skipped = 0;
     loop {
-        let rows = store.scan(&[SUMMARY], &after, PAGE)?;
+        let rows = store.scan(&[SUMMARY_PREFIX], &after, PAGE_SIZE)?;
         let Some((last, _)) = rows.last() else { break };
         after.clone_from(last);
         for (key, value) in rows {
@@ -138,8 +139,8 @@ pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, St
         tracing::warn!(
             incidents,
             skipped,
-            "this build cannot read the summaries of some incidents, perhaps of a newer build; it \
-             has made them again from their entries, without the skipped ones"
+            "rebuilt unreadable emergency incident summaries, skipping unreadable entries; a \
+             newer version may have written them"
         );
     }
     Ok(found)
@@ -152,11 +153,11 @@ fn summarize(
     skipped: &mut usize,
 ) -> Result<Incident, StoreError> {
     let mut incident = Incident::default();
-    for kind in [EVENT, POSITION] {
+    for kind in [EVENT_PREFIX, POSITION_PREFIX] {
         let prefix = [&[kind][..], &id.to_raw().to_be_bytes()].concat();
         let mut after = Vec::new();
         loop {
-            let rows = store.scan(&prefix, &after, PAGE)?;
+            let rows = store.scan(&prefix, &after, PAGE_SIZE)?;
             let Some((last, _)) = rows.last() else { break };
             after.clone_from(last);
             for (key, value) in &rows {
@@ -175,8 +176,8 @@ fn summarize(
 
 /// Hands the writes to the disk in the order in which the summaries have changed.
 async fn write_in_order(journal: Journal, mut queue: mpsc::Receiver<Write>) {
-    while let Some(Write { batch, held }) = queue.recv().await {
-        let done = |result: Result<(), JournalFailed>| held(result.is_ok());
+    while let Some(Write { batch, on_synced }) = queue.recv().await {
+        let done = |result: Result<(), JournalFailed>| on_synced(result.is_ok());
         journal.write(batch, Box::new(done)).await;
     }
 }
@@ -214,8 +215,8 @@ impl IncidentStore {
 
     /// Waits for a place in the queue. What follows needs no further wait, so that a caller who
     /// disconnects cannot interrupt it.
-    async fn place(&self) -> Result<mpsc::Permit<'_, Write>, Refusal> {
-        match timeout(QUEUE_WITHIN, self.queue.reserve()).await {
+    async fn reserve_queue_slot(&self) -> Result<mpsc::Permit<'_, Write>, Refusal> {
+        match timeout(ENQUEUE_TIMEOUT, self.queue.reserve()).await {
             Ok(Ok(place)) => Ok(place),
             Ok(Err(_)) => Err(unreadable(JournalFailed)),
             Err(_) => Err(Refusal::new(Code::Overloaded, "the disk of this node is too slow")),
@@ -229,7 +230,7 @@ impl IncidentStore {
         place: mpsc::Permit<'_, Write>,
         entries: &[Entry],
         from_phone: bool,
-        held: OnSynced,
+        on_synced: OnSynced,
     ) -> usize {
         let now = self.clock.mono();
         let mut batch = Batch::default();
@@ -250,18 +251,22 @@ impl IncidentStore {
         }
         // Without new rows, the sync still proves that the known ones are on disk.
         if self.seeded_bugs.has(SeededBug::SosAckBeforeSync) {
-            held(true);
-            place.send(Write { batch, held: Box::new(|_| {}) });
+            on_synced(true);
+            place.send(Write { batch, on_synced: Box::new(|_| {}) });
         } else {
-            place.send(Write { batch, held });
+            place.send(Write { batch, on_synced });
         }
         new
     }
 
     /// Adds entries of other nodes. Known ones are ignored. Returns how many are new.
-    pub(crate) async fn merge(&self, entries: &[Entry], held: OnSynced) -> Result<usize, Refusal> {
-        let place = self.place().await?;
-        Ok(self.commit(&mut self.table(), place, entries, false, held))
+    pub(crate) async fn merge(
+        &self,
+        entries: &[Entry],
+        on_synced: OnSynced,
+    ) -> Result<usize, Refusal> {
+        let place = self.reserve_queue_slot().await?;
+        Ok(self.commit(&mut self.table(), place, entries, false, on_synced))
     }
 
     /// Refuses a sender who may begin no further incident.
@@ -277,18 +282,20 @@ impl IncidentStore {
         id: IncidentId,
         mut entries: Vec<Entry>,
         sender: Sender,
-        held: OnSynced,
+        on_synced: OnSynced,
     ) -> Result<Vec<Entry>, Refusal> {
-        let place = self.place().await?;
+        let place = self.reserve_queue_slot().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
-        let quota_key = match limits::begins(known, &entries) {
+        let quota_key = match limits::opens_incident(known, &entries) {
             true => limits::admit(&table, &sender, self.seeded_bugs)?,
             false => None,
         };
         if let Some(incident) = known {
-            entries =
-                entries.into_iter().filter_map(|entry| limits::fitted(incident, entry)).collect();
+            entries = entries
+                .into_iter()
+                .filter_map(|entry| limits::fit_to_quota(incident, entry))
+                .collect();
         }
         let mut own = Vec::new();
         if let Some(SosCaller { party }) = sender.caller
@@ -299,10 +306,12 @@ impl IncidentStore {
         if let Origin::Cluster(caller) = sender.origin {
             own.push(EntryKind::Records { taps: 1, caller });
         }
-        entries.extend((self.next_number(known)..).zip(own).map(|(n, kind)| self.own(id, n, kind)));
-        self.commit(&mut table, place, &entries, true, held);
+        entries.extend(
+            (self.next_number(known)..).zip(own).map(|(n, kind)| self.local_entry(id, n, kind)),
+        );
+        self.commit(&mut table, place, &entries, true, on_synced);
         if let Some(quota_key) = quota_key {
-            table.count_against(id, quota_key);
+            table.charge_quota(id, quota_key);
         }
         Ok(entries)
     }
@@ -314,7 +323,7 @@ impl IncidentStore {
     }
 
     /// Returns an entry of this node.
-    fn own(&self, incident: IncidentId, n: u32, kind: EntryKind) -> Entry {
+    fn local_entry(&self, incident: IncidentId, n: u32, kind: EntryKind) -> Entry {
         let key = EntryKey { incident, source: self.source, n };
         Entry { key, at: self.clock.wall(), kind }
     }
@@ -325,32 +334,32 @@ impl IncidentStore {
         &self,
         id: IncidentId,
         decide: impl FnOnce(&Incident) -> Result<Vec<EntryKind>, Refusal>,
-        held: OnSynced,
+        on_synced: OnSynced,
     ) -> Result<Vec<Entry>, Refusal> {
-        let place = self.place().await?;
+        let place = self.reserve_queue_slot().await?;
         let mut table = self.table();
         let Some(StoredIncident { incident, .. }) = table.get(id) else {
             return Err(Code::IncidentNotFound.into());
         };
         let first = self.next_number(Some(incident));
-        if first >= limits::OTHERS_MAX {
+        if first >= limits::OTHER_ENTRIES_MAX {
             let detail = "this node has too many entries of the incident; use another node";
             return Err(Refusal::new(Code::RateLimited, detail));
         }
         let kinds = decide(incident)?;
         let entries: Vec<Entry> =
-            (first..).zip(kinds).map(|(n, kind)| self.own(id, n, kind)).collect();
-        self.commit(&mut table, place, &entries, false, held);
+            (first..).zip(kinds).map(|(n, kind)| self.local_entry(id, n, kind)).collect();
+        self.commit(&mut table, place, &entries, false, on_synced);
         Ok(entries)
     }
 
     /// Returns the hash and the numbers of an incident. Both are empty if it is not known.
-    pub(crate) fn numbered(&self, id: IncidentId) -> Numbered {
+    pub(crate) fn digest(&self, id: IncidentId) -> IncidentDigest {
         let table = self.table();
         let Some(StoredIncident { incident, .. }) = table.get(id) else {
-            return Numbered::default();
+            return IncidentDigest::default();
         };
-        Numbered { hash: incident.hash, known: incident.known.clone() }
+        IncidentDigest { hash: incident.hash, known: incident.known.clone() }
     }
 
     /// Returns the incidents in which another node differs.
@@ -374,26 +383,26 @@ impl IncidentStore {
     }
 
     /// Returns entries that another node lacks, until there are enough for one response.
-    pub(crate) async fn lacking(
+    pub(crate) async fn missing_entries(
         &self,
         id: IncidentId,
-        theirs: &BTreeMap<u64, Numbers>,
+        theirs: &BTreeMap<u64, RangeSet>,
     ) -> Result<Vec<Entry>, Refusal> {
         if self.has_only_outline(id) {
-            return self.outline_lacking(id, theirs).await;
+            return self.missing_outline_entries(id, theirs).await;
         }
-        let none = Numbers::default();
+        let none = RangeSet::default();
         let mut found = Vec::new();
         let mut bytes = 0;
         // The entries of nodes come first. Otherwise a closed incident seems to be open until the
         // last position has arrived.
-        for (source, ours) in self.numbered(id).known.into_iter().rev() {
+        for (source, ours) in self.digest(id).known.into_iter().rev() {
             for (first, last) in ours.without(theirs.get(&source).unwrap_or(&none)) {
-                for kind in [EVENT, POSITION] {
+                for kind in [EVENT_PREFIX, POSITION_PREFIX] {
                     let mut next = Some(first);
                     while let Some(n) = next {
                         let key = EntryKey { incident: id, source, n };
-                        let max = PAGE.min((last - n) as usize + 1);
+                        let max = PAGE_SIZE.min((last - n) as usize + 1);
                         let rows = self.rows(kind, key, max).await?;
                         let within = |entry: &&Entry| entry.key.n <= last;
                         next = match rows.last().filter(within) {
@@ -402,7 +411,7 @@ impl IncidentStore {
                         };
                         for entry in rows.into_iter().filter(|entry| entry.key.n <= last) {
                             bytes += row(&entry).1.len() + size_of::<EntryKey>();
-                            if bytes > FETCH_BYTES_MAX || found.len() == PAGE {
+                            if bytes > FETCH_BYTES_MAX || found.len() == PAGE_SIZE {
                                 return Ok(found);
                             }
                             found.push(entry);
@@ -417,11 +426,11 @@ impl IncidentStore {
     /// Returns all entries of an incident but positions, in the order of their keys.
     pub(crate) async fn events(&self, id: IncidentId) -> Result<Vec<Entry>, Refusal> {
         let mut found = Vec::new();
-        for source in self.numbered(id).known.into_keys() {
+        for source in self.digest(id).known.into_keys() {
             let mut next = EntryKey { incident: id, source, n: 0 };
             loop {
-                let rows = self.rows(EVENT, next, PAGE).await?;
-                let is_last = rows.len() < PAGE;
+                let rows = self.rows(EVENT_PREFIX, next, PAGE_SIZE).await?;
+                let is_last = rows.len() < PAGE_SIZE;
                 next.n = rows.last().map_or(u32::MAX, |row| row.key.n.saturating_add(1));
                 found.extend(rows);
                 if is_last {
@@ -441,10 +450,12 @@ impl IncidentStore {
         max: usize,
     ) -> Result<(Vec<Entry>, Option<u32>), Refusal> {
         let key = EntryKey { incident: id, source: PHONE, n: first };
-        let mut points = self.rows(POSITION, key, max + 1).await?;
-        let mut events = self.rows(EVENT, key, PAGE).await?;
+        let mut points = self.rows(POSITION_PREFIX, key, max + 1).await?;
+        let mut events = self.rows(EVENT_PREFIX, key, PAGE_SIZE).await?;
         // Taps behind the last row that was read come with the next page.
-        if let Some(last) = events.last().filter(|_| events.len() == PAGE).map(|last| last.key.n) {
+        if let Some(last) =
+            events.last().filter(|_| events.len() == PAGE_SIZE).map(|last| last.key.n)
+        {
             points.retain(|point| point.key.n <= last);
         }
         events.retain(
@@ -474,10 +485,10 @@ impl IncidentStore {
     /// Writes what is queued, and closes the store.
     pub(crate) async fn stop(&self) {
         let (told, written) = oneshot::channel();
-        let held: OnSynced = Box::new(move |_| {
+        let on_synced: OnSynced = Box::new(move |_| {
             let _ = told.send(()); // `stop` was dropped
         });
-        if self.queue.send(Write { batch: Batch::default(), held }).await.is_ok() {
+        if self.queue.send(Write { batch: Batch::default(), on_synced }).await.is_ok() {
             let _ = written.await; // the disk has failed, so there is nothing to wait for
         }
         self.journal.stop().await;
@@ -510,7 +521,7 @@ mod tests {
         Sender { caller, origin: Origin::Address(IpAddr::from([127, 0, 0, 1]).into()) }
     }
 
-    pub(super) fn nobody() -> OnSynced {
+    pub(super) fn ignore_sync() -> OnSynced {
         Box::new(|_| {})
     }
 
@@ -523,7 +534,7 @@ mod tests {
         let known = [entry(0, EntryKind::Raised(Box::default())), entry(1, EntryKind::Safe)];
         let disk = MemoryDisk::default();
         let here = start(&disk, 7, 0);
-        here.accept(id, known.to_vec(), sender(None), nobody()).await.unwrap();
+        here.accept(id, known.to_vec(), sender(None), ignore_sync()).await.unwrap();
         here.stop().await;
 
         let mut store = disk.open();
@@ -532,18 +543,18 @@ mod tests {
         let unknown = vec![codec::VERSION, 0, 200]; // the time 0, and the kind 200
         let mut batch = Batch::default();
         batch.put(summary_key(id), summary.clone());
-        batch.put(entry_key(EVENT, key(2)), unknown.clone());
+        batch.put(entry_key(EVENT_PREFIX, key(2)), unknown.clone());
         store.write(batch).unwrap();
         store.sync().unwrap();
 
         let here = start(&disk, 8, 0);
         assert!(here.table().get(id).unwrap().is_open());
         // The phone sends the other entry again.
-        assert_eq!(here.numbered(id).known[&PHONE], (0..2).collect::<Numbers>());
+        assert_eq!(here.digest(id).known[&PHONE], (0..2).collect::<RangeSet>());
         assert_eq!(here.events(id).await.unwrap(), known);
         here.stop().await;
         let store = disk.open();
         assert_eq!(store.get(&summary_key(id)).unwrap(), Some(summary));
-        assert_eq!(store.get(&entry_key(EVENT, key(2))).unwrap(), Some(unknown));
+        assert_eq!(store.get(&entry_key(EVENT_PREFIX, key(2))).unwrap(), Some(unknown));
     }
 }

@@ -1,7 +1,7 @@
 //! The summaries of all incidents in memory, with what this node has seen by its own clock. An
 //! incident takes about 1 KB.
 
-use crate::net::connections::Source;
+use crate::net::connections::ClientAddress;
 use domain::sos::incident::escalation::{Ages, open_for_ms};
 use domain::sos::incident::{self, State};
 use proto::record::people::party::Party;
@@ -23,7 +23,7 @@ pub(crate) struct LocalTimes {
     /// When it was verified.
     verified_at: Option<MonoMs>,
     /// When its phone was last heard.
-    heard_at: MonoMs,
+    last_contact_at: MonoMs,
     /// True if its phone has sent a tap of this round to this node.
     pub(crate) accepted: bool,
 }
@@ -34,7 +34,7 @@ impl LocalTimes {
         Ages {
             open_ms: now.since(self.open_at).saturating_add(self.open_before_ms),
             verified_ms: self.verified_at.map(|at| now.since(at)),
-            silent_ms: now.since(self.heard_at),
+            silent_ms: now.since(self.last_contact_at),
         }
     }
 }
@@ -43,7 +43,7 @@ impl LocalTimes {
 #[derive(Debug, Clone)]
 pub(crate) struct StoredIncident {
     pub(crate) incident: Incident,
-    pub(crate) seen: LocalTimes,
+    pub(crate) local_times: LocalTimes,
     /// Whose quota it uses, if it is anonymous and began at this node. It is never stored or sent.
     quota_key: Option<QuotaKey>,
 }
@@ -54,7 +54,7 @@ pub(crate) enum QuotaKey {
     /// A rider or driver with a valid token, who has too many open incidents.
     Party(Party),
     /// The address of any other request.
-    Address(Source),
+    Address(ClientAddress),
 }
 
 impl StoredIncident {
@@ -62,20 +62,21 @@ impl StoredIncident {
     fn new(incident: Incident, now: MonoMs) -> Self {
         let verified_at = incident.verified.then_some(now);
         let open_before_ms = open_for_ms(&incident);
-        let seen = LocalTimes {
+        let local_times = LocalTimes {
             open_at: now,
             open_before_ms,
             verified_at,
-            heard_at: now,
+            last_contact_at: now,
             accepted: false,
         };
-        Self { incident, seen, quota_key: None }
+        Self { incident, local_times, quota_key: None }
     }
 
     /// Continues from the last message that support got, if another node has sent it later.
     fn catch_up(&mut self, now: MonoMs) {
-        let ahead_ms = open_for_ms(&self.incident).saturating_sub(self.seen.ages(now).open_ms);
-        self.seen.open_before_ms = self.seen.open_before_ms.saturating_add(ahead_ms);
+        let ahead_ms =
+            open_for_ms(&self.incident).saturating_sub(self.local_times.ages(now).open_ms);
+        self.local_times.open_before_ms = self.local_times.open_before_ms.saturating_add(ahead_ms);
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -93,8 +94,8 @@ pub(crate) struct Table {
     hashes: [u64; BUCKETS],
 }
 
-/// Returns the part of an incident in the hash of its bucket.
-fn part(id: IncidentId, hash: u64) -> u64 {
+/// Returns an incident's contribution to the hash of its bucket.
+fn incident_hash(id: IncidentId, hash: u64) -> u64 {
     frozen_hash(&[&id.to_raw().to_be_bytes()[..], &hash.to_be_bytes()].concat())
 }
 
@@ -107,7 +108,7 @@ impl Table {
     pub(crate) fn new(stored: Vec<(IncidentId, Incident)>, now: MonoMs) -> Self {
         let mut hashes = [0; BUCKETS];
         for (id, incident) in &stored {
-            hashes[bucket(*id)] ^= part(*id, incident.hash);
+            hashes[bucket(*id)] ^= incident_hash(*id, incident.hash);
         }
         let known =
             stored.into_iter().map(|(id, incident)| (id, StoredIncident::new(incident, now)));
@@ -159,14 +160,14 @@ impl Table {
             .incidents
             .entry(id)
             .or_insert_with(|| StoredIncident::new(Incident::default(), now));
-        let before = if is_new { 0 } else { part(id, known.incident.hash) };
+        let before = if is_new { 0 } else { incident_hash(id, known.incident.hash) };
         let was_open = known.is_open();
         if !incident::add(&mut known.incident, entry) {
             return false;
         }
-        self.hashes[bucket(id)] ^= before ^ part(id, known.incident.hash);
+        self.hashes[bucket(id)] ^= before ^ incident_hash(id, known.incident.hash);
         if !was_open && known.is_open() {
-            known.seen = StoredIncident::new(Incident::default(), now).seen;
+            known.local_times = StoredIncident::new(Incident::default(), now).local_times;
         }
         match known.is_open() {
             true => self.open.insert(id),
@@ -176,17 +177,17 @@ impl Table {
             known.catch_up(now);
         }
         if known.incident.verified {
-            known.seen.verified_at.get_or_insert(now);
+            known.local_times.verified_at.get_or_insert(now);
         }
         if entry.key.source == PHONE {
-            known.seen.heard_at = now;
+            known.local_times.last_contact_at = now;
         }
-        known.seen.accepted |= from_phone && matches!(entry.kind, EntryKind::Raised(_));
+        known.local_times.accepted |= from_phone && matches!(entry.kind, EntryKind::Raised(_));
         true
     }
 
     /// Replaces a summary by the outline of the same incident. Its hash stays.
-    pub(crate) fn shorten(&mut self, id: IncidentId, outline: Incident) {
+    pub(crate) fn replace_with_outline(&mut self, id: IncidentId, outline: Incident) {
         if let Some(known) = self.incidents.get_mut(&id) {
             known.incident = outline;
         }
@@ -196,29 +197,29 @@ impl Table {
     pub(crate) fn remove(&mut self, id: IncidentId) {
         if let Some(known) = self.incidents.remove(&id) {
             self.open.remove(&id);
-            self.hashes[bucket(id)] ^= part(id, known.incident.hash);
+            self.hashes[bucket(id)] ^= incident_hash(id, known.incident.hash);
         }
     }
 
     /// Returns how many open incidents a party has.
-    pub(crate) fn open_of(&self, party: Party) -> usize {
+    pub(crate) fn count_open_by(&self, party: Party) -> usize {
         self.open().filter(|(_, known)| known.incident.party == Some(party)).count()
     }
 
     /// Returns how many open incidents are anonymous.
-    pub(crate) fn anonymous(&self) -> usize {
+    pub(crate) fn count_anonymous(&self) -> usize {
         self.open().filter(|(_, known)| incident::is_anonymous(&known.incident)).count()
     }
 
-    /// Notes who has begun an incident at this node.
-    pub(crate) fn count_against(&mut self, id: IncidentId, quota_key: QuotaKey) {
+    /// Records who has begun an incident at this node.
+    pub(crate) fn charge_quota(&mut self, id: IncidentId, quota_key: QuotaKey) {
         if let Some(known) = self.incidents.get_mut(&id) {
             known.quota_key = Some(quota_key);
         }
     }
 
     /// Returns how many open anonymous incidents a sender has begun at this node since its start.
-    pub(crate) fn anonymous_of(&self, quota_key: QuotaKey) -> usize {
+    pub(crate) fn count_anonymous_by(&self, quota_key: QuotaKey) -> usize {
         let is_theirs = |known: &StoredIncident| {
             known.quota_key == Some(quota_key) && incident::is_anonymous(&known.incident)
         };
@@ -292,14 +293,14 @@ mod tests {
             false,
             MonoMs(20)
         ));
-        assert_eq!(table.anonymous(), 0);
-        let ages = |table: &Table| table.get(id).unwrap().seen.ages(MonoMs(100));
+        assert_eq!(table.count_anonymous(), 0);
+        let ages = |table: &Table| table.get(id).unwrap().local_times.ages(MonoMs(100));
         assert_eq!((ages(&table).open_ms, ages(&table).verified_ms), (90, Some(80)));
         assert!(table.add(&entry(1, 7, 1, closed), false, MonoMs(30)));
         assert!(!table.get(id).unwrap().is_open());
         assert!(table.add(&tap(1), false, MonoMs(60)));
         assert_eq!((ages(&table).open_ms, ages(&table).verified_ms), (40, Some(40)));
-        assert!(!table.get(id).unwrap().seen.accepted, "another node has accepted this tap");
+        assert!(!table.get(id).unwrap().local_times.accepted, "another node has accepted this tap");
     }
 
     #[test]
@@ -318,7 +319,7 @@ mod tests {
         assert!(table.add(&tap(2, 1), false, MonoMs(0)));
         assert_eq!(open(&table), [1, 2, 3], "a tap after the closing");
         table.remove(IncidentId::from_raw(3));
-        assert_eq!((open(&table), table.anonymous()), (vec![1, 2], 2));
+        assert_eq!((open(&table), table.count_anonymous()), (vec![1, 2], 2));
     }
 
     #[test]
@@ -327,7 +328,7 @@ mod tests {
             Recipients { tiers: vec![vec!["night".to_owned()]], ..Recipients::default() };
         let reminder = |table: &Table, now| {
             let known = table.get(IncidentId::from_raw(1)).unwrap();
-            let all = due(&known.incident, &recipients, known.seen.ages(MonoMs(now)));
+            let all = due(&known.incident, &recipients, known.local_times.ages(MonoMs(now)));
             all.into_iter().find(|due| due.action == Action::InformSupport).map(|due| due.turn)
         };
         let sent = |turn| {

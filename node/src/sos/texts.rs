@@ -10,7 +10,7 @@ use proto::record::sos::incident::{Action, Caller, Incident};
 use proto::{IncidentId, Point};
 
 /// What the texts are made of.
-pub(crate) struct Facts<'a> {
+pub(crate) struct TextContext<'a> {
     incident: &'a Incident,
     caller: Option<Caller>,
     /// The last position and its address.
@@ -19,7 +19,7 @@ pub(crate) struct Facts<'a> {
     agent_dial: &'a str,
 }
 
-impl<'a> Facts<'a> {
+impl<'a> TextContext<'a> {
     pub(crate) fn new(
         incident: &'a Incident,
         place: Option<(Point, &'a IncidentAddress)>,
@@ -33,7 +33,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the name of the caller, or who they are.
-    fn who(&self) -> &str {
+    fn caller_name(&self) -> &str {
         let name = self.caller().map_or("", |caller| caller.name.0.as_str());
         match self.incident.party {
             _ if !name.is_empty() => name,
@@ -74,7 +74,7 @@ impl<'a> Facts<'a> {
 
     /// Returns the number to call for a task, and what to say or do.
     pub(crate) fn task(&self, action: Action) -> (String, String) {
-        let who = self.who();
+        let who = self.caller_name();
         let place = self.place();
         let quiet = match self.incident.silent {
             true => " Do not call the phone of the caller: a sound could endanger them.",
@@ -123,7 +123,7 @@ impl<'a> Facts<'a> {
         );
         let Caller { vehicle, plate, language, .. } = self.caller.clone().unwrap_or_default();
         let values = [
-            ("name", self.who().to_owned()),
+            ("name", self.caller_name().to_owned()),
             ("place", place),
             ("car", listed(&[&vehicle, &plate])),
         ];
@@ -135,7 +135,8 @@ impl<'a> Facts<'a> {
     /// anonymous incidents, which get no message of their own.
     pub(crate) fn for_support(&self, id: IncidentId, more: usize) -> String {
         // An anonymous sender must not choose a word of what the phones of staff show.
-        let who = if incident::is_anonymous(self.incident) { "A person" } else { self.who() };
+        let who =
+            if incident::is_anonymous(self.incident) { "A person" } else { self.caller_name() };
         let who = defanged(who);
         let needs = if self.incident.verified { "needs" } else { "may need" };
         let place = self.place();
@@ -175,8 +176,9 @@ mod tests {
             plus_code: "8CHH49XQ+RJR".into(),
         };
         let point = Point::from_degrees(41.149_6, -8.611).unwrap();
-        let task =
-            |incident: &Incident, place, action| Facts::new(incident, place, "112").task(action);
+        let task = |incident: &Incident, place, action| {
+            TextContext::new(incident, place, "112").task(action)
+        };
         let (dial, read) = task(&incident, Some((point, &address)), Action::CallCentre);
         assert_eq!(dial, "112");
         assert_eq!(

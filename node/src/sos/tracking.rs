@@ -3,21 +3,21 @@
 
 use super::Sos;
 use crate::input::links::defanged;
-use crate::links::{Tracked, ended};
+use crate::links::{TrackingTarget, invalid_link};
 use api::{Tracking, TrackingStatus};
 use domain::sos::incident::{self, State};
 use proto::IncidentId;
 use proto::code::Refusal;
-use proto::record::sos::incident::{EntryKind, Incident, Numbers, PHONE};
+use proto::record::sos::incident::{EntryKind, Incident, PHONE, RangeSet};
 
-/// The most entries of the phone whose positions a link shows: the last ones.
+/// Maximum number of entries of the phone whose positions a link shows: the last ones.
 const TRAIL_MAX: u16 = 500;
 
 impl Sos {
     /// Returns a new link. `None` if the incident is closed, or the node has no `public_url`.
     pub(super) fn link(&self, id: IncidentId, incident: &Incident) -> Option<String> {
         let (generation, round) = (incident.link_generation.unwrap_or(0), incident.closed.taps);
-        let link = self.links.public(Tracked::Incident { id, generation, round });
+        let link = self.links.public_tracking(TrackingTarget::Incident { id, generation, round });
         link.filter(|_| incident::state(incident) != State::Closed)
     }
 
@@ -28,16 +28,18 @@ impl Sos {
     }
 
     /// Returns what a link shows. The node that made it may have known later entries than this one.
-    pub(crate) async fn tracking(&self, link: Tracked) -> Result<Tracking, Refusal> {
-        let Tracked::Incident { id, generation, round } = link else { return Err(ended()) };
-        let incident = self.seen(id).map_err(|_| ended())?;
+    pub(crate) async fn tracking(&self, link: TrackingTarget) -> Result<Tracking, Refusal> {
+        let TrackingTarget::Incident { id, generation, round } = link else {
+            return Err(invalid_link());
+        };
+        let incident = self.visible_incident(id).map_err(|_| invalid_link())?;
         if incident::state(&incident) == State::Closed
             || round < incident.closed.taps
             || generation < incident.link_generation.unwrap_or(0)
         {
-            return Err(ended());
+            return Err(invalid_link());
         }
-        let last = incident.known.get(&PHONE).and_then(Numbers::last).unwrap_or(0);
+        let last = incident.known.get(&PHONE).and_then(RangeSet::last).unwrap_or(0);
         let first = last.saturating_sub(u32::from(TRAIL_MAX) - 1);
         let trail = self.trail(id, first, TRAIL_MAX.into()).await;
         let (trail, _) = trail.map_err(|refusal| Refusal::from(refusal.code))?;

@@ -1,6 +1,6 @@
 //! Converts incidents to what support, phones and dispatch centres get.
 
-use super::texts::Facts;
+use super::texts::TextContext;
 use domain::sos::incident::{self, State};
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
@@ -8,7 +8,7 @@ use proto::record::sos::incident::{
 };
 use proto::{IncidentId, Point, WallMs};
 
-/// The most notes, deliveries and decisions in the details of an incident.
+/// Maximum number of notes, deliveries and decisions in the details of an incident.
 const LISTED_MAX: usize = 500;
 
 /// What a view needs besides the incident.
@@ -51,7 +51,7 @@ pub(crate) fn row(id: IncidentId, incident: &Incident, context: &Context<'_>) ->
     let current = incident::state(incident);
     let address = incident.fix.as_ref().map(|fix| (context.address)(fix.value.point));
     let place = incident.fix.as_ref().map(|fix| fix.value.point).zip(address.as_ref());
-    let facts = Facts::new(incident, place, context.agent_dial);
+    let facts = TextContext::new(incident, place, context.agent_dial);
     let tasks = incident::tasks(incident).into_iter().filter_map(|(action, _)| {
         let (dial, read) = facts.task(action);
         Some(api::IncidentTask { task: action.task()?, dial, read })
@@ -143,15 +143,15 @@ pub(crate) fn details(
         incident: row(id, incident, context),
         caller: incident::caller(incident).as_ref().map(caller),
         battery_pct: incident.battery_pct.as_ref().map(|it| it.value),
-        notes: last(notes),
-        deliveries: last(deliveries),
-        decisions: last(decisions),
+        notes: keep_last(notes),
+        deliveries: keep_last(deliveries),
+        decisions: keep_last(decisions),
         link: None,
     }
 }
 
 /// Keeps the last elements of a list.
-fn last<T>(mut all: Vec<T>) -> Vec<T> {
+fn keep_last<T>(mut all: Vec<T>) -> Vec<T> {
     all.drain(..all.len().saturating_sub(LISTED_MAX));
     all
 }

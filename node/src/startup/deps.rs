@@ -36,6 +36,8 @@ pub struct NodeDeps {
     pub sinks: Vec<Target>,
     /// Gets the tasks that end although the node needs them. The node then fails.
     pub monitor: TaskMonitor,
+    /// Makes actors panic on purpose. `None` outside tests.
+    pub panic_injector: Option<actors::PanicInjector>,
 }
 
 /// Where durable state is stored.
@@ -66,15 +68,17 @@ impl NodeDeps {
         Self::paced(Pace::default())
     }
 
-    /// Does the same for a runtime that follows a pace. The ledger will set it.
+    /// Returns the environment of a real process whose runtime follows a pace. The ledger will set
+    /// it.
     pub(super) fn paced(pace: Pace) -> Result<Self, StartError> {
         Ok(Self {
             net: Arc::new(Tcp),
             clock: Arc::new(AgreedClock::new(Arc::new(MachineClock::default()))),
-            rng: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?),
+            rng: Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoEntropy)?),
             storage: Storage::Directory,
-            threads: PriorityThreads::own(pace).map_err(StartError::PriorityThreads)?,
+            threads: PriorityThreads::dedicated(pace).map_err(StartError::PriorityThreads)?,
             provider: None,
+            panic_injector: None,
             channel: None,
             sinks: Vec::new(),
             monitor: TaskMonitor::default(),

@@ -9,10 +9,10 @@ use crate::http::server::ClientListener;
 use crate::map::tiles::Tiles;
 use crate::net::tls::Tls;
 use crate::net::{Listener, Net};
-use crate::sos::endpoints::{CONNECTIONS_MAX, SosApp, SosParts, SosRates, listener};
+use crate::sos::endpoints::{CONNECTIONS_MAX, SosApp, SosAppState, SosRateLimits, listener};
 use crate::sos::{self, Sos, SosDeps};
 use crate::startup::listeners::{address, bind};
-use crate::startup::stores::{DiskStore, ThisStart};
+use crate::startup::stores::{DiskStore, Incarnation};
 use ledger::replicated::{Journal, SeededBugs};
 use ledger::{DirectoryError, DiskId, MemoryDisk, StorageKeys, Store as _, StoreError};
 use proto::IncidentId;
@@ -28,11 +28,11 @@ use tokio::task::JoinSet;
 /// Two threads, so that one can verify a token while the other one responds.
 const THREADS: usize = 2;
 /// The users of the listener, for errors.
-const WHOM: &str = "emergencies";
+const LISTENER_NAME: &str = "emergencies";
 /// A file in the data directory that says that the store of incidents has failed while the node ran.
-const FAILED: &str = "incidents.failed";
+const FAILURE_MARKER_FILE: &str = "incidents.failed";
 /// The rows that are verified at a time.
-const VERIFIED_ROWS: usize = 1_000;
+const VERIFY_BATCH_SIZE: usize = 1_000;
 
 /// The running service.
 pub(super) struct Emergency {
@@ -46,7 +46,7 @@ pub(super) struct Emergency {
 }
 
 /// The incidents on disk.
-struct Stored {
+struct StoredIncidents {
     journal: Journal,
     incidents: Vec<(IncidentId, Incident)>,
 }
@@ -57,19 +57,19 @@ impl Emergency {
     pub(super) async fn start(
         config: &Config,
         storage: &mut Storage,
-        (start, keys): (ThisStart, StorageKeys),
+        (start, keys): (Incarnation, StorageKeys),
         net: Arc<dyn Net>,
         (verifier, tls): (Option<Arc<Verifier>>, Option<Arc<Tls>>),
         threads: &PriorityThreads,
         deps: SosDeps,
     ) -> Result<Self, StartError> {
-        let threads = threads.apart("sos", THREADS).map_err(StartError::PriorityThreads)?;
-        let Stored { journal, incidents } = open(config, storage, start, keys).await?;
+        let threads = threads.separate_pool("sos", THREADS).map_err(StartError::PriorityThreads)?;
+        let StoredIncidents { journal, incidents } = open(config, storage, start, keys).await?;
         let monitor = deps.monitor.clone();
-        let app = SosParts {
+        let app = SosAppState {
             clock: Arc::clone(&deps.clock),
             rng: Arc::clone(&deps.rng),
-            rates: SosRates::new(&deps.clock),
+            rate_limits: SosRateLimits::new(&deps.clock),
             sos: Sos::start(deps, &threads.handle(), journal, incidents),
             verifier,
             local_only: config.auth_keys.is_none() && !config.insecure_dev_auth,
@@ -104,14 +104,14 @@ async fn open_listener(
     at: SocketAddr,
     is_default: bool,
 ) -> Result<Box<dyn Listener>, StartError> {
-    let bound = bind(&*net, at, WHOM).await;
+    let bound = bind(&*net, at, LISTENER_NAME).await;
     let is_taken = match &bound {
         Err(StartError::Bind { source, .. }) => source.kind() == ErrorKind::AddrInUse,
         Ok(_) | Err(_) => false,
     };
     if is_default && is_taken {
-        tracing::warn!(%at, "the port for emergencies is in use, taking another one; set --sos");
-        return bind(&*net, SocketAddr::new(at.ip(), 0), WHOM).await;
+        tracing::warn!(%at, "emergency port is in use; listening on a random port instead (set --sos)");
+        return bind(&*net, SocketAddr::new(at.ip(), 0), LISTENER_NAME).await;
     }
     bound
 }
@@ -119,17 +119,17 @@ async fn open_listener(
 async fn open(
     config: &Config,
     storage: &mut Storage,
-    ThisStart { disk, generation }: ThisStart,
+    Incarnation { disk, generation }: Incarnation,
     keys: StorageKeys,
-) -> Result<Stored, StartError> {
+) -> Result<StoredIncidents, StartError> {
     let data = config.data_dir.clone();
     match storage {
         Storage::Memory { incidents, sync_takes, .. } => {
             let store = incidents.take().unwrap_or_else(|| MemoryDisk::default().open());
             let stored = sos::load(&store).map_err(DirectoryError::from);
-            let incidents = stored.map_err(refused(&data))?;
+            let incidents = stored.map_err(start_error(&data))?;
             let journal = Journal::on_task(store, *sync_takes, SeededBugs::default());
-            Ok(Stored { journal, incidents })
+            Ok(StoredIncidents { journal, incidents })
         }
         Storage::Directory => {
             let open = move || open_directory(&data.join("incidents"), disk, generation, &keys);
@@ -139,20 +139,20 @@ async fn open(
     }
 }
 
-fn refused(dir: &Path) -> impl Fn(DirectoryError) -> StartError {
+fn start_error(dir: &Path) -> impl Fn(DirectoryError) -> StartError {
     move |source| StartError::Directory { dir: dir.to_owned(), source }
 }
 
 /// Lets the next start read all rows. To be fast, a start otherwise reads only the summaries. It would
 /// miss damage elsewhere, and the node would stop at the same row again and again.
 pub(super) fn verify_at_next_start(data: &Path) {
-    let _disk_is_full = std::fs::write(data.join(FAILED), []);
+    let _disk_is_full = std::fs::write(data.join(FAILURE_MARKER_FILE), []);
 }
 
 /// Reads all rows, which checks their checksums.
 fn verify(store: &DiskStore) -> Result<(), StoreError> {
     let mut after = Vec::new();
-    while let Some((last, _)) = store.scan(&[], &after, VERIFIED_ROWS)?.pop() {
+    while let Some((last, _)) = store.scan(&[], &after, VERIFY_BATCH_SIZE)?.pop() {
         after = last;
     }
     Ok(())
@@ -165,8 +165,8 @@ fn open_directory(
     disk: DiskId,
     generation: u64,
     keys: &StorageKeys,
-) -> Result<Stored, StartError> {
-    let failed = dir.with_file_name(FAILED);
+) -> Result<StoredIncidents, StartError> {
+    let failed = dir.with_file_name(FAILURE_MARKER_FILE);
     let read = || -> Result<_, DirectoryError> {
         let store = DiskStore::open_directory(dir, disk, keys)?;
         if failed.exists() {
@@ -180,16 +180,16 @@ fn open_directory(
             let aside = dir.with_extension(format!("damaged-{generation}"));
             let why: &dyn Error = &error;
             let kept = aside.display();
-            tracing::warn!(error = why, %kept, "the stored incidents are damaged, starting without");
-            std::fs::rename(dir, &aside).map_err(|_| refused(dir)(error))?;
+            tracing::warn!(error = why, %kept, "emergency incident store is corrupt; moved it aside and starting empty");
+            std::fs::rename(dir, &aside).map_err(|_| start_error(dir)(error))?;
             read()
         }
         opened => opened,
     };
-    let (store, incidents) = opened.map_err(refused(dir))?;
+    let (store, incidents) = opened.map_err(start_error(dir))?;
     let _had_not_failed = std::fs::remove_file(failed);
     let journal = Journal::on_thread("incidents", store, Duration::ZERO);
-    Ok(Stored { journal: journal.map_err(StartError::PriorityThreads)?, incidents })
+    Ok(StoredIncidents { journal: journal.map_err(StartError::PriorityThreads)?, incidents })
 }
 
 #[cfg(test)]
@@ -233,7 +233,7 @@ mod tests {
         verify_at_next_start(data.path());
         open_directory(&dir, me, 2, &keys).unwrap();
         assert!(data.path().join("incidents.damaged-2").exists());
-        assert!(!data.path().join(FAILED).exists());
+        assert!(!data.path().join(FAILURE_MARKER_FILE).exists());
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Why a node cannot start or go on.
 
-use crate::auth::BadKeys;
-use crate::config::{ConfigError, OtherLayout};
+use crate::auth::KeySetError;
+use crate::config::{ConfigError, LayoutMismatch};
 use crate::net::tls::BadCertificate;
-use crate::peer::discovery::EntryError;
+use crate::peer::discovery::JoinError;
 use ledger::replicated::{LedgerFailure, OpenReplicatedError};
 use ledger::{DirectoryError, StoreError};
 use membership::MembershipError;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 pub enum StartError {
     /// The operating system returned no random bytes.
     #[error("the operating system returns no random bytes")]
-    NoChance,
+    NoEntropy,
     /// The data directory can't be created.
     #[error("cannot create the data directory {dir}")]
     DataDir {
@@ -69,9 +69,9 @@ pub enum StartError {
     )]
     OtherCluster { stored: String, given: String },
     #[error(transparent)]
-    OtherLayout(#[from] OtherLayout),
+    LayoutMismatch(#[from] LayoutMismatch),
     #[error("cannot join the cluster")]
-    Entry(#[from] EntryError),
+    Join(#[from] JoinError),
     /// The file of the road network is not usable.
     #[error("--roads: {0}")]
     Roads(#[from] roads::FileError),
@@ -88,13 +88,13 @@ pub enum StartError {
     #[error("cannot start threads")]
     PriorityThreads(#[source] io::Error),
     /// The port is in use, or the address does not belong to this machine.
-    #[error("cannot listen on {at} for {whom}")]
+    #[error("cannot listen on {at} for {purpose}")]
     Bind {
         /// The address.
         at: SocketAddr,
         /// The users of the port: `peers`, `clients`, `emergencies`, `edge
         /// gateways` or `metrics`.
-        whom: &'static str,
+        purpose: &'static str,
         /// The error of the operating system.
         #[source]
         source: io::Error,
@@ -127,19 +127,19 @@ impl StartError {
             } | Self::LogMissing { .. }
                 | Self::StorageKeys(_)
                 | Self::OtherCluster { .. }
-                | Self::OtherLayout(_)
+                | Self::LayoutMismatch(_)
                 | Self::Certificate(_)
                 | Self::Config(_)
-                | Self::Entry(EntryError::OtherLayout(_))
+                | Self::Join(JoinError::LayoutMismatch(_))
                 | Self::LedgerFailure(LedgerFailure::Removed(_))
         );
         if is_final { 2 } else { 1 }
     }
 }
 
-impl From<BadKeys> for StartError {
+impl From<KeySetError> for StartError {
     /// The text of this error contains its causes already.
-    fn from(error: BadKeys) -> Self {
+    fn from(error: KeySetError) -> Self {
         Self::Keys(error.to_string())
     }
 }

@@ -7,7 +7,7 @@ use super::threads::PriorityThreads;
 use crate::config::Config;
 use crate::net::Net;
 use crate::peer::addresses::Addresses;
-use crate::peer::discovery::{Contacts, Discovery};
+use crate::peer::discovery::{Discovery, SeedMonitor};
 use crate::peer::gossip::GossipTransport;
 use crate::peer::handshake::Identity;
 use crate::peer::health::HealthChecker;
@@ -19,7 +19,7 @@ use crate::random::SeededRandom;
 use crate::router::NodeRouter;
 use crate::sos::Sos;
 use crate::startup::listeners::{address, bind};
-use crate::startup::stores::{Stores, ThisStart, open_ledger};
+use crate::startup::stores::{Incarnation, Stores, open_ledger};
 use crate::telemetry::metrics::Metrics;
 use domain::seeded_bugs::SeededBug;
 use ledger::replicated::{LastAddresses, Origin, last_addresses};
@@ -40,7 +40,7 @@ pub(super) struct JoinDeps {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) rng: Arc<SeededRandom>,
     pub(super) stores: Stores,
-    pub(super) start: ThisStart,
+    pub(super) start: Incarnation,
     pub(super) discovery: Arc<Discovery>,
     /// The address for clients that this node advertises.
     pub(super) http: SocketAddr,
@@ -66,7 +66,8 @@ pub(super) async fn join(
     config: &Arc<Config>,
     deps: JoinDeps,
 ) -> Result<Joined, StartError> {
-    let here = join_here(Arc::clone(config), deps, Handle::current(), threads.pace.clone());
+    let here =
+        join_on_current_thread(Arc::clone(config), deps, Handle::current(), threads.pace.clone());
     threads.run(Box::pin(here)).await
 }
 
@@ -87,7 +88,7 @@ async fn read_origin(
         return Ok((origin, LastAddresses::new()));
     };
     if let Some((stored, member)) = &origin.member {
-        let given = config.name_among_nodes();
+        let given = config.qualified_name();
         if *stored != given {
             return Err(StartError::OtherCluster { stored: stored.clone(), given });
         }
@@ -97,7 +98,7 @@ async fn read_origin(
 }
 
 /// Joins on the urgent thread. `work` are the threads for calls between nodes.
-async fn join_here(
+async fn join_on_current_thread(
     config: Arc<Config>,
     deps: JoinDeps,
     work: Handle,
@@ -109,8 +110,8 @@ async fn join_here(
     let peers = bind(&*net, config.peer, "peers").await?;
     let bound = address(&*peers, config.peer);
     let stored = origin.member.clone().map(|(_, member)| member);
-    discovery.listen_as(origin);
-    let services = Services::of_probes(
+    discovery.set_origin(origin);
+    let services = Services::probes_only(
         Arc::clone(&discovery) as Arc<dyn ServeProbes>,
         work.clone(),
         sos.threads().clone(),
@@ -126,11 +127,11 @@ async fn join_here(
         None => discovery.wait_for_own_address(bound).await,
     };
     if bound.ip().is_unspecified() && peer.ip().is_loopback() {
-        tracing::warn!(%peer, "only nodes on this machine can reach this one; set --peer-advertised");
+        tracing::warn!(%peer, "peer address is unreachable from other machines; set --peer-advertised");
     }
     let (member, mut seeds) = match stored {
         Some(member) => (member, Vec::new()),
-        None => discovery.enter(stores.log(), Level::KNOWN).await?,
+        None => discovery.join_or_bootstrap(stores.log(), Level::KNOWN).await?,
     };
     sos.set_node(member.node);
     let last_seen: BTreeMap<NodeId, SocketAddr> =
@@ -148,11 +149,11 @@ async fn join_here(
         split_version: config.splits.version(),
         unreachable: BTreeSet::new(),
     };
-    let cluster = config.name_among_members(member.cluster_id);
+    let cluster = config.qualified_name_with_id(member.cluster_id);
     let gossip =
         membership::Config { cluster: cluster.clone(), me, seeds, splits: config.splits.clone() };
     let identity =
-        Arc::new(Identity { cluster, node: member.node, keys: config.keys.hello.clone() });
+        Arc::new(Identity { cluster, node: member.node, keys: config.keys.handshake.clone() });
     let (transport, inbox) =
         GossipTransport::new(Arc::clone(&net), Arc::clone(&identity), Arc::clone(&rng));
     services.attach_gossip(inbox);
@@ -178,12 +179,12 @@ async fn join_here(
     services.attach(identity, Arc::clone(&router) as Arc<dyn service::Serve>);
 
     // Emptied seeds wait only a few seconds for a call, and the ledger may take longer to open.
-    let contacts = Contacts {
+    let contacts = SeedMonitor {
         discovery: Arc::clone(&discovery),
         membership: membership.clone(),
         cluster_id: member.cluster_id,
     };
-    tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().call_seeds()));
+    tasks.spawn(monitor.must_run("calls to seeds", contacts.clone().probe_seeds()));
 
     let lines = LedgerPeers::new(addresses, Arc::clone(&pool), metrics);
     let ledger = open_ledger(&config, stores, &membership, lines, &clock, &rng, pace).await?;

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 const FILE: &str = "last-members";
-const DRAFT: &str = "last-members.draft";
+const TEMP_FILE: &str = "last-members.draft";
 /// One address that responds is enough.
 const ADDRESSES_MAX: usize = 8;
 
@@ -34,13 +34,13 @@ pub(super) async fn store(dir: PathBuf, membership: Membership) {
             live.iter().chain(missing).take(ADDRESSES_MAX).copied().collect();
         if last.iter().any(|at| !stored.contains(at)) {
             let lines: Vec<String> = last.iter().map(ToString::to_string).collect();
-            let (draft, file) = (dir.join(DRAFT), dir.join(FILE));
+            let (draft, file) = (dir.join(TEMP_FILE), dir.join(FILE));
             let write =
                 move || fs::write(&draft, lines.join("\n")).and_then(|()| fs::rename(draft, file));
             match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::other).flatten()
             {
                 Ok(()) => stored = last,
-                Err(error) => tracing::warn!(%error, "cannot store the addresses of the members"),
+                Err(error) => tracing::warn!(%error, "failed to store peer addresses"),
             }
         }
         if views.changed().await.is_err() {

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 pub(super) async fn bind(
     net: &dyn crate::net::Net,
     at: SocketAddr,
-    whom: &'static str,
+    purpose: &'static str,
 ) -> Result<Box<dyn Listener>, StartError> {
-    net.bind(at).await.map_err(|source| StartError::Bind { at, whom, source })
+    net.bind(at).await.map_err(|source| StartError::Bind { at, purpose, source })
 }
 
 /// Returns the address of a listener, with the actual port if any port was requested. The IP

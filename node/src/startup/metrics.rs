@@ -4,41 +4,42 @@ use crate::auth::Verifier;
 use crate::startup::parts::NodeParts;
 use crate::startup::set_aside;
 use crate::telemetry::metrics::{KindLabels, Metrics, gauge};
-use actors::Gauges;
+use actors::{ActorStats, Gauges, Runtime};
+
 use ledger::{Ledger, Replicated};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-pub(super) fn refresh(frame: &NodeParts) {
-    let metrics = &frame.metrics;
-    metrics.sockets.set(gauge(frame.sockets.count()));
-    let dropped = frame.sockets.dropped();
-    metrics.explanations_dropped.inner().store(frame.explanations.dropped(), Ordering::Relaxed);
+pub(super) fn refresh(parts: &NodeParts) {
+    let metrics = &parts.metrics;
+    metrics.sockets.set(gauge(parts.sockets.count()));
+    let dropped = parts.sockets.dropped();
+    metrics.explanations_dropped.inner().store(parts.explanations.dropped(), Ordering::Relaxed);
     metrics.pushes_dropped.inner().store(dropped, Ordering::Relaxed);
-    let view = frame.membership.view();
+    let view = parts.membership.view();
     let broken_links = view.broken_links().of(view.me()).count();
     metrics.peers_connected.set(gauge(view.members().len().saturating_sub(1 + broken_links)));
     metrics.members_live.set(gauge(view.members().len()));
-    metrics.foreign_nodes.set(gauge(frame.discovery.foreign().len()));
+    metrics.foreign_nodes.set(gauge(parts.discovery.foreign_nodes().len()));
     metrics.split_cells.set(gauge(view.splits().len()));
-    metrics.ready.set(i64::from(frame.facts().ready().is_ok()));
-    metrics.provider_breaker.set(i64::from(frame.providers.is_stopped()));
-    if let Some(runtime) = frame.runtime.get() {
+    metrics.ready.set(i64::from(parts.cluster_info().ready().is_ok()));
+    metrics.provider_breaker.set(i64::from(parts.providers.is_stopped()));
+    if let Some(runtime) = parts.runtime.get() {
         metrics.set_counters(runtime.counters());
-        actors(metrics, runtime.gauges());
+        actors(metrics, runtime);
     }
-    ledger(metrics, &frame.ledger);
-    let set_aside = frame.data_dir.as_deref().map_or(0, |dir| set_aside::all(dir).count());
-    metrics.storage.read(&frame.ledger, &frame.storage_keys, set_aside);
-    frame.outbox.refresh();
-    metrics.process.read(&*frame.clock);
-    disk(metrics, &frame.config.data_dir);
-    frame.emergencies.sos.measure(&frame.config.data_dir.join("incidents"));
+    ledger(metrics, &parts.ledger);
+    let set_aside = parts.data_dir.as_deref().map_or(0, |dir| set_aside::all(dir).count());
+    metrics.storage.read(&parts.ledger, &parts.storage_keys, set_aside);
+    parts.outbox.refresh();
+    metrics.process.read(&*parts.clock);
+    set_disk_space(metrics, &parts.config.data_dir);
+    parts.emergencies.sos.update_storage_metrics(&parts.config.data_dir.join("incidents"));
 }
 
 /// Sets the space of the disk on which a directory is.
-fn disk(metrics: &Metrics, directory: &Path) {
+fn set_disk_space(metrics: &Metrics, directory: &Path) {
     if let Ok(disk) = rustix::fs::statvfs(directory) {
         metrics.disk_free_bytes.set(gauge(disk.f_bavail.saturating_mul(disk.f_frsize)));
         metrics.disk_size_bytes.set(gauge(disk.f_blocks.saturating_mul(disk.f_frsize)));
@@ -46,14 +47,14 @@ fn disk(metrics: &Metrics, directory: &Path) {
 }
 
 /// Sets the numbers of open streams of riders and of drivers.
-pub(super) fn streams(metrics: &Metrics, (riders, drivers): (usize, usize)) {
+pub(super) fn set_stream_counts(metrics: &Metrics, (riders, drivers): (usize, usize)) {
     for (kind, count) in [("rider", riders), ("driver", drivers)] {
         metrics.streams.get_or_create(&KindLabels { kind }).set(gauge(count));
     }
 }
 
 /// Sets the age of the token keys.
-pub(super) fn token_keys(metrics: &Metrics, verifier: Option<&Verifier>) {
+pub(super) fn set_token_keys_age(metrics: &Metrics, verifier: Option<&Verifier>) {
     if let Some(age_ms) = verifier.and_then(Verifier::age_ms) {
         metrics.token_keys_age_seconds.set(gauge(age_ms / 1_000));
     }
@@ -73,7 +74,7 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     metrics.clock_offset_seconds.set(if ahead_ms < 0 { -offset_s } else { offset_s });
     let known = ledger.known().borrow().clone();
     metrics.partitions.set(i64::from(known.cluster.partitions) + 1);
-    let led = ledger.progress().into_iter().filter(|replica| replica.led_in.is_some());
+    let led = ledger.progress().into_iter().filter(|replica| replica.leader_term.is_some());
     let short = led.filter(|replica| replica.voters.len() < known.cluster.voters_expected());
     metrics.partitions_under_replicated.set(gauge(short.count()));
     for gap_ms in ledger.take_gaps() {
@@ -84,27 +85,15 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     }
 }
 
-fn actors(metrics: &Metrics, gauges: Gauges) {
-    let Gauges {
-        driver_actors,
-        booking_actors,
-        trip_actors,
-        cell_actors,
-        queued_drivers,
-        lag_us,
-        payment_open_ms,
-        trip_open_ms,
-    } = gauges;
+fn actors(metrics: &Metrics, runtime: &Runtime) {
+    let Gauges { queued_drivers, lag_us, payment_open_ms, trip_open_ms } = runtime.gauges();
     metrics.trips_open_seconds.set(gauge(trip_open_ms / 1_000));
     metrics.queued_drivers.set(gauge(queued_drivers));
     metrics.lag_seconds.set(Duration::from_micros(lag_us).as_secs_f64());
     metrics.payments_open_seconds.set(i64::try_from(payment_open_ms / 1_000).unwrap_or(i64::MAX));
-    for (kind, count) in [
-        ("driver", driver_actors),
-        ("booking", booking_actors),
-        ("trip", trip_actors),
-        ("cell", cell_actors),
-    ] {
-        metrics.actors.get_or_create(&KindLabels { kind }).set(gauge(count));
+    for ActorStats { kind, running, failures } in runtime.actor_stats() {
+        let labels = KindLabels { kind: kind.as_str() };
+        metrics.actors.get_or_create(&labels).set(gauge(running));
+        metrics.actor_failures.get_or_create(&labels).inner().store(failures, Ordering::Relaxed);
     }
 }

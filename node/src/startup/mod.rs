@@ -34,7 +34,7 @@ use crate::peer::discovery::Discovery;
 use crate::random::SeededRandom;
 use crate::startup::emergency::Emergency;
 use crate::startup::parts::NodeParts;
-use crate::startup::reload::{Hangups, Reloadable};
+use crate::startup::reload::{ReloadSignal, Reloadable};
 use crate::telemetry::log;
 use crate::telemetry::metrics::Metrics;
 use ledger::{Pace, Replicated};
@@ -51,14 +51,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// How long a stop waits for the disk of the emergency service. A sync takes milliseconds.
-const EMERGENCIES_WITHIN: Duration = Duration::from_secs(2);
+const SOS_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a stop waits until other nodes lead the partitions of this one.
-const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Open files besides those of clients: 4,096 phones at `--sos`, 256 gateways, 400 connections of
 /// peers, and the stores.
-const OTHER_FILES: u64 = 6_000;
+const RESERVED_FILE_DESCRIPTORS: u64 = 6_000;
 
 /// A running node. Dropping it closes its listeners and stops its actors, but gossip continues
 /// until the async runtime ends. A simulation crashes a node by dropping that runtime.
@@ -124,8 +124,10 @@ impl Node {
     /// Prepares a planned stop: reports that this node is not ready, and hands its partitions over
     /// to other leaders, for at most 5 s. It serves clients meanwhile.
     pub async fn resign(&self) {
-        if timeout(HAND_OVER_WITHIN, self.parts.ledger.resign()).await.is_err() {
-            tracing::warn!("some partitions were not handed over, and will elect their leaders");
+        if timeout(HAND_OVER_TIMEOUT, self.parts.ledger.resign()).await.is_err() {
+            tracing::warn!(
+                "leadership transfer incomplete; remaining partitions will hold elections"
+            );
         }
     }
     /// Closes the listeners, leaves the cluster and closes the store.
@@ -135,7 +137,7 @@ impl Node {
         self.parts.sockets.close();
         // If the disk hangs, the others must take over all the same. Until this node leaves, it
         // keeps the lead of its partitions, but no longer serves them.
-        let _hangs = timeout(EMERGENCIES_WITHIN, self.emergency.stop()).await;
+        let _hangs = timeout(SOS_STOP_TIMEOUT, self.emergency.stop()).await;
         self.parts.router.services().detach();
         self.parts.pool.close();
         self.parts.membership.stop().await;
@@ -162,7 +164,7 @@ impl Drop for Node {
 pub fn run(args: Args) -> ExitCode {
     let config = match args.clone().into_config() {
         Ok(config) => config,
-        Err(error) => return complain(args.log_format(), &error, 2),
+        Err(error) => return report_fatal_error(args.log_format(), &error, 2),
     };
     if config.limits.huge_pages {
         use_huge_pages(true);
@@ -171,13 +173,13 @@ pub fn run(args: Args) -> ExitCode {
     let pace = Pace::up_to(config.limits.pace_max_ms);
     match threads::paced("work", config.limits.threads(), pace.clone()) {
         Ok(work) => work.block_on(Box::pin(run_on_threads(args, config, pace))),
-        Err(error) => complain(log_format, &StartError::PriorityThreads(error), 1),
+        Err(error) => report_fatal_error(log_format, &StartError::PriorityThreads(error), 1),
     }
 }
 
 /// Prints why the node ends, and returns the exit status.
-fn complain(format: LogFormat, error: &dyn std::error::Error, status: u8) -> ExitCode {
-    let sentence = format!("hansom node: {}", chain(error));
+fn report_fatal_error(format: LogFormat, error: &dyn std::error::Error, status: u8) -> ExitCode {
+    let sentence = format!("hansom node: {}", error_chain(error));
     match format {
         LogFormat::Text => print::print_message(&sentence),
         LogFormat::Json => log::log_as_json(&sentence),
@@ -189,18 +191,18 @@ async fn run_on_threads(args: Args, config: Config, pace: Pace) -> ExitCode {
     // Without a handler, SIGHUP ends the process. One that comes during the start is kept.
     let hangups = signal(SignalKind::hangup());
     let log_format = config.log_format;
-    let failed = |error: StartError| complain(log_format, &error, error.status());
+    let failed = |error: StartError| report_fatal_error(log_format, &error, error.status());
     if args.prints_config() {
         return print_config(config).unwrap_or_else(failed);
     }
     if let Err(error) = log::start(&config.log, log_format) {
-        return complain(log_format, &error, 1);
+        return report_fatal_error(log_format, &error, 1);
     }
     raise_file_limit(config.limits.connections_max);
     let hangups = hangups.inspect_err(|error| {
-        tracing::warn!(%error, "cannot handle SIGHUP; new keys and settings need a restart");
+        tracing::warn!(%error, "failed to install SIGHUP handler; new keys and settings need a restart");
     });
-    let hangups = hangups.ok().map(|signal| Hangups { signal, args });
+    let hangups = hangups.ok().map(|signal| ReloadSignal { signal, args });
     serve(config, pace, hangups).await.map_or_else(failed, |()| ExitCode::SUCCESS)
 }
 
@@ -208,7 +210,7 @@ async fn run_on_threads(args: Args, config: Config, pace: Pace) -> ExitCode {
 fn print_config(config: Config) -> Result<ExitCode, StartError> {
     let config = Arc::new(config);
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let rng = Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoChance)?);
+    let rng = Arc::new(SeededRandom::from_os().map_err(|_| StartError::NoEntropy)?);
     Reloadable::open(&config, &clock, &rng, &Arc::default(), Vec::new())?;
     Ok(print::finish("hansom node", Ok::<_, ConfigError>(config.to_string().trim_end())))
 }
@@ -234,23 +236,27 @@ fn raise_file_limit(clients_max: usize) {
     let Rlimit { current: _, maximum } = getrlimit(Resource::Nofile);
     let _as_before = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    let needed = clients_max as u64 + OTHER_FILES;
+    let needed = clients_max as u64 + RESERVED_FILE_DESCRIPTORS;
     if limit < needed {
         tracing::warn!(
             limit,
             needed,
-            "many clients could stop this node: raise the limit of open files (LimitNOFILE), or \
+            "open file limit is too low for the connection limit: raise LimitNOFILE, or \
              lower --connections-max"
         );
     }
 }
 
-async fn serve(mut config: Config, pace: Pace, hangups: Option<Hangups>) -> Result<(), StartError> {
+async fn serve(
+    mut config: Config,
+    pace: Pace,
+    hangups: Option<ReloadSignal>,
+) -> Result<(), StartError> {
     // If its seeds are down too, the cluster that this node has left must not be founded again.
-    config.no_bootstrap |= set_aside::last(&config.data_dir).is_some();
+    config.no_bootstrap |= set_aside::last_set_aside_at(&config.data_dir).is_some();
     let mut environment = NodeDeps::paced(pace)?;
     if !config.peer.ip().is_unspecified() {
-        environment.net = Arc::new(crate::net::TcpFrom(config.peer));
+        environment.net = Arc::new(crate::net::BoundTcp(config.peer));
     }
     let NodeDeps { net, clock, rng, .. } = &environment;
     let seeds = Discovery::new(
@@ -263,17 +269,17 @@ async fn serve(mut config: Config, pace: Pace, hangups: Option<Hangups>) -> Resu
     let starting = async {
         match Box::pin(start::start(config, environment, hangups)).await {
             Err(error) if error.is_damage() => Err(StartError::Damaged {
-                cause: chain(&error),
-                next: set_aside::heal(&settings, &seeds, clock.wall()).await,
+                cause: error_chain(&error),
+                next: set_aside::set_aside_if_safe(&settings, &seeds, clock.wall()).await,
             }),
             started => started,
         }
     };
-    let mut stop = Box::pin(told_to_stop());
+    let mut stop = Box::pin(shutdown_signal());
     let mut node = tokio::select! {
         biased;
         () = &mut stop => {
-            tracing::info!("stopping before the start has ended");
+            tracing::info!("stopping before startup completed");
             return Ok(());
         }
         started = starting => started?,
@@ -295,11 +301,11 @@ async fn serve(mut config: Config, pace: Pace, hangups: Option<Hangups>) -> Resu
 }
 
 /// Waits for SIGTERM or an interrupt from the keyboard.
-pub async fn told_to_stop() {
+pub async fn shutdown_signal() {
     let mut terminate = match signal(SignalKind::terminate()) {
         Ok(terminate) => terminate,
         Err(error) => {
-            tracing::warn!(%error, "cannot handle SIGTERM; stop the process with SIGKILL");
+            tracing::warn!(%error, "failed to install SIGTERM handler; stop the process with SIGKILL");
             return std::future::pending().await;
         }
     };
@@ -310,7 +316,7 @@ pub async fn told_to_stop() {
 }
 
 /// Returns an error and its causes in one line. Some errors name their cause themselves.
-fn chain(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {
@@ -336,11 +342,11 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_is_told_once() {
+    fn an_error_chain_repeats_no_cause() {
         let source = std::io::Error::other("it is a folder");
         let error = FileError::Io { path: "city.roads".into(), source };
-        assert_eq!(chain(&StartError::from(error)), "--roads: city.roads: it is a folder");
+        assert_eq!(error_chain(&StartError::from(error)), "--roads: city.roads: it is a folder");
         let threads = StartError::PriorityThreads(std::io::Error::other("too many"));
-        assert_eq!(chain(&threads), "cannot start threads: too many");
+        assert_eq!(error_chain(&threads), "cannot start threads: too many");
     }
 }

@@ -1,10 +1,10 @@
 //! The parts of a node that the steps of the start hand on.
 
-use crate::admin::cluster::Facts;
-use crate::admin::cluster::figures::figures;
-use crate::admin::live::Live;
+use crate::admin::cluster::ClusterInfo;
+use crate::admin::cluster::stats::node_stats;
+use crate::admin::live::LiveMap;
 use crate::backup::SealKeys;
-use crate::config::{Adaptive, Config};
+use crate::config::{AdaptiveSplitting, Config};
 use crate::documents::Documents;
 use crate::events::{EventServer, Feed, Outbox};
 use crate::http::server::ClientListener;
@@ -40,17 +40,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// How often the start checks whether all partitions have leaders, before clients are served.
-pub(crate) const LEADERS_LOOK_EVERY: Duration = Duration::from_millis(25);
+pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// The most checks: 2 s in all, twice the time of an election. If a partition has no majority, a
-/// starting node must still serve the others.
-pub(crate) const LEADERS_LOOKS: u32 = 80;
+/// Maximum number of checks: 2 s in all, twice the time of an election. If a partition has no
+/// majority, a starting node must still serve the others.
+pub(crate) const LEADER_POLLS_MAX: u32 = 80;
 
-/// The most connections of monitoring at once.
+/// Maximum number of connections of monitoring at once.
 pub(crate) const SCRAPERS_MAX: usize = 16;
 
 /// The share of the hash ring that a node takes. It is equal for all nodes.
-pub(crate) const WEIGHT: u32 = 1;
+pub(crate) const RING_WEIGHT: u32 = 1;
 
 /// The parts of the node that the later steps share.
 pub(super) struct NodeParts {
@@ -67,14 +67,14 @@ pub(super) struct NodeParts {
     pub(super) ledger: Replicated,
     pub(super) discovery: Arc<Discovery>,
     pub(super) documents: Documents,
-    pub(super) eta: Arc<actors::matching::eta::Estimator>,
+    pub(super) eta: Arc<actors::eta::Estimator>,
     pub(super) channels: Arc<Channels>,
     /// The services in the table `payments`.
     pub(super) providers: Arc<Providers>,
     /// The payment service in use: those services, unless a simulation has its own.
     pub(super) provider: Arc<dyn Provider>,
     /// The keys in the file of `--seal-keys`.
-    pub(super) vault: Arc<SealKeys>,
+    pub(super) seal_keys: Arc<SealKeys>,
     /// The commands that may lead to notifications.
     pub(super) notifications: Arc<NotificationQueue>,
     /// Sends events to other systems.
@@ -86,6 +86,7 @@ pub(super) struct NodeParts {
     pub(super) regions: Arc<RegionService>,
     pub(super) threads: PriorityThreads,
     pub(super) monitor: TaskMonitor,
+    pub(super) panic_injector: Option<actors::PanicInjector>,
     pub(super) storage_keys: StorageKeys,
     /// `None` on a simulated disk.
     pub(super) data_dir: Option<PathBuf>,
@@ -97,7 +98,7 @@ impl NodeParts {
     /// Starts the actors, once the partitions have leaders.
     pub(crate) async fn start_actors(self: Arc<Self>) {
         let partitions = self.ledger.partitions();
-        self.router.place(partitions.clone());
+        self.router.set_partitions(partitions.clone());
         // The first decisions must already follow the current documents.
         tokio::join!(self.wait_for_leaders(&partitions), self.documents.wait_until_current());
         let ledger = self.ledger.clone();
@@ -118,13 +119,13 @@ impl NodeParts {
             notifications: Arc::clone(&self.notifications) as Arc<dyn actors::deps::Notifications>,
             alarms: Arc::clone(&self.emergencies.sos) as Arc<dyn actors::deps::Alarms>,
             provider: Arc::clone(&self.provider),
-            vault: Arc::clone(&self.vault) as Arc<dyn actors::deps::Vault>,
+            vault: Arc::clone(&self.seal_keys) as Arc<dyn actors::deps::Vault>,
             stages: Arc::new(DispatchStages::new(Arc::clone(&self.metrics), self.traces.clone())),
             clock: Arc::clone(&self.clock),
             eta: Arc::clone(&self.eta),
             rng: Arc::clone(&self.rng) as Arc<dyn actors::deps::RandomSource>,
             policy: Arc::clone(&self.documents.current().policy),
-            off: Arc::clone(&self.documents.current().off),
+            off: Arc::clone(&self.documents.current().disabled_features),
             cell_replicas: match self.config.seeded_bugs.has(SeededBug::RingTrustsGossip) {
                 true => 1,
                 false => usize::from(self.config.cell_replicas),
@@ -135,21 +136,22 @@ impl NodeParts {
             monitor: self.monitor.clone(),
             serves: Arc::new({
                 let documents = documents.clone();
-                move |city| documents.current().serves_city(city).is_ok()
+                move |city| documents.current().check_serves_city(city).is_ok()
             }),
             may_have_left: Arc::new(move |city| {
-                documents.current().may_have_left(city, clock.wall())
+                documents.current().drivers_may_be_elsewhere(city, clock.wall())
             }),
             recovered_at: Arc::new({
                 let known = self.ledger.known();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)
             }),
-            figures: Arc::new(move || figures(&ledger, &discovery, &metrics, &config)),
+            figures: Arc::new(move || node_stats(&ledger, &discovery, &metrics, &config)),
             seeded_bugs: self.config.seeded_bugs,
+            panic_injector: self.panic_injector.clone(),
         });
         // The node takes its share of the ring last. Positions that arrive before would be refused,
         // while the current owners of their cells still accept them.
-        self.membership.take_weight(WEIGHT).await;
+        self.membership.set_weight(RING_WEIGHT).await;
         let clock = Arc::clone(&self.clock);
         let services = self.router.services();
         services.events.attach(Arc::new(EventServer::new(feed, clock)));
@@ -161,18 +163,18 @@ impl NodeParts {
     /// Waits until every partition has a leader, but only for a limited time: the partitions with a
     /// leader can be served.
     async fn wait_for_leaders(&self, partitions: &Partitions) {
-        for _ in 0..LEADERS_LOOKS {
+        for _ in 0..LEADER_POLLS_MAX {
             let led = |group| partitions.ledger().leader(group).is_some();
             if partitions.groups().all(led) {
                 return;
             }
-            tokio::time::sleep(LEADERS_LOOK_EVERY).await;
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
         }
         tracing::warn!("some partitions have no leader yet, serving the others");
     }
 
     /// Returns the task that splits and merges cells by their load.
-    pub(crate) fn balancer(&self, adaptive: Adaptive) -> Balancer {
+    pub(crate) fn balancer(&self, adaptive: AdaptiveSplitting) -> Balancer {
         Balancer {
             ledger: self.ledger.clone(),
             router: Arc::clone(&self.router),
@@ -183,7 +185,7 @@ impl NodeParts {
     }
 
     /// Returns the live map of this node.
-    pub(super) fn live(&self) -> Arc<Live> {
+    pub(super) fn live_map(&self) -> Arc<LiveMap> {
         let runtime = Arc::clone(&self.runtime);
         let lag_ms = move || {
             let lag_us = runtime.get().map_or(0, |runtime| runtime.gauges().lag_us);
@@ -191,7 +193,7 @@ impl NodeParts {
         };
         let clock = Arc::clone(&self.clock);
         let policy = Arc::clone(&self.documents.current().policy);
-        Live::new(self.facts(), policy, clock, Box::new(lag_ms), self.config.seeded_bugs)
+        LiveMap::new(self.cluster_info(), policy, clock, Box::new(lag_ms), self.config.seeded_bugs)
     }
 
     /// Returns the seal of the prices that clients hold.
@@ -201,8 +203,8 @@ impl NodeParts {
     }
 
     /// Returns what this node knows of its cluster.
-    pub(super) fn facts(&self) -> Facts {
-        Facts {
+    pub(super) fn cluster_info(&self) -> ClusterInfo {
+        ClusterInfo {
             cluster: self.config.cluster.clone(),
             membership: self.membership.clone(),
             router: Arc::clone(&self.router),

@@ -4,7 +4,7 @@
 //! returns the step that cannot fail. These steps run only after all parts have returned theirs.
 
 use super::StartError;
-use crate::auth::{BadKeys, Verifier};
+use crate::auth::{KeySetError, Verifier};
 use crate::backup::SealKeys;
 use crate::config::{Args, Config, ConfigError, Settings};
 use crate::events::Sinks;
@@ -24,16 +24,16 @@ use std::time::Duration;
 use tokio::signal::unix::Signal;
 
 /// How often the certificate is read. Kubernetes replaces its files, and sends no signal.
-const CERTIFICATE_EVERY: Duration = Duration::from_secs(10);
+const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The SIGHUPs of a process that runs one node, and its command line.
-pub(super) struct Hangups {
+pub(super) struct ReloadSignal {
     pub(super) signal: Signal,
     pub(super) args: Args,
 }
 
-/// Takes checked values into use.
-type Change<'a> = Box<dyn FnOnce() + 'a>;
+/// Applies values that have been validated.
+type PreparedChange<'a> = Box<dyn FnOnce() + 'a>;
 
 /// The parts of a node whose files are read again.
 #[derive(Clone)]
@@ -43,14 +43,14 @@ pub(super) struct Reloadable {
     metrics: Arc<Metrics>,
     pub(super) verifier: Option<Arc<Verifier>>,
     pub(super) tls: Option<Arc<Tls>>,
-    pub(super) vault: Arc<SealKeys>,
+    pub(super) seal_keys: Arc<SealKeys>,
     pub(super) storage_keys: StorageKeys,
     pub(super) providers: Arc<Providers>,
     pub(super) channels: Arc<Channels>,
     pub(super) sinks: Arc<Sinks>,
 }
 
-fn bad_storage_keys(error: BadKeys) -> StartError {
+fn bad_storage_keys(error: KeySetError) -> StartError {
     StartError::StorageKeys(error.to_string())
 }
 
@@ -68,7 +68,7 @@ impl Reloadable {
                 .map(|verifier| verifier.with_tenancy(config.tenancy))
                 .map(Arc::new)
         };
-        let vault = SealKeys::open(
+        let seal_keys = SealKeys::open(
             config.seal_keys.as_deref(),
             &config.cluster,
             Arc::clone(rng),
@@ -80,7 +80,9 @@ impl Reloadable {
             metrics: Arc::clone(metrics),
             verifier: config.auth_keys.as_ref().map(open_keys).transpose()?,
             tls: config.tls.as_ref().map(Tls::open).transpose()?,
-            vault: Arc::new(vault.map_err(|error| StartError::SealKeys(error.to_string()))?),
+            seal_keys: Arc::new(
+                seal_keys.map_err(|error| StartError::SealKeys(error.to_string()))?,
+            ),
             storage_keys: storage_keys::open(config.storage_keys.as_deref())
                 .map_err(bad_storage_keys)?,
             providers: Arc::new(Providers::new(Arc::clone(clock))),
@@ -93,20 +95,20 @@ impl Reloadable {
     }
 
     /// Reads the keys and the certificate.
-    fn prepare_keys(&self) -> Result<Vec<Change<'_>>, StartError> {
-        let seal_keys = self.vault.prepare();
-        let mut changes: Vec<Change<'_>> =
+    fn prepare_keys(&self) -> Result<Vec<PreparedChange<'_>>, StartError> {
+        let seal_keys = self.seal_keys.prepare_reload();
+        let mut changes: Vec<PreparedChange<'_>> =
             vec![Box::new(seal_keys.map_err(|error| StartError::SealKeys(error.to_string()))?)];
-        changes.push(Box::new(self.config.keys.prepare()?));
+        changes.push(Box::new(self.config.keys.prepare_reload()?));
         if let Some(file) = &self.config.storage_keys {
-            let change = storage_keys::prepare(file, &self.storage_keys);
+            let change = storage_keys::prepare_reload(file, &self.storage_keys);
             changes.push(Box::new(change.map_err(bad_storage_keys)?));
         }
         if let Some(verifier) = &self.verifier {
-            changes.push(Box::new(verifier.prepare()?));
+            changes.push(Box::new(verifier.prepare_reload()?));
         }
         if let Some(tls) = &self.tls {
-            changes.push(Box::new(tls.prepare()?));
+            changes.push(Box::new(tls.prepare_reload()?));
         }
         Ok(changes)
     }
@@ -115,14 +117,14 @@ impl Reloadable {
     fn prepare_tables(
         &self,
         settings: &Settings,
-    ) -> Result<(Vec<Change<'_>>, sos::settings::Settings), ConfigError> {
+    ) -> Result<(Vec<PreparedChange<'_>>, sos::settings::Settings), ConfigError> {
         let payments = self.providers.prepare(settings.table("payments")?);
         let channels = self.channels.prepare(settings.table("channels")?.unwrap_or_default());
-        let sinks = self.sinks.prepare(settings.table("sinks")?.unwrap_or_default());
+        let sinks = self.sinks.prepare_reload(settings.table("sinks")?.unwrap_or_default());
         let emergencies = settings.table("emergencies")?;
         let has_emergencies = emergencies.is_some();
         let emergencies = sos::settings::checked(emergencies.unwrap_or_default());
-        let changes: Vec<Change<'_>> = vec![
+        let changes: Vec<PreparedChange<'_>> = vec![
             Box::new(payments.map_err(|error| settings.error("payments", error))?),
             // Before the sinks, because that of receipts follows the mail server.
             Box::new(channels.map_err(|error| settings.error("channels", error))?),
@@ -153,7 +155,7 @@ impl Reloadable {
     }
 
     /// Reloads at each SIGHUP, and follows the certificate.
-    pub(super) async fn follow(self, mut hangups: Option<Hangups>, sos: Arc<Sos>) {
+    pub(super) async fn watch_for_reloads(self, mut hangups: Option<ReloadSignal>, sos: Arc<Sos>) {
         let mut reload_failed = false;
         let mut certificate_failed = false;
         loop {
@@ -161,23 +163,23 @@ impl Reloadable {
             self.metrics.certificate_expiry_seconds.set(gauge(expiry_s));
             self.metrics.reload_failed.set((reload_failed || certificate_failed).into());
             let hangup = async {
-                let Hangups { signal, args } = hangups.as_mut()?;
+                let ReloadSignal { signal, args } = hangups.as_mut()?;
                 signal.recv().await.map(|()| &*args)
             };
             tokio::select! {
                 Some(args) = hangup => {
                     let reloaded = self.reload(args, &sos).inspect_err(|error| {
-                        tracing::error!(%error, "cannot reload, all previous settings and keys stay");
+                        tracing::error!(%error, "failed to reload configuration; keeping the previous settings and keys");
                     });
                     reload_failed = reloaded.is_err();
                     certificate_failed &= reload_failed;
                 }
-                () = tokio::time::sleep(CERTIFICATE_EVERY) => {
+                () = tokio::time::sleep(CERTIFICATE_POLL_INTERVAL) => {
                     let Some(tls) = &self.tls else { continue };
-                    let taken = tls.prepare().map(|change| change());
+                    let taken = tls.prepare_reload().map(|change| change());
                     // Only a warning: the two files may just be being replaced.
                     if !certificate_failed && let Err(error) = &taken {
-                        tracing::warn!(%error, "cannot read the certificate, the previous one stays");
+                        tracing::warn!(%error, "failed to reload TLS certificate; keeping the previous one");
                     }
                     certificate_failed = taken.is_err();
                 }

@@ -51,14 +51,14 @@ fn routes() -> Routes {
 
 /// Returns the router with all endpoints and their middleware.
 pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
-    let Routes { served, operated, signed, open } = routes();
-    let (served, served_api) = served.split_for_parts();
-    let (operated, operated_api) = operated.split_for_parts();
+    let Routes { client, admin, signed, public } = routes();
+    let (client, served_api) = client.split_for_parts();
+    let (admin, operated_api) = admin.split_for_parts();
     let queries = Arc::new(guard::KnownQueries::of([served_api, operated_api]));
-    let gate = |kind| from_fn_with_state((app.clone(), Arc::clone(&queries), kind), pass_gate);
-    let served = served.layer(gate(Kind::Served));
-    let operated = operated.layer(gate(Kind::Operated));
-    let signed = Router::from(signed).layer(gate(Kind::Signed));
+    let gate = |kind| from_fn_with_state((app.clone(), Arc::clone(&queries), kind), check_request);
+    let client = client.layer(gate(EndpointKind::Client));
+    let admin = admin.layer(gate(EndpointKind::Admin));
+    let signed = Router::from(signed).layer(gate(EndpointKind::Signed));
     // They authenticate on their own. They have their own limits too, so that no overload refuses
     // them.
     let emergencies = Router::from(sos::endpoints::routes());
@@ -69,17 +69,17 @@ pub(crate) fn endpoints(app: App, mut site: Site) -> Router {
         [regions, node.emergencies.sos.settings().listeners].concat()
     });
     let router = Router::new()
-        .merge(served)
-        .merge(operated)
+        .merge(client)
+        .merge(admin)
         .merge(signed)
-        .merge(open)
+        .merge(public)
         .merge(emergencies.with_state(app.emergencies.clone()))
         .merge(site.routes(&PAGES))
         .merge(documentation())
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .with_state(app.clone())
-        .layer(from_fn_with_state(app, guard::around));
+        .layer(from_fn_with_state(app, guard::common_middleware));
     // This is the outermost layer, because `guard` replaces the headers of errors.
     if web_origins.is_empty() { router } else { router.layer(cors::layer(&web_origins)) }
 }
@@ -96,37 +96,37 @@ fn documentation() -> Router<App> {
 
 /// The kinds of endpoints with checks before their handlers; see [`Routes`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Served,
-    Operated,
+enum EndpointKind {
+    Client,
+    Admin,
     Signed,
 }
 
 /// All checks before a handler, in their order. They are one layer, because each layer boxes its future
 /// and clones the layers inside it.
-async fn pass_gate(
-    State((app, queries, kind)): State<(App, Arc<guard::KnownQueries>, Kind)>,
+async fn check_request(
+    State((app, queries, kind)): State<(App, Arc<guard::KnownQueries>, EndpointKind)>,
     mut request: Request,
     next: Next,
 ) -> Result<Response, Problem> {
-    if kind == Kind::Signed {
-        guard::serves(&app)?;
+    if kind == EndpointKind::Signed {
+        guard::check_serving(&app)?;
         let (request, _permit) = guard::admit(&app, request).await?;
         return Ok(next.run(request).await);
     }
     let identity = identity::authorize(&app, &mut request).await?;
     let served = async {
-        if kind == Kind::Served {
-            guard::serves(&app)?;
+        if kind == EndpointKind::Client {
+            guard::check_serving(&app)?;
         }
         // Each rider and driver may have only a few requests in progress.
-        let _own = app.rates.enter(identity)?;
-        let _share = tenant_limits::enter(&app, &request)?;
+        let _own = app.rate_limits.begin_request(identity)?;
+        let _share = tenant_limits::begin_request(&app, &request)?;
         let (request, _permit) = guard::admit(&app, request).await?;
         queries.check(&request)?;
         Ok::<_, Problem>(match kind {
-            Kind::Served => redirect::serve(&app, request, next).await,
-            Kind::Operated | Kind::Signed => next.run(request).await,
+            EndpointKind::Client => redirect::serve(&app, request, next).await,
+            EndpointKind::Admin | EndpointKind::Signed => next.run(request).await,
         })
     };
     let mut response = served.await.into_response();
@@ -136,8 +136,8 @@ async fn pass_gate(
 
 /// Returns the OpenAPI document.
 pub fn document() -> utoipa::openapi::OpenApi {
-    let Routes { served, operated, signed, open } = routes();
-    let parts = [served, operated, signed, open].map(OpenApiRouter::into_openapi);
+    let Routes { client, admin, signed, public } = routes();
+    let parts = [client, admin, signed, public].map(OpenApiRouter::into_openapi);
     let whole = Api::openapi().merge_from(Messages::openapi());
     let whole = whole.merge_from(sos::endpoints::routes().into_openapi());
     let whole = whole.merge_from(EventTypes::openapi());
@@ -149,6 +149,6 @@ pub fn document() -> utoipa::openapi::OpenApi {
 
 /// Returns a router with `/metrics` only, for an address that only scrapers reach.
 pub(crate) fn metrics_only(app: App) -> Router {
-    let exposed = async |State(app): State<App>| operations::exposed(&app);
+    let exposed = async |State(app): State<App>| operations::metrics_response(&app);
     Router::new().route("/metrics", get(exposed)).with_state(app)
 }

@@ -10,25 +10,26 @@ use super::last_members;
 use crate::config::Config;
 use crate::peer::discovery::Discovery;
 use ledger::Replicated;
-use ledger::replicated::Strength;
+use ledger::replicated::Redundancy;
 use proto::WallMs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 use tokio::time::sleep;
 
-const FOLDER: &str = "set-aside-";
+const FOLDER_PREFIX: &str = "set-aside-";
 /// The end of the folder's name until all files are in it.
-const UNFINISHED: &str = "unfinished";
+const UNFINISHED_SUFFIX: &str = "unfinished";
 /// The folders with incidents that the emergency service has set aside.
-const INCIDENTS: &str = "incidents.damaged-";
-/// What belongs to a node's id. The operator may keep other files in the data directory.
+const INCIDENTS_PREFIX: &str = "incidents.damaged-";
+/// The files that belong to a node's identity. The operator may keep other files in the data
+/// directory.
 const FILES: [&str; 6] = ["log", "snapshots", "incidents", "pages", "stories", "generation"];
 /// How often the other nodes are asked, once a second. They may be electing new leaders in place of this node.
-const TRIES: u32 = 5;
-const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
-/// The cluster must be whole at this many looks in a row: two days.
-const WHOLE_LOOKS: u32 = 2 * 24 * 6;
+const PROBE_ATTEMPTS_MAX: u32 = 5;
+const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// All partitions must be fully replicated in this many consecutive polls: two days.
+const HEALTHY_POLLS_REQUIRED: u32 = 2 * 24 * 6;
 
 /// Returns the folders in a data directory whose names begin with a text.
 fn folders(dir: &Path, prefix: &'static str) -> impl Iterator<Item = PathBuf> {
@@ -40,35 +41,38 @@ fn folders(dir: &Path, prefix: &'static str) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the folders that were set aside, and are not deleted yet.
 pub(super) fn all(dir: &Path) -> impl Iterator<Item = PathBuf> {
-    folders(dir, FOLDER).chain(folders(dir, INCIDENTS))
+    folders(dir, FOLDER_PREFIX).chain(folders(dir, INCIDENTS_PREFIX))
 }
 
 /// Returns when the files of this node were last set aside.
-pub(super) fn last(dir: &Path) -> Option<WallMs> {
+pub(super) fn last_set_aside_at(dir: &Path) -> Option<WallMs> {
     let seconds =
-        |folder: PathBuf| folder.file_stem()?.to_str()?.strip_prefix(FOLDER)?.parse().ok();
-    folders(dir, FOLDER).filter_map(seconds).max().map(|at: u64| WallMs(at.saturating_mul(1_000)))
+        |folder: PathBuf| folder.file_stem()?.to_str()?.strip_prefix(FOLDER_PREFIX)?.parse().ok();
+    folders(dir, FOLDER_PREFIX)
+        .filter_map(seconds)
+        .max()
+        .map(|at: u64| WallMs(at.saturating_mul(1_000)))
 }
 
 /// Sets the files aside if that is safe. Returns what was done and what follows, for the operator.
-pub(super) async fn heal(config: &Config, seeds: &Discovery, now: WallMs) -> String {
+pub(super) async fn set_aside_if_safe(config: &Config, seeds: &Discovery, now: WallMs) -> String {
     let dir = &config.data_dir;
     let by_hand = "Nothing was changed. Check the disk. If the other nodes have a majority, empty the \
                    directory, and this node joins as a new one";
     if config.set_aside_every_ms == 0 {
         return format!("{by_hand}; --set-aside-every-ms is 0");
     }
-    if last(dir).is_some_and(|last| now.since(last) < config.set_aside_every_ms) {
+    if last_set_aside_at(dir).is_some_and(|last| now.since(last) < config.set_aside_every_ms) {
         return format!("This is the second time within --set-aside-every-ms. {by_hand}");
     }
-    if !is_spare(config, seeds).await {
+    if !is_redundant(config, seeds).await {
         return "Nothing was changed, because no other node confirms that every partition has a quorum without this \
                 node. Start the other nodes, and then this one. If no majority is left, restore a backup \
                 (`hansom backup restore`), or see `hansom ledger unsafe-recover`"
             .to_owned();
     }
-    let folder = dir.join(format!("{FOLDER}{}", now.0 / 1_000));
-    match fs::create_dir(folder.with_extension(UNFINISHED)).and_then(|()| finish(dir)) {
+    let folder = dir.join(format!("{FOLDER_PREFIX}{}", now.0 / 1_000));
+    match fs::create_dir(folder.with_extension(UNFINISHED_SUFFIX)).and_then(|()| finish(dir)) {
         Ok(()) => format!(
             "Its files were moved to {}. Start this node again, and it joins its cluster as a new one",
             folder.display()
@@ -77,10 +81,10 @@ pub(super) async fn heal(config: &Config, seeds: &Discovery, now: WallMs) -> Str
     }
 }
 
-async fn is_spare(config: &Config, seeds: &Discovery) -> bool {
+async fn is_redundant(config: &Config, seeds: &Discovery) -> bool {
     let members = last_members::read(&config.data_dir);
-    for _ in (0..TRIES).filter(|_| !config.seeds.is_empty()) {
-        if seeds.strength(&members).await >= Strength::Quorum {
+    for _ in (0..PROBE_ATTEMPTS_MAX).filter(|_| !config.seeds.is_empty()) {
+        if seeds.strength(&members).await >= Redundancy::Quorum {
             return true;
         }
         sleep(Duration::from_secs(1)).await;
@@ -90,8 +94,9 @@ async fn is_spare(config: &Config, seeds: &Discovery) -> bool {
 
 /// Moves the files into an unfinished folder, if there is one. A crash may have interrupted that.
 pub(super) fn finish(dir: &Path) -> io::Result<()> {
-    let is_unfinished = |folder: &PathBuf| folder.extension().is_some_and(|it| it == UNFINISHED);
-    let Some(folder) = folders(dir, FOLDER).find(is_unfinished) else { return Ok(()) };
+    let is_unfinished =
+        |folder: &PathBuf| folder.extension().is_some_and(|it| it == UNFINISHED_SUFFIX);
+    let Some(folder) = folders(dir, FOLDER_PREFIX).find(is_unfinished) else { return Ok(()) };
     let sync = |dir: &Path| fs::File::open(dir)?.sync_all();
     sync(dir)?;
     for name in FILES.into_iter().filter(|name| dir.join(name).exists()) {
@@ -102,18 +107,20 @@ pub(super) fn finish(dir: &Path) -> io::Result<()> {
 }
 
 /// Deletes the folders that were set aside, once every partition has had all its voters for two days.
-pub(super) async fn delete_when_whole(dir: PathBuf, ledger: Replicated) {
+pub(super) async fn delete_when_replicated(dir: PathBuf, ledger: Replicated) {
     let mut looks = 0;
     while all(&dir).next().is_some() {
-        sleep(LOOK_EVERY).await;
-        looks = if ledger.strength().await == Strength::Whole { looks + 1 } else { 0 };
-        for folder in all(&dir).filter(|_| looks >= WHOLE_LOOKS).collect::<Vec<_>>() {
+        sleep(POLL_INTERVAL).await;
+        looks = if ledger.redundancy().await == Redundancy::Whole { looks + 1 } else { 0 };
+        for folder in all(&dir).filter(|_| looks >= HEALTHY_POLLS_REQUIRED).collect::<Vec<_>>() {
             let name = folder.display().to_string();
             let deleted = tokio::task::spawn_blocking(|| fs::remove_dir_all(folder)).await;
             match deleted.map_err(io::Error::other).flatten() {
-                Ok(()) => tracing::info!(folder = name, "deleted files that were set aside"),
+                Ok(()) => {
+                    tracing::info!(folder = name, "deleted damaged data that was set aside earlier")
+                }
                 Err(error) => {
-                    tracing::warn!(folder = name, %error, "cannot delete files that were set aside")
+                    tracing::warn!(folder = name, %error, "failed to delete damaged data that was set aside earlier")
                 }
             }
         }
@@ -130,11 +137,11 @@ mod tests {
         for folder in ["set-aside-77.unfinished/log", "snapshots", "keys"] {
             fs::create_dir_all(data.path().join(folder)).unwrap();
         }
-        assert_eq!(last(data.path()), Some(WallMs(77_000)));
+        assert_eq!(last_set_aside_at(data.path()), Some(WallMs(77_000)));
         finish(data.path()).unwrap();
         let exists = |name| data.path().join(name).exists();
         assert!(exists("set-aside-77/log") && exists("set-aside-77/snapshots") && exists("keys"));
         assert!(!exists("snapshots"));
-        assert_eq!(last(data.path()), Some(WallMs(77_000)));
+        assert_eq!(last_set_aside_at(data.path()), Some(WallMs(77_000)));
     }
 }

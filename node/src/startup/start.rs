@@ -2,13 +2,13 @@
 
 use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
-use crate::admin::cluster::Facts;
+use crate::admin::cluster::ClusterInfo;
 use crate::admin::console::Site;
 use crate::auth::{KeyReader, Verifier};
 use crate::config::Config;
 use crate::documents::Documents;
 use crate::events::Outbox;
-use crate::http::rates::Rates;
+use crate::http::rate_limits::RateLimits;
 use crate::http::server::ClientListener;
 use crate::http::tenant_limits::TenantLimits;
 use crate::links::Links;
@@ -32,8 +32,8 @@ pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
 use crate::startup::parts::{Listeners, NodeParts, SCRAPERS_MAX, quote_keys};
-use crate::startup::reload::{Hangups, Reloadable};
-use crate::startup::stores::{count_start, open_explanations, open_stores};
+use crate::startup::reload::{ReloadSignal, Reloadable};
+use crate::startup::stores::{next_incarnation, open_explanations, open_stores};
 use crate::startup::{metrics, routes, starting};
 use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
@@ -50,23 +50,24 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 /// The time after which a start is unusually long, and between two messages about it.
-const EXPLAINED_EVERY: Duration = Duration::from_secs(30);
+const SLOW_START_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Starts a node. `hangups` are the SIGHUPs of its process, if it has one to itself.
 pub(super) async fn start(
     config: Config,
     environment: NodeDeps,
-    hangups: Option<Hangups>,
+    hangups: Option<ReloadSignal>,
 ) -> Result<Node, StartError> {
-    let NodeDeps { net, clock, rng, mut storage, threads, provider, channel, sinks, monitor } =
+    let NodeDeps { net, clock, rng, mut storage, threads, channel, sinks, monitor, .. } =
         environment;
+    let overrides = (environment.provider, environment.panic_injector);
     let config = Arc::new(config);
     let data_dir = matches!(storage, Storage::Directory).then(|| config.data_dir.clone());
     let metrics = Arc::new(Metrics::default());
     let (reloadable, sos_settings) = Reloadable::open(&config, &clock, &rng, &metrics, sinks)?;
     let storage_keys = reloadable.storage_keys.clone();
-    let (start, new_log) = count_start(&config, &storage, &storage_keys, &rng).await?;
-    let link_keys = (Arc::clone(&reloadable.vault), quote_keys(&config, &rng));
+    let (start, new_log) = next_incarnation(&config, &storage, &storage_keys, &rng).await?;
+    let link_keys = (Arc::clone(&reloadable.seal_keys), quote_keys(&config, &rng));
     let sos_deps = SosDeps {
         clock: Arc::clone(&clock),
         rng: Arc::clone(&rng),
@@ -83,9 +84,10 @@ pub(super) async fn start(
     let emergency =
         Emergency::start(&config, &mut storage, disk, Arc::clone(&net), keys, &threads, sos_deps);
     let emergency = Box::pin(emergency).await?;
-    let basics = Basics { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir };
-    let files = Files::open(&basics.config, reloadable, &emergency.sos).await?;
-    let Basics { config, clock, rng, metrics, threads, monitor, storage_keys, .. } = &basics;
+    let common =
+        CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir };
+    let files = LoadedFiles::open(&common.config, reloadable, &emergency.sos).await?;
+    let CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, .. } = &common;
     let stores = open_stores(config, storage, start.disk, new_log, storage_keys).await?;
     let explanations = open_explanations(config, &stores, clock)?;
 
@@ -94,8 +96,8 @@ pub(super) async fn start(
     emergency.sos.links.set_address(http);
     let discovery =
         Discovery::new(Arc::clone(config), Arc::clone(&net), Arc::clone(clock), Arc::clone(rng));
-    if set_aside::last(&config.data_dir).is_some() {
-        last_members::read(&config.data_dir).into_iter().for_each(|at| discovery.note_member(at));
+    if set_aside::last_set_aside_at(&config.data_dir).is_some() {
+        last_members::read(&config.data_dir).into_iter().for_each(|at| discovery.record_member(at));
     }
     let deps = join::JoinDeps {
         net,
@@ -113,12 +115,12 @@ pub(super) async fn start(
     let joined = tokio::select! {
         biased;
         joined = join::join(threads, config, deps) => joined?,
-        never = Box::pin(listeners.clients.serve_for_now(meanwhile)) => match never {},
+        never = Box::pin(listeners.clients.serve_temporarily(meanwhile)) => match never {},
     };
     let peer = joined.peer;
     let app = emergency.app.clone();
     let (parts, mut tasks) =
-        assemble(basics, &files, joined, discovery, app, explanations, provider)?;
+        assemble(common, &files, joined, discovery, app, explanations, overrides)?;
     if let Some(verifier) = &files.reloadable.verifier {
         verifier.attach_tenants(Arc::clone(&parts.documents.current().tenants));
         verifier.attach_staff(Arc::clone(&parts.documents.current().staff));
@@ -128,7 +130,7 @@ pub(super) async fn start(
     parts.spawn_tasks(&files, &mut tasks);
     parts.open_listeners(listeners, files.reloadable.verifier.clone(), &mut tasks);
     if hangups.is_some() || files.reloadable.tls.is_some() {
-        let reloading = files.reloadable.follow(hangups, Arc::clone(&emergency.sos));
+        let reloading = files.reloadable.watch_for_reloads(hangups, Arc::clone(&emergency.sos));
         tasks.spawn(parts.monitor.must_run("reload of files", reloading));
     }
     let node = Node { http, edge, peer, emergency, tasks, failures, parts };
@@ -137,7 +139,7 @@ pub(super) async fn start(
 }
 
 /// What all parts of a node use.
-struct Basics {
+struct CommonDeps {
     config: Arc<Config>,
     clock: Arc<dyn Clock>,
     rng: Arc<SeededRandom>,
@@ -150,13 +152,13 @@ struct Basics {
 }
 
 /// What the files in the configuration contain.
-struct Files {
+struct LoadedFiles {
     reloadable: Reloadable,
     key_reader: Option<KeyReader>,
     roads: Option<Arc<Roads>>,
 }
 
-impl Files {
+impl LoadedFiles {
     /// Reads what takes long, and what the emergency service has not needed for its start.
     async fn open(config: &Config, reloadable: Reloadable, sos: &Sos) -> Result<Self, StartError> {
         let key_reader = match &reloadable.verifier {
@@ -194,23 +196,25 @@ async fn bind_listeners(
 
 /// Creates the parts that need the ledger. Returns them with the tasks that run so far.
 fn assemble(
-    Basics { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir }: Basics,
-    Files { reloadable: Reloadable { channels, providers, sinks, vault, .. }, roads, .. }: &Files,
+    CommonDeps { config, clock, rng, metrics, threads, monitor, storage_keys, data_dir }: CommonDeps,
+    LoadedFiles {
+        reloadable: Reloadable { channels, providers, sinks, seal_keys, .. }, roads, ..
+    }: &LoadedFiles,
     Joined { membership, pool, router, ledger, mut tasks, .. }: Joined,
     discovery: Arc<Discovery>,
     emergencies: SosApp,
     explanations: Arc<ExplanationStore>,
-    provider: Option<Arc<dyn Provider>>,
+    (provider, panic_injector): (Option<Arc<dyn Provider>>, Option<actors::PanicInjector>),
 ) -> Result<(Arc<NodeParts>, JoinSet<()>), StartError> {
     let documents =
         Documents::new(ledger.clone(), config.policy.clone(), config.region, config.tenancy);
     let traces = config.collector.clone().map(|collector| {
-        let off = Arc::clone(&documents.current().off);
+        let off = Arc::clone(&documents.current().disabled_features);
         let me = (ledger.member().node, config.cluster.as_str());
         Traces::new(collector, me, off, metrics.spans_lost.clone())
     });
     let traces = traces.transpose().map_err(StartError::Collector)?;
-    let off = Arc::clone(&documents.current().off);
+    let off = Arc::clone(&documents.current().disabled_features);
     let (notifications, committed) =
         NotificationQueue::new(Arc::clone(channels), off, Arc::clone(&metrics));
     let notifier = Arc::new(Notifier::new(NotifierDeps {
@@ -224,7 +228,7 @@ fn assemble(
     }));
     emergencies.sos.attach_documents(documents.clone());
     providers.attach_tenants(Arc::clone(&documents.current().tenants));
-    if config.settings.may_have("channels") {
+    if config.settings.may_have_table("channels") {
         let receipts = Receipts::target(Arc::clone(&notifier));
         sinks.attach_receipts(receipts, Arc::clone(channels));
     }
@@ -241,7 +245,7 @@ fn assemble(
         ledger: ledger.clone(),
         membership: membership.clone(),
         router: Arc::clone(&router),
-        vault: Arc::clone(vault),
+        seal_keys: Arc::clone(seal_keys),
         clock: Arc::clone(&clock),
         rng: Arc::clone(&rng),
         metrics: Arc::clone(&metrics),
@@ -267,7 +271,7 @@ fn assemble(
         channels: Arc::clone(channels),
         providers: Arc::clone(providers),
         provider: provider.unwrap_or_else(|| Arc::clone(providers) as Arc<dyn Provider>),
-        vault: Arc::clone(vault),
+        seal_keys: Arc::clone(seal_keys),
         notifications,
         outbox,
         traces,
@@ -276,6 +280,7 @@ fn assemble(
         monitor,
         storage_keys,
         data_dir,
+        panic_injector,
         runtime: Arc::default(),
     });
     Ok((parts, tasks))
@@ -300,8 +305,8 @@ fn log_serving(Node { http, edge, peer, emergency, parts, .. }: &Node, generatio
     if config.key_is_public {
         tracing::warn!("no cluster key: every process on this machine can join this cluster");
     }
-    for lack in config.lacks() {
-        tracing::warn!("this node runs without {lack}");
+    for missing in config.missing_settings() {
+        tracing::warn!("this node runs without {missing}");
     }
     if config.auth_keys.is_none() {
         tracing::warn!(
@@ -312,7 +317,7 @@ fn log_serving(Node { http, edge, peer, emergency, parts, .. }: &Node, generatio
 }
 
 /// Runs the task of a part of the node until the node stops. Starts it again after a panic.
-fn keep<T, F>(
+fn spawn_restarting<T, F>(
     tasks: &mut JoinSet<()>,
     name: &'static str,
     part: &T,
@@ -326,9 +331,9 @@ fn keep<T, F>(
 }
 
 /// Logs why this node does not get ready after its start.
-async fn explain_long_start(facts: Facts) {
+async fn log_slow_start(facts: ClusterInfo) {
     loop {
-        tokio::time::sleep(EXPLAINED_EVERY).await;
+        tokio::time::sleep(SLOW_START_LOG_INTERVAL).await;
         let Err(reason) = facts.ready() else { return };
         tracing::warn!(%reason, "this node is not ready");
     }
@@ -352,46 +357,58 @@ impl NodeParts {
         let watching = self.monitor.clone();
         tasks.spawn(async move {
             let task = watching.failed().await;
-            tracing::error!(task, "a task has ended, this node stops");
+            tracing::error!(task, "critical task exited; shutting down");
             let _ = lost_task.send(StartError::Task(task)).await;
         });
         failures
     }
 
     /// Starts the actors and the background tasks.
-    fn spawn_tasks(self: &Arc<Self>, files: &Files, tasks: &mut JoinSet<()>) {
+    fn spawn_tasks(self: &Arc<Self>, files: &LoadedFiles, tasks: &mut JoinSet<()>) {
         let Self { monitor, regions, .. } = &**self;
         let membership = self.membership.clone();
         tasks.spawn(monitor.must_run("gossip", async move { membership.failed().await }));
         tasks.spawn(monitor.must_not_panic("start of actors", Arc::clone(self).start_actors()));
-        tasks.spawn(explain_long_start(self.facts()));
+        tasks.spawn(log_slow_start(self.cluster_info()));
         let cells = (self.ledger.clone(), self.membership.clone());
-        keep(tasks, "split cells", &cells, |(ledger, members)| splits::follow(ledger, members));
-        keep(tasks, "documents", &self.documents, Documents::follow);
-        keep(tasks, "other regions", regions, RegionService::follow_others);
-        keep(tasks, "copies for other regions", regions, RegionService::copy);
-        keep(tasks, "drills", regions, RegionService::conduct_drills);
-        keep(tasks, "own part of drills", regions, RegionService::take_part);
-        keep(tasks, "rides of moved cities", regions, RegionService::settle_moved);
+        spawn_restarting(tasks, "split cells", &cells, |(ledger, members)| {
+            splits::follow(ledger, members)
+        });
+        spawn_restarting(tasks, "documents", &self.documents, Documents::follow);
+        spawn_restarting(tasks, "other regions", regions, RegionService::poll_regions);
+        spawn_restarting(tasks, "copies for other regions", regions, RegionService::replicate);
+        spawn_restarting(tasks, "drills", regions, RegionService::conduct_drills);
+        spawn_restarting(
+            tasks,
+            "own part of drills",
+            regions,
+            RegionService::participate_in_drills,
+        );
+        spawn_restarting(
+            tasks,
+            "rides of moved cities",
+            regions,
+            RegionService::reconcile_moved_trips,
+        );
         if let Some(adaptive) = self.config.adaptive {
             let balance = move |parts: Arc<Self>| parts.balancer(adaptive).run();
-            keep(tasks, "balancer of cells", self, balance);
+            spawn_restarting(tasks, "balancer of cells", self, balance);
         }
         if let Some(dir) = &self.data_dir {
-            let deleting = set_aside::delete_when_whole(dir.clone(), self.ledger.clone());
+            let deleting = set_aside::delete_when_replicated(dir.clone(), self.ledger.clone());
             tasks.spawn(monitor.must_not_panic("directories that were set aside", deleting));
             let storing = last_members::store(dir.clone(), self.membership.clone());
             tasks.spawn(monitor.must_not_panic("addresses of the members", storing));
         }
-        keep(tasks, "explanations", &self.explanations, ExplanationStore::run);
+        spawn_restarting(tasks, "explanations", &self.explanations, ExplanationStore::run);
         if let Some(traces) = &self.traces {
-            keep(tasks, "spans", traces, Traces::run);
+            spawn_restarting(tasks, "spans", traces, Traces::run);
         }
-        if files.reloadable.sinks.is_used() || self.config.settings.may_have("sinks") {
-            keep(tasks, "events for sinks", &self.outbox, Outbox::run);
+        if files.reloadable.sinks.is_used() || self.config.settings.may_have_table("sinks") {
+            spawn_restarting(tasks, "events for sinks", &self.outbox, Outbox::run);
         }
         if let Some(reader) = &files.key_reader {
-            keep(tasks, "token keys", reader, KeyReader::run);
+            spawn_restarting(tasks, "token keys", reader, KeyReader::run);
         }
     }
 
@@ -414,7 +431,7 @@ impl NodeParts {
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
         };
-        keep(tasks, "sessions", &refresher, SessionRefresher::run);
+        spawn_restarting(tasks, "sessions", &refresher, SessionRefresher::run);
         let streams = Streams::new(streams::StreamDeps {
             router: Arc::clone(&self.router),
             membership: self.membership.clone(),
@@ -424,21 +441,21 @@ impl NodeParts {
             runtime: Arc::clone(&self.runtime),
             applied: self.ledger.applied(),
         });
-        keep(tasks, "streams", &streams, Streams::run);
-        let frame = Arc::clone(self);
+        spawn_restarting(tasks, "streams", &streams, Streams::run);
+        let node_parts = Arc::clone(self);
         let open = Arc::clone(&streams);
         let keys = verifier.clone();
         let runtime = Arc::clone(&self.runtime);
         let roads = self.roads.clone();
-        let app = App::new(crate::Parts {
+        let app = App::new(crate::AppState {
             node: self.ledger.member().node,
-            facts: self.facts(),
+            cluster_info: self.cluster_info(),
             documents: self.documents.clone(),
             eta: Arc::clone(&self.eta),
             roads: self.roads.clone(),
             tiles: Tiles::new(&self.config, &self.clock, move || roads.clone()),
             geocoder: self.config.map.geocoder.clone(),
-            live: self.live(),
+            live: self.live_map(),
             quotes: self.quote_seal(),
             links: Arc::clone(&self.emergencies.sos.links),
             surge_tables: SurgeTables::new(Arc::clone(&self.router), Arc::clone(&self.clock)),
@@ -457,18 +474,18 @@ impl NodeParts {
             provider: Arc::clone(&self.provider),
             storage_keys: self.storage_keys.clone(),
             traces: self.traces.clone(),
-            metrics_at: self.config.metrics,
-            refresh: Box::new(move || {
-                metrics::refresh(&frame);
-                metrics::streams(&frame.metrics, open.counts());
-                metrics::token_keys(&frame.metrics, keys.as_deref());
+            metrics_address: self.config.metrics,
+            refresh_metrics: Box::new(move || {
+                metrics::refresh(&node_parts);
+                metrics::set_stream_counts(&node_parts.metrics, open.counts());
+                metrics::set_token_keys_age(&node_parts.metrics, keys.as_deref());
             }),
-            back_in_ms: Box::new(move || runtime.get().map_or(0, Runtime::back_in_ms)),
+            min_retry_delay_ms: Box::new(move || runtime.get().map_or(0, Runtime::retry_after_ms)),
             verifier,
             tenancy: self.config.tenancy,
             local_only: self.config.auth_keys.is_none() && !self.config.insecure_dev_auth,
             web_origins: self.config.web_origins.clone(),
-            rates: Rates::new(
+            rate_limits: RateLimits::new(
                 self.config.limits.rate_per_subject,
                 self.config.limits.backups_per_minute,
                 Arc::clone(&self.clock),

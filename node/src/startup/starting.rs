@@ -23,7 +23,7 @@ pub(crate) fn endpoints(emergencies: SosApp, discovery: Arc<Discovery>) -> Route
     let router = router.route("/healthz", get(healthz));
     let router = router.route("/readyz", get(move || async move { readyz(&waiting) }));
     let router = router.fallback(move |request| refuse(request, discovery));
-    endpoints::guarded(router, emergencies).layer(from_fn(close))
+    endpoints::with_middleware(router, emergencies).layer(from_fn(close))
 }
 
 /// The process works. A supervisor must not restart it while it opens its ledger.

@@ -26,9 +26,9 @@ use std::time::Duration;
 /// A store in the data directory.
 pub(super) type DiskStore = Encrypted<LogStore>;
 
-/// Which disk starts, and for which time.
+/// Identifies one run of a node: its disk, and how often it has started.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct ThisStart {
+pub(super) struct Incarnation {
     /// For a simulated disk, only the id that it gets if it is blank.
     pub(super) disk: DiskId,
     pub(super) generation: u64,
@@ -36,21 +36,23 @@ pub(super) struct ThisStart {
 
 /// Reads the id of the data directory, and increments its number of starts. An empty directory gets
 /// a random id, with a new store for the write-ahead log, which is returned too.
-pub(super) async fn count_start(
+pub(super) async fn next_incarnation(
     config: &Config,
     storage: &Storage,
     keys: &StorageKeys,
     rng: &SeededRandom,
-) -> Result<(ThisStart, Option<DiskStore>), StartError> {
+) -> Result<(Incarnation, Option<DiskStore>), StartError> {
     let fresh = DiskId(rng.random_u128());
     if let Storage::Memory { generation, .. } = *storage {
-        return Ok((ThisStart { disk: fresh, generation }, None));
+        return Ok((Incarnation { disk: fresh, generation }, None));
     }
     let dir = &config.data_dir;
     std::fs::create_dir_all(dir)
         .map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
     set_aside::finish(dir).map_err(|source| StartError::DataDir { dir: dir.clone(), source })?;
-    std::iter::once(dir).chain(&config.secret_files()).for_each(|path| warn_if_open(path));
+    std::iter::once(dir)
+        .chain(&config.secret_files())
+        .for_each(|path| warn_if_readable_by_others(path));
     let id_of = |store| {
         let dir = dir.join(store);
         DiskId::of(&dir).map_err(|source| StartError::Directory { dir, source: source.into() })
@@ -64,7 +66,7 @@ pub(super) async fn count_start(
         }
         None => (fresh, Some(open_store(dir.join("log"), fresh, keys.clone()).await?)),
     };
-    Ok((ThisStart { disk, generation: next_generation(dir)? }, log))
+    Ok((Incarnation { disk, generation: next_generation(dir)? }, log))
 }
 
 async fn open_store(
@@ -80,12 +82,12 @@ async fn open_store(
 }
 
 /// Logs a warning if other users of this machine can read a file with secrets.
-fn warn_if_open(path: &Path) {
+fn warn_if_readable_by_others(path: &Path) {
     use std::os::unix::fs::PermissionsExt as _;
     let mode = std::fs::metadata(path).map(|known| known.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o077 != 0) {
         let path = path.display();
-        tracing::warn!(%path, "other users of this machine can read it; run chmod go-rwx {path}");
+        tracing::warn!(%path, "sensitive path is readable by other users; run chmod go-rwx {path}");
     }
 }
 
@@ -186,16 +188,32 @@ pub(super) async fn open_ledger(
         Stores::Disk { log, snapshots, pages } => {
             let simulated = None;
             let pages = Arc::new(pages);
-            let parts =
-                Parts { log, snapshots, pages, simulated, clock, peers, living, new_machine };
+            let parts = Parts {
+                log,
+                snapshots,
+                pages,
+                simulated,
+                clock,
+                peers,
+                live_nodes: living,
+                new_machine,
+            };
             Replicated::open(settings, parts).await?
         }
         Stores::Memory { log, snapshots, sync_takes, retention } => {
             settings.retention = retention;
             let simulated = Some(sync_takes);
             let pages = Arc::new(MemoryPages::default());
-            let parts =
-                Parts { log, snapshots, pages, simulated, clock, peers, living, new_machine };
+            let parts = Parts {
+                log,
+                snapshots,
+                pages,
+                simulated,
+                clock,
+                peers,
+                live_nodes: living,
+                new_machine,
+            };
             Replicated::open(settings, parts).await?
         }
     })

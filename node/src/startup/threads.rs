@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 /// How many local tasks a thread runs before it takes one that another thread has woken, such as a
 /// stored command. By default such a task waits for 31 local tasks.
-const OWN_TASKS: u32 = 2;
+const GLOBAL_QUEUE_INTERVAL: u32 = 2;
 
 /// Starts a runtime with a thread for each core, and without a pace.
 pub fn threads(name: &str) -> io::Result<Runtime> {
@@ -29,7 +29,7 @@ pub fn threads(name: &str) -> io::Result<Runtime> {
 
 fn builder(name: &str) -> Builder {
     let mut builder = Builder::new_multi_thread();
-    builder.thread_name(name).global_queue_interval(OWN_TASKS).enable_all();
+    builder.thread_name(name).global_queue_interval(GLOBAL_QUEUE_INTERVAL).enable_all();
     builder
 }
 
@@ -66,19 +66,19 @@ pub struct PriorityThreads {
 impl PriorityThreads {
     /// Starts a separate thread. The operating system shares the cores evenly, so that a thread
     /// which is rarely busy gets one soon.
-    pub fn own(pace: Pace) -> io::Result<Self> {
+    pub fn dedicated(pace: Pace) -> io::Result<Self> {
         Ok(Self { runtime: Some(paced("urgent", NonZeroUsize::MIN, pace.clone())?), pace })
     }
 
     /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log
     /// follows the pace there.
     pub fn shared() -> Self {
-        Self { runtime: None, pace: Pace::up_to(Pace::USUAL_MAX_MS) }
+        Self { runtime: None, pace: Pace::up_to(Pace::DEFAULT_MAX_MS) }
     }
 
     /// Starts further threads without a pace, for work that must not wait for these. A simulation
     /// still has one.
-    pub(super) fn apart(&self, name: &str, count: usize) -> io::Result<Self> {
+    pub(super) fn separate_pool(&self, name: &str, count: usize) -> io::Result<Self> {
         let start = |_| builder(name).worker_threads(count).build();
         Ok(Self { runtime: self.runtime.as_ref().map(start).transpose()?, pace: Pace::default() })
     }

@@ -13,10 +13,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt, registry};
 
-/// The most lines that wait: some megabytes.
+/// Maximum number of lines that wait: some megabytes.
 const QUEUE_MAX: usize = 16_384;
 /// How long a process that ends waits for its last lines.
-const FLUSH_WITHIN: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 enum Queued {
     Line(Vec<u8>),
@@ -26,22 +26,22 @@ enum Queued {
 
 /// Queues each write as one line. `tracing` writes a whole event at once.
 #[derive(Clone)]
-struct Lines {
+struct QueuedWriter {
     queue: SyncSender<Queued>,
     dropped: Arc<AtomicU64>,
 }
 
-/// As a layer, the queue does nothing. It only lets [`Lines::of_process`] find it.
-impl<S: tracing::Subscriber> Layer<S> for Lines {}
+/// As a layer, the queue does nothing. It only lets [`QueuedWriter::global`] find it.
+impl<S: tracing::Subscriber> Layer<S> for QueuedWriter {}
 
-impl Lines {
+impl QueuedWriter {
     /// Returns the queue of this process's logger, if it has one.
-    fn of_process() -> Option<Self> {
+    fn global() -> Option<Self> {
         tracing::dispatcher::get_default(|logger| logger.downcast_ref().cloned())
     }
 }
 
-impl Write for Lines {
+impl Write for QueuedWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         if self.queue.try_send(Queued::Line(line.to_vec())).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
@@ -69,15 +69,16 @@ fn write_lines(queue: &Receiver<Queued>, mut to: impl Write, dropped: &AtomicU64
 
 /// Returns how many lines this process could not write.
 pub(crate) fn dropped() -> u64 {
-    Lines::of_process().map_or(0, |lines| lines.dropped.load(Ordering::Relaxed))
+    QueuedWriter::global().map_or(0, |lines| lines.dropped.load(Ordering::Relaxed))
 }
 
 /// Waits until the queued lines are written, for two seconds at most. Call it before the process
 /// ends.
 pub fn flush() {
     let (done, written) = sync_channel(1);
-    if Lines::of_process().is_some_and(|lines| lines.queue.try_send(Queued::Flush(done)).is_ok()) {
-        let _or_stuck = written.recv_timeout(FLUSH_WITHIN);
+    if QueuedWriter::global().is_some_and(|lines| lines.queue.try_send(Queued::Flush(done)).is_ok())
+    {
+        let _or_stuck = written.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
@@ -86,7 +87,7 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LogError> {
     let filter = targets(filter)?;
     let (queue, queued) = sync_channel(QUEUE_MAX);
     let dropped = Arc::<AtomicU64>::default();
-    let queue = Lines { queue, dropped: Arc::clone(&dropped) };
+    let queue = QueuedWriter { queue, dropped: Arc::clone(&dropped) };
     let stderr = std::fs::File::from(std::os::fd::AsFd::as_fd(&io::stderr()).try_clone_to_owned()?);
     std::thread::Builder::new()
         .name("log".into())
@@ -100,7 +101,12 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LogError> {
     if format == LogFormat::Json {
         std::panic::set_hook(Box::new(|panic| log_as_json(&panic.to_string())));
     }
-    registry().with(filter).with(lines).with(queue).try_init().map_err(|_| LogError::Twice)
+    registry()
+        .with(filter)
+        .with(lines)
+        .with(queue)
+        .try_init()
+        .map_err(|_| LogError::AlreadyInitialized)
 }
 
 /// Writes an error as a line of JSON, whatever the filter is, and also before logging has started.

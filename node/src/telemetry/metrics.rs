@@ -31,14 +31,15 @@ use storage::StorageMetrics;
 
 /// The buckets of request durations, in seconds: from a local read to a timeout. The clock counts
 /// milliseconds.
-const SECONDS: [f64; 11] = [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
+const LATENCY_BUCKETS_S: [f64; 11] =
+    [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 /// The buckets of the time that riders wait for a driver's acceptance, in seconds. Bookings expire
 /// after a minute by default.
-const WAITS_S: [f64; 10] = [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0];
+const ACCEPTANCE_BUCKETS_S: [f64; 10] = [1.0, 2.5, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0, 60.0, 120.0];
 
 /// The buckets of the time without a leader after a failure, in seconds. It is usually about one,
 /// and an alert fires above three.
-const TAKEOVERS_S: [f64; 9] = [0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 5.0, 10.0];
+const TAKEOVER_BUCKETS_S: [f64; 9] = [0.25, 0.5, 0.75, 1.0, 1.5, 2.0, 3.0, 5.0, 10.0];
 
 /// The labels of an HTTP request and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -62,7 +63,7 @@ pub struct PathLabels {
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct RequestLabels {
     /// The request's name.
-    pub ask: &'static str,
+    pub request: &'static str,
     /// `OK` or the code of the refusal.
     pub outcome: &'static str,
 }
@@ -92,7 +93,7 @@ pub struct FrameLabels {
 
 /// The label of the result of a ping.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct FateLabels {
+pub struct PingResultLabels {
     /// `applied`, `stale` or `refused` by the owner, or `lost` with a failed request.
     pub fate: &'static str,
 }
@@ -186,7 +187,7 @@ pub struct Metrics {
     /// Frames sent to other nodes' ledgers. Those served here are among [`Self::requests`].
     pub ledger_frames: Family<FrameLabels, Counter>,
     /// Pings by result.
-    pub pings: Family<FateLabels, Counter>,
+    pub pings: Family<PingResultLabels, Counter>,
     /// Frames of edge gateways: served `pings` and `near`, and those that were `refused`.
     pub edge_frames: Family<KindLabels, Counter>,
     /// Connections to the port for edge gateways, by outcome: accepted (`OK`), refused with a code,
@@ -258,6 +259,8 @@ pub struct Metrics {
     pub events_held_bytes: Gauge,
     /// Actors by kind.
     pub actors: Family<KindLabels, Gauge>,
+    /// Panics of actors, copied from their supervisor.
+    pub actor_failures: Family<KindLabels, Counter>,
     /// The counters of the actor runtime, by name. The runtime counts by itself, so its values are
     /// copied here. Their table is in `actors/src/counters.rs`.
     pub runtime: BTreeMap<&'static str, Counter>,
@@ -286,7 +289,7 @@ impl Default for Metrics {
     /// Creates all metrics in the order of their text. The encoder appends `_total` to counters.
     #[expect(clippy::too_many_lines, reason = "a table of all metrics")]
     fn default() -> Self {
-        let seconds = || Histogram::new(SECONDS);
+        let seconds = || Histogram::new(LATENCY_BUCKETS_S);
         let by_label = seconds as fn() -> Histogram;
         let mut registry = Registry::default();
         let process = ProcessMetrics::default();
@@ -324,7 +327,7 @@ impl Default for Metrics {
                 r,
                 "dispatch_acceptance_seconds",
                 "From the creation of a booking until it has a driver",
-                Histogram::new(WAITS_S),
+                Histogram::new(ACCEPTANCE_BUCKETS_S),
             ),
             spans_lost: new(r, "spans_lost", "Spans that did not reach the collector"),
             disk_free_bytes: new(r, "disk_free_bytes", "Free space for the data directory"),
@@ -338,8 +341,8 @@ impl Default for Metrics {
                 "Time to respond",
                 Family::new_with_constructor(by_label),
             ),
-            rpcs: new(r, "asks", "Requests served by this node's actors"),
-            hops: new(r, "asks_by_hops", "Served requests by number of forwards"),
+            rpcs: new(r, "actor_requests", "Requests served by this node's actors"),
+            hops: new(r, "actor_requests_by_hops", "Served requests by number of forwards"),
             forwards: new(r, "forwards", "Requests forwarded to another node"),
             detours: new(r, "detours", "Forwards through a third node"),
             refusals: new(r, "routing_refusals", "Requests not routed"),
@@ -367,7 +370,7 @@ impl Default for Metrics {
                 r,
                 "takeover_seconds",
                 "From the old leader's last sign to the new leader",
-                Histogram::new(TAKEOVERS_S),
+                Histogram::new(TAKEOVER_BUCKETS_S),
             ),
             sockets: new(r, "sockets_open", "Open WebSockets"),
             streams: new(r, "streams_open", "Open streams by kind of client"),
@@ -398,7 +401,8 @@ impl Default for Metrics {
                 "clock_offset_seconds",
                 "How far the clock is ahead of the other nodes",
             ),
-            actors: new(r, "shells", "Actors by kind"),
+            actors: new(r, "actors", "Running actors by kind"),
+            actor_failures: new(r, "actor_failures", "Panics of actors, by kind"),
             sink_lag_seconds: new(
                 r,
                 "sink_lag_seconds",
@@ -451,7 +455,7 @@ impl Metrics {
     /// Counts `n` pings with the same result.
     pub fn ping(&self, fate: &'static str, n: u64) {
         if n > 0 {
-            self.pings.get_or_create(&FateLabels { fate }).inc_by(n);
+            self.pings.get_or_create(&PingResultLabels { fate }).inc_by(n);
         }
     }
     /// Counts a notification. See [`NotificationLabels`].

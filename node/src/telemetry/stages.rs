@@ -94,7 +94,7 @@ const fn parent(part: Part) -> Option<Part> {
 /// Returns the id of a span. `began_us` tells repeated parts apart, such as two claims on a driver.
 /// Other nodes do not know it, so it does not count for parts that contain others.
 fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
-    let (number, requested) = match part {
+    let (number, target_id) = match part {
         Part::Dispatch => (0, 0),
         Part::Search { age_ms } => (age_ms.into(), 0),
         Part::Owner { age_ms, node } => (age_ms.into(), node.0),
@@ -106,7 +106,7 @@ fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
     };
     let booking = booking.to_raw().to_be_bytes();
     let bytes =
-        [&booking[..], name(part).as_bytes(), &number.to_be_bytes(), &requested.to_be_bytes()];
+        [&booking[..], name(part).as_bytes(), &number.to_be_bytes(), &target_id.to_be_bytes()];
     frozen_hash(&bytes.concat()).max(1) // 0 means no span
 }
 

@@ -27,16 +27,16 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::sleep;
 
 /// Interval of the requests to the collector.
-const SEND_EVERY: Duration = Duration::from_millis(500);
-/// The most spans in a request: some 150 KB.
+const SEND_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of spans in a request: some 150 KB.
 const BATCH_MAX: usize = 512;
-/// The most spans that wait, some 3 MB. 250 dispatches a second make 2,000 spans in
-/// [`SEND_EVERY`] if all of them are sampled.
+/// Maximum number of spans that wait, some 3 MB. 250 dispatches a second make 2,000 spans in
+/// [`SEND_INTERVAL`] if all of them are sampled.
 const QUEUE_MAX: usize = 8_192;
 /// Timeout of a request to the collector.
-const SEND_WITHIN: Duration = Duration::from_secs(5);
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// The switch with which operators stop all traces.
-const SWITCH: &str = "traces";
+const KILL_SWITCH: &str = "traces";
 
 /// The spans that wait for the collector.
 #[derive(Debug)]
@@ -46,10 +46,10 @@ pub struct Traces {
     /// This node, as the collector shows it.
     resource: Resource,
     /// The features that an operator has turned off.
-    off: Arc<ArcSwap<BTreeSet<String>>>,
+    disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
     lost: Counter,
     queue: mpsc::Sender<Span>,
-    waiting: Mutex<mpsc::Receiver<Span>>,
+    receiver: Mutex<mpsc::Receiver<Span>>,
 }
 
 impl Traces {
@@ -57,12 +57,12 @@ impl Traces {
     pub(crate) fn new(
         collector: Collector,
         (node, cluster): (NodeId, &str),
-        off: Arc<ArcSwap<BTreeSet<String>>>,
+        disabled_features: Arc<ArcSwap<BTreeSet<String>>>,
         lost: Counter,
     ) -> reqwest::Result<Arc<Self>> {
         let client = Client::builder()
             .user_agent(concat!("hansom/", env!("CARGO_PKG_VERSION")))
-            .timeout(SEND_WITHIN)
+            .timeout(SEND_TIMEOUT)
             .redirect(redirect::Policy::none());
         let client = match collector.url.scheme() {
             "https" => client.build()?,
@@ -77,14 +77,14 @@ impl Traces {
                 KeyValue::text("service.version", env!("CARGO_PKG_VERSION")),
             ],
         };
-        let (queue, waiting) = mpsc::channel(QUEUE_MAX);
-        let waiting = Mutex::new(waiting);
-        Ok(Arc::new(Self { collector, client, resource, off, lost, queue, waiting }))
+        let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+        let receiver = Mutex::new(receiver);
+        Ok(Arc::new(Self { collector, client, resource, disabled_features, lost, queue, receiver }))
     }
 
     /// Returns true if the spans of this trace are sent.
     pub(crate) fn samples(&self, trace: u128) -> bool {
-        self.collector.samples(trace) && !self.off.load().contains(SWITCH)
+        self.collector.samples(trace) && !self.disabled_features.load().contains(KILL_SWITCH)
     }
 
     /// Queues a span. Never waits.
@@ -96,22 +96,22 @@ impl Traces {
 
     /// Sends the queued spans, for as long as the node runs.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut waiting = self.waiting.lock().await;
+        let mut waiting = self.receiver.lock().await;
         let mut works = true;
         loop {
-            sleep(SEND_EVERY).await;
+            sleep(SEND_INTERVAL).await;
             while !waiting.is_empty() {
                 let mut spans = Vec::with_capacity(BATCH_MAX);
                 waiting.recv_many(&mut spans, BATCH_MAX).await;
                 let count = spans.len();
                 let sent = self.post(spans).await;
                 match &sent {
-                    Ok(()) if !works => tracing::info!("the collector takes spans again"),
+                    Ok(()) if !works => tracing::info!("trace export recovered"),
                     Ok(()) => {}
                     Err(error) => {
                         self.lost.inc_by(count as u64);
                         if works {
-                            tracing::warn!(%error, "the collector does not take spans; counting them");
+                            tracing::warn!(%error, "failed to export traces; dropping spans");
                         }
                     }
                 }
@@ -163,7 +163,7 @@ mod tests {
         let node = (NodeId(1), "test");
         let traces = Traces::new(collector, node, Arc::clone(&off), lost.clone()).unwrap();
         assert!(traces.samples(u128::MAX));
-        off.store(Arc::new(BTreeSet::from([SWITCH.to_owned()])));
+        off.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
         assert!(!traces.samples(0), "an operator has stopped them");
 
         for id in 1..=QUEUE_MAX as u64 + 3 {

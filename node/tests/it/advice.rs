@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use testkit::{Client, Keys, Phone, SQUARE, north_of, place, until};
 
 /// The phones of these tests send only one position, and answer no offer.
-const PATIENT: &str = "--set=policy.fresh_ms=600000 --set=policy.offer_ttl_ms=600000";
-const REST_S: u64 = 601;
+const LONG_TIMEOUTS: &str = "--set=policy.fresh_ms=600000 --set=policy.offer_ttl_ms=600000";
+const IDLE_S: u64 = 601;
 
 struct Car {
     id: String,
@@ -26,7 +26,7 @@ impl Car {
         Self { phone: Phone::open(node, &id).await, id }
     }
 
-    async fn is_called_to(&mut self, (lat, lng): (f64, f64)) {
+    async fn expect_advice_to(&mut self, (lat, lng): (f64, f64)) {
         let center = area_center(Point::from_degrees(lat, lng).unwrap());
         let advice = self.phone.wait_for("advice").await;
         assert_eq!(advice["place"], place((center.lat(), center.lng())));
@@ -44,19 +44,19 @@ impl Car {
 #[tokio::test]
 async fn each_rider_without_a_car_calls_one_rested_driver_however_often_they_book() {
     let (node, clock) =
-        solo_with_clock(&format!("{PATIENT} --set=policy.pickup_cap_ms=60000")).await;
+        solo_with_clock(&format!("{LONG_TIMEOUTS} --set=policy.pickup_cap_ms=60000")).await;
     node.free_driver("without-socket", north_of(SQUARE, 2_000.0)).await;
     let mut dee = Car::new(&node, 1, "dee", 2_500.0).await;
     let mut eve = Car::new(&node, 1, "eve", 3_000.0).await;
     let farther = Car::new(&node, 1, "fay", 3_500.0).await;
-    clock.pass(REST_S);
+    clock.pass(IDLE_S);
     let unrested = Car::new(&node, 1, "gus", 1_500.0).await;
     let path = format!("/v1/drivers/{}", dee.id);
     let record = node.read(&path).await;
 
     let ada = node.rider("ada").await;
     let mut booking = node.book(&ada, SQUARE).await;
-    dee.is_called_to(SQUARE).await;
+    dee.expect_advice_to(SQUARE).await;
     assert_eq!(node.read(&path).await, record, "advice changes no record");
     for _ in 0..3 {
         node.as_rider(&ada).post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.ok();
@@ -64,7 +64,7 @@ async fn each_rider_without_a_car_calls_one_rested_driver_however_often_they_boo
     }
     let south = north_of(SQUARE, -1_200.0);
     node.book(&node.rider("bea").await, south).await;
-    eve.is_called_to(south).await;
+    eve.expect_advice_to(south).await;
     for car in [dee, eve, farther, unrested] {
         car.leaves_without_further_advice(&node).await;
     }
@@ -74,7 +74,7 @@ async fn each_rider_without_a_car_calls_one_rested_driver_however_often_they_boo
 #[tokio::test]
 async fn a_slow_pickup_calls_neither_its_own_driver_nor_one_of_another_tenant() {
     let keys = Keys::default();
-    let flags = format!("{PATIENT} --tenants --auth-keys {}", keys.path().display());
+    let flags = format!("{LONG_TIMEOUTS} --tenants --auth-keys {}", keys.path().display());
     let (node, clock) = solo_with_clock(&flags).await;
     let operator = |tenant: &str| {
         node.with_token(&keys.sign(json!({ "role": "operator", "sub": "oli", "tenant": tenant })))
@@ -92,11 +92,11 @@ async fn a_slow_pickup_calls_neither_its_own_driver_nor_one_of_another_tenant() 
     let mut chosen = Car::new(&amber, 1, "cal", 2_000.0).await;
     let foreign = Car::new(&birch, 2, "dee", 2_500.0).await;
     let mut eve = Car::new(&amber, 1, "eve", 3_000.0).await;
-    clock.pass(REST_S);
+    clock.pass(IDLE_S);
 
     amber.book(&amber.rider("ada").await, SQUARE).await;
     chosen.phone.wait_for("offer").await;
-    eve.is_called_to(SQUARE).await;
+    eve.expect_advice_to(SQUARE).await;
     chosen.leaves_without_further_advice(&amber).await;
     foreign.leaves_without_further_advice(&birch).await;
     node.stop().await;

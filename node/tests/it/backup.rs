@@ -5,7 +5,7 @@ use crate::support::{TestNode, solo};
 use serde_json::{Value, json};
 use testkit::{Client, Keys, Response, booking_body, text};
 
-const HERE: (f64, f64) = (40.7501, -73.98);
+const PICKUP: (f64, f64) = (40.7501, -73.98);
 
 /// Starts a region of one node on an empty disk.
 pub(crate) async fn region(number: u16, keys: &Keys) -> TestNode {
@@ -36,7 +36,7 @@ pub(crate) async fn first_copy(node: &Client, driver: &str, trip: &str) -> (Stri
 }
 
 /// Repeats an exchange without a pause until the node refuses it.
-async fn refused_for_repeating(node: &Client, driver: &str, keys: &[&str]) {
+async fn repeat_until_refused(node: &Client, driver: &str, keys: &[&str]) {
     for _ in 0..100 {
         let response = exchange(node, driver, keys, json!({})).await;
         if response.status != 200 {
@@ -57,8 +57,8 @@ async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_dr
     let keys = Keys::default();
     let node = region(1, &keys).await;
     let ada = node.rider("ada").await;
-    let dee = node.free_driver("dee", HERE).await;
-    let trip = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    let dee = node.free_driver("dee", PICKUP).await;
+    let trip = node.ride(&ada, &dee, &booking_body(PICKUP)).await.trip;
     let (key, value) = first_copy(&node, &dee, &trip).await;
     assert_eq!(key, format!("{trip}@1.1"));
     let has = [key.as_str()];
@@ -66,9 +66,9 @@ async fn another_region_takes_a_trip_back_only_from_the_unchanged_copy_of_its_dr
     let path = format!("/v1/drivers/{dee}/backup");
     let phone = node.get(&path).await.json;
     assert_eq!((&phone["app"], &phone["keys"]), (&json!("test/1.0"), &json!([key])));
-    let eve = node.free_driver("eve", (HERE.0 + 0.5, HERE.1)).await;
+    let eve = node.free_driver("eve", (PICKUP.0 + 0.5, PICKUP.1)).await;
     exchange(&node, &eve, &has, json!({})).await.problem(403, "UNAUTHORIZED_DRIVER");
-    refused_for_repeating(&node, &dee, &has).await;
+    repeat_until_refused(&node, &dee, &has).await;
     assert_eq!(exchange(&node, &eve, &[], json!({})).await.expect(200).json, nothing());
     node.stop().await;
 
@@ -108,15 +108,15 @@ async fn a_copy_waits_until_its_driver_has_ended_another_ride() {
     let keys = Keys::default();
     let node = region(1, &keys).await;
     let ada = node.rider("ada").await;
-    let dee = node.free_driver("dee", HERE).await;
-    let lost = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    let dee = node.free_driver("dee", PICKUP).await;
+    let lost = node.ride(&ada, &dee, &booking_body(PICKUP)).await.trip;
     let (key, value) = first_copy(&node, &dee, &lost).await;
     node.stop().await;
 
     let node = region(2, &keys).await;
     let bob = node.rider("bob").await;
-    assert_eq!(node.free_driver("dee", HERE).await, dee);
-    let trip = node.ride(&bob, &dee, &booking_body(HERE)).await.trip;
+    assert_eq!(node.free_driver("dee", PICKUP).await, dee);
+    let trip = node.ride(&bob, &dee, &booking_body(PICKUP)).await.trip;
     let copy = json!({ &key: value });
     let both = json!({ &lost: copy, &trip: {} });
     let orders = exchange(&node, &dee, &[&key], both).await.expect(200).json;
@@ -126,7 +126,7 @@ async fn a_copy_waits_until_its_driver_has_ended_another_ride() {
     exchange(&node, &dee, &[&key, &new], values.clone()).await.problem(409, "DRIVER_BUSY");
 
     node.step(&dee, &trip, &["start", "end"]).await;
-    node.becomes_free(&dee).await;
+    node.wait_until_free(&dee).await;
     assert_eq!(exchange(&node, &dee, &[&key], values).await.expect(200).json, nothing());
     node.get(&format!("/v1/trips/{lost}")).await.expect(200);
     node.stop().await;
@@ -137,8 +137,8 @@ async fn a_driver_brings_the_end_of_a_ride_and_the_next_ride_at_once() {
     let keys = Keys::default();
     let here = region(1, &keys).await;
     let ada = here.rider("ada").await;
-    let dee = here.free_driver("dee", HERE).await;
-    let ended = here.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    let dee = here.free_driver("dee", PICKUP).await;
+    let ended = here.ride(&ada, &dee, &booking_body(PICKUP)).await.trip;
     let (key, value) = first_copy(&here, &dee, &ended).await;
 
     // The driver loses contact with region 1. The ride ends in region 2, and the next one begins.
@@ -146,13 +146,13 @@ async fn a_driver_brings_the_end_of_a_ride_and_the_next_ride_at_once() {
     let values = json!({ &ended: { &key: value } });
     assert_eq!(exchange(&there, &dee, &[&key], values).await.expect(200).json, nothing());
     there.step(&dee, &ended, &["start", "end"]).await;
-    there.becomes_free(&dee).await;
+    there.wait_until_free(&dee).await;
     let orders = exchange(&there, &dee, &[&key], json!({})).await.json;
     let over = format!("{ended}@1.1-2.3+over");
     let end = text(&orders["set"][&over]);
-    there.ping(&dee, HERE).await;
+    there.ping(&dee, PICKUP).await;
     let bob = there.rider("bob").await;
-    let next = there.ride(&bob, &dee, &booking_body(HERE)).await.trip;
+    let next = there.ride(&bob, &dee, &booking_body(PICKUP)).await.trip;
     let (key, value) = first_copy(&there, &dee, &next).await;
 
     // In region 1, the driver is still on the first ride.

@@ -2,10 +2,10 @@
 
 use crate::support::solo;
 use serde_json::{Value, json};
-use testkit::{Unknown, booking_body, now_ms, unknown};
+use testkit::{UnknownIds, booking_body, now_ms, unknown};
 
-const D: &str = "x-driver-id";
-const R: &str = "x-user-id";
+const DRIVER: &str = "x-driver-id";
+const RIDER: &str = "x-user-id";
 
 #[tokio::test]
 #[expect(clippy::too_many_lines, reason = "a table of requests")]
@@ -13,7 +13,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
     let node = solo("").await;
     let rider = node.rider("ada").await;
     let driver = node.free_driver("bob", (40.75, -73.98)).await;
-    let Unknown { driver: nobody, rider: no_rider, booking, trip, offer } = unknown(7);
+    let UnknownIds { driver: nobody, rider: no_rider, booking, trip, offer } = unknown(7);
     let accept = json!({ "offer_id": offer }).to_string();
     let good = booking_body((40.75, -73.98)).to_string();
     let off = booking_body((91.0, 0.0)).to_string();
@@ -81,32 +81,39 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
         (&format!("POST /v1/drivers/{nobody}/online"), &[], "", 404, "DRIVER_NOT_FOUND", ""),
         (&format!("GET /v1/drivers/{nobody}/offers"), &[], "", 404, "DRIVER_NOT_FOUND", ""),
         // A gateway that names a party forwards a request of their phone.
-        (&format!("GET {of_rider}"), &[(R, &no_rider)], "", 403, "FORBIDDEN", "another party"),
-        (&format!("GET {of_rider}"), &[(D, &driver)], "", 403, "FORBIDDEN", "another party"),
-        (&format!("PATCH {of_rider}"), &[(R, &no_rider)], "{}", 403, "FORBIDDEN", "another party"),
-        (&location, &[(D, &nobody)], &fix, 403, "FORBIDDEN", "another party"),
-        (&kyc, &[(D, &driver)], "{}", 403, "FORBIDDEN", "kyc_verified"),
-        ("GET /v1/nearby?lat=1&lng=1", &[(D, &driver)], "", 403, "FORBIDDEN", "name no"),
-        ("GET /v1/supply?lat=1&lng=1", &[(R, &rider)], "", 403, "FORBIDDEN", "name no"),
-        (&explain, &[(R, &rider)], "", 403, "FORBIDDEN", "name no"),
-        ("GET /v1/zones", &[(R, &rider)], "", 403, "FORBIDDEN", "only drivers"),
+        (&format!("GET {of_rider}"), &[(RIDER, &no_rider)], "", 403, "FORBIDDEN", "another party"),
+        (&format!("GET {of_rider}"), &[(DRIVER, &driver)], "", 403, "FORBIDDEN", "another party"),
+        (
+            &format!("PATCH {of_rider}"),
+            &[(RIDER, &no_rider)],
+            "{}",
+            403,
+            "FORBIDDEN",
+            "another party",
+        ),
+        (&location, &[(DRIVER, &nobody)], &fix, 403, "FORBIDDEN", "another party"),
+        (&kyc, &[(DRIVER, &driver)], "{}", 403, "FORBIDDEN", "kyc_verified"),
+        ("GET /v1/nearby?lat=1&lng=1", &[(DRIVER, &driver)], "", 403, "FORBIDDEN", "name no"),
+        ("GET /v1/supply?lat=1&lng=1", &[(RIDER, &rider)], "", 403, "FORBIDDEN", "name no"),
+        (&explain, &[(RIDER, &rider)], "", 403, "FORBIDDEN", "name no"),
+        ("GET /v1/zones", &[(RIDER, &rider)], "", 403, "FORBIDDEN", "only drivers"),
         ("GET /v1/bookings/bkg_!", &[], "", 400, "BAD_REQUEST", "26 digits"),
         (&format!("GET /v1/bookings/{booking}"), &[], "", 404, "BOOKING_NOT_FOUND", ""),
         (&format!("GET /v1/trips/{trip}"), &[], "", 404, "TRIP_NOT_FOUND", ""),
         ("GET /v1/trips/active", &[], "", 400, "BAD_REQUEST", "X-Driver-ID"),
-        ("GET /v1/trips/active", &[(D, &driver)], "", 404, "NO_ACTIVE_TRIP", ""),
-        ("GET /v1/trips/active", &[(R, &rider)], "", 404, "NO_ACTIVE_TRIP", ""),
-        ("GET /v1/trips/active", &[(D, "bob")], "", 400, "BAD_REQUEST", "x-driver-id"),
+        ("GET /v1/trips/active", &[(DRIVER, &driver)], "", 404, "NO_ACTIVE_TRIP", ""),
+        ("GET /v1/trips/active", &[(RIDER, &rider)], "", 404, "NO_ACTIVE_TRIP", ""),
+        ("GET /v1/trips/active", &[(DRIVER, "bob")], "", 400, "BAD_REQUEST", "x-driver-id"),
         ("POST /v1/bookings", &[], &good, 400, "BAD_REQUEST", "X-User-ID"),
-        ("POST /v1/bookings", &[(R, "ada")], &good, 400, "BAD_REQUEST", "x-user-id"),
-        ("POST /v1/bookings", &[(R, &no_rider)], &good, 404, "RIDER_NOT_FOUND", ""),
-        ("POST /v1/bookings", &[(R, &rider)], "{}", 400, "BAD_REQUEST", "pickup"),
-        ("POST /v1/bookings", &[(R, &rider)], &off, 400, "BAD_COORDINATE", "pickup"),
-        ("POST /v1/bookings", &[(R, &rider)], &nowhere, 400, "BAD_COORDINATE", "pickup"),
-        ("POST /v1/bookings", &[(R, &rider)], &tomorrow, 400, "BAD_REQUEST", "scheduled_at_ms"),
+        ("POST /v1/bookings", &[(RIDER, "ada")], &good, 400, "BAD_REQUEST", "x-user-id"),
+        ("POST /v1/bookings", &[(RIDER, &no_rider)], &good, 404, "RIDER_NOT_FOUND", ""),
+        ("POST /v1/bookings", &[(RIDER, &rider)], "{}", 400, "BAD_REQUEST", "pickup"),
+        ("POST /v1/bookings", &[(RIDER, &rider)], &off, 400, "BAD_COORDINATE", "pickup"),
+        ("POST /v1/bookings", &[(RIDER, &rider)], &nowhere, 400, "BAD_COORDINATE", "pickup"),
+        ("POST /v1/bookings", &[(RIDER, &rider)], &tomorrow, 400, "BAD_REQUEST", "scheduled_at_ms"),
         (
             "POST /v1/bookings",
-            &[(R, &rider), ("idempotency-key", "")],
+            &[(RIDER, &rider), ("idempotency-key", "")],
             &good,
             400,
             "BAD_REQUEST",
@@ -114,7 +121,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
         ),
         (
             "POST /v1/bookings",
-            &[(R, &rider)],
+            &[(RIDER, &rider)],
             "{\"pickup\":{\"lat\":\"north\",\"lng\":1}}",
             400,
             "BAD_REQUEST",
@@ -122,7 +129,7 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
         ),
         (
             &format!("POST /v1/bookings/{booking}/cancel"),
-            &[(R, &rider)],
+            &[(RIDER, &rider)],
             "",
             404,
             "BOOKING_NOT_FOUND",
@@ -130,27 +137,34 @@ async fn every_bad_request_is_refused_with_its_code_and_field() {
         ),
         (
             &format!("POST /v1/bookings/{booking}/cancel"),
-            &[(D, &driver)],
+            &[(DRIVER, &driver)],
             "",
             400,
             "BAD_REQUEST",
             "X-User-ID",
         ),
-        ("POST /v1/trips/accept", &[(D, &driver)], "{}", 400, "BAD_REQUEST", "offer_id"),
+        ("POST /v1/trips/accept", &[(DRIVER, &driver)], "{}", 400, "BAD_REQUEST", "offer_id"),
         ("POST /v1/trips/accept", &[], &accept, 400, "BAD_REQUEST", "X-Driver-ID"),
-        ("POST /v1/trips/accept", &[(D, &driver)], &accept, 404, "OFFER_NOT_FOUND", ""),
+        ("POST /v1/trips/accept", &[(DRIVER, &driver)], &accept, 404, "OFFER_NOT_FOUND", ""),
         (
             &format!("POST /v1/offers/{offer}/decline"),
-            &[(D, &driver)],
+            &[(DRIVER, &driver)],
             "",
             404,
             "OFFER_NOT_FOUND",
             "",
         ),
-        (&format!("POST /v1/trips/{trip}/arrive"), &[(D, &driver)], "", 404, "TRIP_NOT_FOUND", ""),
+        (
+            &format!("POST /v1/trips/{trip}/arrive"),
+            &[(DRIVER, &driver)],
+            "",
+            404,
+            "TRIP_NOT_FOUND",
+            "",
+        ),
         (
             &format!("POST /v1/trips/{trip}/end"),
-            &[(D, &driver)],
+            &[(DRIVER, &driver)],
             "{\"odometer_km\":-1}",
             400,
             "BAD_REQUEST",

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering;
 use testkit::{Ride, booking_body, merged, place, until};
 
 /// The pickup. The destination is 2,224 m north of it.
-const HERE: (f64, f64) = (40.7501, -73.98);
+const PICKUP: (f64, f64) = (40.7501, -73.98);
 const RIDE_M: f64 = 2_224.0;
 const DEGREE_M: f64 = 111_195.0;
 
 /// A node with a ride that its driver has accepted.
-struct Scene {
+struct Scenario {
     node: TestNode,
     clock: Arc<ClockAhead>,
     ride: Ride,
@@ -33,7 +33,7 @@ fn line(from: Fix, to: Fix) -> Vec<Fix> {
     (from.0..=to.0).step_by(5).map(at).collect()
 }
 
-impl Scene {
+impl Scenario {
     /// The driver accepts so many metres south of the pickup.
     async fn accepted(away_m: f64) -> Self {
         Self::booked(away_m, json!({}), json!({})).await
@@ -49,8 +49,9 @@ impl Scene {
         let has_account = fields["payment_method"] == "ACCOUNT";
         let ada =
             node.register_rider("ada", json!({ "account": has_account })).await.text("rider_id");
-        let dee = node.free_driver("dee", (HERE.0 - away_m / DEGREE_M, HERE.1)).await;
-        let way = json!({ "pickup": place(HERE), "destination": place((HERE.0 + 0.02, HERE.1)) });
+        let dee = node.free_driver("dee", (PICKUP.0 - away_m / DEGREE_M, PICKUP.1)).await;
+        let way =
+            json!({ "pickup": place(PICKUP), "destination": place((PICKUP.0 + 0.02, PICKUP.1)) });
         let ride = node.ride(&ada, &dee, &merged(way, fields)).await;
         Self { node, clock, ride, began_ms: 0 }
     }
@@ -75,8 +76,8 @@ impl Scene {
     }
 
     /// Sends a live position so many metres south of the pickup.
-    async fn stand(&self, away_m: f64) {
-        self.node.ping(&self.ride.driver, (HERE.0 - away_m / DEGREE_M, HERE.1)).await;
+    async fn send_position(&self, away_m: f64) {
+        self.node.ping(&self.ride.driver, (PICKUP.0 - away_m / DEGREE_M, PICKUP.1)).await;
     }
 
     /// Returns why the driver cannot end the ride like this.
@@ -86,9 +87,9 @@ impl Scene {
 
     async fn upload(&self, way: &[Fix]) {
         let location = |&(s, north_m, east_m): &Fix| {
-            let east = east_m / DEGREE_M / HERE.0.to_radians().cos();
+            let east = east_m / DEGREE_M / PICKUP.0.to_radians().cos();
             let at_ms = self.began_ms + 1_000 * u64::from(s);
-            json!({ "lat": HERE.0 + north_m / DEGREE_M, "lng": HERE.1 + east, "recorded_at_ms": at_ms })
+            json!({ "lat": PICKUP.0 + north_m / DEGREE_M, "lng": PICKUP.1 + east, "recorded_at_ms": at_ms })
         };
         for part in way.chunks(100) {
             let locations: Vec<Value> = part.iter().map(location).collect();
@@ -119,46 +120,47 @@ fn billed_m(trip: &Value) -> f64 {
 }
 
 /// Returns how far the top speed gets in the duration of a trip, in metres.
-fn reach_m(trip: &Value) -> f64 {
+fn distance_at_top_speed_m(trip: &Value) -> f64 {
     (trip["trip_summary"]["duration_sec"].as_f64().unwrap() + 1.0) * 150.0 / 3.6
 }
 
 #[tokio::test]
 async fn a_ride_that_did_not_happen_costs_what_its_time_allows() {
-    let trip = Scene::started().await.end(json!({})).await;
-    assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
+    let trip = Scenario::started().await.end(json!({})).await;
+    assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["for_review"], true);
 
     // The car has not moved, and the driver says so.
-    let scene = Scene::started().await;
+    let scene = Scenario::started().await;
     scene.clock.pass(180);
-    let trip =
-        scene.end(json!({ "dropoff": { "lat": HERE.0, "lng": HERE.1 }, "odometer_km": 0 })).await;
+    let trip = scene
+        .end(json!({ "dropoff": { "lat": PICKUP.0, "lng": PICKUP.1 }, "odometer_km": 0 }))
+        .await;
     assert_eq!((billed_m(&trip), &trip["trip_summary"]["doubt"]), (0.0, &json!("TOO_SHORT")));
 }
 
 #[tokio::test]
 async fn an_invented_way_is_cut_to_the_top_speed_and_held() {
     // 217 km/h for a minute.
-    let scene = Scene::started().await;
+    let scene = Scenario::started().await;
     scene.clock.pass(60);
     scene.upload(&line((0, 0.0, 0.0), (60, 3_620.0, 0.0))).await;
     let trip = scene.end(json!({})).await;
-    assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
+    assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["for_review"], true, "{trip}");
 
     // A way whose times have not come yet.
-    let scene = Scene::started().await;
+    let scene = Scenario::started().await;
     scene.upload(&line((0, 0.0, 0.0), (55, 2_200.0, 0.0))).await;
     let trip = scene.end(json!({})).await;
-    assert!(billed_m(&trip) <= reach_m(&trip), "{trip}");
+    assert!(billed_m(&trip) <= distance_at_top_speed_m(&trip), "{trip}");
     assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
 }
 
 #[tokio::test]
 async fn an_uploaded_way_must_begin_at_the_pickup() {
     let elsewhere = line((0, 90_000.0, 0.0), (300, 90_000.0 + RIDE_M, 0.0));
-    assert_eq!(Scene::billed(300, &elsewhere).await.1, "STARTED_AWAY");
+    assert_eq!(Scenario::billed(300, &elsewhere).await.1, "STARTED_AWAY");
 }
 
 #[tokio::test]
@@ -169,20 +171,20 @@ async fn a_tunnel_and_a_detour_are_billed_as_driven() {
     };
     let before = line((0, 0.0, 0.0), (60, 400.0, 0.0));
     let tunnel = [before, line((240, 1_800.0, 0.0), (300, RIDE_M, 0.0))].concat();
-    assert_eq!(near(Scene::billed(300, &tunnel).await, RIDE_M), Value::Null);
+    assert_eq!(near(Scenario::billed(300, &tunnel).await, RIDE_M), Value::Null);
 
     let around = |east_m| {
         let turn = (300, RIDE_M / 2.0, east_m);
         [line((0, 0.0, 0.0), turn), line(turn, (600, RIDE_M, 0.0))].concat()
     };
-    assert_eq!(near(Scene::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
+    assert_eq!(near(Scenario::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
     // A closed bridge is billed as well, but staff look at the ride.
-    assert_eq!(near(Scene::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
+    assert_eq!(near(Scenario::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
 }
 
 #[tokio::test]
 async fn a_ride_whose_phone_dies_costs_its_quote() {
-    let scene = Scene::started().await;
+    let scene = Scenario::started().await;
     scene.clock.pass(30);
     scene.upload(&line((0, 0.0, 0.0), (30, 200.0, 0.0))).await;
     scene.clock.pass(2 * 3_600);
@@ -193,7 +195,7 @@ async fn a_ride_whose_phone_dies_costs_its_quote() {
 
 #[tokio::test]
 async fn a_pause_of_a_silent_phone_is_cut_as_driving_time_is() {
-    let scene = Scene::started().await;
+    let scene = Scenario::started().await;
     scene.ride.step(&["pause"]).await;
     scene.clock.pass(11 * 60);
     let trip = scene.end(json!({})).await;
@@ -204,10 +206,10 @@ async fn a_pause_of_a_silent_phone_is_cut_as_driving_time_is() {
 #[tokio::test]
 async fn a_rider_pays_for_a_late_cancellation_only_if_the_car_is_there() {
     for (away_m, pays) in [(0.0, true), (700.0, false)] {
-        let scene = Scene::accepted(away_m).await;
+        let scene = Scenario::accepted(away_m).await;
         scene.ride.step(&["arrive"]).await;
         scene.clock.pass(600);
-        scene.stand(away_m).await;
+        scene.send_position(away_m).await;
         let path = format!("/v1/policies/cancellation-fee?trip_id={}", scene.ride.trip);
         let told = scene.node.as_rider(&scene.ride.rider).get(&path).await.json;
         let trip = scene.ride.by_rider("cancel").send().await.ok();
@@ -223,8 +225,8 @@ async fn a_driver_cannot_call_the_rider_long_after_the_ride() {
     let ada = node.rider("ada").await;
     let phone = json!({ "phone": "+12025550100" });
     node.patch(&format!("/v1/riders/{ada}"), &phone).await.expect(200);
-    let dee = node.free_driver("dee", HERE).await;
-    let trip = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    let dee = node.free_driver("dee", PICKUP).await;
+    let trip = node.ride(&ada, &dee, &booking_body(PICKUP)).await.trip;
     node.step(&dee, &trip, &["start", "end"]).await;
     let (path, by_dee) = (format!("/v1/trips/{trip}"), node.as_driver(&dee));
     let shown = async || by_dee.get(&path).await.json["rider"].clone();
@@ -247,7 +249,7 @@ fn extra(name: &str, amount_minor: u32) -> Value {
 async fn an_agreed_price_with_its_additions_is_earned_by_driving_only() {
     let fields = json!({ "agreed_minor": 2_500, "tip_minor": 200 });
     let with_toll = json!({ "extras": [extra("Toll", 310)] });
-    let honest = Scene::booked(0.0, extras(), fields.clone()).await.start().await;
+    let honest = Scenario::booked(0.0, extras(), fields.clone()).await.start().await;
     honest.drive().await;
     let trip = honest.end(with_toll.clone()).await;
     assert_eq!(trip["fare"]["total_minor"], 2_500 + 310 + 200, "{trip}");
@@ -257,14 +259,14 @@ async fn an_agreed_price_with_its_additions_is_earned_by_driving_only() {
     );
 
     // The ride takes no time, so it costs the minimum, without toll and tip.
-    let trip = Scene::booked(0.0, extras(), fields).await.start().await.end(with_toll).await;
+    let trip = Scenario::booked(0.0, extras(), fields).await.start().await.end(with_toll).await;
     assert_eq!((&trip["fare"]["total_minor"], &trip["extras"]), (&json!(642), &Value::Null));
     assert_eq!(trip["trip_summary"]["doubt"], "TOO_FAST");
 }
 
 #[tokio::test]
 async fn extras_are_those_of_the_policy_and_large_ones_are_held() {
-    let scene = Scene::booked(0.0, extras(), json!({})).await.start().await;
+    let scene = Scenario::booked(0.0, extras(), json!({})).await.start().await;
     scene.drive().await;
     let allowed = scene.node.read(&format!("/v1/trips/{}/extras", scene.ride.trip)).await;
     assert_eq!(allowed, extras());
@@ -283,7 +285,7 @@ async fn extras_are_those_of_the_policy_and_large_ones_are_held() {
 #[tokio::test]
 async fn only_staff_end_a_ride_whose_taximeter_shows_over_twice_the_quote() {
     let set = json!({ "tariff": Tariff { taximeter: true, ..samples::quote().tariff } });
-    let scene = Scene::booked(0.0, set, json!({})).await.start().await;
+    let scene = Scenario::booked(0.0, set, json!({})).await.start().await;
     scene.drive().await;
     let reading = json!({ "meter_minor": 3_900 });
     let detail = scene.refused_end(reading.clone()).await;
@@ -303,10 +305,10 @@ async fn a_rider_pays_for_half_an_hour_of_waiting_at_most_and_only_if_the_car_is
     for (away_m, waited_s, minutes) in
         [(0.0, 240, 0), (0.0, 900, 10), (0.0, 3_000, 30), (700.0, 900, 0)]
     {
-        let scene = Scene::accepted(away_m).await;
+        let scene = Scenario::accepted(away_m).await;
         scene.ride.step(&["arrive"]).await;
         scene.clock.pass(waited_s);
-        scene.stand(away_m).await;
+        scene.send_position(away_m).await;
         let scene = scene.start().await;
         scene.drive().await;
         let trip = scene.end(json!({})).await;
@@ -319,7 +321,7 @@ async fn a_rider_pays_for_half_an_hour_of_waiting_at_most_and_only_if_the_car_is
 async fn a_ride_on_account_pays_its_driver_only_if_it_is_not_doubted() {
     for is_driven in [true, false] {
         let on_account = json!({ "payment_method": "ACCOUNT" });
-        let scene = Scene::booked(0.0, json!({}), on_account).await.start().await;
+        let scene = Scenario::booked(0.0, json!({}), on_account).await.start().await;
         let (node, dee) = (&scene.node, &scene.ride.driver);
         if is_driven {
             scene.drive().await;

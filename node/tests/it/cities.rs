@@ -57,7 +57,7 @@ async fn a_rule_decides_about_the_order_of_rides_the_time_of_offers_and_the_star
     .await;
     as_ada.post("/v1/bookings", &ride()).await.expect(201);
 
-    let offer = node.offer_before(&dee).await;
+    let offer = node.wait_for_offer(&dee).await;
     assert_eq!(offer["shown_ms"], 33_000, "{offer}");
     let trip = node.accept(&dee).await;
     node.try_step(&dee, &trip, "start", &json!({})).await.problem(400, "INVALID_OTP");

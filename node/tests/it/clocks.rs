@@ -1,6 +1,6 @@
 //! A single node has no other to tell it that its clock is wrong.
 
-use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo_in};
+use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};
 use ledger::replicated::AgreedClock;
 use proto::units::Clock;
 use serde_json::json;
@@ -11,7 +11,7 @@ use testkit::{booking_body, merged, now_ms, until};
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const PLACE: (f64, f64) = (10.0, 1.0);
 
-async fn until_doubt_is(node: &TestNode, value: u8) {
+async fn wait_for_time_in_doubt(node: &TestNode, value: u8) {
     let line = format!("\nhansom_time_in_doubt_bool {value}");
     until(&line, async || node.get("/metrics").await.text.contains(&line)).await;
 }
@@ -22,7 +22,7 @@ async fn a_wrong_clock_leaves_no_harm_whether_the_node_starts_with_it_or_not() {
         let (disks, machine) = (Disks::default(), Arc::<ClockAhead>::default());
         let start = async |generation| {
             let clock = Arc::new(AgreedClock::new(Arc::clone(&machine) as Arc<dyn Clock>));
-            solo_in("", environment_by(&clock, &disks, generation)).await
+            solo_in("", environment_with_clock(&clock, &disks, generation)).await
         };
         let mut node = start(1).await;
         let tap = json!({ "entries": [{ "n": 0, "raised": { "caller": { "name": "ada" } } }] });
@@ -43,13 +43,13 @@ async fn a_wrong_clock_leaves_no_harm_whether_the_node_starts_with_it_or_not() {
             node.stop().await;
             node = start(2).await;
         }
-        until_doubt_is(&node, 1).await;
+        wait_for_time_in_doubt(&node, 1).await;
         let dee = node.free_driver("dee", PLACE).await;
         node.book(&ada, PLACE).await;
         let trip = node.accept(&dee).await;
         node.step(&dee, &trip, &["start"]).await;
         machine.wall_by_ms.store(0, Ordering::Relaxed);
-        until_doubt_is(&node, 0).await;
+        wait_for_time_in_doubt(&node, 0).await;
 
         node.step(&dee, &trip, &["end"]).await;
         let receipt = node.read(&format!("/v1/trips/{trip}/receipt")).await;

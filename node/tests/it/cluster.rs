@@ -1,7 +1,9 @@
 //! Tests of three nodes in one process. Each of them responds to every request, and a node that
 //! restarts has all acknowledged changes.
 
-use crate::support::{COMMON, Disks, SLOW_ELECTIONS, TestNode, config, peer_pool, start, three};
+use crate::support::{
+    COMMON_FLAGS, Disks, SLOW_ELECTIONS, TestNode, config, peer_pool, start, three_node_configs,
+};
 use futures_util::future::join_all;
 use node::Config;
 use proto::code::Refusal;
@@ -30,7 +32,7 @@ async fn members(node: &Client) -> usize {
 }
 
 /// Returns true if every partition is led by its preferred leader, as far as a node knows.
-async fn spread(node: &Client) -> bool {
+async fn leaders_are_balanced(node: &Client) -> bool {
     let view = node.get("/v1/cluster/partitions").await.json;
     let partitions = view["partitions"].as_array();
     partitions.is_some_and(|all| {
@@ -39,14 +41,14 @@ async fn spread(node: &Client) -> bool {
 }
 
 /// Returns the number of the node that leads a key's partition; `None` while there is no leader.
-async fn home(node: &Client, key: &str) -> Option<usize> {
+async fn leader_of(node: &Client, key: &str) -> Option<usize> {
     let path = format!("/v1/cluster/lookup?key={key}");
     let found = node.get(&path).await.json;
     found["owner"].as_str().map(|owner| owner[1..].parse().unwrap())
 }
 
 /// Checks that every rider can be read on a node, with the right name.
-async fn everybody_is_there(node: &Client, riders: &[String]) {
+async fn assert_riders_readable(node: &Client, riders: &[String]) {
     for (n, id) in riders.iter().enumerate() {
         let body = node.read(&format!("/v1/riders/{id}")).await;
         assert_eq!(body["name"], format!("rider {n}"));
@@ -55,7 +57,7 @@ async fn everybody_is_there(node: &Client, riders: &[String]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
-    let machines = three("");
+    let machines = three_node_configs("");
     let nodes = start_all(&machines).await;
     let rider = nodes[0].rider("ada").await;
     let driver = nodes[1].free_driver("bob", (40.75, -73.98)).await;
@@ -73,14 +75,14 @@ async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
     }
     let mut local = 0;
     for node in &nodes {
-        until("leadership is spread", async || spread(node).await).await;
+        until("leadership is spread", async || leaders_are_balanced(node).await).await;
     }
     for node in &nodes {
-        node.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+        node.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
         let response = node.get(&format!("/v1/trips/{trip}")).await;
         let hops = response.hops();
         let by = response.header("x-hansom-served-by")[1..].parse().unwrap();
-        assert_eq!(home(node, &trip).await, Some(by));
+        assert_eq!(leader_of(node, &trip).await, Some(by));
         assert!(hops <= 1, "{hops}");
         local += usize::from(hops == 0);
     }
@@ -90,16 +92,16 @@ async fn any_node_carries_a_booking_to_its_end_with_at_most_one_forward_each() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_dead_node_led_is_served_by_the_others_and_goes_back_to_it() {
-    let machines = three("");
+    let machines = three_node_configs("");
     let mut nodes = start_all(&machines).await;
     let mut riders = Vec::new();
     for n in 0..30 {
         riders.push(nodes[n % 3].rider(&format!("rider {n}")).await);
     }
-    until("leadership is spread", async || spread(&nodes[0]).await).await;
+    until("leadership is spread", async || leaders_are_balanced(&nodes[0]).await).await;
     let mut homes = Vec::new();
     for id in &riders {
-        homes.push(home(&nodes[0], id).await);
+        homes.push(leader_of(&nodes[0], id).await);
     }
     assert!((1..=3).all(|node| homes.contains(&Some(node))), "{homes:?}");
 
@@ -107,7 +109,7 @@ async fn what_a_dead_node_led_is_served_by_the_others_and_goes_back_to_it() {
     let (config, disks) = &machines[2];
     disks.crash();
     for node in &nodes {
-        everybody_is_there(node, &riders).await;
+        assert_riders_readable(node, &riders).await;
         until("the others notice", async || members(node).await == 2).await;
     }
     // Changes that are acknowledged while the node is away reach it as well.
@@ -115,24 +117,27 @@ async fn what_a_dead_node_led_is_served_by_the_others_and_goes_back_to_it() {
 
     nodes.push(start(config.clone(), disks, 2).await);
     for node in &nodes {
-        everybody_is_there(node, &riders).await;
+        assert_riders_readable(node, &riders).await;
     }
-    until("it leads again what it should", async || spread(&nodes[2]).await).await;
+    until("it leads again what it should", async || leaders_are_balanced(&nodes[2]).await).await;
     for (id, home_before) in riders.iter().zip(&homes) {
-        assert_eq!(home(&nodes[2], id).await, *home_before);
+        assert_eq!(leader_of(&nodes[2], id).await, *home_before);
     }
-    everybody_is_there(&nodes[2], &riders).await;
+    assert_riders_readable(&nodes[2], &riders).await;
     stop_all(nodes).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_joins_learns_where_everything_lives() {
-    let machines = three("");
+    let machines = three_node_configs("");
     let nodes = start_all(&machines).await;
     let rider = nodes[0].rider("ada").await;
     let seeds: Vec<String> = machines.iter().map(|(c, _)| c.peer.to_string()).collect();
-    let flags =
-        format!("--seeds {} --peer {} {COMMON} {SLOW_ELECTIONS}", seeds.join(","), free_address());
+    let flags = format!(
+        "--seeds {} --peer {} {COMMON_FLAGS} {SLOW_ELECTIONS}",
+        seeds.join(","),
+        free_address()
+    );
     let node = start(config(&flags).unwrap(), &Disks::default(), 1).await;
     let body = node.read(&format!("/v1/riders/{rider}")).await;
     assert_eq!(body["name"], "ada");
@@ -156,15 +161,15 @@ async fn a_node_that_joins_learns_where_everything_lives() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
-    let machines = three("");
+    let machines = three_node_configs("");
     let nodes = start_all(&machines).await;
     let name = "ada";
     nodes[0].rider(name).await;
     let rider = RiderId::of_name(name);
     for node in &nodes {
-        until("leadership is spread", async || spread(node).await).await;
+        until("leadership is spread", async || leaders_are_balanced(node).await).await;
     }
-    let owner = home(&nodes[0], &rider.to_string()).await.unwrap();
+    let owner = leader_of(&nodes[0], &rider.to_string()).await.unwrap();
     let relay = owner % 3; // the index of the node after the owner
     let to = NodeId(relay as u64 + 1);
     let peer = machines[relay].0.peer;
@@ -206,10 +211,10 @@ async fn a_relay_forwards_unread_and_nobody_forwards_a_third_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_report_fails_if_one_partition_has_no_leader() {
-    let machines = three("--replicas 1");
+    let machines = three_node_configs("--replicas 1");
     let mut nodes = start_all(&machines).await;
     let node = nodes[0].clone();
-    until("leadership is spread", async || spread(&node).await).await;
+    until("leadership is spread", async || leaders_are_balanced(&node).await).await;
     let reports = ["/v1/daybook", "/v1/daybook/totals"];
     for path in reports {
         node.get(path).await.expect(200);

@@ -9,7 +9,7 @@ use std::path::Path;
 #[test]
 fn every_mistake_has_a_sentence_that_says_what_to_do() {
     // Flags, and a part of the expected error.
-    let bugs = [
+    let invalid_flags = [
         ("", "use --single to start a cluster of one node"),
         ("--single --partitions 0", "--partitions"),
         ("--single --replicas 2", "--replicas"),
@@ -46,7 +46,7 @@ fn every_mistake_has_a_sentence_that_says_what_to_do() {
         ("--single --otlp 127.0.0.1:4318", "--otlp: `127.0.0.1:4318` is no URL"),
         ("--single --otlp http://127.0.0.1:4318 --otlp-ratio 5", "0 to 1"),
     ];
-    for (flags, part) in bugs {
+    for (flags, part) in invalid_flags {
         match config(flags) {
             Ok(config) => panic!("`{flags}` was accepted as\n{config}"),
             Err(error) => assert!(error.to_string().contains(part), "`{flags}`: {error}"),

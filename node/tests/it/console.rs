@@ -1,6 +1,6 @@
 //! The files of the operators' console, as a browser loads them.
 
-use crate::support::{Disks, alone, solo, start};
+use crate::support::{Disks, single_node_config, solo, start};
 
 #[tokio::test]
 async fn the_page_names_files_that_browsers_may_keep_and_may_load_nothing_else() {
@@ -70,7 +70,7 @@ async fn a_directory_replaces_the_files_and_nothing_outside_it_is_read() {
     std::fs::create_dir(&console).unwrap();
     std::fs::write(&secret, "secret").unwrap();
     std::os::unix::fs::symlink(&secret, console.join("link.js")).unwrap();
-    let config = alone(&format!("--console-dir {}", console.display()));
+    let config = single_node_config(&format!("--console-dir {}", console.display()));
     let node = start(config, &Disks::default(), 1).await;
     let config = node.get("/console/config.json").await.json;
     let files = format!("/console/{}", config["build"].as_str().unwrap());

@@ -1,6 +1,6 @@
 //! Tests of the data directory: it belongs to one node, and keeps acknowledged changes.
 
-use crate::support::{TestNode, alone, solo};
+use crate::support::{TestNode, single_node_config, solo};
 use ledger::replicated::NewDocument;
 use node::{Config, Node, NodeDeps};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use std::path::Path;
 use testkit::until;
 
 fn in_directory(directory: &Path, flags: &str) -> Config {
-    alone(&format!("--data-dir {} {flags}", directory.display()))
+    single_node_config(&format!("--data-dir {} {flags}", directory.display()))
 }
 
 #[tokio::test]

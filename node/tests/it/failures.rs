@@ -5,13 +5,13 @@ use ledger::TaskMonitor;
 use node::Node;
 use node::startup::StartError;
 use std::time::Duration;
-use testkit::WITHIN;
+use testkit::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
-pub(crate) const ON_PURPOSE: &str = "a panic for a test";
+pub(crate) const PANIC_MESSAGE: &str = "a panic for a test";
 
 /// Returns a node that serves clients, and what watches its tasks.
-async fn watched() -> (Node, TaskMonitor) {
+async fn monitored_node() -> (Node, TaskMonitor) {
     let environment = environment(&Disks::default(), 1);
     let monitor = environment.monitor.clone();
     (solo_in("", environment).await.inner, monitor)
@@ -19,16 +19,16 @@ async fn watched() -> (Node, TaskMonitor) {
 
 #[tokio::test]
 async fn a_node_fails_if_one_of_its_tasks_panics() {
-    let (mut node, monitor) = watched().await;
-    tokio::spawn(monitor.must_run("sweep", async { panic!("{ON_PURPOSE}") }));
-    let failure = timeout(WITHIN, node.failed()).await.unwrap();
+    let (mut node, monitor) = monitored_node().await;
+    tokio::spawn(monitor.must_run("sweep", async { panic!("{PANIC_MESSAGE}") }));
+    let failure = timeout(WAIT_TIMEOUT, node.failed()).await.unwrap();
     assert!(matches!(failure, StartError::Task("sweep")), "{failure}");
     node.stop().await;
 }
 
 #[tokio::test]
 async fn a_node_that_stops_reports_no_task() {
-    let (node, monitor) = watched().await;
+    let (node, monitor) = monitored_node().await;
     node.stop().await;
     let reported = timeout(Duration::from_millis(500), monitor.failed()).await;
     assert!(reported.is_err(), "{reported:?}");

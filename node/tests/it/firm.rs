@@ -91,6 +91,6 @@ impl Firm {
 }
 
 /// Returns a refusal without the id of its request, so that two can be compared.
-pub(crate) fn untraced(response: Response) -> (u16, Value) {
+pub(crate) fn without_trace_id(response: Response) -> (u16, Value) {
     (response.status, merged(response.json, json!({ "trace_id": null })))
 }

@@ -15,7 +15,7 @@ use reqwest::header::{HeaderName, HeaderValue};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use testkit::{Client, Keys, Ride, WITHIN, booking_body, now_ms};
+use testkit::{Client, Keys, Ride, WAIT_TIMEOUT, booking_body, now_ms};
 
 /// The number of cases, if `PROPTEST_CASES` is not set.
 const CASES: u32 = 2_000;
@@ -27,7 +27,7 @@ static PANICS: AtomicUsize = AtomicUsize::new(0);
 
 /// A valid request.
 #[derive(Debug, Clone)]
-struct Good {
+struct ValidRequest {
     method: &'static str,
     path: String,
     party: (&'static str, String),
@@ -36,7 +36,7 @@ struct Good {
 
 /// The request that is sent.
 #[derive(Debug, Clone)]
-struct Sent {
+struct FuzzedRequest {
     method: &'static str,
     path: String,
     headers: Vec<(&'static str, Vec<u8>)>,
@@ -52,7 +52,7 @@ enum Edit {
 }
 
 /// Returns values at the limits of what is valid, and beyond.
-fn odd() -> impl Strategy<Value = Value> {
+fn edge_case_values() -> impl Strategy<Value = Value> {
     let deep = (0..120).fold(json!(1), |inner, _| json!([inner]));
     prop::sample::select(vec![
         json!(null),
@@ -92,14 +92,14 @@ fn edit() -> impl Strategy<Value = Edit> {
     let name =
         prop::sample::select(vec!["lat", "ts", "reason", "offer_id", "", "\u{0}", "__proto__"]);
     prop_oneof![
-        6 => (any::<Index>(), odd()).prop_map(|(at, value)| Edit::Replace(at, value)),
+        6 => (any::<Index>(), edge_case_values()).prop_map(|(at, value)| Edit::Replace(at, value)),
         2 => any::<Index>().prop_map(Edit::Remove),
-        1 => (any::<Index>(), name, odd()).prop_map(|(at, name, value)| Edit::Add(at, name.into(), value)),
+        1 => (any::<Index>(), name, edge_case_values()).prop_map(|(at, name, value)| Edit::Add(at, name.into(), value)),
     ]
 }
 
 /// Returns all places in a value as JSON pointers, beginning with the whole value.
-fn places(value: &Value) -> Vec<String> {
+fn json_pointers(value: &Value) -> Vec<String> {
     let mut all = vec![String::new()];
     let inner: Vec<(String, &Value)> = match value {
         Value::Object(fields) => {
@@ -112,13 +112,13 @@ fn places(value: &Value) -> Vec<String> {
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
     };
     for (step, inner) in inner {
-        all.extend(places(inner).into_iter().map(|rest| format!("/{step}{rest}")));
+        all.extend(json_pointers(inner).into_iter().map(|rest| format!("/{step}{rest}")));
     }
     all
 }
 
 fn apply(value: &mut Value, edit: &Edit) {
-    let places = places(value);
+    let places = json_pointers(value);
     let (Edit::Replace(at, _) | Edit::Remove(at) | Edit::Add(at, ..)) = edit;
     let place = &places[at.index(places.len())];
     match edit {
@@ -140,7 +140,7 @@ fn apply(value: &mut Value, edit: &Edit) {
 }
 
 /// Encodes bytes as a client must write them in a request line.
-fn in_a_line(bytes: &[u8]) -> String {
+fn percent_encode(bytes: &[u8]) -> String {
     let plain = |byte: u8| byte.is_ascii_graphic() && !br#"#"<>\^`{|}"#.contains(&byte);
     let rest: String = bytes
         .iter()
@@ -154,7 +154,7 @@ fn in_a_line(bytes: &[u8]) -> String {
 }
 
 /// Returns one of the valid requests, with some part of it damaged.
-fn almost_good(good: Vec<Good>) -> impl Strategy<Value = Sent> {
+fn mutated_request(good: Vec<ValidRequest>) -> impl Strategy<Value = FuzzedRequest> {
     let bodies: Vec<Vec<u8>> = good.iter().map(|good| good.body.to_string().into()).collect();
     let paths: Vec<Vec<u8>> = good.iter().map(|good| good.path.clone().into()).collect();
     let words =
@@ -172,7 +172,7 @@ fn almost_good(good: Vec<Good>) -> impl Strategy<Value = Sent> {
         "authorization",
         "accept",
     ]);
-    let text = |good: &Good| good.body.to_string().into_bytes();
+    let text = |good: &ValidRequest| good.body.to_string().into_bytes();
     let edited = (any::<Index>(), vec(edit(), 1..=EDITS_MAX));
     let edited = edited.prop_map(|(seed, edits)| (seed, None, Vec::new(), Some(edits), None));
     let damaged = (any::<Index>(), corrupted(bodies));
@@ -186,20 +186,20 @@ fn almost_good(good: Vec<Good>) -> impl Strategy<Value = Sent> {
             let good = &good[seed.index(good.len())];
             let mut value = good.body.clone();
             edits.iter().flatten().for_each(|edit| apply(&mut value, edit));
-            let body = body.unwrap_or_else(|| text(&Good { body: value, ..good.clone() }));
-            let path = path.map_or_else(|| good.path.clone(), |path| in_a_line(&path));
+            let body = body.unwrap_or_else(|| text(&ValidRequest { body: value, ..good.clone() }));
+            let path = path.map_or_else(|| good.path.clone(), |path| percent_encode(&path));
             let own = [(good.party.0, good.party.1.clone().into_bytes())];
             let kept =
                 own.into_iter().filter(|(name, _)| more.iter().all(|(other, _)| other != name));
             let headers = kept.chain(more.clone()).collect();
-            Sent { method: good.method, path, headers, body }
+            FuzzedRequest { method: good.method, path, headers, body }
         },
     )
 }
 
 /// Returns one request for each endpoint with a body, and some for others. They name riders and
 /// drivers that exist.
-async fn good_requests(node: &Client) -> Vec<Good> {
+async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let rider = node.rider("ada").await;
     let driver = node.free_driver("bob", (40.75, -73.98)).await;
     let r = ("x-user-id", rider.clone());
@@ -210,7 +210,7 @@ async fn good_requests(node: &Client) -> Vec<Good> {
 
     let mut good = Vec::new();
     let mut add = |method, path: String, party: &(&'static str, String), body: Value| {
-        good.push(Good { method, path, party: party.clone(), body });
+        good.push(ValidRequest { method, path, party: party.clone(), body });
     };
     let spot = json!({ "lat": 40.75, "lng": -73.98 });
     let fix = json!({ "lat": 40.75, "lng": -73.98, "speed_kmh": 30.5, "heading_deg": 359.9, "accuracy_m": 4, "ts": now_ms() });
@@ -411,14 +411,14 @@ async fn good_requests(node: &Client) -> Vec<Good> {
 }
 
 /// Returns true if a path matches a template.
-fn is_of(path: &str, template: &str) -> bool {
+fn matches_template(path: &str, template: &str) -> bool {
     let path = path.split('?').next().unwrap_or_default();
     path.split('/').count() == template.split('/').count()
         && path.split('/').zip(template.split('/')).all(|(a, b)| a == b || b.starts_with('{'))
 }
 
 /// Returns the endpoints with a body in the API document for which there is no request.
-fn forgotten(good: &[Good]) -> BTreeSet<String> {
+fn uncovered_endpoints(good: &[ValidRequest]) -> BTreeSet<String> {
     let paths = testkit::document::DOCUMENT["paths"].as_object().unwrap();
     let with_body = paths.iter().flat_map(|(path, of)| {
         let of = of.as_object().unwrap().iter();
@@ -426,13 +426,17 @@ fn forgotten(good: &[Good]) -> BTreeSet<String> {
             .map(move |(method, _)| (method.to_uppercase(), path.clone()))
     });
     let missing = with_body.filter(|(method, path)| {
-        !good.iter().any(|good| good.method == *method && is_of(&good.path, path))
+        !good.iter().any(|good| good.method == *method && matches_template(&good.path, path))
     });
     missing.map(|(method, path)| format!("{method} {path}")).collect()
 }
 
 /// Returns what is wrong with the response to a request; `None` if a client can rely on it.
-async fn wrong(client: &reqwest::Client, node: &Client, sent: &Sent) -> Option<String> {
+async fn response_defect(
+    client: &reqwest::Client,
+    node: &Client,
+    sent: &FuzzedRequest,
+) -> Option<String> {
     let method = sent.method.parse().unwrap();
     let mut request = client.request(method, format!("http://{}{}", node.address, sent.path));
     if sent.method != "GET" {
@@ -444,7 +448,7 @@ async fn wrong(client: &reqwest::Client, node: &Client, sent: &Sent) -> Option<S
             request = request.header(HeaderName::from_static(name), value);
         }
     }
-    let response = match request.timeout(WITHIN).send().await {
+    let response = match request.timeout(WAIT_TIMEOUT).send().await {
         Ok(response) => response,
         Err(error) if error.is_builder() => return None,
         Err(error) => return Some(format!("no response: {error:?}")),
@@ -471,7 +475,7 @@ fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_m
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         // A test that runs beside this one panics on purpose.
-        if info.payload_as_str() != Some(crate::failures::ON_PURPOSE) {
+        if info.payload_as_str() != Some(crate::failures::PANIC_MESSAGE) {
             PANICS.fetch_add(1, Ordering::Relaxed);
         }
         before(info);
@@ -486,8 +490,8 @@ fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_m
     );
     let (node, good) = runtime.block_on(async {
         let node = solo(&flags).await;
-        let good = good_requests(&node).await;
-        assert_eq!(forgotten(&good), BTreeSet::new(), "endpoints without a request");
+        let good = valid_requests(&node).await;
+        assert_eq!(uncovered_endpoints(&good), BTreeSet::new(), "endpoints without a request");
         (node, good)
     });
     let client = reqwest::Client::new();
@@ -495,8 +499,8 @@ fn fuzz_no_request_that_is_almost_right_ends_a_handler_or_gets_a_response_that_m
         Ok(_) => ProptestConfig::default(),
         Err(_) => ProptestConfig::with_cases(CASES),
     };
-    let ran = TestRunner::new(cases).run(&almost_good(good), |sent| {
-        let wrong = runtime.block_on(wrong(&client, &node, &sent));
+    let ran = TestRunner::new(cases).run(&mutated_request(good), |sent| {
+        let wrong = runtime.block_on(response_defect(&client, &node, &sent));
         prop_assert!(wrong.is_none(), "{}", wrong.unwrap_or_default());
         Ok(())
     });

@@ -112,7 +112,7 @@ async fn overlapping_rings_are_served_and_a_closed_city_opens_for_the_same_key()
     until("the same request books", async || book().await.status == 201).await;
 
     // The driver gets what they decide by, and other systems get no address.
-    let offer = node.offer_before(&dee).await;
+    let offer = node.wait_for_offer(&dee).await;
     assert_eq!(offer["pickup_address"], "Rua Nova 5");
     assert!(
         offer["estimated_driver_minor"].is_u64() && offer["ride_distance_m"].is_u64(),

@@ -2,7 +2,7 @@
 //! forward, so that waiting takes no time.
 
 use crate::backup::exchange;
-use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo_in};
+use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo_in};
 use futures_util::future::join_all;
 use proto::units::Clock;
 use serde_json::{Value, json};
@@ -46,7 +46,10 @@ impl Town {
 
     async fn on(disks: &Disks, generation: u64, clock: Arc<ClockAhead>, flags: &str) -> Self {
         let flags = format!("--set policy.booking_ttl_ms=600000 {flags}");
-        Self { node: solo_in(&flags, environment_by(&clock, disks, generation)).await, clock }
+        Self {
+            node: solo_in(&flags, environment_with_clock(&clock, disks, generation)).await,
+            clock,
+        }
     }
 
     fn in_minutes(&self, minutes: u64) -> String {
@@ -58,8 +61,8 @@ impl Town {
         self.node.read(&format!("/v1/bookings/{id}")).await
     }
 
-    async fn becomes(&self, id: &str, status: &str) {
-        self.node.becomes(&format!("/v1/bookings/{id}"), "status", status).await;
+    async fn wait_for_status(&self, id: &str, status: &str) {
+        self.node.wait_for_field(&format!("/v1/bookings/{id}"), "status", status).await;
     }
 
     /// Registers a driver who takes all kinds of bookings, and has four seats and four boxes.
@@ -68,11 +71,11 @@ impl Town {
         let id =
             self.node.register_driver(name, json!({ "vehicle": vehicle })).await.text("driver_id");
         self.node.as_driver(&id).post(&format!("/v1/drivers/{id}/online"), &Value::Null).await.ok();
-        self.moves(&id, at_m).await;
+        self.move_driver(&id, at_m).await;
         id
     }
 
-    async fn moves(&self, driver: &str, to_m: u32) {
+    async fn move_driver(&self, driver: &str, to_m: u32) {
         let sent = north(to_m)["lat"].as_f64().unwrap();
         self.node.ping(driver, (sent, -73.98)).await;
         // The driver's partition learns of their new cell a moment later.
@@ -201,7 +204,7 @@ async fn riders_share_a_car_pay_their_quotes_and_learn_nothing_of_each_other() {
     let ended = town.node.try_step(&dee, &first, "end", &json!({})).await.json;
     assert_eq!(ended["fare"]["total_minor"], ended["estimated_fare_minor"], "{ended}");
     assert!(ended["fare"]["discount_minor"].as_u64() > Some(0), "{ended}");
-    town.node.becomes_free(&dee).await;
+    town.node.wait_until_free(&dee).await;
     town.node.stop().await;
 }
 
@@ -228,7 +231,7 @@ async fn two_riders_race_for_the_last_seat_and_never_both_get_it() {
             town.node.rider(&format!("bob {n}")).await,
         );
         for _ in 0..races().div_ceil(CARS) {
-            town.moves(&dee, at_m).await;
+            town.move_driver(&dee, at_m).await;
             let seat = wish(1);
             let (one, other) =
                 tokio::join!(town.node.book_with(&ada, &seat), town.node.book_with(&bob, &seat));
@@ -260,7 +263,7 @@ async fn a_change_of_stops_races_with_pause_and_end_and_one_order_wins() {
         let ada = town.node.rider(&format!("ada {n}")).await;
         let (as_ada, empty) = (town.node.as_rider(&ada), json!({}));
         for _ in 0..races().div_ceil(4 * CARS) {
-            town.moves(&dee, at_m).await;
+            town.move_driver(&dee, at_m).await;
             let stops = json!([north(at_m + 100), north(at_m + 200), north(at_m + 300)]);
             let trip =
                 town.trip(&ada, &dee, ride(at_m, at_m + 900, json!({ "stops": stops }))).await;
@@ -317,7 +320,7 @@ async fn a_stop_and_a_no_show_count_only_where_the_car_is_and_after_the_wait() {
         .await
         .problem(409, "NOT_AT_PLACE");
     town.clock.pass(300);
-    town.moves(&dee, 2_000).await;
+    town.move_driver(&dee, 2_000).await;
     let paused = town.node.try_step(&dee, &trip, "pause", &json!({ "stop": 2 })).await.json;
     assert_eq!(column(&paused["stops"], "status"), json!(["SKIPPED", "REACHED"]), "{paused}");
     // A change keeps the way that was driven, because the quote bounds the bill.
@@ -332,22 +335,22 @@ async fn a_stop_and_a_no_show_count_only_where_the_car_is_and_after_the_wait() {
     assert_eq!(code(no_show().await), "409 WAIT_LONGER");
     town.node.step(&dee, &trip, &["arrive"]).await;
     town.clock.pass(200);
-    town.moves(&dee, 2_000).await;
+    town.move_driver(&dee, 2_000).await;
     no_show().await.problem(409, "NOT_AT_PLACE");
-    town.moves(&dee, 3_000).await;
+    town.move_driver(&dee, 3_000).await;
     let early = no_show().await.json;
     assert!(
         early["code"] == "WAIT_LONGER" && early["retry_after_ms"].as_u64() <= Some(100_000),
         "{early}"
     );
     town.clock.pass(300);
-    town.moves(&dee, 3_000).await;
+    town.move_driver(&dee, 3_000).await;
     let ended = no_show().await.json;
     assert!(
         ended["cancellation_fee_minor"].as_u64() > Some(0) && ended["replaced_by"].is_null(),
         "{ended}"
     );
-    town.node.becomes_free(&dee).await;
+    town.node.wait_until_free(&dee).await;
     town.node.stop().await;
 }
 
@@ -370,7 +373,7 @@ async fn a_booking_for_later_opens_once_whenever_the_cluster_is_down() {
     let now = town.node.book_with(&ada, &ride(0, 2_000, json!({}))).await;
     town.node.as_rider(&ada).post(&format!("/v1/bookings/{now}/cancel"), &json!({})).await.ok();
     town.clock.pass(51 * 60);
-    town.becomes(&bookings[0], "PENDING").await;
+    town.wait_for_status(&bookings[0], "PENDING").await;
     town.node
         .as_rider(&ada)
         .post(&format!("/v1/bookings/{}/cancel", bookings[0]), &json!({}))
@@ -382,8 +385,8 @@ async fn a_booking_for_later_opens_once_whenever_the_cluster_is_down() {
     disks.crash();
     clock.pass(2 * 3_600);
     let town = Town::on(&disks, 2, clock, &flags).await;
-    town.becomes(&bookings[1], "REQUEST_EXPIRED").await;
-    town.becomes(&bookings[2], "PENDING").await;
+    town.wait_for_status(&bookings[1], "REQUEST_EXPIRED").await;
+    town.wait_for_status(&bookings[2], "PENDING").await;
     let dee = town.driver("dee", 0).await;
     let trip = town.node.accept(&dee).await;
     let arrived = town.node.try_step(&dee, &trip, "arrive", &json!({})).await.json;
@@ -409,7 +412,7 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
         town.node.step(&dee, trip, &["start"]).await;
     }
     town.clock.pass(600);
-    town.moves(&dee, 2_000).await;
+    town.move_driver(&dee, 2_000).await;
     let read = async |by: Client| {
         by.read(&format!("/v1/trips/{}", trips[0])).await["delivery"]["code"].take()
     };
@@ -432,14 +435,14 @@ async fn a_delivery_ends_with_its_proof_or_goes_back_for_twice_the_quote() {
         "409 WAIT_LONGER"
     );
     town.clock.pass(300);
-    town.moves(&dee, 2_000).await;
+    town.move_driver(&dee, 2_000).await;
     town.node.step(&dee, &trips[2], &["undeliverable"]).await;
     assert_eq!(column(&town.itinerary(&dee).await, "action"), json!(["DROPOFF", "RETURN"]));
     let by_staff = town.node.post(&format!("/v1/trips/{}/end", trips[3]), &json!({})).await.json;
     assert_eq!(by_staff["transitions"][2]["reason"], "WITHOUT_PROOF", "{by_staff}");
     assert_eq!(town.booking(&waits).await["offers"], json!([]));
     town.clock.pass(600);
-    town.moves(&dee, 0).await;
+    town.move_driver(&dee, 0).await;
     let back = town.node.try_step(&dee, &trips[2], "end", &json!({})).await.json;
     assert_eq!(
         back["fare"]["total_minor"].as_u64(),

@@ -1,6 +1,6 @@
 //! Tests of changes that are committed late, most of them after their node has given up on them.
 
-use crate::support::{Disks, alone, environment, peer_pool, solo_in, start};
+use crate::support::{Disks, environment, peer_pool, single_node_config, solo_in, start};
 use node::peer::pool::Pool;
 use proto::envelope::{Envelope, Subject, decode_response};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse, Rpc};
@@ -14,10 +14,10 @@ use tokio::time::sleep;
 
 /// How long the disk still hangs after the response. The time limits of a request and of its
 /// command are equal, and that of the command begins a moment later.
-const MOMENT: Duration = Duration::from_millis(300);
+const SHORT_STALL: Duration = Duration::from_millis(300);
 /// How long the disk hangs until the node has given up on an offer. It records an offer four times,
 /// and each time waits for a second. A search may begin two seconds later.
-const GIVEN_UP: Duration = Duration::from_secs(8);
+const LONG_STALL: Duration = Duration::from_secs(8);
 
 /// Books a ride for a new rider, and returns the id of the booking.
 async fn book(node: &Client) -> String {
@@ -25,7 +25,7 @@ async fn book(node: &Client) -> String {
 }
 
 /// Waits until a driver at a place has an offer.
-async fn gets_an_offer(node: &Client, driver: &str, lat: f64) {
+async fn wait_for_offer(node: &Client, driver: &str, lat: f64) {
     let offers = format!("/v1/drivers/{driver}/offers");
     until("an offer", async || {
         node.ping(driver, (lat, -73.98)).await;
@@ -43,13 +43,13 @@ async fn a_booking_that_is_committed_late_gets_its_search_when_the_rider_repeats
     let driver = node.free_driver("dee", (40.75, -73.98)).await;
     let keyed = node.as_rider(&rider).with_key("late");
     let body = booking_body((40.75, -73.98));
-    disks.stand_still(true);
+    disks.set_stalled(true);
     let late = keyed.request("POST /v1/bookings").body(body.to_string()).send_once().await;
     assert_eq!(late.status, 503);
-    sleep(MOMENT).await;
-    disks.stand_still(false);
+    sleep(SHORT_STALL).await;
+    disks.set_stalled(false);
     keyed.post("/v1/bookings", &body).await.expect(201);
-    gets_an_offer(&node, &driver, 40.75).await;
+    wait_for_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -61,13 +61,13 @@ async fn a_driver_who_went_online_late_gets_offers_without_a_repeat() {
     let driver = node.free_driver("dee", (40.75, -73.98)).await;
     let offline = format!("/v1/drivers/{driver}/offline");
     node.post(&offline, &Value::Null).await.expect(200);
-    disks.stand_still(true);
+    disks.set_stalled(true);
     let late = node.request(&format!("POST /v1/drivers/{driver}/online")).send_once().await;
     assert_eq!(late.status, 503);
-    sleep(MOMENT).await;
-    disks.stand_still(false);
+    sleep(SHORT_STALL).await;
+    disks.set_stalled(false);
     book(&node).await;
-    gets_an_offer(&node, &driver, 40.75).await;
+    wait_for_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -78,11 +78,11 @@ async fn an_offer_that_is_committed_after_its_search_has_given_up_reaches_the_dr
     let node = solo_in("", environment(&disks, 1)).await;
     let driver = node.free_driver("dee", (40.95, -73.98)).await;
     book(&node).await;
-    disks.stand_still(true);
+    disks.set_stalled(true);
     node.ping(&driver, (40.75, -73.98)).await;
-    sleep(GIVEN_UP).await;
-    disks.stand_still(false);
-    gets_an_offer(&node, &driver, 40.75).await;
+    sleep(LONG_STALL).await;
+    disks.set_stalled(false);
+    wait_for_offer(&node, &driver, 40.75).await;
     node.stop().await;
 }
 
@@ -100,15 +100,15 @@ async fn an_operators_offer_that_is_committed_late_is_sent_when_they_repeat_it()
     let path = format!("/v1/bookings/{}/offers", book(&node).await);
     let keyed = node.with_key("late");
     let body = json!({ "driver_id": driver });
-    disks.stand_still(true);
+    disks.set_stalled(true);
     let (late, ()) = tokio::join!(
         keyed.request(&format!("POST {path}")).body(body.to_string()).send_once(),
-        sleep(GIVEN_UP)
+        sleep(LONG_STALL)
     );
     assert_eq!(late.status, 503);
-    disks.stand_still(false);
+    disks.set_stalled(false);
     keyed.post(&path, &body).await.expect(201);
-    gets_an_offer(&node, &driver, 40.95).await;
+    wait_for_offer(&node, &driver, 40.95).await;
     node.stop().await;
 }
 
@@ -125,7 +125,7 @@ async fn call<A: Rpc>(pool: &Arc<Pool>, peer: SocketAddr, request: A) -> A::Resp
 /// it took as long for the next booking, nobody got the driver.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recorded_offer_reaches_a_driver_who_is_reserved_for_another_booking() {
-    let config = alone("--set policy.claim_reserve_ms=60000");
+    let config = single_node_config("--set policy.claim_reserve_ms=60000");
     let peer = config.peer;
     let node = start(config.clone(), &Disks::default(), 1).await;
     let pool = peer_pool(&config, &node);

@@ -2,7 +2,7 @@
 
 use crate::support::solo;
 use serde_json::Value;
-use testkit::told;
+use testkit::read_stream_until;
 
 #[tokio::test]
 async fn a_tab_gets_the_events_that_it_names() {
@@ -12,17 +12,17 @@ async fn a_tab_gets_the_events_that_it_names() {
     let mut map = node.request(&format!("GET {city}")).stream().await;
     assert_eq!(map.status(), 200);
     assert_eq!(map.headers()["content-type"], "text/event-stream");
-    let events = told(&mut map, "\"state\":\"F\"").await;
+    let events = read_stream_until(&mut map, "\"state\":\"F\"").await;
     assert!(events.contains("event: extent") && !events.contains("event: nodes"), "{events}");
     // Without a box there is no map.
     let mut nodes = node.request("GET /v1/live").stream().await;
-    let events = told(&mut nodes, "event: nodes").await;
+    let events = read_stream_until(&mut nodes, "event: nodes").await;
     let extent = events.lines().find_map(|line| line.strip_prefix("data: ")).unwrap();
     let extent: Value = serde_json::from_str(extent).unwrap();
     let edge = |name: &str| extent[name].as_f64().unwrap();
     assert!(edge("south") < 40.75 && edge("north") > 40.75, "{extent}");
     assert!(edge("west") < -73.98 && edge("east") > -73.98, "{extent}");
-    told(&mut nodes, "\"requests\":").await;
+    read_stream_until(&mut nodes, "\"requests\":").await;
     drop((map, nodes));
     node.stop().await;
 }

@@ -1,9 +1,9 @@
 //! Sign-in by invitation, and the attacks of strangers and of dishonest staff on it.
 
-use crate::firm::{Firm, PUBLIC_URL, untraced};
+use crate::firm::{Firm, PUBLIC_URL, without_trace_id};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use testkit::{Client, Response, WITHIN, booking_body, text};
+use testkit::{Client, Response, WAIT_TIMEOUT, booking_body, text};
 
 const PHONE: &str = "+358401230001";
 const THIEF: &str = "+358401230666";
@@ -13,7 +13,7 @@ fn secret(n: u32) -> String {
 }
 
 /// Returns the request with which a device redeems a link, or the text that ends with one.
-fn redeeming(link: &str, device: u32) -> Value {
+fn redeem_request(link: &str, device: u32) -> Value {
     let (person, code) = link.split_once("#invite=").unwrap().1.rsplit_once('.').unwrap();
     json!({ "person": person, "code": code, "secret": secret(device) })
 }
@@ -26,7 +26,7 @@ impl Firm {
 
     /// Signs a device in, and returns a client with its token.
     async fn sign_in(&self, person: &str, device: u32) -> Client {
-        let body = redeeming(&self.reveal(person).await, device);
+        let body = redeem_request(&self.reveal(person).await, device);
         self.node.with_token(&self.node.post("/v1/tokens", &body).await.text("token"))
     }
 
@@ -35,7 +35,7 @@ impl Firm {
     }
 
     /// Replaces the staff by members with these ids and roles.
-    async fn employ(&self, members: &[(&str, &str)]) {
+    async fn set_staff(&self, members: &[(&str, &str)]) {
         let version =
             self.operator().get("/v1/documents/staff").await.json["version"].as_u64().unwrap_or(0);
         let member = |(id, role): &(&str, &str)| json!({ "id": id, "name": id, "role": role, "phone": PHONE });
@@ -53,7 +53,7 @@ async fn of_many_devices_that_race_for_an_invitation_one_signs_in() {
     assert_eq!(invitation.get("link"), None);
     let sms = firm.sms(PHONE, &format!("{PUBLIC_URL}/ride/#invite={ada}.")).await;
 
-    let tries = (0..16).map(async |n| firm.node.post("/v1/tokens", &redeeming(&sms, n)).await);
+    let tries = (0..16).map(async |n| firm.node.post("/v1/tokens", &redeem_request(&sms, n)).await);
     let mut results: Vec<_> = join_all(tries).await.into_iter().zip(0..).collect();
     results.retain(|(response, _)| response.status != 401);
     let [(Response { status: 201, json: issued, .. }, winner)] = &results[..] else {
@@ -63,7 +63,7 @@ async fn of_many_devices_that_race_for_an_invitation_one_signs_in() {
     let hours = (issued["expires_at_ms"].as_u64().unwrap() - firm.now_ms()).div_ceil(3_600_000);
     assert_eq!(hours, 12);
     assert_eq!(
-        firm.node.post("/v1/tokens", &redeeming(&sms, *winner)).await.status,
+        firm.node.post("/v1/tokens", &redeem_request(&sms, *winner)).await.status,
         201,
         "a repeat"
     );
@@ -82,56 +82,60 @@ async fn of_many_devices_that_race_for_an_invitation_one_signs_in() {
 async fn all_that_does_not_sign_in_gets_the_same_refusal() {
     let firm = Firm::open("").await;
     let (ada, bob) = (firm.rider("ada", PHONE).await, firm.customer("bob", THIEF).await);
-    let try_with = async |body| untraced(firm.node.post("/v1/tokens", &body).await);
-    let refusal = try_with(redeeming("#invite=nobody.invented", 1)).await;
+    let try_with = async |body| without_trace_id(firm.node.post("/v1/tokens", &body).await);
+    let refusal = try_with(redeem_request("#invite=nobody.invented", 1)).await;
     assert_eq!((refusal.0, &refusal.1["code"]), (401, &json!("UNAUTHENTICATED")));
 
     let replaced = firm.reveal(&ada).await;
     let link = firm.reveal(&ada).await;
     let (_, code) = link.rsplit_once('.').unwrap();
     for (what, body) in [
-        ("replaced", redeeming(&replaced, 1)),
-        ("invented", redeeming(&format!("#invite={ada}.AAAAAAAAAAAAAAAAAAAAAA"), 1)),
-        ("empty", redeeming(&format!("#invite={ada}."), 1)),
-        ("another person's", redeeming(&link.replace(&ada, &bob), 1)),
-        ("that of a driver with the same number", redeeming(&link.replace("rdr_", "drv_"), 1)),
-        ("no id", redeeming(&format!("#invite=../staff.{code}"), 1)),
+        ("replaced", redeem_request(&replaced, 1)),
+        ("invented", redeem_request(&format!("#invite={ada}.AAAAAAAAAAAAAAAAAAAAAA"), 1)),
+        ("empty", redeem_request(&format!("#invite={ada}."), 1)),
+        ("another person's", redeem_request(&link.replace(&ada, &bob), 1)),
+        ("that of a driver with the same number", redeem_request(&link.replace("rdr_", "drv_"), 1)),
+        ("no id", redeem_request(&format!("#invite=../staff.{code}"), 1)),
         ("without a code", json!({ "person": ada, "secret": secret(1) })),
     ] {
         assert_eq!(try_with(body).await, refusal, "{what}");
     }
     let weak = json!({ "person": ada, "code": code, "secret": "1234" });
     assert_eq!(try_with(weak).await.0, 400);
-    assert_eq!(try_with(redeeming(&link, 1)).await.0, 201, "no wrong try has used it up");
-    assert_eq!(try_with(redeeming(&link, 2)).await, refusal, "used");
+    assert_eq!(try_with(redeem_request(&link, 1)).await.0, 201, "no wrong try has used it up");
+    assert_eq!(try_with(redeem_request(&link, 2)).await, refusal, "used");
 
     let expired = firm.reveal(&ada).await;
     firm.clock.pass(24 * 3_600);
-    assert_eq!(try_with(redeeming(&expired, 2)).await, refusal, "expired");
+    assert_eq!(try_with(redeem_request(&expired, 2)).await, refusal, "expired");
 
     firm.sign_in(&ada, 3).await;
     for device in [1, 77] {
         let body = json!({ "person": ada, "secret": secret(device) });
         firm.node.post("/v1/tokens/revoke", &body).await.expect(204);
     }
-    assert_eq!(untraced(firm.renew(&ada, 1).await), refusal, "signed out");
+    assert_eq!(without_trace_id(firm.renew(&ada, 1).await), refusal, "signed out");
     assert_eq!(firm.renew(&ada, 3).await.status, 201, "the other device stays");
     let open = firm.reveal(&ada).await;
     firm.user("support", "sam").delete(&format!("/v1/logins/{ada}")).await.ok();
-    assert_eq!(untraced(firm.renew(&ada, 3).await), refusal, "removed");
-    assert_eq!(try_with(redeeming(&open, 4)).await, refusal, "withdrawn");
+    assert_eq!(without_trace_id(firm.renew(&ada, 3).await), refusal, "removed");
+    assert_eq!(try_with(redeem_request(&open, 4)).await, refusal, "withdrawn");
 
     firm.sign_in(&bob, 5).await;
     firm.operator().delete(&format!("/v1/riders/{bob}")).await.ok();
     assert_eq!(firm.customer("bob", PHONE).await, bob);
-    assert_eq!(untraced(firm.renew(&bob, 5).await), refusal, "erased, and registered again");
+    assert_eq!(
+        without_trace_id(firm.renew(&bob, 5).await),
+        refusal,
+        "erased, and registered again"
+    );
     firm.node.stop().await;
 }
 
 #[tokio::test]
 async fn a_stolen_phone_loses_its_token_and_its_device_but_can_call_for_help() {
     let firm = Firm::open("").await;
-    firm.employ(&[("pat", "dispatcher")]).await;
+    firm.set_staff(&[("pat", "dispatcher")]).await;
     let (ada, bob) = (firm.customer("ada", PHONE).await, firm.rider("bob", THIEF).await);
     let of_bob = firm.sign_in(&bob, 1).await;
     let reads = async |user: &Client| user.get("/v1/vehicles").await.status;
@@ -196,7 +200,7 @@ async fn a_ban_acts_on_a_token_that_is_still_valid() {
 #[tokio::test]
 async fn the_token_of_staff_follows_the_document_at_once() {
     let firm = Firm::open("").await;
-    firm.employ(&[("pat", "operator")]).await;
+    firm.set_staff(&[("pat", "operator")]).await;
     let user = firm.sign_in("pat", 1).await;
     let unused = firm.reveal("pat").await;
     assert!(unused.starts_with(&format!("{PUBLIC_URL}/console/#invite=pat.")), "{unused}");
@@ -204,10 +208,10 @@ async fn the_token_of_staff_follows_the_document_at_once() {
     let stream = user.request("GET /v1/live?layers=nodes").stream().await;
     assert_eq!(stream.status(), 200);
 
-    firm.employ(&[("pat", "dispatcher")]).await;
+    firm.set_staff(&[("pat", "dispatcher")]).await;
     user.get("/v1/cluster").await.expect(401);
     user.at(firm.node.sos.address).get("/v1/sos").await.expect(401);
-    assert!(tokio::time::timeout(WITHIN, stream.text()).await.is_ok(), "the stream goes on");
+    assert!(tokio::time::timeout(WAIT_TIMEOUT, stream.text()).await.is_ok(), "the stream goes on");
     let renewed = firm.renew("pat", 1).await.json;
     assert_eq!(renewed["role"], "dispatcher");
     let minutes = (renewed["expires_at_ms"].as_u64().unwrap() - firm.now_ms()).div_ceil(60_000);
@@ -215,15 +219,15 @@ async fn the_token_of_staff_follows_the_document_at_once() {
     let user = firm.node.with_token(&text(&renewed["token"]));
     user.get("/v1/cluster").await.expect(200);
 
-    firm.employ(&[]).await;
+    firm.set_staff(&[]).await;
     user.get("/v1/cluster").await.expect(401);
     firm.renew("pat", 1).await.expect(401);
     // Long after, another person gets the id.
     for role in ["support", "accountant", "support", "accountant", "operator"] {
-        firm.employ(&[("pat", role)]).await;
+        firm.set_staff(&[("pat", role)]).await;
     }
     firm.renew("pat", 1).await.expect(401);
-    firm.node.post("/v1/tokens", &redeeming(&unused, 2)).await.expect(401);
+    firm.node.post("/v1/tokens", &redeem_request(&unused, 2)).await.expect(401);
     firm.sign_in("pat", 3).await;
     firm.node.stop().await;
 }
@@ -252,7 +256,7 @@ async fn the_staff_has_only_the_roles_of_people_and_plain_ids() {
 #[tokio::test]
 async fn no_role_below_the_operator_can_sign_in_as_another_person() {
     let firm = Firm::open("").await;
-    firm.employ(&[("boss", "operator"), ("pat", "dispatcher"), ("sam", "support")]).await;
+    firm.set_staff(&[("boss", "operator"), ("pat", "dispatcher"), ("sam", "support")]).await;
     let ada = firm.rider("ada", PHONE).await;
     let (pat, sam) = (firm.sign_in("pat", 1).await, firm.sign_in("sam", 2).await);
     let promotion = json!({ "members": [{ "id": "pat", "name": "Pat", "role": "operator" }] });
@@ -312,7 +316,7 @@ async fn a_phone_number_leads_to_no_account_but_that_of_its_owner() {
     pat.post("/v1/invitations", &json!({ "person": ada })).await.ok();
     let astray = firm.sms(THIEF, &ada).await;
     firm.operator().patch(&format!("/v1/riders/{ada}"), &json!({ "phone": PHONE })).await.ok();
-    firm.node.post("/v1/tokens", &redeeming(&astray, 2)).await.expect(401);
+    firm.node.post("/v1/tokens", &redeem_request(&astray, 2)).await.expect(401);
     firm.node.stop().await;
 }
 
@@ -320,7 +324,7 @@ async fn a_phone_number_leads_to_no_account_but_that_of_its_owner() {
 async fn a_cluster_without_the_document_has_no_staff() {
     // Both have the same keys, as regions do.
     let (home, other) = tokio::join!(Firm::open(""), Firm::open(""));
-    home.employ(&[("pat", "operator")]).await;
+    home.set_staff(&[("pat", "operator")]).await;
     let user = home.sign_in("pat", 1).await;
     user.at(other.node.address).get("/v1/cluster").await.expect(401);
     home.operator().put("/v1/documents/off.surge", &json!({ "body": true })).await.ok();

@@ -59,7 +59,7 @@ impl Net for NameServer {
 }
 
 /// Waits until every node is ready, and has each member at its present address.
-async fn until_together(nodes: &[TestNode], places: [SocketAddr; 3]) {
+async fn wait_until_connected(nodes: &[TestNode], places: [SocketAddr; 3]) {
     for node in nodes {
         until("all know the addresses", async || {
             node.inner.membership().view().members().iter().map(|member| member.peer).eq(places)
@@ -79,7 +79,7 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
     let first = HOSTS.map(|_| free_address());
     HOSTS.iter().zip(first).for_each(|(host, at)| names.set(host, at));
     let nodes = start_all(first, 1).await;
-    until_together(&nodes, first).await;
+    wait_until_connected(&nodes, first).await;
     let path = format!("/v1/riders/{}", nodes[0].rider("ada").await);
     join_all(nodes.into_iter().map(TestNode::stop)).await;
 
@@ -89,7 +89,7 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
     let ready = nodes[0].get("/readyz").await.json;
     assert!(ready["reasons"][0].as_str().unwrap().contains("misses n2, n3"), "{ready}");
     HOSTS.iter().zip(second).for_each(|(host, at)| names.set(host, at));
-    until_together(&nodes, second).await;
+    wait_until_connected(&nodes, second).await;
     nodes[1].get(&path).await.expect(200);
     for disks in &disks {
         until("the addresses are stored", async || disks.last_addresses() == second).await;
@@ -98,7 +98,7 @@ async fn nodes_follow_names_that_move_and_need_no_name_server_for_a_restart() {
 
     names.0.lock().clear();
     let nodes = start_all(second, 3).await;
-    until_together(&nodes, second).await;
+    wait_until_connected(&nodes, second).await;
     nodes[2].get(&path).await.expect(200);
     join_all(nodes.into_iter().map(TestNode::stop)).await;
 }

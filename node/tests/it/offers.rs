@@ -102,7 +102,7 @@ async fn a_driver_who_declines_gets_six_offers_in_a_minute() {
     let (of_ada, of_dee) = (firm.user("rider", &ada), firm.user("driver", &dee));
     for _ in 0..6 {
         let booking = firm.user("rider", &ada).book_with(&ada, &ride(0, 900, json!({}))).await;
-        let offer = text(&of_dee.offer_before(&dee).await["offer_id"]);
+        let offer = text(&of_dee.wait_for_offer(&dee).await["offer_id"]);
         of_dee.post(&format!("/v1/offers/{offer}/decline"), &json!({})).await.ok();
         of_ada.post(&format!("/v1/bookings/{booking}/cancel"), &json!({})).await.ok();
     }

@@ -23,7 +23,7 @@ fn the_document_is_the_frozen_one() {
 
 /// Returns the parts of an operation that need an example, or have one: its required parameters, its
 /// body, and the bodies of its successful responses.
-fn exemplified(operation: &Value) -> impl Iterator<Item = (&str, &Value)> {
+fn parts_with_examples(operation: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let parameters = operation["parameters"].as_array().into_iter().flatten();
     let parameters = parameters.filter(|it| it["required"] == true || !it["example"].is_null());
     let parameters = parameters.map(|it| (it["name"].as_str().unwrap(), it));
@@ -39,7 +39,7 @@ fn every_operation_has_an_example_that_fits_its_schema() {
     let (mut schemas, mut examples) = (json!({}), json!({}));
     let paths = members(&DOCUMENT["paths"]).chain(members(&DOCUMENT["webhooks"]));
     for (_, operation) in paths.flat_map(|(_, methods)| members(methods)) {
-        for (name, part) in exemplified(operation) {
+        for (name, part) in parts_with_examples(operation) {
             let place = format!("{}: {name}", operation["operationId"].as_str().unwrap());
             assert!(
                 !part["example"].is_null(),

@@ -16,14 +16,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use testkit::{Client, Response, booking_body, text, until};
 
-const HERE: (f64, f64) = (40.7501, -73.98);
+const PICKUP: (f64, f64) = (40.7501, -73.98);
 
 /// A payment service. It loses the response to its first charge.
 #[derive(Default)]
-struct Bank(Mutex<Accounts>);
+struct FakeProvider(Mutex<ProviderState>);
 
 #[derive(Default)]
-struct Accounts {
+struct ProviderState {
     /// The amount and the state of each payment intent.
     intents: Vec<(u64, IntentState)>,
     /// The customer of each payment intent.
@@ -48,8 +48,8 @@ fn now<'a, T: Send + 'a>(result: Result<T, ProviderError>) -> Reply<'a, T> {
     Box::pin(std::future::ready(result))
 }
 
-impl Bank {
-    fn about(&self, of: IntentRef) -> Result<Intent, ProviderError> {
+impl FakeProvider {
+    fn intent(&self, of: IntentRef) -> Result<Intent, ProviderError> {
         let number: usize = of.intent.parse().unwrap();
         Ok(Intent { reference: of.intent, state: self.0.lock().intents[number].1.clone() })
     }
@@ -78,11 +78,11 @@ impl Bank {
             }
         }
         drop(accounts);
-        self.about(of)
+        self.intent(of)
     }
 }
 
-impl Provider for Bank {
+impl Provider for FakeProvider {
     fn create(&self, new: NewIntent) -> Reply<'_, Intent> {
         let mut accounts = self.0.lock();
         accounts.intents.push((new.minor, IntentState::Ready));
@@ -99,7 +99,7 @@ impl Provider for Bank {
             return now(Err(ProviderError::Refused("a card of another customer".to_owned())));
         }
         self.set(&intent, IntentState::Ready);
-        now(self.about(intent))
+        now(self.intent(intent))
     }
     fn confirm(&self, intent: IntentRef, _: Payer) -> Reply<'_, Intent> {
         now(self.charge(intent))
@@ -108,11 +108,11 @@ impl Provider for Bank {
         if std::mem::take(&mut self.0.lock().loses_look_up) {
             return now(Err(ProviderError::Lost("the response".to_owned())));
         }
-        now(self.about(intent))
+        now(self.intent(intent))
     }
     fn cancel(&self, intent: IntentRef) -> Reply<'_, Intent> {
         self.set(&intent, IntentState::Cancelled);
-        now(self.about(intent))
+        now(self.intent(intent))
     }
     fn refund(&self, new: NewRefund) -> Reply<'_, RefundState> {
         let mut accounts = self.0.lock();
@@ -173,14 +173,14 @@ impl Provider for Bank {
 struct City {
     node: TestNode,
     as_ada: Client,
-    bank: Arc<Bank>,
+    bank: Arc<FakeProvider>,
     ada: String,
     dee: String,
 }
 
 impl City {
     async fn start() -> Self {
-        let bank = Arc::new(Bank::default());
+        let bank = Arc::new(FakeProvider::default());
         let provider = Some(Arc::clone(&bank) as Arc<dyn Provider>);
         let node = solo_in("", NodeDeps { provider, ..environment(&Disks::default(), 1) }).await;
         // Rides end as soon as they begin, which staff would have to review.
@@ -188,7 +188,7 @@ impl City {
         let set = json!({ "version": 0, "set": set });
         node.patch("/v1/policy", &set).await.expect(200);
         let ada = node.rider("ada").await;
-        let dee = node.free_driver("dee", HERE).await;
+        let dee = node.free_driver("dee", PICKUP).await;
         Self { as_ada: node.as_rider(&ada), node, bank, ada, dee }
     }
 
@@ -203,11 +203,11 @@ impl City {
     }
 
     async fn book(&self) -> Response {
-        self.as_ada.post("/v1/bookings", &booking_body(HERE)).await
+        self.as_ada.post("/v1/bookings", &booking_body(PICKUP)).await
     }
 
     async fn book_in_cash(&self) -> Response {
-        let mut new_booking = booking_body(HERE);
+        let mut new_booking = booking_body(PICKUP);
         new_booking["payment_method"] = "CASH".into();
         self.as_ada.post("/v1/bookings", &new_booking).await
     }
@@ -232,7 +232,7 @@ impl City {
     }
 
     /// Reports whether the driver got the cash for a trip.
-    async fn reports(&self, trip: &Value, paid: bool) -> Response {
+    async fn report_cash(&self, trip: &Value, paid: bool) -> Response {
         self.node
             .try_step(&self.dee, &text(&trip["trip_id"]), "cash", &json!({ "paid": paid }))
             .await
@@ -248,7 +248,7 @@ impl City {
     /// Waits until a payment has this status.
     async fn payment(&self, trip: &Value, status: &str) -> (String, Value) {
         let path = format!("/v1/payments/{}", text(&trip["payment_id"]));
-        let payment = self.node.becomes(&path, "status", status).await;
+        let payment = self.node.wait_for_field(&path, "status", status).await;
         (path, payment)
     }
 }
@@ -409,8 +409,8 @@ async fn a_lost_response_after_an_authentication_delays_the_result_by_seconds() 
     let (payment, _) = city.payment(&trip, "FAILED").await;
     city.bank.0.lock().declines = false;
     city.bank.0.lock().authenticates = true;
-    let requested = city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200).json;
-    assert_eq!(requested["client_secret"], "secret", "{requested}");
+    let response = city.as_ada.post(&format!("{payment}/pay"), &json!({})).await.expect(200).json;
+    assert_eq!(response["client_secret"], "secret", "{response}");
 
     city.bank.0.lock().intents[0].1 = IntentState::Succeeded;
     city.bank.0.lock().loses_look_up = true;
@@ -449,9 +449,9 @@ async fn a_driver_collects_cash_and_owes_the_part_of_the_platform() {
         active().await.json["trip_id"] == trip["trip_id"]
     })
     .await;
-    let paid = city.reports(&trip, true).await.expect(200).json;
+    let paid = city.report_cash(&trip, true).await.expect(200).json;
     assert_eq!(paid["payment_status"], "PAID", "{paid}");
-    city.reports(&trip, false).await.problem(409, "CASH_NOT_DUE");
+    city.report_cash(&trip, false).await.problem(409, "CASH_NOT_DUE");
 
     let receipt = city.node.read(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
     let said = (&receipt["payment_method"], &receipt["payment_status"]);
@@ -504,7 +504,7 @@ async fn a_rider_who_does_not_pay_in_cash_pays_by_card_before_the_next_booking()
     let city = City::start().await;
     city.save_card().await;
     let trip = city.ride_in_cash().await;
-    let unpaid = city.reports(&trip, false).await.expect(200).json;
+    let unpaid = city.report_cash(&trip, false).await.expect(200).json;
     assert_eq!(unpaid["payment_method"], "CASH", "{unpaid}");
     let (payment, failed) = city.payment(&unpaid, "FAILED").await;
     assert_eq!(failed["reason"], "CASH_NOT_PAID");
@@ -523,14 +523,14 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
     node.patch("/v1/policy", &set).await.expect(200);
     let ada = json!({ "name": "ada", "external_id": "ada", "phone": "+49 30 555 0142" });
     let ada = node.post("/v1/riders", &ada).await.text("rider_id");
-    let dee = node.free_driver("dee", HERE).await;
-    let trip = node.ride(&ada, &dee, &booking_body(HERE)).await.trip;
+    let dee = node.free_driver("dee", PICKUP).await;
+    let trip = node.ride(&ada, &dee, &booking_body(PICKUP)).await.trip;
     node.step(&dee, &trip, &["start", "end"]).await;
     let shown = async || {
         let trip = node.as_driver(&dee).read("/v1/trips/active").await;
         (trip["rider"]["phone"].clone(), trip["pickup"]["lat"].clone())
     };
-    assert_eq!(shown().await, (json!("+49 30 555 0142"), json!(HERE.0)));
+    assert_eq!(shown().await, (json!("+49 30 555 0142"), json!(PICKUP.0)));
     clock.wall_by_ms.store(24 * 60 * 60 * 1_000, Ordering::Relaxed);
     assert_eq!(shown().await, (Value::Null, json!(40.75)));
     node.stop().await;
@@ -540,7 +540,7 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
 async fn cash_that_a_driver_denies_is_held_until_staff_decide() {
     let city = City::start().await;
     let trip = city.ride_in_cash().await;
-    city.reports(&trip, false).await.expect(200);
+    city.report_cash(&trip, false).await.expect(200);
     let driver = format!("/v1/drivers/{}", city.dee);
     let money = async || city.node.read(&driver).await["balances"][0].clone();
     until("the earnings are held", async || money().await["held_minor"].as_u64() > Some(0)).await;

@@ -15,7 +15,7 @@ use proto::{Code, NodeId};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::{WITHIN, free_address, until};
+use testkit::{WAIT_TIMEOUT, free_address, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::JoinHandle;
 
@@ -45,7 +45,7 @@ async fn listen(at: SocketAddr) -> JoinHandle<()> {
     let rng = Arc::new(SeededRandom::from_seed(2));
     tokio::spawn(service::listen(
         listener,
-        service::Services::of_calls(identity(2, SECRET), Arc::new(Echo)),
+        service::Services::calls_only(identity(2, SECRET), Arc::new(Echo)),
         rng,
     ))
 }
@@ -107,8 +107,8 @@ async fn a_peer_that_comes_back_is_found_again() {
     let pool = pool(SECRET);
     assert_eq!(call(&pool, at, "nobody there").await, Err(Code::Retry));
     // The peer is known to be down, so the call is refused at once, without waiting for a dial.
-    let requested = tokio::time::timeout(Duration::from_millis(500), call(&pool, at, "x")).await;
-    assert_eq!(requested, Ok(Err(Code::Retry)));
+    let result = tokio::time::timeout(Duration::from_millis(500), call(&pool, at, "x")).await;
+    assert_eq!(result, Ok(Err(Code::Retry)));
 
     let server = listen(at).await;
     until("the peer is reached", async || call(&pool, at, "x").await.is_ok()).await;
@@ -139,7 +139,7 @@ async fn a_peer_that_swallows_everything_is_dialled_again() {
             let _ = pool.call(NodeId(2), at, envelope("x", 100)).await;
         }
     };
-    assert!(tokio::time::timeout(WITHIN, sending).await.is_ok());
+    assert!(tokio::time::timeout(WAIT_TIMEOUT, sending).await.is_ok());
     let _server = listen(at).await;
     until("the peer is reached", async || call(&pool, at, "x").await.is_ok()).await;
 }
@@ -166,7 +166,7 @@ async fn a_stranger_gets_no_byte_and_costs_the_others_nothing() {
         let mut stranger = tokio::net::TcpStream::connect(at).await.unwrap();
         stranger.write_all(greeting).await.unwrap();
         let mut heard = Vec::new();
-        let closed = tokio::time::timeout(WITHIN, stranger.read_to_end(&mut heard)).await;
+        let closed = tokio::time::timeout(WAIT_TIMEOUT, stranger.read_to_end(&mut heard)).await;
         assert!(closed.is_ok(), "still open after {greeting:?}");
         assert!(heard.is_empty(), "{heard:?}");
     }

@@ -71,7 +71,7 @@ async fn an_airport_ride_is_quoted_and_charged_at_its_fixed_price_in_both_direct
         let trip = node.accept(&car).await;
         node.step(&car, &trip, &["start", "end"]).await;
         assert_eq!(node.read(&format!("/v1/trips/{trip}/receipt")).await["total_minor"], 2_500);
-        node.becomes_free(&car).await;
+        node.wait_until_free(&car).await;
         node.post(&format!("/v1/drivers/{car}/offline"), &json!({})).await;
     }
     let without = json!({ "version": 2, "zones": [] });
@@ -221,11 +221,11 @@ async fn a_callers_booking_outlasts_a_riders_and_can_ask_a_driver_again() {
     let path = |booking: Value| format!("/v1/bookings/{}", text(&booking["booking_id"]));
     let callers = path(book(&node, &ada, json!({ "by_staff": true })).await);
     let riders = path(book(&node, &bo, json!({ "pickup": place((41.5, -73.98)) })).await);
-    node.becomes(&riders, "status", "REQUEST_EXPIRED").await;
+    node.wait_for_field(&riders, "status", "REQUEST_EXPIRED").await;
     assert_eq!(node.read(&callers).await["status"], "PENDING");
 
     let dee = node.free_driver("dee", TOWN).await;
-    let offer = node.offer_before(&dee).await;
+    let offer = node.wait_for_offer(&dee).await;
     let decline = format!("/v1/offers/{}/decline", text(&offer["offer_id"]));
     node.as_driver(&dee).post(&decline, &json!({})).await.expect(200);
     let again = async |old: &str| node.post(&format!("{old}/search-again"), &json!({})).await;
@@ -254,7 +254,7 @@ async fn a_caller_who_pays_in_cash_owes_no_cancellation_fee() {
         let cancel = format!("/v1/trips/{}/cancel", node.accept(&car).await);
         let trip = node.as_rider(&who).post(&cancel, &json!({})).await.json;
         assert_eq!(trip["cancellation_fee_minor"], fee_minor, "{trip}");
-        node.becomes_free(&car).await;
+        node.wait_until_free(&car).await;
         node.post(&format!("/v1/drivers/{car}/offline"), &json!({})).await;
     }
     node.stop().await;

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use ledger::Ledger;
 use proto::GroupId;
 use proto::record::Key;
-use proto::record::command::DRIVERS;
+use proto::record::command::DRIVER_KEY_BIT;
 use proto::slot::frozen_hash;
 use serde_json::json;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use testkit::{Client, booking_body};
 /// Returns how often a node has looked for the cars of trips under way, by outcome.
 async fn lookups(node: &Client) -> Vec<String> {
     let metrics = node.get("/metrics").await.text;
-    let of_cars = |line: &&str| line.starts_with("hansom_asks_total{ask=\"GetDriverCells\"");
+    let of_cars =
+        |line: &&str| line.starts_with("hansom_actor_requests_total{request=\"GetDriverCells\"");
     metrics.lines().filter(of_cars).map(str::to_owned).collect()
 }
 
@@ -31,7 +32,7 @@ async fn a_repeated_start_does_not_make_the_node_follow_a_ride_that_has_ended() 
     let keyed = node.as_driver(&dee).with_key("start");
     let first = keyed.post(&path, &json!({})).await.expect(200).json;
     node.step(&dee, &trip, &["end"]).await;
-    node.becomes_free(&dee).await;
+    node.wait_until_free(&dee).await;
 
     let again = keyed.post(&path, &json!({})).await.expect(200).json;
     assert_eq!(again["status"], first["status"]);
@@ -68,7 +69,7 @@ async fn a_key_gets_its_first_response_after_that_has_moved_to_the_archive() {
         }
     };
     join_all((0..20).map(fill)).await;
-    let key = frozen_hash(b"to the station") & !DRIVERS;
+    let key = frozen_hash(b"to the station") & !DRIVER_KEY_BIT;
     let archived = Key::OldRiderResponse(ada.parse().unwrap(), key).to_bytes();
     assert!(node.inner.ledger().read_stale(GroupId(1), &archived).unwrap().is_some());
 

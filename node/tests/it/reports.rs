@@ -1,6 +1,6 @@
 //! The daybook through the API: many rows across a change of daylight saving time, and bad requests.
 
-use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo, solo_in};
+use crate::support::{ClockAhead, Disks, TestNode, environment_with_clock, solo, solo_in};
 use domain::machine::system;
 use domain::payments::payment;
 use futures_util::future::join_all;
@@ -79,7 +79,7 @@ async fn create_city(node: &Client) {
     let rings = [[[38.0, -10.0], [38.0, -8.0], [39.0, -9.0]]];
     let body = json!({ "name": "Seaside", "rings": rings, "currency": "INR", "languages": ["pt"], "time_zone": ZONE });
     node.set_document("city.1", 0, &body).await.expect(200);
-    node.becomes("/v1/daybook", "time_zone", ZONE).await;
+    node.wait_for_field("/v1/daybook", "time_zone", ZONE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -95,7 +95,7 @@ async fn pages_and_totals_have_each_of_10_000_rows_once_across_a_change_of_the_c
     let first_ms = change_ms - 24 * HOUR_MS + HOUR_MS / 2;
     clock.wall_by_ms.store(first_ms - clock.wall().0, Ordering::Relaxed);
     let flags = format!("--partitions {PARTITIONS}");
-    let node = solo_in(&flags, environment_by(&clock, &Disks::default(), 1)).await;
+    let node = solo_in(&flags, environment_with_clock(&clock, &Disks::default(), 1)).await;
     create_city(&node).await;
     let riders: Vec<RiderId> =
         (0..RIDERS).map(|n| RiderId::of_name(&format!("rider {n}"))).collect();

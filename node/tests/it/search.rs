@@ -127,6 +127,6 @@ async fn a_booking_that_an_operator_cancels_is_no_strike_for_its_rider() {
         assert_eq!(cancelled["cancellation_reason"], "no car came", "{cancelled}");
     }
     let may = format!("/v1/riders/{ada}/can_book");
-    node.becomes(&may, "code", "RIDER_BANNED").await;
+    node.wait_for_field(&may, "code", "RIDER_BANNED").await;
     node.stop().await;
 }

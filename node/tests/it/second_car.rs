@@ -5,7 +5,9 @@ use crate::firm::Firm;
 use crate::support::{solo, solo_with_clock};
 use proto::units::Clock;
 use serde_json::{Value, json};
-use testkit::{Client, Keys, Ride, booking_body, eventually, merged, place, text, told};
+use testkit::{
+    Client, Keys, Ride, booking_body, eventually, merged, place, read_stream_until, text,
+};
 
 const HERE: (f64, f64) = (40.75, -73.98);
 const AHEAD_MS: u64 = 16 * 60_000;
@@ -55,7 +57,7 @@ async fn a_riders_own_booking_waits_only_for_their_own_and_is_late_at_its_pickup
     let path = format!("/v1/bookings/{}", node.book_with(&ada, &later(false, due_ms)).await);
     let is_late = async || {
         let mut jobs = node.request("GET /v1/live?layers=jobs").stream().await;
-        told(&mut jobs, &format!("\"late_at_ms\":{due_ms}")).await;
+        read_stream_until(&mut jobs, &format!("\"late_at_ms\":{due_ms}")).await;
     };
     clock.pass(16 * 60);
     is_late().await;
@@ -63,7 +65,7 @@ async fn a_riders_own_booking_waits_only_for_their_own_and_is_late_at_its_pickup
 
     own.by_rider("cancel").send().await.ok();
     clock.pass(5);
-    let opened = node.becomes(&path, "status", "PENDING").await;
+    let opened = node.wait_for_field(&path, "status", "PENDING").await;
     is_late().await;
     assert_eq!(
         node.read(&format!("/v1/riders/{ada}")).await["active_booking_id"],

@@ -1,6 +1,8 @@
 //! The emergency service of one node: what phones send, whom it informs, and what support sees.
 
-use crate::support::{Disks, TestNode, alone, environment, environment_by, solo, start};
+use crate::support::{
+    Disks, TestNode, environment, environment_with_clock, single_node_config, solo, start,
+};
 use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient};
 use ledger::BoxFuture;
 use node::NodeDeps;
@@ -12,12 +14,12 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
-use testkit::{Response, WITHIN, booking_body, text, told, until};
+use testkit::{Response, WAIT_TIMEOUT, booking_body, read_stream_until, text, until};
 use tokio::time::timeout;
 
 #[tokio::test]
 async fn whatever_a_phone_sends_is_accepted_and_counts_once() {
-    let node = start(alone(""), &Disks::default(), 1).await;
+    let node = start(single_node_config(""), &Disks::default(), 1).await;
     for port in [&node.sos, &node] {
         for body in ["help", "help", "help"] {
             let receipt = port.request("POST /v1/sos/ada's%20phone").body(body).send_as_is().await;
@@ -40,7 +42,7 @@ async fn whatever_a_phone_sends_is_accepted_and_counts_once() {
 
 #[tokio::test]
 async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
-    let node = start(alone(""), &Disks::default(), 1).await;
+    let node = start(single_node_config(""), &Disks::default(), 1).await;
     let place = |n: u32| json!({ "lat": 41.0 + f64::from(n) / 1e5, "lng": -8.0 });
     let position = |n: u32| json!({ "n": n, "at_ms": n + 1, "position": place(n) });
     let entries: Vec<Value> = (1..1_101).map(position).collect();
@@ -85,24 +87,24 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
 
 #[tokio::test]
 async fn a_stream_begins_with_open_incidents_and_continues_with_changes() {
-    let node = start(alone(""), &Disks::default(), 1).await;
+    let node = start(single_node_config(""), &Disks::default(), 1).await;
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     node.sos.post("/v1/sos/1", &tap).await.expect(201);
     let mut stream = node.sos.request("GET /v1/sos/stream").stream().await;
-    told(&mut stream, r#""state":"OPEN""#).await;
+    read_stream_until(&mut stream, r#""state":"OPEN""#).await;
     node.sos.post("/v1/sos/1/acknowledge", &json!({})).await.expect(201);
-    told(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
+    read_stream_until(&mut stream, r#""state":"ACKNOWLEDGED""#).await;
     drop(stream);
     node.sos.post("/v1/sos/1/close", &json!({ "taps": 1 })).await.expect(201);
     let mut next = node.sos.request("GET /v1/sos/stream").stream().await;
-    told(&mut next, r#""state":"CLOSED""#).await;
+    read_stream_until(&mut next, r#""state":"CLOSED""#).await;
     node.stop().await;
 }
 
 #[tokio::test]
 async fn an_accepted_emergency_survives_a_crash() {
     let disks = Disks::default();
-    let node = start(alone(""), &disks, 1).await;
+    let node = start(single_node_config(""), &disks, 1).await;
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     until("the disk has the tap", async || {
         node.sos.post("/v1/sos/1", &tap).await.json["copies"] == 1
@@ -111,7 +113,7 @@ async fn an_accepted_emergency_survives_a_crash() {
     disks.crash();
     drop(node);
     // It has another port, because gossip of the first one goes on in this process.
-    let node = start(alone(""), &disks, 2).await;
+    let node = start(single_node_config(""), &disks, 2).await;
     let details = node.sos.read("/v1/sos/1").await;
     assert_eq!(details["taps"], 1, "{details}");
     node.stop().await;
@@ -122,9 +124,9 @@ async fn an_accepted_emergency_survives_a_crash() {
 #[tokio::test]
 async fn a_node_stops_although_the_disk_of_its_emergencies_hangs() {
     let disks = Disks::default();
-    let node = start(alone(""), &disks, 1).await;
+    let node = start(single_node_config(""), &disks, 1).await;
     disks.hang_emergencies();
-    timeout(WITHIN, node.stop()).await.expect("it stops");
+    timeout(WAIT_TIMEOUT, node.stop()).await.expect("it stops");
 }
 
 #[tokio::test]
@@ -133,8 +135,8 @@ async fn a_closed_emergency_leaves_after_its_time_and_a_new_tap_is_heard() {
     let start_on = async |day: u64, generation| {
         let clock =
             SystemClock::starting_at(WallMs(1_700_000_000_000 + day * 24 * 60 * 60 * 1_000));
-        let environment = environment_by(&Arc::new(clock), &disks, generation);
-        TestNode::start(alone(""), environment).await
+        let environment = environment_with_clock(&Arc::new(clock), &disks, generation);
+        TestNode::start(single_node_config(""), environment).await
     };
     let node = start_on(0, 1).await;
     let tap =
@@ -167,7 +169,7 @@ async fn a_closed_emergency_leaves_after_its_time_and_a_new_tap_is_heard() {
 
 #[tokio::test]
 async fn a_phone_that_requests_the_state_does_not_open_a_closed_emergency() {
-    let node = start(alone(""), &Disks::default(), 1).await;
+    let node = start(single_node_config(""), &Disks::default(), 1).await;
     let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
     node.sos.post("/v1/sos/1", &tap).await.expect(201);
     node.sos.post("/v1/sos/1/close", &json!({ "taps": 1 })).await.expect(201);
@@ -216,9 +218,9 @@ async fn a_rider_who_is_not_safe_has_an_emergency_with_what_the_cluster_knows() 
 
 /// Takes all messages. It loses the first one to a dispatch centre.
 #[derive(Default)]
-struct Desk(Mutex<Vec<(String, Notification)>>);
+struct RecordingChannel(Mutex<Vec<(String, Notification)>>);
 
-impl Channel for Desk {
+impl Channel for RecordingChannel {
     fn deliver<'a>(
         &'a self,
         key: &'a str,
@@ -244,10 +246,10 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
         "tiers": [[{ "name": "eve", "phone": "+351 5" }]],
     });
     std::fs::write(&file, settings.to_string()).unwrap();
-    let desk = Arc::new(Desk::default());
+    let desk = Arc::new(RecordingChannel::default());
     let environment = environment(&Disks::default(), 1);
     let channel = Some(Arc::clone(&desk) as Arc<dyn Channel>);
-    let config = alone(&format!("--set emergencies.json_file={}", file.display()));
+    let config = single_node_config(&format!("--set emergencies.json_file={}", file.display()));
     let node = TestNode::start(config, NodeDeps { channel, ..environment }).await;
 
     let caller = json!({ "name": "ada", "contacts": [{ "phone": "+351 4" }] });
@@ -279,10 +281,10 @@ async fn centre_contacts_and_support_are_informed_once_and_a_lost_message_is_rep
 
 #[tokio::test]
 async fn a_caller_who_names_new_contacts_with_each_tap_has_ten_informed() {
-    let desk = Arc::new(Desk::default());
+    let desk = Arc::new(RecordingChannel::default());
     let environment = environment(&Disks::default(), 1);
     let channel = Some(Arc::clone(&desk) as Arc<dyn Channel>);
-    let node = TestNode::start(alone(""), NodeDeps { channel, ..environment }).await;
+    let node = TestNode::start(single_node_config(""), NodeDeps { channel, ..environment }).await;
     let press = async |incident: &str, tap: u32| {
         let phone = |n: u32| json!({ "phone": format!("+351 {incident} {tap} {n}") });
         let contacts: Vec<Value> = (0..5).map(phone).collect();

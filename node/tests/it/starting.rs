@@ -1,6 +1,6 @@
 //! Tests of a node that is still opening its ledger.
 
-use crate::support::{Disks, alone, environment};
+use crate::support::{Disks, environment, single_node_config};
 use node::Node;
 use testkit::{Client, eventually, free_address, until};
 
@@ -8,10 +8,10 @@ use testkit::{Client, eventually, free_address, until};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_starting_node_refuses_clients_at_once_and_accepts_emergencies() {
     let http = free_address();
-    let config = alone(&format!("--http {http} --sos 127.0.0.1:0"));
+    let config = single_node_config(&format!("--http {http} --sos 127.0.0.1:0"));
     let disks = Disks::default();
     let environment = environment(&disks, 1);
-    disks.stand_still(true);
+    disks.set_stalled(true);
     // The client keeps its connections, as apps do.
     let client = Client::over(&reqwest::Client::new(), http);
     let sending = async {
@@ -24,7 +24,7 @@ async fn a_starting_node_refuses_clients_at_once_and_accepts_emergencies() {
         assert_eq!(refused["code"], "NOT_READY", "{refused}");
         assert!(refused["retry_after_ms"].is_u64(), "{refused}");
         client.request("GET /v1/sos/settings").send_once().await.expect(200);
-        disks.stand_still(false);
+        disks.set_stalled(false);
     };
     let (node, ()) = tokio::join!(Node::start(config, environment), sending);
     let node = node.unwrap();

@@ -13,7 +13,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 const LONG_OFFERS: &str = "--set policy.offer_ttl_ms=150000 --set policy.booking_ttl_ms=600000";
 
 /// Time between two bytes of a slow phone.
-const MOMENT: Duration = Duration::from_millis(100);
+const BYTE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[tokio::test]
 async fn an_offer_reaches_the_socket_and_a_new_socket_is_told_of_it_again() {
@@ -24,17 +24,17 @@ async fn an_offer_reaches_the_socket_and_a_new_socket_is_told_of_it_again() {
     assert!(socket.seen.is_empty(), "the greeting comes first");
 
     let booking = node.try_book(&rider, &booking_body((40.7501, -73.98))).await.expect(201).json;
-    let offer = socket.hear().await.unwrap();
+    let offer = socket.recv().await.unwrap();
     assert_eq!(offer["type"], "offer", "{offer}");
     assert_eq!(offer["booking_id"], booking["booking_id"]);
     assert!(offer["expires_in_ms"].as_u64().unwrap() > 100_000, "{offer}");
 
     let mut second = Phone::open(&node, &driver).await;
-    let again = second.hear().await.unwrap();
+    let again = second.recv().await.unwrap();
     assert_eq!(again["offer_id"], offer["offer_id"]);
 
     let trip = node.try_accept(&driver, &offer).await.expect(201).json;
-    let told = second.hear().await.unwrap();
+    let told = second.recv().await.unwrap();
     assert_eq!((text(&told["type"]), &told["trip_id"]), ("trip".into(), &trip["trip_id"]));
     node.stop().await;
 }
@@ -45,7 +45,7 @@ async fn the_end_of_a_ride_is_pushed_to_the_phone() {
     let node = solo("").await;
     // All outcomes count, because one request may be late on a busy machine.
     let served = async |what: &str, at_least: usize| {
-        let label_of = format!("hansom_asks_total{{ask=\"{what}\"");
+        let label_of = format!("hansom_actor_requests_total{{request=\"{what}\"");
         let metrics = node.get("/metrics").await.text;
         let lines = metrics.lines().filter(|line| line.starts_with(&label_of));
         let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok());
@@ -56,7 +56,7 @@ async fn the_end_of_a_ride_is_pushed_to_the_phone() {
     let mut socket = Phone::open(&node, &driver).await;
     until("pushes find the socket", async || served("RegisterSession", 1).await).await;
     node.book(&rider, (40.7501, -73.98)).await;
-    let offer = socket.hear().await.unwrap();
+    let offer = socket.recv().await.unwrap();
     let trip = node.try_accept(&driver, &offer).await.expect(201).text("trip_id");
     until("the offer and its trip were pushed", async || served("PushDown", 2).await).await;
     node.step(&driver, &trip, &["arrive", "start", "end"]).await;
@@ -76,11 +76,11 @@ async fn pings_go_up_one_by_one_and_in_batches() {
         found["drivers"][0]["lat"].as_f64().unwrap_or_default()
     };
     let ping = json!({ "type": "ping", "lat": 40.76, "lng": -73.98, "ts": ts + 1_000 });
-    socket.say(ping.to_string()).await;
+    socket.send_text(ping.to_string()).await;
     until("the ping shows", async || lat_seen().await == 40.76).await;
     let fix = |lat: f64, ts: u64| json!({ "lat": lat, "lng": -73.98, "ts": ts });
     let pings = [fix(40.762, ts + 2_002), fix(40.761, ts + 2_001)];
-    socket.say(json!({ "type": "pings", "pings": pings }).to_string()).await;
+    socket.send_text(json!({ "type": "pings", "pings": pings }).to_string()).await;
     until("the newest of the batch shows", async || lat_seen().await == 40.762).await;
     node.stop().await;
 }
@@ -97,17 +97,17 @@ async fn a_bad_message_gets_an_error_and_only_repeated_abuse_closes() {
         ("{\"type\":\"ping\",\"lat\":\"x\"}", "BAD_REQUEST"),
         (off.as_str(), "BAD_COORDINATE"),
     ] {
-        socket.say(bad).await;
-        let error = socket.hear().await.unwrap();
+        socket.send_text(bad).await;
+        let error = socket.recv().await.unwrap();
         assert_eq!((text(&error["type"]), text(&error["code"])), ("error".into(), code.into()));
     }
     socket.send(Message::binary(vec![1, 2, 3])).await;
-    assert_eq!(socket.hear().await.unwrap()["code"], "BAD_REQUEST");
+    assert_eq!(socket.recv().await.unwrap()["code"], "BAD_REQUEST");
     let ping = json!({ "type": "ping", "lat": 40.75, "lng": -73.98, "ts": now_ms() + 9_000 });
-    socket.say(ping.to_string()).await;
+    socket.send_text(ping.to_string()).await;
 
     for _ in 0..16 {
-        socket.say("{").await;
+        socket.send_text("{").await;
     }
     assert_eq!(socket.closed_with().await.unwrap().0, 1008);
     node.stop().await;
@@ -118,7 +118,7 @@ async fn a_message_too_large_closes_the_socket_but_not_the_node() {
     let node = solo("").await;
     let driver = node.free_driver("bob", (40.75, -73.98)).await;
     let mut socket = Phone::open(&node, &driver).await;
-    socket.say("x".repeat(1 << 20)).await;
+    socket.send_text("x".repeat(1 << 20)).await;
     socket.closed().await;
     node.get("/healthz").await.expect(200);
     node.stop().await;
@@ -131,14 +131,14 @@ async fn the_time_left_of_an_offer_is_right_although_the_clocks_of_nodes_differ(
     let driver = node.free_driver("bob", (40.75, -73.98)).await;
     let mut socket = Phone::open(&node, &driver).await;
     let booking = node.try_book(&rider, &booking_body((40.7501, -73.98))).await.expect(201).json;
-    assert_eq!(socket.hear().await.unwrap()["type"], "offer");
+    assert_eq!(socket.recv().await.unwrap()["type"], "offer");
 
     // The offer was created by a clock that is 100 s behind.
     clock.pass(100);
     let read = async |path: String| node.as_driver(&driver).get(&path).await.json;
     let mut second = Phone::open(&node, &driver).await;
     let shown = [
-        second.hear().await.unwrap(),
+        second.recv().await.unwrap(),
         read(format!("/v1/drivers/{driver}/offers")).await["offers"][0].clone(),
         read(format!("/v1/bookings/{}", text(&booking["booking_id"]))).await,
     ];
@@ -160,7 +160,7 @@ async fn a_message_that_never_ends_does_not_keep_a_socket_open() {
     clock.by_ms.store(80_000, Ordering::Relaxed);
     let closed = eventually("the socket is closed", async || {
         socket.stream().write_all(b" ").await.unwrap();
-        timeout(MOMENT, socket.closed_with()).await.ok()
+        timeout(BYTE_INTERVAL, socket.closed_with()).await.ok()
     });
     assert_eq!(closed.await.unwrap().0, 1013);
     node.stop().await;

@@ -22,13 +22,13 @@ use std::time::Duration;
 use testkit::{Client, free_address};
 
 /// Searches find a driver's last position, however long a slow machine takes to get to them.
-pub(crate) const COMMON: &str = "--http 127.0.0.1:0 --set policy.fresh_ms=600000";
+pub(crate) const COMMON_FLAGS: &str = "--http 127.0.0.1:0 --set policy.fresh_ms=600000";
 /// Keeps leaders in place while a busy machine delays their heartbeats.
 pub(crate) const SLOW_ELECTIONS: &str = "--election-timeout-ms 1000";
 
 #[derive(Debug, Parser)]
 #[command(args_override_self = true)]
-struct Line {
+struct CommandLine {
     #[command(flatten)]
     args: Args,
 }
@@ -39,21 +39,24 @@ pub(crate) fn config(flags: &str) -> Result<Config, ConfigError> {
 }
 
 /// Returns the configuration of a cluster of one node, with further flags.
-pub(crate) fn alone(flags: &str) -> Config {
-    config(&format!("--single --peer {} --partitions 4 {COMMON} {flags}", free_address())).unwrap()
+pub(crate) fn single_node_config(flags: &str) -> Config {
+    config(&format!("--single --peer {} --partitions 4 {COMMON_FLAGS} {flags}", free_address()))
+        .unwrap()
 }
 
 /// Returns the configurations and disks of a cluster of three nodes, with further flags.
-pub(crate) fn three(flags: &str) -> [(Config, Disks); 3] {
+pub(crate) fn three_node_configs(flags: &str) -> [(Config, Disks); 3] {
     let peers = [(); 3].map(|()| free_address().to_string());
-    let flags =
-        format!("--seeds {} --partitions 6 {COMMON} {SLOW_ELECTIONS} {flags}", peers.join(","));
+    let flags = format!(
+        "--seeds {} --partitions 6 {COMMON_FLAGS} {SLOW_ELECTIONS} {flags}",
+        peers.join(",")
+    );
     peers.map(|peer| (config(&format!("--peer {peer} {flags}")).unwrap(), Disks::default()))
 }
 
 pub(crate) fn args(flags: &str) -> Args {
     // No earlier cluster knows the addresses of a test, so its seeds need not wait for a call.
-    Line::try_parse_from(
+    CommandLine::try_parse_from(
         ["node", "--bootstrap-wait-ms=0"].into_iter().chain(flags.split_whitespace()),
     )
     .unwrap()
@@ -70,8 +73,8 @@ pub(crate) struct Disks {
 
 impl Disks {
     /// Makes all writes of the ledger hang, until this is called with `false`.
-    pub(crate) fn stand_still(&self, stands_still: bool) {
-        self.log.stand_still(stands_still);
+    pub(crate) fn set_stalled(&self, stands_still: bool) {
+        self.log.set_stalled(stands_still);
     }
     /// Returns the addresses of the members that the node would use after a crash, in order of id.
     pub(crate) fn last_addresses(&self) -> Vec<SocketAddr> {
@@ -80,7 +83,7 @@ impl Disks {
     }
     /// Makes all writes of the emergency service hang.
     pub(crate) fn hang_emergencies(&self) {
-        self.incidents.stand_still(true);
+        self.incidents.set_stalled(true);
     }
     /// Simulates a crash of the machine. Data that was not synced is lost.
     pub(crate) fn crash(&self) {
@@ -137,8 +140,9 @@ pub(crate) fn environment(disks: &Disks, generation: u64) -> NodeDeps {
         clock: Arc::new(SystemClock::new()),
         rng: Arc::new(SeededRandom::from_os().unwrap()),
         storage,
-        threads: PriorityThreads::own(ledger::Pace::default()).unwrap(),
+        threads: PriorityThreads::dedicated(ledger::Pace::default()).unwrap(),
         provider: None,
+        panic_injector: None,
         channel: None,
         sinks: Vec::new(),
         monitor: TaskMonitor::default(),
@@ -146,7 +150,7 @@ pub(crate) fn environment(disks: &Disks, generation: u64) -> NodeDeps {
 }
 
 /// The same with another clock.
-pub(crate) fn environment_by(
+pub(crate) fn environment_with_clock(
     clock: &Arc<impl Clock + 'static>,
     disks: &Disks,
     generation: u64,
@@ -195,20 +199,20 @@ pub(crate) async fn solo(flags: &str) -> TestNode {
 /// The same with a clock that the test sets forward.
 pub(crate) async fn solo_with_clock(flags: &str) -> (TestNode, Arc<ClockAhead>) {
     let clock = Arc::<ClockAhead>::default();
-    (solo_in(flags, environment_by(&clock, &Disks::default(), 1)).await, clock)
+    (solo_in(flags, environment_with_clock(&clock, &Disks::default(), 1)).await, clock)
 }
 
 /// The same in any environment.
 pub(crate) async fn solo_in(flags: &str, environment: NodeDeps) -> TestNode {
-    let node = TestNode::start(alone(flags), environment).await;
+    let node = TestNode::start(single_node_config(flags), environment).await;
     node.ready().await;
     node
 }
 
 /// Returns what sends requests to the nodes of a cluster, as its node 9 would.
 pub(crate) fn peer_pool(config: &Config, member: &TestNode) -> Arc<Pool> {
-    let keys = config.keys.hello.clone();
-    let cluster = config.name_among_members(member.inner.ledger().member().cluster_id);
+    let keys = config.keys.handshake.clone();
+    let cluster = config.qualified_name_with_id(member.inner.ledger().member().cluster_id);
     let me = Arc::new(Identity { cluster, node: NodeId(9), keys });
     let rng = Arc::new(SeededRandom::from_seed(1));
     Pool::new(Arc::new(Tcp), me, rng, Arc::new(SystemClock::new()))

@@ -1,6 +1,6 @@
 //! Tests of the surge table: from bookings on a node to the responses of its API.
 
-use crate::support::{Disks, environment_by, solo_in};
+use crate::support::{Disks, environment_with_clock, solo_in};
 use node::clock::SystemClock;
 use proto::units::Clock;
 use proto::{MonoMs, WallMs};
@@ -13,13 +13,13 @@ const MINUTE_MS: u64 = 60_000;
 
 /// A clock whose wall time stands still until the test sets it.
 #[derive(Debug)]
-struct Hands {
+struct ManualClock {
     clock: SystemClock,
     wall_ms: AtomicU64,
     ahead_ms: AtomicU64,
 }
 
-impl Clock for Hands {
+impl Clock for ManualClock {
     fn mono(&self) -> MonoMs {
         self.clock.mono().plus_ms(self.ahead_ms.load(Ordering::Relaxed))
     }
@@ -32,13 +32,13 @@ impl Clock for Hands {
 }
 
 /// Returns true if a node has served a request of this kind.
-async fn served(node: &Client, what: &str) -> bool {
+async fn has_served(node: &Client, what: &str) -> bool {
     let metrics = node.get("/metrics").await.text;
-    metrics.contains(&format!("hansom_asks_total{{ask=\"{what}\""))
+    metrics.contains(&format!("hansom_actor_requests_total{{request=\"{what}\""))
 }
 
 /// Returns what a rider is shown for a sedan at the busy place.
-async fn shown(node: &Client, rider: &str) -> Value {
+async fn quoted_sedan(node: &Client, rider: &str) -> Value {
     let quotes = node
         .as_rider(rider)
         .post("/v1/quotes", &booking_body((40.7501, -73.98)))
@@ -61,9 +61,12 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
     let clock = SystemClock::new();
     // The next minute is a fifth one, whose table makes a snapshot.
     let begins = (clock.wall().0 / MINUTE_MS / 5 * 5 + 4) * MINUTE_MS;
-    let clock =
-        Arc::new(Hands { clock, wall_ms: AtomicU64::new(begins), ahead_ms: AtomicU64::new(0) });
-    let node = solo_in("", environment_by(&clock, &Disks::default(), 1)).await;
+    let clock = Arc::new(ManualClock {
+        clock,
+        wall_ms: AtomicU64::new(begins),
+        ahead_ms: AtomicU64::new(0),
+    });
+    let node = solo_in("", environment_with_clock(&clock, &Disks::default(), 1)).await;
     let change = json!({ "version": 0, "set": { "surge_max_bp": 15_000 } });
     node.patch("/v1/policy", &change).await.expect(200);
     let mut riders = Vec::new();
@@ -79,7 +82,7 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
         node.book(rider, (40.7501, -73.98)).await;
     }
     node.accept(&driver).await;
-    until("the cell knows that a rider has a driver", async || served(&node, "Withdraw").await)
+    until("the cell knows that a rider has a driver", async || has_served(&node, "Withdraw").await)
         .await;
     until("the cell has counted the others too", async || {
         let supply = node.read("/v1/supply?lat=40.7501&lng=-73.98&rings=0").await;
@@ -121,7 +124,7 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
 
     let gil = node.rider("gil").await;
     let hal = node.rider("hal").await;
-    let early = shown(&node, &hal).await;
+    let early = quoted_sedan(&node, &hal).await;
     assert_eq!(early["surge"], 1.2);
     let refused = book(&node, &gil, &json!({})).await.expect(409).json;
     assert_eq!(refused["code"], "PRICE_CHANGED", "{refused}");
@@ -140,7 +143,7 @@ async fn riders_without_a_car_make_a_hotspot_and_surge_in_the_next_minute() {
     assert_eq!(refused["quote"]["surge"], 1.0, "{refused}");
     let booking = book(&node, &ida, &refused["quote"]).await.expect(201).json;
     assert_eq!(booking["surge_multiplier"], 1.0, "{booking}");
-    assert_eq!(shown(&node, &hal).await["surge"], 1.0);
+    assert_eq!(quoted_sedan(&node, &hal).await["surge"], 1.0);
     let booking = book(&node, &hal, &early).await.expect(201).json;
     assert_eq!(booking["surge_multiplier"], 1.0, "{booking}");
     assert_eq!(node.read(path).await["hotspots"][0]["surge"], 1.0);

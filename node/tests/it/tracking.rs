@@ -1,16 +1,16 @@
 //! Tracking links, the SMS that carry them, and what their holders must not get.
 
-use crate::firm::{Firm, PUBLIC_URL, untraced};
+use crate::firm::{Firm, PUBLIC_URL, without_trace_id};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use testkit::{At, Response, eventually, place, text, until};
+use testkit::{LatLng, Response, eventually, place, text, until};
 
 const RIDER: &str = "+358401230001";
 const PASSENGER: &str = "+358401230002";
 const DRIVER: &str = "+358401230003";
 
 /// Returns the place so many metres north of a corner.
-fn north(metres: u32) -> At {
+fn north(metres: u32) -> LatLng {
     (40.75 + f64::from(metres) / 100_000.0, -73.98)
 }
 
@@ -94,7 +94,10 @@ async fn the_passenger_follows_a_ride_and_its_replacement_until_a_while_after_it
     let revoke = format!("DELETE /v1/bookings/{booking}/link");
     firm.user("rider", &hotel).send(&revoke, &json!(null)).await.expect(409);
     firm.clock.pass(15 * 60);
-    assert_eq!(untraced(firm.track(&link).await), untraced(firm.track("forged").await));
+    assert_eq!(
+        without_trace_id(firm.track(&link).await),
+        without_trace_id(firm.track("forged").await)
+    );
     assert!(firm.sent.lock().iter().all(|(to, _)| to == PASSENGER), "the hotel gets no SMS");
     firm.node.stop().await;
 }
@@ -145,7 +148,7 @@ async fn a_link_opens_nothing_else_and_no_link_survives_a_revocation() {
         }
     }
 
-    let refusal = untraced(firm.track("").await);
+    let refusal = without_trace_id(firm.track("").await);
     assert_eq!(refusal.0, 404);
     let mut forged = vec![firm.token("operator", "root"), booking.clone(), format!("{link}A")];
     for at in 0..link.len() {
@@ -153,7 +156,7 @@ async fn a_link_opens_nothing_else_and_no_link_survives_a_revocation() {
         forged.push(format!("{}{other}{}", &link[..at], &link[at + 1..]));
     }
     for token in forged {
-        assert_eq!(untraced(firm.track(&token).await), refusal, "{token}");
+        assert_eq!(without_trace_id(firm.track(&token).await), refusal, "{token}");
     }
 
     // A replacement must not bring a revoked link back, and its own revocation reaches older links.
@@ -161,10 +164,10 @@ async fn a_link_opens_nothing_else_and_no_link_survives_a_revocation() {
     rider.delete(&format!("{path}/link")).await.ok();
     let second = firm.link(&booking).await;
     firm.user("driver", &dee).step(&dee, &trip, &["cancel"]).await;
-    assert_eq!(untraced(firm.track(&link).await), refusal);
+    assert_eq!(without_trace_id(firm.track(&link).await), refusal);
     firm.track(&second).await.expect(200);
     rider.delete(&format!("{path}/link")).await.ok();
-    assert_eq!(untraced(firm.track(&second).await), refusal);
+    assert_eq!(without_trace_id(firm.track(&second).await), refusal);
 
     let (flooded, other) = (firm.link(&booking).await, firm.link(&booking).await);
     until("a flood is refused", async || {
@@ -243,15 +246,15 @@ async fn contacts_follow_an_emergency_until_support_revokes_the_link_or_closes_i
     until("the name", async || firm.track(&link).await.json["caller"] == "ada").await;
     firm.node.sos.get("/track/").await.expect(200);
 
-    let refusal = untraced(firm.track("").await);
+    let refusal = without_trace_id(firm.track("").await);
     rider.delete("/v1/sos/help/link").await.expect(403);
     support.delete("/v1/sos/help/link").await.ok();
-    assert_eq!(untraced(firm.track(&link).await), refusal);
+    assert_eq!(without_trace_id(firm.track(&link).await), refusal);
     let link = token_in(&text(&support.read("/v1/sos/help").await["link"]));
     firm.track(&link).await.expect(200);
     support.post("/v1/sos/help/close", &json!({ "taps": 1 })).await.ok();
-    assert_eq!(untraced(firm.track(&link).await), refusal);
+    assert_eq!(without_trace_id(firm.track(&link).await), refusal);
     rider.post("/v1/sos/help", &json!({ "entries": [{ "n": 2, "raised": {} }] })).await.ok();
-    assert_eq!(untraced(firm.track(&link).await), refusal, "a new tap revives no link");
+    assert_eq!(without_trace_id(firm.track(&link).await), refusal, "a new tap revives no link");
     firm.node.stop().await;
 }

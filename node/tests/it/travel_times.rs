@@ -1,7 +1,9 @@
 //! Learned travel times and the topic with positions, from rides on real nodes. The clock is set
 //! forward, so that a ride of minutes takes none.
 
-use crate::support::{ClockAhead, Disks, TestNode, environment_by, solo_with_clock, three};
+use crate::support::{
+    ClockAhead, Disks, TestNode, environment_with_clock, solo_with_clock, three_node_configs,
+};
 use futures_util::future::join_all;
 use node::Config;
 use proto::units::Clock;
@@ -54,7 +56,7 @@ async fn upload(ride: &Ride, began_ms: u64, tenths: RangeInclusive<u32>, seconds
 
 async fn end(ride: &Ride) {
     ride.step(&["end"]).await;
-    ride.client.becomes_free(&ride.driver).await;
+    ride.client.wait_until_free(&ride.driver).await;
 }
 
 /// Returns the duration of the ride that a node quotes, in seconds.
@@ -70,7 +72,7 @@ async fn start_all(
     generation: u64,
 ) -> Vec<TestNode> {
     let starts = nodes.iter().map(|(config, disks)| {
-        TestNode::start(config.clone(), environment_by(clock, disks, generation))
+        TestNode::start(config.clone(), environment_with_clock(clock, disks, generation))
     });
     let started = join_all(starts).await;
     join_all(started.iter().map(|node| node.ready())).await;
@@ -79,7 +81,7 @@ async fn start_all(
 
 #[tokio::test]
 async fn all_nodes_learn_that_rides_take_three_times_as_long_and_know_it_after_a_restart() {
-    let machines = three("--partitions 4");
+    let machines = three_node_configs("--partitions 4");
     let clock = Arc::new(ClockAhead::default());
     let nodes = start_all(&clock, &machines, 1).await;
     let node = nodes[0].clone();

@@ -59,7 +59,7 @@ async fn a_fare_of_1000_splits_into_334_333_and_333_and_a_share_is_paid_once() {
     let wallet = node.read(&format!("/v1/riders/{ada}/wallet")).await;
     assert_eq!(column(&wallet["entries"], "change_minor"), json!([333, -1_000, 600, 900]));
 
-    node.becomes_free(&dee).await;
+    node.wait_until_free(&dee).await;
     let rows = async || node.read("/v1/daybook?city=1&payment_method=WALLET").await["rows"].clone();
     until("the daybook has it", async || column(&rows().await, "total_minor") == json!([1_000]))
         .await;
@@ -76,14 +76,14 @@ async fn a_wallet_pays_fees_and_tips_and_an_overdraft_pays_no_driver() {
     let cancel = format!("/v1/trips/{}/cancel", node.accept(&dee).await);
     me.post(&cancel, &json!({})).await;
     assert_eq!(balance(&node, &ada).await, 1_000);
-    node.becomes_free(&dee).await;
+    node.wait_until_free(&dee).await;
 
     let booking = book(&node, &ada, json!({ "agreed_minor": 1_000 })).await;
     let path = format!("/v1/bookings/{}", text(&booking["booking_id"]));
     me.patch(&path, &json!({ "tip_minor": 300 })).await.expect(200);
     let trip = node.accept(&dee).await;
     node.step(&dee, &trip, &["start", "end"]).await;
-    node.becomes_free(&dee).await;
+    node.wait_until_free(&dee).await;
     assert_eq!(balance(&node, &ada).await, -300);
     let is_collected = async || {
         let holds = node.complete("GET /v1/holds", &Value::Null).await["holds"].take();

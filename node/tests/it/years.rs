@@ -7,7 +7,7 @@
 use domain::machine::Machine;
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{InitialSet, Layout};
-use ledger::replicated::{Keep, Origin, Parts, Retention, Settings};
+use ledger::replicated::{HistoryRetention, Origin, Parts, Retention, Settings};
 use ledger::{
     BoxFuture, DiskId, Encrypted, Lane, Ledger, MemoryDisk, MemoryPages, Pages, Peers, Replicated,
     SledPages, StorageKeys, Store, Unreachable,
@@ -34,9 +34,9 @@ const DISK: DiskId = DiskId(1);
 
 /// The time of the runtime, and a wall clock that tests move.
 #[derive(Debug)]
-struct Jumping(node::clock::SystemClock, AtomicU64);
+struct JumpingClock(node::clock::SystemClock, AtomicU64);
 
-impl Clock for Jumping {
+impl Clock for JumpingClock {
     fn mono(&self) -> MonoMs {
         self.0.mono()
     }
@@ -45,18 +45,18 @@ impl Clock for Jumping {
     }
 }
 
-struct Nobody;
+struct NoPeers;
 
-impl Peers for Nobody {
+impl Peers for NoPeers {
     fn call(&self, to: NodeId, _: Lane, _: Vec<u8>) -> BoxFuture<'_, Result<Vec<u8>, Unreachable>> {
         unreachable!("there is no {to}")
     }
 }
 
 /// A ledger of one node with one partition.
-struct Solo {
+struct SingleNodeLedger {
     ledger: Replicated,
-    clock: Arc<Jumping>,
+    clock: Arc<JumpingClock>,
     sweep_ms: u64,
     /// Numbers rides and secrets.
     count: AtomicU64,
@@ -66,7 +66,7 @@ struct Solo {
 #[derive(Clone, Copy)]
 struct Pair(RiderId, DriverId);
 
-impl Solo {
+impl SingleNodeLedger {
     async fn open<S: Store>(
         [mut log, snapshots]: [S; 2],
         pages: Arc<dyn Pages>,
@@ -80,21 +80,25 @@ impl Solo {
         Origin { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
         let system = node::clock::SystemClock::new();
         let now = AtomicU64::new(system.wall().0 - DAY_MS);
-        let clock = Arc::new(Jumping(system, now));
+        let clock = Arc::new(JumpingClock(system, now));
         let parts = Parts {
             log,
             snapshots,
             pages,
             simulated: Some(Duration::ZERO),
             clock: Arc::clone(&clock) as Arc<dyn Clock>,
-            peers: Arc::new(Nobody),
-            living: Arc::new(|| [NodeId(1)].into()),
+            peers: Arc::new(NoPeers),
+            live_nodes: Arc::new(|| [NodeId(1)].into()),
             new_machine: Arc::new(|_| Box::new(Machine::default())),
         };
         let retention = Retention { sweep_ms, ..Retention::default() };
         let ledger =
             Replicated::open(Settings { retention, ..Settings::default() }, parts).await.unwrap();
-        ledger.keep(Keep { trails_ms: 30 * DAY_MS, rides_ms: 130 * DAY_MS, confirmed: WallMs(0) });
+        ledger.keep(HistoryRetention {
+            trails_ms: 30 * DAY_MS,
+            rides_ms: 130 * DAY_MS,
+            confirmed: WallMs(0),
+        });
         ledger.leadership().wait_for(|led| led.len() == 2).await.unwrap();
         Self { ledger, clock, sweep_ms, count: AtomicU64::new(0) }
     }
@@ -112,7 +116,7 @@ impl Solo {
             .unwrap()
     }
 
-    async fn does(&self, command: Command) {
+    async fn propose_ok(&self, command: Command) {
         self.propose(None, command.clone())
             .await
             .unwrap_or_else(|code| panic!("{command:?}: {code}"));
@@ -125,9 +129,9 @@ impl Solo {
         rider.profile.phone = Some(Phone(format!("{mark} 555 0142")));
         driver.profile.phone = Some(Phone(format!("{mark} 555 0143")));
         let pair = Pair(rider.id, driver.id);
-        self.does(samples::register_rider(rider)).await;
-        self.does(samples::register_driver(driver)).await;
-        self.does(Command::SetDuty { driver: pair.1, online: true }).await;
+        self.propose_ok(samples::register_rider(rider)).await;
+        self.propose_ok(samples::register_driver(driver)).await;
+        self.propose_ok(Command::SetDuty { driver: pair.1, online: true }).await;
         pair
     }
 
@@ -152,20 +156,20 @@ impl Solo {
             }
             let has_started =
                 matches!(command, Command::StepTrip { step: TripStep::Start { .. }, .. });
-            self.does(command).await;
+            self.propose_ok(command).await;
             let points: Vec<TrailPoint> =
                 (0..seconds).filter(|_| has_started).map(|it| point(now, n, it)).collect();
             for some in points.chunks(100) {
                 self.clock.1.fetch_max(some[some.len() - 1].recorded_at.0, Ordering::Relaxed);
-                self.does(Command::TrailBatch {
+                self.propose_ok(Command::TrailBatch {
                     pieces: vec![(trip, driver, TrailPiece::pack(some))],
                 })
                 .await;
             }
         }
         let ended = Ended { trip, state: TripState::Completed, earned: None };
-        self.does(samples::release(driver, offer.id, Some(ended))).await;
-        self.does(Command::Released { trip }).await;
+        self.propose_ok(samples::release(driver, offer.id, Some(ended))).await;
+        self.propose_ok(Command::Released { trip }).await;
         trip
     }
 
@@ -203,8 +207,8 @@ fn point(began: WallMs, ride: u64, second: u64) -> TrailPoint {
 struct InMemory([MemoryDisk; 2], Arc<MemoryPages>);
 
 impl InMemory {
-    async fn open(&self, sweep_ms: u64) -> Solo {
-        Solo::open(
+    async fn open(&self, sweep_ms: u64) -> SingleNodeLedger {
+        SingleNodeLedger::open(
             self.0.each_ref().map(MemoryDisk::open),
             Arc::clone(&self.1) as Arc<dyn Pages>,
             sweep_ms,
@@ -283,11 +287,11 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
     let erase = |party| Command::Erase { party, repeats: None };
     let refused = solo.propose(None, erase(Party::Driver(marked.1))).await;
     assert_eq!(refused.err(), Some(Code::ErasureBlocked), "they are online");
-    solo.does(Command::SetDuty { driver: marked.1, online: false }).await;
+    solo.propose_ok(Command::SetDuty { driver: marked.1, online: false }).await;
     let ban = Ban { until: WallMs(u64::MAX), reason: "Zyxx has cheated".to_owned() };
-    solo.does(Command::BanRider { rider: marked.0, ban: Some(ban) }).await;
+    solo.propose_ok(Command::BanRider { rider: marked.0, ban: Some(ban) }).await;
     for party in [Party::Rider(marked.0), Party::Driver(marked.1), Party::Rider(marked.0)] {
-        solo.does(erase(party)).await;
+        solo.propose_ok(erase(party)).await;
     }
     for (own, others) in &trips {
         assert!(!solo.has(Key::Trip(*own)).await && solo.has(Key::Trip(*others)).await);
@@ -298,7 +302,7 @@ async fn three_days_after_an_erasure_no_row_has_the_person_and_the_others_keep_t
     assert_eq!(solo.ledger.page(GROUP, Key::of_driver(other.1), None, 9).await.unwrap().len(), 3);
 
     // A driver who registers again is still banned, and has no past.
-    solo.does(samples::register_rider(samples::rider(marked.0, "Again"))).await;
+    solo.propose_ok(samples::register_rider(samples::rider(marked.0, "Again"))).await;
     let rider = solo.ledger.read(GROUP, Key::Rider(marked.0).to_bytes()).await.unwrap().unwrap();
     assert!(codec::decode::<proto::record::Rider>(&rider).unwrap().ban.is_some());
     assert!(!solo.has(Key::Trip(trips[0].0)).await);
@@ -320,10 +324,10 @@ async fn abandon(jump_ms: u64, hours: [u64; 2]) {
     let Pair(rider, driver) = solo.register("Ada").await;
     let (now, slot) = (solo.clock.wall(), rider.slot());
     let (booking, trip) = (BookingId::generate(slot, now, 1), TripId::generate(slot, now, 1));
-    solo.does(samples::create_booking(booking, rider, samples::terms())).await;
+    solo.propose_ok(samples::create_booking(booking, rider, samples::terms())).await;
     let offer = samples::offer(OfferId::generate(slot, now, 1), booking, driver);
     for command in samples::ride(&offer, trip).into_iter().take(6) {
-        solo.does(command).await;
+        solo.propose_ok(command).await;
     }
     solo.clock.1.fetch_add(jump_ms, Ordering::Relaxed);
     for (hours, state) in hours.into_iter().zip([TripState::InProgress, TripState::Cancelled]) {
@@ -354,7 +358,8 @@ async fn a_ride_of_a_quarter_of_an_hour_takes_at_most_10_kb() {
     let stores = ["log", "snapshots"]
         .map(|it| Encrypted::open_directory(&dir.join(it), DISK, &keys).unwrap());
     let pages = Arc::new(SledPages::open(&dir.join("pages")).unwrap());
-    let solo = Solo::open(stores, Arc::clone(&pages) as Arc<dyn Pages>, DAY_MS / 2).await;
+    let solo =
+        SingleNodeLedger::open(stores, Arc::clone(&pages) as Arc<dyn Pages>, DAY_MS / 2).await;
     let register = async |n| solo.register(&format!("Ada Example {n}")).await;
     let pairs = join_all((0..PAIRS).map(register)).await;
     for _ in 0..rides / PAIRS {

@@ -1,6 +1,6 @@
 //! The actual and planned replicas of partitions, and the draining and removal of nodes.
 
-use super::Facts;
+use super::ClusterInfo;
 use super::state::ClusterState;
 use api::{ListedNode, Partition, Partitions};
 use ledger::replicated::{ChangeRejected, Cluster, NodeStatus};
@@ -17,7 +17,7 @@ const fn status(status: NodeStatus) -> api::NodeStatus {
     }
 }
 
-impl Facts {
+impl ClusterInfo {
     /// Returns the actual and planned replicas of all partitions.
     pub fn partitions(&self) -> Partitions {
         let known = self.ledger.known().borrow().clone();
@@ -56,9 +56,9 @@ impl Facts {
     }
 
     /// Drains a node, or lets it take replicas again.
-    pub async fn stand(&self, node: NodeId, drain: bool) -> Result<Cluster, Refusal> {
+    pub async fn set_node_status(&self, node: NodeId, drain: bool) -> Result<Cluster, Refusal> {
         let status = if drain { NodeStatus::Draining } else { NodeStatus::Active };
-        outcome(self.ledger.stand(node, status).await)
+        outcome(self.ledger.set_node_status(node, status).await)
     }
 
     /// Deletes a node from the cluster. `state` must show that nothing needs the node.

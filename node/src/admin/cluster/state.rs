@@ -1,9 +1,9 @@
 //! The state of the cluster, as the figures of its members show it.
 
-use super::Facts;
+use super::ClusterInfo;
 use ledger::replicated::{NodeStatus, Plan};
 use membership::links::BrokenLinks;
-use proto::record::admin::map::NodeFigures;
+use proto::record::admin::map::NodeStats;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +15,12 @@ pub struct ClusterState {
     /// Where replicas should be.
     pub plan: Plan,
     /// How often the cluster continued although confirmed data may have been lost.
-    pub lossy: u32,
+    pub lossy_recoveries: u32,
     /// A partition with fewer voters is under-replicated.
     pub voters_expected: usize,
     pub broken_links: BrokenLinks,
     /// This node, if it reaches no majority. Then the rest of the state may be far from the truth.
-    pub cut_off: Option<NodeId>,
+    pub isolated_node: Option<NodeId>,
 }
 
 impl ClusterState {
@@ -28,9 +28,9 @@ impl ClusterState {
     pub fn voters(&self) -> BTreeMap<GroupId, &[NodeId]> {
         let figures = self.nodes.values().filter_map(|node| node.figures.as_ref());
         let mut led: Vec<_> = figures.flat_map(|figures| &figures.replicas).collect();
-        led.retain(|replica| replica.led_in.is_some());
+        led.retain(|replica| replica.leader_term.is_some());
         // For a moment the old leader may report too. The higher term comes last, and counts.
-        led.sort_by_key(|replica| replica.led_in);
+        led.sort_by_key(|replica| replica.leader_term);
         led.into_iter().map(|replica| (replica.group, replica.voters.as_slice())).collect()
     }
 }
@@ -49,12 +49,12 @@ pub struct NodeState {
     /// The highest feature level that its build supports.
     pub level: Option<u16>,
     /// Its figures. `None` if it did not respond.
-    pub figures: Option<NodeFigures>,
+    pub figures: Option<NodeStats>,
 }
 
-impl Facts {
+impl ClusterInfo {
     /// Returns the state of the cluster. `figures` has the responses of its members.
-    pub fn state(&self, mut figures: BTreeMap<NodeId, NodeFigures>) -> ClusterState {
+    pub fn state(&self, mut figures: BTreeMap<NodeId, NodeStats>) -> ClusterState {
         let view = self.membership.view();
         let shares = view.ring().shares();
         let known = self.ledger.known().borrow().clone();
@@ -76,13 +76,13 @@ impl Facts {
             (id, state)
         };
         let is_cut_off = view.broken_links().is_degraded(view.me())
-            || !self.leads() && self.sees_majority().is_err();
+            || !self.leads_any_partition() && self.check_majority_live().is_err();
         ClusterState {
             broken_links: view.broken_links().clone(),
-            cut_off: is_cut_off.then(|| view.me()),
+            isolated_node: is_cut_off.then(|| view.me()),
             nodes: all.into_iter().map(&mut node).collect(),
             plan: known.plan.clone(),
-            lossy: known.cluster.lossy,
+            lossy_recoveries: known.cluster.lossy,
             voters_expected: known.cluster.voters_expected(),
         }
     }

@@ -1,58 +1,58 @@
-//! Tells from the state of the cluster what an operator should look at.
+//! Derives warnings for operators from the state of the cluster.
 
 use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
-use proto::record::admin::map::{Damage, NodeFigures, ReplicaFigures};
+use proto::record::admin::map::{Damage, NodeStats, ReplicaStats};
 use proto::time::TOLERANCE_MS;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A partition without leader for this long is a warning, in milliseconds. A failed leader is
 /// replaced within about a second.
-const UNLED_MS: u32 = 2_000;
+const LEADERLESS_WARNING_MS: u32 = 2_000;
 /// A disk with a smaller free share is a warning, in percent.
-const DISK_FREE_PCT: u8 = 20;
+const DISK_FREE_MIN_PCT: u8 = 20;
 /// A replica that is more entries behind the most advanced one is a warning.
-const LATE_MAX: u64 = 128;
+const REPLICA_LAG_MAX_ENTRIES: u64 = 128;
 /// Work that waits for longer is a warning, in milliseconds.
 pub const LAG_MAX_MS: u32 = 40;
 /// How many partitions a warning names.
-const NAMED_MAX: usize = 8;
+const LISTED_PARTITIONS_MAX: usize = 8;
 
 /// Returns the warnings, the most urgent first.
 pub fn warnings(state: &ClusterState) -> Vec<Warning> {
     let mut warnings = Vec::new();
-    warnings.extend(cut_off(state).or_else(|| unled(state)));
+    warnings.extend(isolated_node(state).or_else(|| leaderless_partitions(state)));
     warnings.extend(under_replicated(state));
     for (node, it) in &state.nodes {
-        if state.cut_off.is_none() {
-            warnings.extend(missing(*node, it));
+        if state.isolated_node.is_none() {
+            warnings.extend(missing_node(*node, it));
             warnings.extend(broken_links(*node, state));
         }
         if let Some(figures) = &it.figures {
-            warnings.extend(foreign(*node, figures));
-            warnings.extend(damage(*node, figures));
-            warnings.extend(clock(*node, figures));
-            warnings.extend(disk(*node, figures));
-            warnings.extend(late(*node, figures, state));
+            warnings.extend(foreign_nodes(*node, figures));
+            warnings.extend(damaged_storage(*node, figures));
+            warnings.extend(clock_skew(*node, figures));
+            warnings.extend(low_disk_space(*node, figures));
+            warnings.extend(lagging_replicas(*node, figures, state));
             warnings.extend(overloaded(*node, figures));
         }
     }
-    warnings.extend(lossy(state));
-    warnings.extend(builds(state));
+    warnings.extend(possible_data_loss(state));
+    warnings.extend(mixed_versions(state));
     warnings.extend(not_configured(state));
     warnings.sort_by_key(|warning| warning.kind);
     warnings
 }
 
-fn about(kind: WarningKind, node: NodeId, text: String) -> Warning {
+fn node_warning(kind: WarningKind, node: NodeId, text: String) -> Warning {
     Warning { kind, node: Some(node), partition: None, text }
 }
 
 /// A node in a minority cannot know whether the others are down. So it must not advise to replace them.
-fn cut_off(state: &ClusterState) -> Option<Warning> {
-    let me = state.cut_off?;
+fn isolated_node(state: &ClusterState) -> Option<Warning> {
+    let me = state.isolated_node?;
     let lost = state
         .nodes
         .iter()
@@ -62,7 +62,7 @@ fn cut_off(state: &ClusterState) -> Option<Warning> {
          If they run, check the network of {me}. If they are down, start them.",
         node_list(lost.map(|(id, _)| *id))
     );
-    Some(about(WarningKind::CutOff, me, text))
+    Some(node_warning(WarningKind::CutOff, me, text))
 }
 
 /// Names each broken link once: at its degraded end, or else at the end with the lower id.
@@ -74,14 +74,14 @@ fn broken_links(id: NodeId, state: &ClusterState) -> Option<Warning> {
              but may not survive another failure. Check the network and the machine of {id}.",
             node_list(links.of(id))
         );
-        return Some(about(WarningKind::NodeDegraded, id, text));
+        return Some(node_warning(WarningKind::NodeDegraded, id, text));
     }
     let others = node_list(links.of(id).filter(|other| *other > id && !links.is_degraded(*other)));
     let text = format!(
         "The link between {id} and {others} is down or too slow. Requests take a detour where there is one. Check the \
          network between them. If it is always slow, raise --election-timeout-ms on all nodes."
     );
-    (!others.is_empty()).then(|| about(WarningKind::LinkBroken, id, text))
+    (!others.is_empty()).then(|| node_warning(WarningKind::LinkBroken, id, text))
 }
 
 /// Returns a text such as `n2, n3`.
@@ -90,7 +90,7 @@ pub(super) fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
 }
 
 /// Returns the reports of the members about their replicas of a partition.
-fn reports(state: &ClusterState, group: GroupId) -> impl Iterator<Item = &ReplicaFigures> {
+fn replica_reports(state: &ClusterState, group: GroupId) -> impl Iterator<Item = &ReplicaStats> {
     let figures = state.nodes.values().filter_map(|node| node.figures.as_ref());
     let replicas = figures.flat_map(|figures| &figures.replicas);
     replicas.filter(move |replica| replica.group == group)
@@ -98,23 +98,24 @@ fn reports(state: &ClusterState, group: GroupId) -> impl Iterator<Item = &Replic
 
 /// Returns true if a partition has no leader. Members that do not respond in time may lead it, but
 /// then the other replicas still hear of them.
-fn is_unled(state: &ClusterState, group: GroupId, nodes: &[NodeId]) -> bool {
-    if reports(state, group).next().is_none() {
+fn is_leaderless(state: &ClusterState, group: GroupId, nodes: &[NodeId]) -> bool {
+    if replica_reports(state, group).next().is_none() {
         let alive = |node| state.nodes.get(node).is_some_and(|node| node.alive);
         return !nodes.iter().any(alive);
     }
-    reports(state, group).all(|it| it.led_in.is_none() && it.unled_ms >= UNLED_MS)
+    replica_reports(state, group)
+        .all(|it| it.leader_term.is_none() && it.leaderless_ms >= LEADERLESS_WARNING_MS)
 }
 
-fn unled(state: &ClusterState) -> Option<Warning> {
-    let unled = state.plan.iter().filter(|(group, nodes)| is_unled(state, **group, nodes));
+fn leaderless_partitions(state: &ClusterState) -> Option<Warning> {
+    let unled = state.plan.iter().filter(|(group, nodes)| is_leaderless(state, **group, nodes));
     let unled: Vec<GroupId> = unled.map(|(group, _)| *group).collect();
     let partition = match unled.as_slice() {
         [] => return None,
         [alone] => Some(alone.0),
         _ => None,
     };
-    let names = names(&unled);
+    let names = partition_list(&unled);
     let text = format!(
         "No node has led {names} for 2 s, and requests about their riders and drivers wait. Start \
          the nodes that are down, and repair broken links."
@@ -137,19 +138,19 @@ fn under_replicated(state: &ClusterState) -> Option<Warning> {
     let text = format!(
         "Only {least} of {goal} voters store {}, so the cluster survives fewer failures than \
          --replicas promises. {advice}",
-        names(&short)
+        partition_list(&short)
     );
     let partition = if let [alone] = short.as_slice() { Some(alone.0) } else { None };
     Some(Warning { kind: WarningKind::UnderReplicated, node: None, partition, text })
 }
 
-fn foreign(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+fn foreign_nodes(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let text = format!(
         "{id} meets another cluster at {}. The two exchange nothing, but clients may reach both. \
          Correct --seeds, or stop the nodes that should not run and empty their data directories.",
         figures.foreign.join(", ")
     );
-    (!figures.foreign.is_empty()).then(|| about(WarningKind::ForeignCluster, id, text))
+    (!figures.foreign.is_empty()).then(|| node_warning(WarningKind::ForeignCluster, id, text))
 }
 
 /// Returns a warning for each flag that some nodes lack.
@@ -170,26 +171,26 @@ fn is_missing(node: &NodeState) -> bool {
     node.status == Some(NodeStatus::Active) && !node.alive
 }
 
-fn missing(id: NodeId, node: &NodeState) -> Option<Warning> {
+fn missing_node(id: NodeId, node: &NodeState) -> Option<Warning> {
     is_missing(node).then(|| {
         let text = format!(
             "The other nodes do not see {id}. If it runs, check its network; otherwise start it. If its disk is lost, \
              start it with an empty one, and it joins as a new node. If you have done that, wait until this warning ends, \
              and run `hansom node remove {id}`."
         );
-        about(WarningKind::NodeMissing, id, text)
+        node_warning(WarningKind::NodeMissing, id, text)
     })
 }
 
-fn lossy(state: &ClusterState) -> Option<Warning> {
+fn possible_data_loss(state: &ClusterState) -> Option<Warning> {
     let text = "The cluster continued after a restore or unsafe-recover, and the last confirmed \
                 changes may be lost. Check the rides of that time, and then run `hansom node acknowledge-loss`.";
     let kind = WarningKind::Lossy;
     let text = text.to_owned();
-    (state.lossy > 0).then_some(Warning { kind, node: None, partition: None, text })
+    (state.lossy_recoveries > 0).then_some(Warning { kind, node: None, partition: None, text })
 }
 
-fn damage(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+fn damaged_storage(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let Damage { segments, differing } = figures.damage.as_ref()?;
     let text = match differing.as_slice() {
         [] => format!(
@@ -200,13 +201,13 @@ fn damage(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
             "{id} has another state of {} than its leader. If it is the only node with this warning, drain \
              it and empty its data directory; if all followers have it, do that with the leader. Then \
              report the bug.",
-            names(groups)
+            partition_list(groups)
         ),
     };
-    Some(about(WarningKind::Damage, id, text))
+    Some(node_warning(WarningKind::Damage, id, text))
 }
 
-fn clock(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+fn clock_skew(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let off_ms = figures.clock_ahead_ms.unsigned_abs();
     let side = if figures.clock_ahead_ms > 0 { "ahead of" } else { "behind" };
     let text = if figures.is_time_in_doubt {
@@ -223,22 +224,22 @@ fn clock(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
     } else {
         return None;
     };
-    Some(about(WarningKind::Clock, id, text))
+    Some(node_warning(WarningKind::Clock, id, text))
 }
 
-fn disk(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
-    let free_pct = figures.disk_free_pct.filter(|free_pct| *free_pct < DISK_FREE_PCT)?;
+fn low_disk_space(id: NodeId, figures: &NodeStats) -> Option<Warning> {
+    let free_pct = figures.disk_free_pct.filter(|free_pct| *free_pct < DISK_FREE_MIN_PCT)?;
     let text = format!(
         "The disk of {id} is {free_pct} % free. Delete other files, or give the node a larger disk."
     );
-    Some(about(WarningKind::Disk, id, text))
+    Some(node_warning(WarningKind::Disk, id, text))
 }
 
-fn late(id: NodeId, figures: &NodeFigures, state: &ClusterState) -> Option<Warning> {
+fn lagging_replicas(id: NodeId, figures: &NodeStats, state: &ClusterState) -> Option<Warning> {
     let is_late = |group: GroupId| {
-        let most = reports(state, group).map(|it| it.applied).max().unwrap_or(0);
+        let most = replica_reports(state, group).map(|it| it.applied).max().unwrap_or(0);
         let here = figures.replicas.iter().find(|it| it.group == group);
-        here.is_none_or(|here| most - here.applied > LATE_MAX)
+        here.is_none_or(|here| most - here.applied > REPLICA_LAG_MAX_ENTRIES)
     };
     let planned = state.plan.iter().filter(|(_, nodes)| nodes.contains(&id));
     let late: Vec<GroupId> =
@@ -247,21 +248,21 @@ fn late(id: NodeId, figures: &NodeFigures, state: &ClusterState) -> Option<Warni
     let text = format!(
         "{id} lacks the last changes of {}. It gets them from the other nodes; if this takes over a \
          minute, look at its log.",
-        names(&late)
+        partition_list(&late)
     );
     let kind = WarningKind::ReplicaLate;
     (!late.is_empty()).then_some(Warning { kind, node: Some(id), partition, text })
 }
 
-fn overloaded(id: NodeId, figures: &NodeFigures) -> Option<Warning> {
+fn overloaded(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let lag_ms = figures.lag_ms;
     let text = format!(
         "Work waits for {lag_ms} ms in {id}. Add a node, or give this one more processors."
     );
-    (lag_ms > LAG_MAX_MS).then(|| about(WarningKind::Overloaded, id, text))
+    (lag_ms > LAG_MAX_MS).then(|| node_warning(WarningKind::Overloaded, id, text))
 }
 
-fn builds(state: &ClusterState) -> Option<Warning> {
+fn mixed_versions(state: &ClusterState) -> Option<Warning> {
     let counts = |node: &&NodeState| !matches!(node.status, None | Some(NodeStatus::Dead));
     let levels: BTreeSet<u16> =
         state.nodes.values().filter(counts).filter_map(|node| node.level).collect();
@@ -276,10 +277,11 @@ fn builds(state: &ClusterState) -> Option<Warning> {
 }
 
 /// Returns a text such as `partitions 3, 4 and 2 more`.
-fn names(groups: &[GroupId]) -> String {
-    let named: Vec<String> = groups.iter().take(NAMED_MAX).map(|it| it.0.to_string()).collect();
+fn partition_list(groups: &[GroupId]) -> String {
+    let named: Vec<String> =
+        groups.iter().take(LISTED_PARTITIONS_MAX).map(|it| it.0.to_string()).collect();
     let noun = if groups.len() == 1 { "partition" } else { "partitions" };
-    let more = match groups.len().saturating_sub(NAMED_MAX) {
+    let more = match groups.len().saturating_sub(LISTED_PARTITIONS_MAX) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -294,10 +296,11 @@ mod tests {
     const GROUP: GroupId = GroupId(1);
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    fn figures(applied: u64, led_in: Option<u64>) -> NodeFigures {
+    fn figures(applied: u64, led_in: Option<u64>) -> NodeStats {
         let voters = NODES.to_vec();
-        let replica = ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 50, voters };
-        NodeFigures { disk_free_pct: Some(50), replicas: vec![replica], ..NodeFigures::default() }
+        let replica =
+            ReplicaStats { group: GROUP, applied, leader_term: led_in, leaderless_ms: 50, voters };
+        NodeStats { disk_free_pct: Some(50), replicas: vec![replica], ..NodeStats::default() }
     }
 
     /// Returns a cluster without problems. The first node leads its only partition.
@@ -327,7 +330,7 @@ mod tests {
         state.nodes.get_mut(&NODES[at]).unwrap()
     }
 
-    fn told(state: &mut ClusterState, at: usize) -> &mut NodeFigures {
+    fn stats_mut(state: &mut ClusterState, at: usize) -> &mut NodeStats {
         node(state, at).figures.as_mut().unwrap()
     }
 
@@ -339,10 +342,10 @@ mod tests {
         };
         let cases: [(&str, Change, &[WarningKind]); 15] = [
             ("healthy", |_| {}, &[]),
-            ("a node is gone", |it| *node(it, 2) = gone(), &[NodeMissing]),
+            ("a node is gone", |it| *node(it, 2) = dead_node(), &[NodeMissing]),
             ("a leader did not respond", |it| node(it, 0).figures = None, &[]),
-            ("a leader has just failed", |it| told(it, 0).replicas[0].led_in = None, &[]),
-            ("no node leads", unled_for_long, &[NoLeader]),
+            ("a leader has just failed", |it| stats_mut(it, 0).replicas[0].leader_term = None, &[]),
+            ("no node leads", make_leaderless, &[NoLeader]),
             (
                 "all are gone",
                 |it| NODES.iter().for_each(|id| leave(it, *id)),
@@ -350,20 +353,20 @@ mod tests {
             ),
             (
                 "a voter is missing",
-                |it| told(it, 0).replicas[0].voters.truncate(2),
+                |it| stats_mut(it, 0).replicas[0].voters.truncate(2),
                 &[UnderReplicated],
             ),
             (
                 "a seed is foreign",
-                |it| told(it, 1).foreign.push("a:7101".into()),
+                |it| stats_mut(it, 1).foreign.push("a:7101".into()),
                 &[ForeignCluster],
             ),
-            ("data may be lost", |it| it.lossy = 1, &[Lossy]),
-            ("a disk is full", |it| told(it, 1).disk_free_pct = Some(19), &[Disk]),
-            ("a replica is late", |it| told(it, 1).replicas[0].applied = 871, &[ReplicaLate]),
-            ("a replica is in time", |it| told(it, 1).replicas[0].applied = 872, &[]),
-            ("a replica is missing", |it| told(it, 2).replicas.clear(), &[ReplicaLate]),
-            ("work waits", |it| told(it, 1).lag_ms = 41, &[Overloaded]),
+            ("data may be lost", |it| it.lossy_recoveries = 1, &[Lossy]),
+            ("a disk is full", |it| stats_mut(it, 1).disk_free_pct = Some(19), &[Disk]),
+            ("a replica is late", |it| stats_mut(it, 1).replicas[0].applied = 871, &[ReplicaLate]),
+            ("a replica is in time", |it| stats_mut(it, 1).replicas[0].applied = 872, &[]),
+            ("a replica is missing", |it| stats_mut(it, 2).replicas.clear(), &[ReplicaLate]),
+            ("work waits", |it| stats_mut(it, 1).lag_ms = 41, &[Overloaded]),
             ("an upgrade goes on", |it| node(it, 1).level = Some(4), &[BuildsDiffer]),
         ];
         for (name, change, expected) in cases {
@@ -399,11 +402,11 @@ mod tests {
             ["n1 is degraded: its links to n2, n3 are down or too slow"]
         );
         let mut alone = healthy();
-        unled_for_long(&mut alone);
+        make_leaderless(&mut alone);
         NODES[1..].iter().for_each(|id| leave(&mut alone, *id));
         for state in [slow, alone] {
             assert_eq!(
-                first_sentences(&ClusterState { cut_off: Some(NODES[0]), ..state }),
+                first_sentences(&ClusterState { isolated_node: Some(NODES[0]), ..state }),
                 [
                     "This node is cut off: n1 gets no timely response from n2, n3, and so has no majority"
                 ]
@@ -411,28 +414,28 @@ mod tests {
         }
     }
 
-    fn gone() -> NodeState {
+    fn dead_node() -> NodeState {
         let status = Some(NodeStatus::Active);
         NodeState { status, level: Some(3), ..NodeState::default() }
     }
 
     fn leave(state: &mut ClusterState, id: NodeId) {
-        state.nodes.insert(id, gone());
+        state.nodes.insert(id, dead_node());
     }
 
-    fn unled_for_long(state: &mut ClusterState) {
+    fn make_leaderless(state: &mut ClusterState) {
         for at in 0..NODES.len() {
-            let replica = &mut told(state, at).replicas[0];
-            (replica.led_in, replica.unled_ms) = (None, UNLED_MS);
+            let replica = &mut stats_mut(state, at).replicas[0];
+            (replica.leader_term, replica.leaderless_ms) = (None, LEADERLESS_WARNING_MS);
         }
     }
 
     #[test]
     fn the_most_urgent_warning_comes_first_and_names_what_it_is_about() {
         let mut state = healthy();
-        told(&mut state, 0).lag_ms = 90;
-        told(&mut state, 1).disk_free_pct = Some(3);
-        unled_for_long(&mut state);
+        stats_mut(&mut state, 0).lag_ms = 90;
+        stats_mut(&mut state, 1).disk_free_pct = Some(3);
+        make_leaderless(&mut state);
         let found = warnings(&state);
         let about: Vec<_> = found.iter().map(|it| (it.node, it.partition)).collect();
         assert_eq!(about, [(None, Some(1)), (Some(NODES[1]), None), (Some(NODES[0]), None)]);
@@ -442,7 +445,7 @@ mod tests {
     #[test]
     fn a_warning_names_a_few_partitions() {
         let groups: Vec<GroupId> = (1..=10).map(GroupId).collect();
-        assert_eq!(names(&groups[..1]), "partition 1");
-        assert_eq!(names(&groups), "partitions 1, 2, 3, 4, 5, 6, 7, 8 and 2 more");
+        assert_eq!(partition_list(&groups[..1]), "partition 1");
+        assert_eq!(partition_list(&groups), "partitions 1, 2, 3, 4, 5, 6, 7, 8 and 2 more");
     }
 }

@@ -3,9 +3,9 @@
 use api::LiveExtent;
 use proto::record::admin::map::{MapBox, MapPlace};
 
-/// One of so many cars may be outside at each side. A phone with a wrong position would otherwise
-/// make the box as large as the world.
-const OUTSIDE: u64 = 200;
+/// On each side, one in this many cars may be left out as an outlier. A phone with a wrong position
+/// would otherwise make the box as large as the world.
+const CARS_PER_OUTLIER: u64 = 200;
 /// The smallest width and height, in 1e-7 degrees: about a kilometre.
 const SIZE_MIN_E7: i64 = 100_000;
 const HALF_CIRCLE_E7: i64 = 1_800_000_000;
@@ -25,10 +25,10 @@ pub(super) fn extent(places: &[MapPlace]) -> LiveExtent {
         let (east, north) = least(place);
         (east + place.within.width_e7(), north + place.within.height_e7())
     };
-    let west = nearly_least(places, |place| least(place).0);
-    let south = nearly_least(places, |place| least(place).1);
-    let east = -nearly_least(places, |place| -most(place).0);
-    let north = -nearly_least(places, |place| -most(place).1);
+    let west = trimmed_min(places, |place| least(place).0);
+    let south = trimmed_min(places, |place| least(place).1);
+    let east = -trimmed_min(places, |place| -most(place).0);
+    let north = -trimmed_min(places, |place| -most(place).1);
     let (west, east) = widened(west, east);
     let (south, north) = widened(south, north);
     let (lat_e7, lng_e7) = corner.to_e7();
@@ -40,8 +40,8 @@ pub(super) fn extent(places: &[MapPlace]) -> LiveExtent {
     LiveExtent { south: lat(south), west: lng(west), north: lat(north), east: lng(east) }
 }
 
-/// Returns the least value of the places, without those that have the first few cars.
-fn nearly_least(places: &[MapPlace], value: impl Fn(&MapPlace) -> i64) -> i64 {
+/// Returns the minimum coordinate, ignoring a few outlying cars.
+fn trimmed_min(places: &[MapPlace], value: impl Fn(&MapPlace) -> i64) -> i64 {
     let total: u64 = places.iter().map(|place| u64::from(place.count)).sum();
     let mut values: Vec<(i64, u64)> =
         places.iter().map(|place| (value(place), place.count.into())).collect();
@@ -49,7 +49,7 @@ fn nearly_least(places: &[MapPlace], value: impl Fn(&MapPlace) -> i64) -> i64 {
     let mut outside = 0;
     let inside = values.iter().find(|(_, count)| {
         outside += count;
-        outside > total / OUTSIDE
+        outside > total / CARS_PER_OUTLIER
     });
     inside.map_or(0, |(value, _)| *value)
 }

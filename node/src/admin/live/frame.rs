@@ -11,10 +11,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of the last column and row of a box.
-const LAST: i64 = 9_999;
+const GRID_MAX: i64 = 9_999;
 
 /// Returns a point in the units of a box: 0 to 9,999 from west to east and from south to north.
-fn place(within: &MapBox, point: Point) -> BoxPoint {
+fn grid_position(within: &MapBox, point: Point) -> BoxPoint {
     let (east, north) = within.offset_e7(point);
     [scaled(east, within.width_e7()), scaled(north, within.height_e7())]
 }
@@ -24,7 +24,7 @@ fn scaled(offset: i64, size: i64) -> i32 {
     let size = size.max(1);
     // Rounded to the nearest unit. Floats are exact here, because all numbers are below 2^53. Some
     // processors take several times longer to divide integers.
-    let units = (2 * LAST * offset + size) as f64 / (2 * size) as f64;
+    let units = (2 * GRID_MAX * offset + size) as f64 / (2 * size) as f64;
     units.floor() as i32
 }
 
@@ -40,7 +40,7 @@ pub(super) fn cars(within: &MapBox, cars: &Cars, partial: bool) -> LiveCars {
         to: Vec::with_capacity(shown),
     };
     for car in &cars.shown {
-        let [x, y] = place(within, car.point);
+        let [x, y] = grid_position(within, car.point);
         let (letter, stop) = match car.state {
             CarState::Free => ('F', None),
             CarState::Offered => ('O', None),
@@ -51,7 +51,7 @@ pub(super) fn cars(within: &MapBox, cars: &Cars, partial: bool) -> LiveCars {
         live.x.push(x);
         live.y.push(y);
         live.state.push(letter);
-        live.to.push(stop.map(|stop| place(within, stop)));
+        live.to.push(stop.map(|stop| grid_position(within, stop)));
     }
     live
 }
@@ -64,7 +64,7 @@ pub(super) fn bookings(
 ) -> LiveBookings {
     let mut live = LiveBookings { partial, ..LiveBookings::default() };
     for MapBooking { booking, pickup } in bookings {
-        let [x, y] = place(within, *pickup);
+        let [x, y] = grid_position(within, *pickup);
         let age_s = now.since(booking.created_at()) / 1_000;
         live.id.push(booking.digits());
         live.x.push(x);
@@ -96,7 +96,10 @@ pub(super) fn cells(
         let owner = center.and_then(|center| view.cell_owner(view.ring_key(center)));
         LiveCell {
             h3: cell.to_string(),
-            outline: outline(cell).into_iter().map(|corner| place(within, corner)).collect(),
+            outline: outline(cell)
+                .into_iter()
+                .map(|corner| grid_position(within, corner))
+                .collect(),
             owner: owner.filter(|owner| !silent.contains(owner)),
             free: sum.map_or(0, |sum| sum.free),
             waiting: sum.map_or(0, |sum| sum.waiting),
@@ -124,12 +127,12 @@ mod tests {
 
     #[test]
     fn a_box_has_ten_thousand_columns_and_rows() {
-        assert_eq!(place(&city(), point(40.0, -74.0)), [0, 0]);
-        assert_eq!(place(&city(), point(41.0, -73.0)), [9_999, 9_999]);
-        assert_eq!(place(&city(), point(40.5, -73.75)), [2_500, 5_000]);
-        assert_eq!(place(&city(), point(39.0, -75.0)), [-9_999, -9_999]);
+        assert_eq!(grid_position(&city(), point(40.0, -74.0)), [0, 0]);
+        assert_eq!(grid_position(&city(), point(41.0, -73.0)), [9_999, 9_999]);
+        assert_eq!(grid_position(&city(), point(40.5, -73.75)), [2_500, 5_000]);
+        assert_eq!(grid_position(&city(), point(39.0, -75.0)), [-9_999, -9_999]);
         let tiny = MapBox { south_west: point(0.0, 0.0), north_east: point(0.0001, 0.0001) };
-        assert_eq!(place(&tiny, point(-90.0, 179.0)), [i32::MAX, i32::MIN]);
+        assert_eq!(grid_position(&tiny, point(-90.0, 179.0)), [i32::MAX, i32::MIN]);
     }
 
     #[test]
@@ -167,7 +170,7 @@ mod tests {
         fn floats_give_the_same_places_as_integers(
             offset in -5_400_000_000..=5_400_000_000_i64, size in 1..=3_600_000_000_i64,
         ) {
-            let units = (2 * LAST * offset + size).div_euclid(2 * size);
+            let units = (2 * GRID_MAX * offset + size).div_euclid(2 * size);
             let units = units.clamp(i32::MIN.into(), i32::MAX.into());
             prop_assert_eq!(i64::from(scaled(offset, size)), units);
         }

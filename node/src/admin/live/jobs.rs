@@ -11,15 +11,15 @@ use proto::record::payments::PaymentState;
 use proto::record::rides::itinerary::Company;
 use proto::record::{BookingState, Trip, TripState};
 
-/// The most jobs in an event.
+/// Maximum number of jobs in an event.
 const JOBS_MAX: usize = 500;
-/// What a partition may have beyond its share: a hotel's 50 bookings are all in one.
-const UNEVEN: usize = 64;
+/// Extra jobs to request beyond a partition's even share: a hotel's 50 bookings are all in one.
+const PARTITION_HEADROOM: usize = 64;
 
 /// Returns how many jobs to request from each partition. Riders are spread evenly, so twice a
 /// partition's share is enough, and the responses together stay small in a large city.
-pub(super) fn per_partition(partitions: usize) -> u16 {
-    let enough = 2 * JOBS_MAX / partitions.max(1) + UNEVEN;
+pub(super) fn limit_per_partition(partitions: usize) -> u16 {
+    let enough = 2 * JOBS_MAX / partitions.max(1) + PARTITION_HEADROOM;
     u16::try_from(enough.min(JOBS_MAX)).unwrap_or(u16::MAX)
 }
 

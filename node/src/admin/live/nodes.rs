@@ -1,10 +1,10 @@
 //! Converts the state of the cluster to the event `nodes`.
 
-use crate::admin::cluster::figures::TAKEOVERS_MAX;
 use crate::admin::cluster::state::{ClusterState, NodeState};
+use crate::admin::cluster::stats::TAKEOVERS_MAX;
 use crate::admin::cluster::warnings::warnings;
 use api::{LiveNode, LiveNodes, LivePartition, LiveReplica, Takeover};
-use proto::record::admin::map::ReplicaFigures;
+use proto::record::admin::map::ReplicaStats;
 use proto::{GroupId, NodeId, WallMs};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -35,18 +35,18 @@ fn live_node(node: NodeId, state: &NodeState) -> LiveNode {
 }
 
 fn partitions(state: &ClusterState) -> Vec<LivePartition> {
-    let mut replicas: BTreeMap<GroupId, Vec<(NodeId, &ReplicaFigures)>> =
+    let mut replicas: BTreeMap<GroupId, Vec<(NodeId, &ReplicaStats)>> =
         state.plan.keys().map(|group| (*group, Vec::new())).collect();
     for (id, node) in &state.nodes {
         for replica in node.figures.iter().flat_map(|figures| &figures.replicas) {
             replicas.entry(replica.group).or_default().push((*id, replica));
         }
     }
-    let partition = |(group, replicas): (GroupId, Vec<(NodeId, &ReplicaFigures)>)| {
+    let partition = |(group, replicas): (GroupId, Vec<(NodeId, &ReplicaStats)>)| {
         let most = replicas.iter().map(|(_, it)| it.applied).max().unwrap_or(0);
         // For a moment the old leader may report too. The higher term is newer.
-        let leads = replicas.iter().filter_map(|(id, it)| Some((it.led_in?, *id)));
-        let late = |(node, it): &(NodeId, &ReplicaFigures)| LiveReplica {
+        let leads = replicas.iter().filter_map(|(id, it)| Some((it.leader_term?, *id)));
+        let late = |(node, it): &(NodeId, &ReplicaStats)| LiveReplica {
             node: *node,
             late: most - it.applied,
         };
@@ -80,16 +80,21 @@ fn takeovers(state: &ClusterState) -> Vec<Takeover> {
 mod tests {
     use super::*;
     use ledger::replicated::NodeStatus;
-    use proto::record::admin::map::{NewLeader, NodeFigures};
+    use proto::record::admin::map::{NewLeader, NodeStats};
 
     const GROUP: GroupId = GroupId(5);
 
     fn node(applied: u64, led_in: Option<u64>, takeovers: &[u64]) -> NodeState {
-        let replica =
-            ReplicaFigures { group: GROUP, applied, led_in, unled_ms: 0, voters: Vec::new() };
+        let replica = ReplicaStats {
+            group: GROUP,
+            applied,
+            leader_term: led_in,
+            leaderless_ms: 0,
+            voters: Vec::new(),
+        };
         let takeover = |at: &u64| NewLeader { group: GROUP, at: WallMs(*at), gap_ms: 800 };
         let takeovers = takeovers.iter().map(takeover).collect();
-        let figures = NodeFigures { replicas: vec![replica], takeovers, ..NodeFigures::default() };
+        let figures = NodeStats { replicas: vec![replica], takeovers, ..NodeStats::default() };
         let status = Some(NodeStatus::Active);
         let level = Some(2);
         NodeState { status, alive: true, level, figures: Some(figures), ..NodeState::default() }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::auth::{BadToken, Identity, KeySources, TokenRules};
+use crate::auth::{Identity, KeySources, TokenError, TokenRules};
 use crate::clock::SystemClock;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderMap, StatusCode as Status};
@@ -9,11 +9,11 @@ use proto::units::Clock as _;
 use serde_json::json;
 
 /// The keys of RFC 8032, section 7.1, tests 1 and 2: the secret and the public half.
-const FIRST: (&str, &str) = (
+const FIRST_KEY: (&str, &str) = (
     "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60",
     "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
 );
-const SECOND: (&str, &str) = (
+const SECOND_KEY: (&str, &str) = (
     "4ccd089b28ff96da9db6c346ec114e0f5b8a319f35aba624da8cf6ed4fb8a6fb",
     "PUAXw-hDiVqStwqnTRt-vJyYLM8uxJaMwM1V8Sr0Zgw",
 );
@@ -47,7 +47,7 @@ impl Issuer {
     }
 }
 
-fn set(keys: &[(&str, &str)]) -> String {
+fn jwk_set(keys: &[(&str, &str)]) -> String {
     let key =
         |(_, x): &(&str, &str)| json!({ "kty": "OKP", "crv": "Ed25519", "kid": x[..4], "x": x });
     json!({ "keys": keys.iter().map(key).collect::<Vec<_>>() }).to_string()
@@ -69,16 +69,18 @@ fn token((secret, public): (&str, &str)) -> String {
 fn verifier(url: &Url) -> Arc<Verifier> {
     let sources = KeySources { file: None, url: Some(url.clone()) };
     let clock = Arc::new(SystemClock::new());
-    Arc::new(Verifier::open(&sources, &TokenRules::own("city", 24), "city", clock).unwrap())
+    Arc::new(
+        Verifier::open(&sources, &TokenRules::for_own_tokens("city", 24), "city", clock).unwrap(),
+    )
 }
 
 #[tokio::test]
 async fn responses_without_keys_are_refused_with_the_reason() {
     let issuer = Issuer::start((Status::OK, String::new())).await;
-    let long = format!("{{\"keys\":[],\"x\":\"{}\"}}", "x".repeat(RESPONSE_MAX));
+    let long = format!("{{\"keys\":[],\"x\":\"{}\"}}", "x".repeat(RESPONSE_BYTES_MAX));
     for (status, body, why) in [
-        (Status::FOUND, set(&[FIRST]), "the status is 302"),
-        (Status::NOT_FOUND, set(&[FIRST]), "the status is 404"),
+        (Status::FOUND, jwk_set(&[FIRST_KEY]), "the status is 302"),
+        (Status::NOT_FOUND, jwk_set(&[FIRST_KEY]), "the status is 404"),
         (Status::OK, long, "longer than 262144 bytes"),
         (Status::OK, "<html>".to_owned(), "not a JWK set"),
     ] {
@@ -91,34 +93,34 @@ async fn responses_without_keys_are_refused_with_the_reason() {
 #[tokio::test]
 async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let issuer = Issuer::start((Status::OK, set(&[FIRST]))).await;
+    let issuer = Issuer::start((Status::OK, jwk_set(&[FIRST_KEY]))).await;
     let held = |verifier: &Verifier, key| verifier.identify(&token(key)).map(|held| held.identity);
     let rider = Ok(Identity::Rider(RiderId::of_name(SUBJECT)));
 
     let running = verifier(&issuer.url);
     let mut reader = KeyReader::open(&running, directory.path()).await.unwrap().unwrap();
-    assert_eq!(held(&running, FIRST), rider);
-    assert_eq!(held(&running, SECOND), Err(BadToken::UnknownKey));
-    let secret = json!({ "keys": [{ "kty": "oct", "kid": "s", "k": FIRST.1 }] }).to_string();
+    assert_eq!(held(&running, FIRST_KEY), rider);
+    assert_eq!(held(&running, SECOND_KEY), Err(TokenError::UnknownKey));
+    let secret = json!({ "keys": [{ "kty": "oct", "kid": "s", "k": FIRST_KEY.1 }] }).to_string();
     for (status, body) in [
         (Status::BAD_GATEWAY, String::new()),
-        (Status::OK, set(&[])),
+        (Status::OK, jwk_set(&[])),
         (Status::OK, secret), // all who read the URL could sign
     ] {
         issuer.responds_with(status, body);
         assert!(reader.read().await.is_err());
-        assert_eq!(held(&running, FIRST), rider, "the old keys stay");
+        assert_eq!(held(&running, FIRST_KEY), rider, "the old keys stay");
     }
 
     let restarted = verifier(&issuer.url);
     let mut reader = KeyReader::open(&restarted, directory.path()).await.unwrap().unwrap();
-    assert_eq!(held(&restarted, FIRST), rider, "the keys come from the disk");
+    assert_eq!(held(&restarted, FIRST_KEY), rider, "the keys come from the disk");
     assert_eq!(restarted.url.as_ref().unwrap().read_at(), running.url.as_ref().unwrap().read_at());
-    let mark = restarted.identify(&token(FIRST)).unwrap().key;
-    issuer.responds_with(Status::OK, set(&[SECOND]));
+    let mark = restarted.identify(&token(FIRST_KEY)).unwrap().key;
+    issuer.responds_with(Status::OK, jwk_set(&[SECOND_KEY]));
     reader.read().await.unwrap();
-    assert!(!restarted.has(mark), "the removed key ends its connections");
-    assert_eq!(held(&restarted, SECOND), rider);
+    assert!(!restarted.has_key(mark), "the removed key ends its connections");
+    assert_eq!(held(&restarted, SECOND_KEY), rider);
 
     // The keys of another issuer are not used, nor is a damaged file.
     let other: Url = issuer.url.join("/other").unwrap();
@@ -131,17 +133,20 @@ async fn the_last_keys_serve_while_the_url_fails_and_after_a_restart() {
 #[tokio::test]
 async fn a_token_with_a_new_key_waits_for_the_key() {
     let directory = tempfile::tempdir().unwrap();
-    let issuer = Issuer::start((Status::OK, set(&[FIRST]))).await;
+    let issuer = Issuer::start((Status::OK, jwk_set(&[FIRST_KEY]))).await;
     let verifier = verifier(&issuer.url);
     let reader = KeyReader::open(&verifier, directory.path()).await.unwrap().unwrap();
     tokio::spawn(reader.run());
-    issuer.responds_with(Status::OK, set(&[FIRST, SECOND]));
-    let new = token(SECOND);
-    let (one, two) = tokio::join!(verifier.identify_or_read(&new), verifier.identify_or_read(&new));
+    issuer.responds_with(Status::OK, jwk_set(&[FIRST_KEY, SECOND_KEY]));
+    let new = token(SECOND_KEY);
+    let (one, two) = tokio::join!(
+        verifier.identify_or_refresh_keys(&new),
+        verifier.identify_or_refresh_keys(&new)
+    );
     assert!(one.is_ok() && two.is_ok(), "{one:?} {two:?}");
     // Within the same minute, no token causes another read.
-    issuer.responds_with(Status::OK, set(&[FIRST]));
-    let unknown = token((FIRST.0, "another key"));
-    assert_eq!(verifier.identify_or_read(&unknown).await, Err(BadToken::UnknownKey));
+    issuer.responds_with(Status::OK, jwk_set(&[FIRST_KEY]));
+    let unknown = token((FIRST_KEY.0, "another key"));
+    assert_eq!(verifier.identify_or_refresh_keys(&unknown).await, Err(TokenError::UnknownKey));
     assert!(verifier.identify(&new).is_ok());
 }

@@ -1,23 +1,23 @@
 //! The texts of notifications. English and Hindi are built in. An entry `notice.NAME.title` or
 //! `notice.NAME.text` of a document replaces one of them, or adds it in another language.
 
-use super::{BUILT_IN, Table, Texts};
+use super::{BUILT_IN_LANGUAGE, Table, Texts};
 use crate::input::language::Language;
 use crate::input::links;
 use domain::notifications::Message;
 use std::collections::BTreeMap;
 
 /// The languages of the texts in the program.
-const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN, "hi"];
+const BUILT_IN_TAGS: [&str; 2] = [BUILT_IN_LANGUAGE, "hi"];
 /// The first part of the keys in documents.
 const PREFIX: &str = "notice.";
 
-/// The places of a notification's text: the end of the key, and the place in [`built_in`].
+/// The parts of a notification: the suffix of the key, and the index in [`built_in`].
 const PARTS: [(&str, usize); 2] = [("title", 0), ("text", 1)];
 
 /// A notification in words.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Wording {
+pub(crate) struct NotificationText {
     /// The tag of the language.
     pub(crate) language: String,
     /// The heading of a push, or the subject of a mail.
@@ -278,7 +278,7 @@ pub(crate) fn check(table: &Table) -> Result<(), String> {
                 "{key}: must be notice.NAME.title or notice.NAME.text; the names are {names}"
             ));
         };
-        if let Some(unknown) = places(text).find(|name| !message.values().contains(name)) {
+        if let Some(unknown) = placeholders(text).find(|name| !message.values().contains(name)) {
             let known = message.values().join(", ");
             return Err(format!("{key}: there is no value {unknown}; the values are {known}"));
         }
@@ -286,8 +286,8 @@ pub(crate) fn check(table: &Table) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the names of the places in a text.
-fn places(text: &str) -> impl Iterator<Item = &str> {
+/// Returns the names of the placeholders in a text.
+fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     text.split('{').skip(1).filter_map(|part| Some(part.split_once('}')?.0.trim_start_matches('?')))
 }
 
@@ -299,17 +299,17 @@ impl Texts {
         locales: &[&str],
         message: Message,
         values: &BTreeMap<&'static str, String>,
-    ) -> Wording {
-        let locales = locales.iter().copied().chain([BUILT_IN]);
+    ) -> NotificationText {
+        let locales = locales.iter().copied().chain([BUILT_IN_LANGUAGE]);
         let wanted: Vec<Language> = locales.filter_map(Language::parse).collect();
         let [title, text] = PARTS.map(|(end, place)| {
             let key = format!("{PREFIX}{}.{end}", message.name());
             let built_in = |language: &str| built_in(language, message).map(|parts| parts[place]);
             let found = wanted.iter().find_map(|wanted| self.entry(wanted, &key, built_in));
-            let (language, template) = found.unwrap_or((BUILT_IN, "")); // each text is built in
-            (language.to_owned(), fill(template, values))
+            let (language, template) = found.unwrap_or((BUILT_IN_LANGUAGE, "")); // each text is built in
+            (language.to_owned(), fill_placeholders(template, values))
         });
-        Wording { language: text.0, title: title.1, text: text.1 }
+        NotificationText { language: text.0, title: title.1, text: text.1 }
     }
 
     /// Returns the closest entry for a language, with its tag. A document wins over a built-in text
@@ -331,10 +331,10 @@ impl Texts {
     }
 }
 
-/// Puts the values in their places. A value may be empty, so double spaces disappear. Clients
-/// have chosen most values, so links in them are broken up. A line with a place such as `{?tip}` is
-/// left out if that value is empty.
-fn fill(template: &str, values: &BTreeMap<&'static str, String>) -> String {
+/// Substitutes values for placeholders. A value may be empty, so double spaces disappear. Clients
+/// have chosen most values, so links in them are broken up. A line with a placeholder such as
+/// `{?tip}` is left out if that value is empty.
+fn fill_placeholders(template: &str, values: &BTreeMap<&'static str, String>) -> String {
     let value = |name: &str| values.get(name.trim_start_matches('?')).map_or("", String::as_str);
     let is_shown = |line: &&str| {
         let mut optional = line.split("{?").skip(1).filter_map(|part| part.split_once('}'));
@@ -360,12 +360,12 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn a_text_has_the_same_places_in_all_languages() {
+    fn a_text_has_the_same_placeholders_in_all_languages() {
         for message in Message::ALL {
             let names = |language| {
                 built_in(language, message)
                     .unwrap()
-                    .map(|text| places(text).collect::<BTreeSet<_>>())
+                    .map(|text| placeholders(text).collect::<BTreeSet<_>>())
             };
             assert_eq!(names("en"), names("hi"), "{message:?}");
             let mut used = names("en").into_iter().flatten();
@@ -381,7 +381,7 @@ mod tests {
         texts.set("de", super::super::check(json!({ "notice.arrived.text": "Da!" })).unwrap());
         let values = BTreeMap::from([("driver", "Dee".to_owned()), ("plate", "KA 1".to_owned())]);
         let said = |locale: Option<&str>| {
-            let Wording { language, title, text } =
+            let NotificationText { language, title, text } =
                 texts.notification(locale.as_slice(), Message::Arrived, &values);
             (language, title, text)
         };
@@ -413,7 +413,7 @@ mod tests {
     #[test]
     fn a_value_is_not_a_template_and_may_be_empty() {
         let values = BTreeMap::from([("a", "{b}".to_owned()), ("b", String::new())]);
-        assert_eq!(fill("{a} and {b} more\n\n {a}", &values), "{b} and more\n\n{b}");
-        assert_eq!(fill("A: {?a}\nB: {?b}\nC: {?c}\nend", &values), "A: {b}\nend");
+        assert_eq!(fill_placeholders("{a} and {b} more\n\n {a}", &values), "{b} and more\n\n{b}");
+        assert_eq!(fill_placeholders("A: {?a}\nB: {?b}\nC: {?c}\nend", &values), "A: {b}\nend");
     }
 }

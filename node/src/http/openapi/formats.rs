@@ -10,10 +10,10 @@ use utoipa::openapi::{OpenApi, RefOr, Required, Schema};
 
 /// Schemas with two variants, of which one has all fields of the other. A reply may match both,
 /// which `oneOf` does not allow.
-const OVERLAP: [&str; 2] = ["ClusterOrAddresses", "BookingOrOffer"];
+const OVERLAPPING_SCHEMAS: [&str; 2] = ["ClusterOrAddresses", "BookingOrOffer"];
 
 /// The schemas of ids, by reference.
-type Ids = BTreeMap<String, Object>;
+type IdSchemas = BTreeMap<String, Object>;
 
 /// Completes a document.
 pub(crate) fn complete(document: &mut OpenApi) {
@@ -21,7 +21,7 @@ pub(crate) fn complete(document: &mut OpenApi) {
     let optional = optional_bodies(document);
     for operation in document.paths.paths.values_mut().flat_map(operations) {
         for parameter in operation.parameters.iter_mut().flatten() {
-            parameter.schema.iter_mut().for_each(|schema| of_schema(schema, &ids));
+            parameter.schema.iter_mut().for_each(|schema| complete_schema(schema, &ids));
         }
         if let Some(body) = &mut operation.request_body
             && body.content.values().any(|content| {
@@ -33,8 +33,8 @@ pub(crate) fn complete(document: &mut OpenApi) {
     }
     let schemas = document.components.as_mut().map(|components| &mut components.schemas);
     for (name, schema) in schemas.into_iter().flatten() {
-        of_schema(schema, &ids);
-        if OVERLAP.contains(&name.as_str())
+        complete_schema(schema, &ids);
+        if OVERLAPPING_SCHEMAS.contains(&name.as_str())
             && let RefOr::T(Schema::OneOf(one)) = schema
         {
             let items = one.items.drain(..);
@@ -55,8 +55,8 @@ fn reference(name: &str) -> String {
 
 /// Removes the schemas of ids from the components: plain texts, without a list of values.
 /// Generated clients would make a type of each.
-fn take_ids(document: &mut OpenApi) -> Ids {
-    let mut ids = Ids::new();
+fn take_ids(document: &mut OpenApi) -> IdSchemas {
+    let mut ids = IdSchemas::new();
     let Some(components) = &mut document.components else { return ids };
     components.schemas.retain(|name, schema| match schema {
         RefOr::T(Schema::Object(text))
@@ -81,7 +81,7 @@ fn optional_bodies(document: &OpenApi) -> BTreeSet<String> {
 }
 
 /// Returns the schema of an id, or of an id that may be null. `None` for other schemas.
-fn id(schema: &RefOr<Schema>, ids: &Ids) -> Option<Object> {
+fn id(schema: &RefOr<Schema>, ids: &IdSchemas) -> Option<Object> {
     match schema {
         RefOr::Ref(to) => {
             let mut id = ids.get(&to.ref_location)?.clone();
@@ -103,7 +103,7 @@ fn is_integer(schema: &Schema) -> bool {
     matches!(schema, Schema::Object(object) if object.schema_type == integer)
 }
 
-fn of_schema(schema: &mut RefOr<Schema>, ids: &Ids) {
+fn complete_schema(schema: &mut RefOr<Schema>, ids: &IdSchemas) {
     if let Some(id) = id(schema, ids) {
         *schema = RefOr::T(Schema::Object(id));
         return;
@@ -121,16 +121,16 @@ fn of_schema(schema: &mut RefOr<Schema>, ids: &Ids) {
             if object.property_names.as_deref().is_some_and(is_integer) {
                 object.property_names = None;
             }
-            object.properties.values_mut().for_each(|property| of_schema(property, ids));
+            object.properties.values_mut().for_each(|property| complete_schema(property, ids));
         }
         Schema::Array(array) => {
             if let ArrayItems::RefOrSchema(items) = &mut array.items {
-                of_schema(items, ids);
+                complete_schema(items, ids);
             }
         }
-        Schema::AllOf(all) => all.items.iter_mut().for_each(|item| of_schema(item, ids)),
-        Schema::OneOf(one) => one.items.iter_mut().for_each(|item| of_schema(item, ids)),
-        Schema::AnyOf(any) => any.items.iter_mut().for_each(|item| of_schema(item, ids)),
+        Schema::AllOf(all) => all.items.iter_mut().for_each(|item| complete_schema(item, ids)),
+        Schema::OneOf(one) => one.items.iter_mut().for_each(|item| complete_schema(item, ids)),
+        Schema::AnyOf(any) => any.items.iter_mut().for_each(|item| complete_schema(item, ids)),
         _ => {}
     }
 }
@@ -161,7 +161,7 @@ mod tests {
     }
 
     /// The enums whose values speak for themselves.
-    const PLAIN: [&str; 2] = ["Capability", "Filter"];
+    const SELF_EXPLANATORY_ENUMS: [&str; 2] = ["Capability", "Filter"];
 
     #[test]
     fn each_enum_explains_its_values() {
@@ -170,26 +170,29 @@ mod tests {
             let text = schema["description"].as_str().unwrap_or_default();
             for value in schema["enum"].as_array().into_iter().flatten() {
                 let is_explained = text.contains(&format!("* `{}`: ", value.as_str().unwrap()));
-                assert!(is_explained || PLAIN.contains(&name.as_str()), "{name}: {value}");
+                assert!(
+                    is_explained || SELF_EXPLANATORY_ENUMS.contains(&name.as_str()),
+                    "{name}: {value}"
+                );
             }
         }
     }
 
     /// Calls `check` with the name and schema of each text field, at any depth.
-    fn for_texts(schema: &Value, check: &mut impl FnMut(&str, &Value)) {
+    fn for_each_string_field(schema: &Value, check: &mut impl FnMut(&str, &Value)) {
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
             if field["type"] == "string" || field["type"][0] == "string" {
                 check(name, field);
             }
-            for_texts(field, check);
+            for_each_string_field(field, check);
         }
         for parts in ["allOf", "anyOf", "oneOf"] {
             for part in schema[parts].as_array().into_iter().flatten() {
-                for_texts(part, check);
+                for_each_string_field(part, check);
             }
         }
         if schema["items"].is_object() {
-            for_texts(&schema["items"], check);
+            for_each_string_field(&schema["items"], check);
         }
     }
 
@@ -198,7 +201,7 @@ mod tests {
         let document = committed_document();
         let mut wrong = BTreeSet::new();
         for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
-            for_texts(schema, &mut |field, text| {
+            for_each_string_field(schema, &mut |field, text| {
                 let lists = text["description"].as_str().is_some_and(|text| text.starts_with('`'));
                 // An emergency accepts every text.
                 let is_id = field.ends_with("_id") && field != "trace_id" && name != "SosCaller";

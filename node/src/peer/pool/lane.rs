@@ -16,14 +16,14 @@ pub enum Lane {
     Incidents,
 }
 
-/// The most outstanding calls to one peer, on one lane. At a peer's usual 1 ms, this is a million
-/// calls per second. A peer with so many outstanding calls is stuck.
+/// Maximum number of outstanding calls to one peer, on one lane. At a peer's usual 1 ms, this is a
+/// million calls per second. A peer with so many outstanding calls is stuck.
 pub const IN_FLIGHT_MAX: usize = 1024;
-/// The same limit for chunks of snapshots, which are large: two for each of 64 partitions are 96
-/// MiB.
+/// Maximum number of snapshot chunks in flight. They are large: two for each of 64 partitions are
+/// 96 MiB.
 const CHUNKS_IN_FLIGHT_MAX: usize = 128;
 /// The backoff after the first failed dial, in milliseconds. It doubles with each failure.
-const PAUSE_MIN_MS: u64 = 50;
+const BACKOFF_MIN_MS: u64 = 50;
 
 impl From<ledger::Lane> for Lane {
     fn from(lane: ledger::Lane) -> Self {
@@ -65,7 +65,7 @@ impl Lane {
     /// Returns how long each round trip of a dial may take: connecting, and the handshake. A dial
     /// whose packets were lost stays without effect even when the network recovers, so consensus
     /// gives up sooner.
-    pub(super) const fn dial_within(self) -> Duration {
+    pub(super) const fn dial_timeout(self) -> Duration {
         Duration::from_millis(match self {
             Self::Calls | Self::Snapshots | Self::Incidents => 1_000,
             Self::Consensus => 500,
@@ -75,7 +75,7 @@ impl Lane {
     /// Returns the longest pause between dials, in milliseconds. A peer that has returned is found
     /// within this time. For consensus it is short, because a partition whose leader can't reach a
     /// majority serves no request. An emergency must have its second copy soon.
-    const fn pause_max_ms(self) -> u64 {
+    const fn backoff_max_ms(self) -> u64 {
         match self {
             Self::Calls | Self::Snapshots => 1_000,
             Self::Consensus | Self::Incidents => 200,
@@ -85,7 +85,7 @@ impl Lane {
     /// Returns how long a connection may be silent while calls wait on it, in milliseconds. Then it
     /// is dropped, because the network may have lost it without an error. A chunk of a snapshot may
     /// wait for a disk.
-    pub(super) const fn silence_max_ms(self) -> u64 {
+    pub(super) const fn stall_timeout_ms(self) -> u64 {
         match self {
             Self::Calls | Self::Consensus | Self::Incidents => 1_000,
             Self::Snapshots => 5_000,
@@ -95,8 +95,8 @@ impl Lane {
     /// Returns the pause before the next dial (exponential backoff with jitter). It doubles with
     /// each failure, and half of it is random, so that peers do not dial a returning node all at
     /// once.
-    pub(super) fn pause(self, failures: u32, random: u64) -> Duration {
-        let full = (PAUSE_MIN_MS << failures.min(10)).min(self.pause_max_ms());
+    pub(super) fn backoff(self, failures: u32, random: u64) -> Duration {
+        let full = (BACKOFF_MIN_MS << failures.min(10)).min(self.backoff_max_ms());
         Duration::from_millis(full / 2 + random % (full / 2 + 1))
     }
 }
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_up_to_the_lanes_longest() {
+    fn backoff_grows_up_to_the_lanes_maximum() {
         for (lane, longest_ms) in [
             (Lane::Calls, 1_000),
             (Lane::Consensus, 200),
@@ -114,11 +114,11 @@ mod tests {
             (Lane::Incidents, 200),
         ] {
             for failures in [0, 1, 2, 9, 10, 11, 63, 64, u32::MAX] {
-                let least = lane.pause(failures, 0);
-                let most = lane.pause(failures, longest_ms / 2);
+                let least = lane.backoff(failures, 0);
+                let most = lane.backoff(failures, longest_ms / 2);
                 assert!(least >= Duration::from_millis(25), "{lane:?} {failures}: {least:?}");
                 for random in [0, 1, 99, u64::MAX] {
-                    let pause = lane.pause(failures, random);
+                    let pause = lane.backoff(failures, random);
                     assert!(pause <= Duration::from_millis(longest_ms), "{lane:?}: {pause:?}");
                 }
                 if failures >= 10 {

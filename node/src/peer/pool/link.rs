@@ -1,13 +1,13 @@
 //! One link: a task that dials, offers the connection to callers, waits for its end, and starts
 //! again.
 
-use super::{Address, Lane, Pool};
+use super::{Lane, LinkKey, Pool};
 use crate::net::Net;
 use crate::peer::calls::PeerClient;
 use crate::peer::codec::{call_context, transport};
-use crate::peer::encryption::Private;
+use crate::peer::encryption::EncryptedStream;
 use crate::peer::handshake::HandshakeRefusal::Starting;
-use crate::peer::handshake::{self, HelloError, Identity};
+use crate::peer::handshake::{self, HandshakeError, Identity};
 use crate::random::SeededRandom;
 use actors::deps::RandomSource;
 use ledger::restarted;
@@ -28,7 +28,7 @@ use tokio::time::timeout;
 
 /// How long a connection stays for its calls after a rotation of the cluster key. No call has a
 /// longer deadline.
-const RETIRE_WITHIN: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a peer may refuse connections before that is logged, in milliseconds. Each restart does
 /// so for a moment.
 const RESTART_GRACE_MS: u64 = 10_000;
@@ -48,13 +48,13 @@ pub(super) struct Link {
     lane: Lane,
     state: watch::Receiver<State>,
     woken: Arc<Notify>,
-    sent_at: AtomicU64,
+    last_used_at: AtomicU64,
     task: AbortHandle,
 }
 
 /// The task's side of a link.
 #[derive(Clone)]
-pub(super) struct KeptEnd {
+pub(super) struct LinkTask {
     state: watch::Sender<State>,
     woken: Arc<Notify>,
 }
@@ -75,27 +75,27 @@ struct Connection {
     permits: Semaphore,
     /// When the oldest outstanding call was sent after the last response, plus 1; 0 if there is
     /// none.
-    unheard_since: AtomicU64,
+    unanswered_since: AtomicU64,
     /// Notifies the task that this connection is dead, although the network has reported no error.
     dead: Notify,
 }
 
 impl Link {
     /// Creates a link and starts its task. After a panic, the task starts again.
-    pub(super) fn kept<F>(
+    pub(super) fn spawn<F>(
         lane: Lane,
         now: MonoMs,
-        keep: impl Fn(KeptEnd) -> F + Send + 'static,
+        maintain: impl Fn(LinkTask) -> F + Send + 'static,
     ) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
     {
         let (sender, state) = watch::channel(State::Dialling);
         let woken = Arc::new(Notify::new());
-        let kept = KeptEnd { state: sender, woken: Arc::clone(&woken) };
-        let task = restarted("connection to a peer", move || keep(kept.clone()));
+        let kept = LinkTask { state: sender, woken: Arc::clone(&woken) };
+        let task = restarted("connection to a peer", move || maintain(kept.clone()));
         let task = tokio::spawn(task).abort_handle();
-        Self { lane, state, woken, sent_at: AtomicU64::new(now.0), task }
+        Self { lane, state, woken, last_used_at: AtomicU64::new(now.0), task }
     }
     pub(super) fn is_up(&self) -> bool {
         matches!(&*self.state.borrow(), State::Up(_))
@@ -103,11 +103,11 @@ impl Link {
     pub(super) fn is_down(&self) -> bool {
         matches!(&*self.state.borrow(), State::Down)
     }
-    pub(super) fn requested(&self, now: MonoMs) {
-        self.sent_at.store(now.0, Ordering::Relaxed);
+    pub(super) fn mark_used(&self, now: MonoMs) {
+        self.last_used_at.store(now.0, Ordering::Relaxed);
     }
-    pub(super) fn sent_at(&self) -> MonoMs {
-        MonoMs(self.sent_at.load(Ordering::Relaxed))
+    pub(super) fn last_used_at(&self) -> MonoMs {
+        MonoMs(self.last_used_at.load(Ordering::Relaxed))
     }
 
     /// Ends the pause between dials, or a dial that was started before the peer returned.
@@ -133,7 +133,7 @@ impl Link {
         // The last call got no response, and none has followed. If the network has lost its bytes,
         // this call would wait behind them for TCP's next retransmission, up to two minutes.
         let is_idle = connection.permits.available_permits() == self.lane.in_flight_max();
-        if is_idle && connection.is_silent(dialler.clock.mono(), self.lane) {
+        if is_idle && connection.is_stalled(dialler.clock.mono(), self.lane) {
             connection.dead.notify_one();
             connection = self.connection(to, Some(&connection)).await?;
         }
@@ -143,11 +143,11 @@ impl Link {
             let detail = format!("{to} has {most} outstanding {lane}");
             return Err(Refusal { owner: Some(to), ..Refusal::new(Code::Overloaded, detail) });
         };
-        connection.sent(dialler.clock.mono());
-        let doubt = Doubt { connection: &connection, clock: &*dialler.clock, lane: self.lane };
+        connection.on_request(dialler.clock.mono());
+        let doubt = StallGuard { connection: &connection, clock: &*dialler.clock, lane: self.lane };
         match connection.client.call(call_context(), envelope).await {
             Ok(reply) => {
-                connection.heard();
+                connection.on_response();
                 std::mem::forget(doubt);
                 Ok(reply)
             }
@@ -183,33 +183,37 @@ impl Drop for Link {
 }
 
 impl Connection {
-    fn sent(&self, now: MonoMs) {
+    fn on_request(&self, now: MonoMs) {
         // Only the first call after the last response counts.
-        let _ =
-            self.unheard_since.compare_exchange(0, now.0 + 1, Ordering::Relaxed, Ordering::Relaxed);
+        let _ = self.unanswered_since.compare_exchange(
+            0,
+            now.0 + 1,
+            Ordering::Relaxed,
+            Ordering::Relaxed,
+        );
     }
-    fn is_silent(&self, now: MonoMs, lane: Lane) -> bool {
-        let since = self.unheard_since.load(Ordering::Relaxed);
-        since != 0 && now.since(MonoMs(since - 1)) >= lane.silence_max_ms()
+    fn is_stalled(&self, now: MonoMs, lane: Lane) -> bool {
+        let since = self.unanswered_since.load(Ordering::Relaxed);
+        since != 0 && now.since(MonoMs(since - 1)) >= lane.stall_timeout_ms()
     }
-    fn heard(&self) {
-        self.unheard_since.store(0, Ordering::Relaxed);
+    fn on_response(&self) {
+        self.unanswered_since.store(0, Ordering::Relaxed);
     }
 }
 
 /// Checks the connection when a call ends without a response, also if its caller drops it before
 /// the deadline. Either this call was slow, or the connection is dead.
-struct Doubt<'a> {
+struct StallGuard<'a> {
     connection: &'a Connection,
     clock: &'a dyn Clock,
     lane: Lane,
 }
 
-impl Drop for Doubt<'_> {
+impl Drop for StallGuard<'_> {
     fn drop(&mut self) {
         let now = self.clock.mono();
-        self.connection.sent(now); // the response to another call may have reset it
-        if self.connection.is_silent(now, self.lane) {
+        self.connection.on_request(now); // the response to another call may have reset it
+        if self.connection.is_stalled(now, self.lane) {
             self.connection.dead.notify_one();
         }
     }
@@ -226,31 +230,33 @@ struct Outage {
 impl Outage {
     /// Records a failed dial. Returns true once for a failure of the network, and once for a refused
     /// handshake.
-    fn should_warn(&mut self, error: &HelloError, now: MonoMs) -> bool {
+    fn should_warn(&mut self, error: &HandshakeError, now: MonoMs) -> bool {
         let may_be_restart = now.since(*self.since.get_or_insert(now)) < RESTART_GRACE_MS;
         let logged = match error {
-            HelloError::Io(error) if error.kind() == ErrorKind::TimedOut => {
+            HandshakeError::Io(error) if error.kind() == ErrorKind::TimedOut => {
                 &mut self.logged_network
             }
-            HelloError::Io(_) | HelloError::WereTurnedAway(Starting) if may_be_restart => {
+            HandshakeError::Io(_) | HandshakeError::RejectedByPeer(Starting) if may_be_restart => {
                 return false;
             }
-            HelloError::Io(_) => &mut self.logged_network,
-            HelloError::TurnedAway(_) | HelloError::WereTurnedAway(_) => &mut self.logged_refusal,
+            HandshakeError::Io(_) => &mut self.logged_network,
+            HandshakeError::Rejected(_) | HandshakeError::RejectedByPeer(_) => {
+                &mut self.logged_refusal
+            }
         };
         !std::mem::replace(logged, true)
     }
 }
 
-/// Keeps one link until it is no longer called.
-pub(super) async fn keep(
+/// Keeps a link connected until it is no longer used.
+pub(super) async fn maintain(
     dialler: Arc<Connector>,
-    address: Address,
-    end: KeptEnd,
+    address: LinkKey,
+    end: LinkTask,
     pool: Weak<Pool>,
 ) {
-    let Address { node: member, at, lane } = address;
-    let KeptEnd { state, woken } = end;
+    let LinkKey { node: member, at, lane } = address;
+    let LinkTask { state, woken } = end;
     let mut failures: u32 = 0;
     let mut outage = Outage::default();
     let mut retiring = JoinSet::new();
@@ -267,32 +273,32 @@ pub(super) async fn keep(
             Ok((connection, ended)) => {
                 outage = Outage::default();
                 failures = 0;
-                tracing::debug!(%member, %at, lane = lane.name(), "peer reached");
+                tracing::debug!(%member, %at, lane = lane.name(), "connected to peer");
                 state.send_replace(State::Up(Arc::clone(&connection)));
                 let lane = lane.name();
                 let mut ended = Box::pin(ended);
                 tokio::select! {
-                    () = &mut ended => tracing::debug!(%member, lane, "peer connection ended"),
+                    () = &mut ended => tracing::debug!(%member, lane, "peer connection closed"),
                     () = connection.dead.notified() => {
-                        tracing::info!(%member, lane, "dropped a silent peer connection");
+                        tracing::info!(%member, lane, "closed unresponsive peer connection");
                     }
                     // The calls under way end on this connection, and new ones use the new key. So
                     // nothing breaks when the peer removes the old key.
                     () = dialler.me.keys.superseded(&connection.key) => {
                         while retiring.try_join_next().is_some() {}
-                        retiring.spawn(timeout(RETIRE_WITHIN, ended));
+                        retiring.spawn(timeout(DRAIN_TIMEOUT, ended));
                     }
                 }
                 state.send_replace(State::Dialling);
                 continue;
             }
             Err(error) if outage.should_warn(&error, dialler.clock.mono()) => {
-                tracing::warn!(%member, %at, lane = lane.name(), %error, "cannot reach the peer");
+                tracing::warn!(%member, %at, lane = lane.name(), %error, "failed to connect to peer");
             }
-            Err(error) => tracing::debug!(%member, %at, %error, "cannot reach the peer"),
+            Err(error) => tracing::debug!(%member, %at, %error, "failed to connect to peer"),
         }
         state.send_replace(State::Down);
-        let pause = lane.pause(failures, dialler.rng.random());
+        let pause = lane.backoff(failures, dialler.rng.random());
         failures = failures.saturating_add(1);
         tokio::select! {
             biased;
@@ -302,7 +308,7 @@ pub(super) async fn keep(
             }
             () = tokio::time::sleep(pause) => {}
         }
-        if pool.upgrade().is_none_or(|pool| pool.forget_unasked(address)) {
+        if pool.upgrade().is_none_or(|pool| pool.remove_if_idle(address)) {
             return;
         }
     }
@@ -314,25 +320,25 @@ impl Connector {
         member: NodeId,
         at: SocketAddr,
         lane: Lane,
-    ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HelloError> {
-        let mut stream = timeout(lane.dial_within(), self.net.connect(at)).await??;
+    ) -> Result<(Arc<Connection>, impl Future<Output = ()> + use<>), HandshakeError> {
+        let mut stream = timeout(lane.dial_timeout(), self.net.connect(at)).await??;
         let hello = handshake::dial(&mut stream, &self.me, (member, lane.priority()), &self.rng);
-        let session = timeout(lane.dial_within(), hello).await??;
+        let session = timeout(lane.dial_timeout(), hello).await??;
         let key = session.key.clone();
         let mut config = tarpc::client::Config::default();
         config.max_in_flight_requests = lane.in_flight_max();
-        let opened = PeerClient::new(config, transport(Private::new(stream, session)));
+        let opened = PeerClient::new(config, transport(EncryptedStream::new(stream, session)));
         let connection = Arc::new(Connection {
             client: opened.client,
             key,
             permits: Semaphore::new(lane.in_flight_max()),
-            unheard_since: AtomicU64::new(0),
+            unanswered_since: AtomicU64::new(0),
             dead: Notify::new(),
         });
         let dispatch = opened.dispatch;
         Ok((connection, async move {
             if let Err(error) = dispatch.await {
-                tracing::debug!(%error, "peer connection broken");
+                tracing::debug!(%error, "peer connection failed");
             }
         }))
     }
@@ -358,13 +364,13 @@ mod tests {
 
     #[test]
     fn an_outage_is_logged_once_and_a_restart_is_not() {
-        let warned_at_s = |outage: &mut Outage, error: HelloError| -> Vec<u64> {
+        let warned_at_s = |outage: &mut Outage, error: HandshakeError| -> Vec<u64> {
             (0..60).filter(|s| outage.should_warn(&error, MonoMs(s * 1_000))).collect()
         };
         for (kind, second) in [(ErrorKind::TimedOut, 0), (ErrorKind::ConnectionRefused, 10)] {
             let mut outage = Outage::default();
-            assert_eq!(warned_at_s(&mut outage, HelloError::Io(kind.into())), [second]);
-            assert_eq!(warned_at_s(&mut outage, HelloError::WereTurnedAway(Key)), [0]);
+            assert_eq!(warned_at_s(&mut outage, HandshakeError::Io(kind.into())), [second]);
+            assert_eq!(warned_at_s(&mut outage, HandshakeError::RejectedByPeer(Key)), [0]);
         }
     }
 }

@@ -3,8 +3,8 @@
 use super::*;
 
 #[tokio::test(start_paused = true)]
-async fn what_cannot_go_straight_goes_through_a_third_node_once() {
-    let one = Dialling::new();
+async fn a_broken_link_is_bypassed_through_one_relay() {
+    let one = DiallingNode::new();
     let (_two, _) = one.router(TWO).await;
     // Node 1 has an address of node 3 where no process listens.
     let astray = SocketAddr::from(([10, 9, 9, 9], 7_100));
@@ -25,12 +25,12 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
     assert_eq!((nobody.code, nobody.owner), (Code::Retry, Some(THREE)), "node 2 fails as well");
 
     one.listen(THREE, Arc::new(Echo)).await;
-    let response = timeout(LONG, async {
+    let response = timeout(LONG_WAIT, async {
         loop {
             let reply = request(Route::Cell(key)).await;
             match reply.result {
                 Ok(_) => return reply,
-                Err(_) => sleep(AT_ONCE).await, // node 2 dials again
+                Err(_) => sleep(SHORT_WAIT).await, // node 2 dials again
             }
         }
     });
@@ -43,13 +43,13 @@ async fn what_cannot_go_straight_goes_through_a_third_node_once() {
 }
 
 /// Returns the router of node 1, which has this view.
-fn router_with(one: &Dialling, view: View) -> Arc<NodeRouter> {
+fn router_with(one: &DiallingNode, view: View) -> Arc<NodeRouter> {
     NodeRouter::new(Membership::fixed(view), one.pool.clone(), one.clock.clone(), Arc::default())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_link_that_fails_its_health_checks_is_not_tried_first() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let (_two, _) = one.router(TWO).await;
     one.listen(THREE, Arc::new(Echo)).await;
     let mut members = view(ONE, &[(TWO, 1), (THREE, 1)]).members().to_vec();
@@ -61,7 +61,7 @@ async fn a_link_that_fails_its_health_checks_is_not_tried_first() {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_is_repeated_while_its_owner_starts_and_the_refusal_names_the_owner() {
-    let one = Dialling::new();
+    let one = DiallingNode::new();
     let (_two, at_two) = one.router(TWO).await;
     let views = [view(ONE, &[(TWO, 1)]), view(TWO, &[(THREE, 1)])];
     let ring_key =
@@ -73,10 +73,10 @@ async fn a_request_is_repeated_while_its_owner_starts_and_the_refusal_names_the_
     };
     let deadline_passes = async {
         sleep(Duration::from_millis(120)).await;
-        one.clock.forward_ms(1_000);
+        one.clock.advance_ms(1_000);
     };
     let (served, ()) =
-        tokio::join!(router.served(request, router.own_context(1_000)), deadline_passes);
+        tokio::join!(router.send(request, router.internal_context(1_000)), deadline_passes);
     assert_eq!(served.result.unwrap_err().detail, "the owner n2 is starting or stopping");
     assert!(at_two.text().contains("outcome=\"NOT_READY\"} 4"), "{}", at_two.text());
 }

@@ -4,12 +4,13 @@ use crate::App;
 use crate::auth::Identity;
 use crate::http::{self, Caller};
 use crate::positions::edge::frames::FrameHandler;
-use crate::positions::edge::limits::{ConnectionLimits, Place};
+use crate::positions::edge::limits::{ConnectionLimits, EdgePermit};
 use crate::positions::frames::refusal;
 use connectors::stream::BoxStream;
 use proto::code::Refusal;
 use proto::edge::{
-    self, BadFrame, CONNECTION, Frame, HELLO_MAX, Hello, Intake, Kind, Refused, Welcome,
+    self, BadFrame, CONNECTION_FRAME_NUMBER, Frame, FrameBuffer, HELLO_MAX, Hello, Kind, Refused,
+    Welcome,
 };
 use proto::{Code, NodeId};
 use std::net::SocketAddr;
@@ -19,38 +20,38 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 /// How long a client may take to send HELLO.
-const HELLO_WITHIN: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many frames a client should have outstanding. With 64 pings each, half a million pings per
 /// second fill this many in 30 ms. A client that exceeds it is read more slowly, without other
 /// consequences.
 const PENDING_MAX: u32 = 256;
 /// The shortest interval between checks that the token is still valid and that this node still
 /// serves.
-const CHECK_EVERY_MS: u64 = 1_000;
+const TOKEN_CHECK_INTERVAL_MS: u64 = 1_000;
 /// Responses are written when they reach this many bytes, even if more frames are available.
-const RESPONSES_MAX: usize = 64 << 10;
+const FLUSH_THRESHOLD_BYTES: usize = 64 << 10;
 /// How long writing the responses may take.
-const WRITE_WITHIN: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused client may take to read the refusal. If the connection was closed at once,
 /// the operating system could discard the refusal because of data that the client still sends.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Why a connection ends.
 #[derive(Debug)]
-enum End {
+enum CloseReason {
     /// The client has disconnected, or does not read.
-    Gone,
+    Disconnected,
     /// This node closes the connection.
     Refused(Refusal),
 }
 
-impl From<Refusal> for End {
+impl From<Refusal> for CloseReason {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<BadFrame> for End {
+impl From<BadFrame> for CloseReason {
     fn from(bad: BadFrame) -> Self {
         Self::Refused(Refusal::new(bad.code(), bad.to_string()))
     }
@@ -59,29 +60,29 @@ impl From<BadFrame> for End {
 struct Connection {
     stream: BoxStream,
     from: SocketAddr,
-    intake: Intake,
+    intake: FrameBuffer,
 }
 
 /// An authenticated client.
 pub(super) struct ClientConnection {
     connection: Connection,
     caller: Caller,
-    _place: Place,
+    _permit: EdgePermit,
 }
 
 /// Performs the handshake: accepts or refuses the client. The error is the outcome for the metrics.
-pub(super) async fn enter(
+pub(super) async fn handshake(
     stream: BoxStream,
     from: SocketAddr,
     app: &App,
-    places: &Arc<ConnectionLimits>,
+    limits: &Arc<ConnectionLimits>,
 ) -> Result<ClientConnection, &'static str> {
-    let mut connection = Connection { stream, from, intake: Intake::up_to(HELLO_MAX) };
-    match connection.welcome(app, places).await {
-        Ok((caller, place)) => Ok(ClientConnection { connection, caller, _place: place }),
-        Err(End::Gone) => Err("GONE"),
-        Err(End::Refused(refusal)) => {
-            connection.turn_away(&refusal).await;
+    let mut connection = Connection { stream, from, intake: FrameBuffer::up_to(HELLO_MAX) };
+    match connection.welcome(app, limits).await {
+        Ok((caller, permit)) => Ok(ClientConnection { connection, caller, _permit: permit }),
+        Err(CloseReason::Disconnected) => Err("GONE"),
+        Err(CloseReason::Refused(refusal)) => {
+            connection.reject(&refusal).await;
             Err(refusal.code.as_str())
         }
     }
@@ -89,11 +90,12 @@ pub(super) async fn enter(
 
 impl ClientConnection {
     /// Serves the client until the connection ends.
-    pub(super) async fn stay(mut self, app: &App) {
-        self.connection.intake.widen();
-        let mut desk = FrameHandler::new(app, self.caller);
-        if let Err(End::Refused(refusal)) = self.connection.converse(&mut desk).await {
-            self.connection.turn_away(&refusal).await;
+    pub(super) async fn serve(mut self, app: &App) {
+        self.connection.intake.raise_limit();
+        let mut handler = FrameHandler::new(app, self.caller);
+        if let Err(CloseReason::Refused(refusal)) = self.connection.serve_frames(&mut handler).await
+        {
+            self.connection.reject(&refusal).await;
         }
     }
 }
@@ -103,20 +105,20 @@ impl Connection {
     async fn welcome(
         &mut self,
         app: &App,
-        places: &Arc<ConnectionLimits>,
-    ) -> Result<(Caller, Place), End> {
+        limits: &Arc<ConnectionLimits>,
+    ) -> Result<(Caller, EdgePermit), CloseReason> {
         let late =
-            || Refusal::new(Code::BadRequest, format!("no HELLO within {HELLO_WITHIN:?}")).into();
+            || Refusal::new(Code::BadRequest, format!("no HELLO within {HELLO_TIMEOUT:?}")).into();
         let (number, caller) =
-            timeout(HELLO_WITHIN, self.hello(app)).await.unwrap_or_else(|_| Err(late()))?;
-        let place = places.take(caller.identity)?;
+            timeout(HELLO_TIMEOUT, self.hello(app)).await.unwrap_or_else(|_| Err(late()))?;
+        let permit = limits.try_acquire(caller.identity)?;
         let mut response = Vec::new();
         welcome(app.node, caller.identity).put(number, &mut response);
         self.write(&mut response).await?;
-        Ok((caller, place))
+        Ok((caller, permit))
     }
 
-    async fn hello(&mut self, app: &App) -> Result<(u32, Caller), End> {
+    async fn hello(&mut self, app: &App) -> Result<(u32, Caller), CloseReason> {
         loop {
             if let Some(frame) = self.intake.take()? {
                 return Ok((frame.number, admit(app, &frame).await?));
@@ -125,26 +127,27 @@ impl Connection {
         }
     }
 
-    async fn converse(&mut self, desk: &mut FrameHandler) -> Result<(), End> {
-        let idle_ms = desk.app.limits.edge_idle_ms;
-        let mut now = desk.app.clock.mono();
+    async fn serve_frames(&mut self, handler: &mut FrameHandler) -> Result<(), CloseReason> {
+        let idle_ms = handler.app.limits.edge_idle_ms;
+        let mut now = handler.app.clock.mono();
         let mut heard = now;
         let mut checked = now;
         loop {
             // Respond before the first read, because frames may have arrived together with HELLO.
-            if self.respond(desk).await? {
+            if self.respond(handler).await? {
                 heard = now;
             } else if now.since(heard) >= idle_ms {
                 let detail = format!("no frame was accepted for {idle_ms} ms");
                 return Err(Refusal::new(Code::BadRequest, detail).into());
             }
-            let reading = timeout(Duration::from_millis(CHECK_EVERY_MS), self.read()).await;
+            let reading =
+                timeout(Duration::from_millis(TOKEN_CHECK_INTERVAL_MS), self.read()).await;
             if let Ok(read) = reading {
                 read?;
             }
-            now = desk.app.clock.mono();
-            if now.since(checked) >= CHECK_EVERY_MS {
-                desk.check()?;
+            now = handler.app.clock.mono();
+            if now.since(checked) >= TOKEN_CHECK_INTERVAL_MS {
+                handler.check()?;
                 checked = now;
             }
         }
@@ -152,13 +155,13 @@ impl Connection {
 
     /// Responds to all complete frames. Returns true if at least one was accepted. A refused frame
     /// does not count as activity.
-    async fn respond(&mut self, desk: &mut FrameHandler) -> Result<bool, End> {
-        let now = desk.app.clock.wall();
+    async fn respond(&mut self, handler: &mut FrameHandler) -> Result<bool, CloseReason> {
+        let now = handler.app.clock.wall();
         let mut any = false;
         loop {
             let end = match self.intake.take() {
                 Ok(Some(frame)) => {
-                    any |= desk.take(&frame, now).await;
+                    any |= handler.handle_frame(&frame, now).await;
                     None
                 }
                 Ok(None) => Some(Ok(any)),
@@ -166,10 +169,10 @@ impl Connection {
             };
             if end.is_some() {
                 // Frames before a bad one get their responses in any case.
-                desk.settle().await;
+                handler.flush_batch().await;
             }
-            if desk.responses.len() >= RESPONSES_MAX || end.is_some() {
-                self.write(&mut desk.responses).await?;
+            if handler.responses.len() >= FLUSH_THRESHOLD_BYTES || end.is_some() {
+                self.write(&mut handler.responses).await?;
             }
             if let Some(end) = end {
                 return end;
@@ -177,9 +180,9 @@ impl Connection {
         }
     }
 
-    async fn read(&mut self) -> Result<(), End> {
+    async fn read(&mut self) -> Result<(), CloseReason> {
         match self.stream.read(self.intake.room()).await {
-            Ok(0) | Err(_) => Err(End::Gone),
+            Ok(0) | Err(_) => Err(CloseReason::Disconnected),
             Ok(bytes) => {
                 self.intake.filled(bytes);
                 Ok(())
@@ -188,7 +191,7 @@ impl Connection {
     }
 
     /// Writes the bytes and clears the buffer.
-    async fn write(&mut self, bytes: &mut Vec<u8>) -> Result<(), End> {
+    async fn write(&mut self, bytes: &mut Vec<u8>) -> Result<(), CloseReason> {
         if bytes.is_empty() {
             return Ok(());
         }
@@ -196,20 +199,20 @@ impl Connection {
             self.stream.write_all(bytes).await?;
             self.stream.flush().await // TLS has a buffer
         };
-        let written = timeout(WRITE_WITHIN, writing).await;
+        let written = timeout(WRITE_TIMEOUT, writing).await;
         bytes.clear();
         match written {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(End::Gone),
+            Ok(Err(_)) | Err(_) => Err(CloseReason::Disconnected),
         }
     }
 
     /// Sends the reason for closing the connection, and gives the client time to read it.
-    async fn turn_away(&mut self, refusal: &Refusal) {
+    async fn reject(&mut self, refusal: &Refusal) {
         let Refusal { code, detail, .. } = refusal;
-        tracing::debug!(from = %self.from, %code, detail, "refused an edge client");
+        tracing::debug!(from = %self.from, %code, detail, "rejected edge gateway connection");
         let mut last = Vec::new();
-        Refused::of(refusal).put(CONNECTION, &mut last);
+        Refused::of(refusal).put(CONNECTION_FRAME_NUMBER, &mut last);
         let _ = timeout(LINGER, async {
             if self.write(&mut last).await.is_ok() && self.stream.shutdown().await.is_ok() {
                 let mut ignored = [0; 4_096];
@@ -237,7 +240,7 @@ async fn admit(app: &App, frame: &Frame<'_>) -> Result<Caller, Refusal> {
     if version == 0 {
         return Err(Refusal::new(Code::BadPeer, "there is no version 0"));
     }
-    app.facts.serves().map_err(|why| Refusal::new(Code::NotReady, why))?;
+    app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
     http::caller(app, token).await.map_err(|problem| problem.refusal)
 }

@@ -1,94 +1,98 @@
-//! Handles the frames of one gateway: pings in groups, and searches one by one, in order.
+//! Handles the frames of one gateway: pings in batchs, and searches one by one, in order.
 
 use crate::App;
 use crate::auth::Identity;
 use crate::http::Caller;
-pub(crate) use crate::positions::frames::{decode, may_say, refusal};
+pub(crate) use crate::positions::frames::{check_sender, decode, refusal};
 use crate::positions::nearby;
-use crate::positions::pings::Lane;
+use crate::positions::pings::BatchWriter;
 use crate::telemetry::metrics::KindLabels;
 use actors::{NearbyQuery, NearbyResult};
 use prometheus_client::metrics::counter::Counter;
 use proto::code::Refusal;
-use proto::edge::{BadBody, Found, Frame, Kind, Near, Pinged, Refused, Spotted};
-use proto::record::positions::cell::{Candidate, Ping, PingCounts, Seek};
+use proto::edge::{BadBody, Found, FoundDriver, Frame, Kind, Near, Pinged, Refused};
+use proto::record::positions::cell::{Candidate, Ping, PingCounts, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::{Code, WallMs};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// The most pings that are applied at once. A frame that does not fit begins the next group.
-const GROUP_MAX: usize = 4_096;
+/// Maximum number of pings that are applied at once. A frame that does not fit begins the next
+/// batch.
+const BATCH_MAX: usize = 4_096;
 /// How long a search may take. Each owner of cells has much less time.
-const NEAR_WITHIN: Duration = Duration::from_secs(1);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A frame whose pings are in the group.
+/// A frame whose pings are in the batch.
 struct QueuedFrame {
     number: u32,
-    /// The end of its pings in the group.
+    /// The end of its pings in the batch.
     end: usize,
     /// The number of its pings that were not valid.
-    bad: u32,
+    invalid_pings: u32,
 }
 
 /// The frames of one gateway, and the responses to them.
 pub(super) struct FrameHandler {
     pub(super) app: App,
     caller: Caller,
-    lane: Lane,
+    lane: BatchWriter,
     pings: Vec<Ping>,
     frames: Vec<QueuedFrame>,
     /// Responses that were not written yet.
     pub(super) responses: Vec<u8>,
-    counted: [Counter; 3],
+    frame_counters: [Counter; 3],
 }
 
 impl FrameHandler {
     pub(super) fn new(app: &App, caller: Caller) -> Self {
-        let counted = ["pings", "near", "refused"]
+        let frame_counters = ["pings", "near", "refused"]
             .map(|kind| app.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
         Self {
             app: app.clone(),
             caller,
-            lane: app.pings.lane(),
+            lane: app.pings.batch_writer(),
             pings: Vec::new(),
             frames: Vec::new(),
             responses: Vec::new(),
-            counted,
+            frame_counters,
         }
     }
 
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
         self.caller.check(&self.app)?;
-        self.app.facts.serves().map_err(|why| Refusal::new(Code::NotReady, why))
+        self.app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
-    /// Executes a frame, adds it to the group that [`settle`](Self::settle) applies, or refuses it.
+    /// Executes a frame, adds it to the batch that [`Self::flush_batch`] applies, or refuses it.
     /// Returns false if it was refused.
-    pub(super) async fn take(&mut self, frame: &Frame<'_>, now: WallMs) -> bool {
+    pub(super) async fn handle_frame(&mut self, frame: &Frame<'_>, now: WallMs) -> bool {
         let number = frame.number;
-        let done = match self.understand(frame) {
-            Ok(FrameRequest::Pings) => self.gather(frame, now).await,
+        let done = match self.parse_frame(frame) {
+            Ok(FrameRequest::Pings) => self.add_to_batch(frame, now).await,
             Ok(FrameRequest::Near(near)) => {
-                self.settle().await;
-                self.look(number, near).await
+                self.flush_batch().await;
+                self.search_nearby(number, near).await
             }
             Err(refusal) => Err(refusal),
         };
         let Err(refusal) = done else { return true };
         // Responses are sent in the order of the frames.
-        self.settle().await;
+        self.flush_batch().await;
         Refused::of(&refusal).put(number, &mut self.responses);
-        self.counted[2].inc();
+        self.frame_counters[2].inc();
         false
     }
 
-    fn understand(&self, frame: &Frame<'_>) -> Result<FrameRequest, Refusal> {
+    fn parse_frame(&self, frame: &Frame<'_>) -> Result<FrameRequest, Refusal> {
         match frame.kind().map_err(refusal)? {
             Kind::Pings => Ok(FrameRequest::Pings),
             Kind::Near => {
-                self.caller.identity.oversees().map_err(|problem| problem.refusal)?;
+                self.caller
+                    .identity
+                    .require_gateway_or_staff()
+                    .map_err(|problem| problem.refusal)?;
                 Ok(FrameRequest::Near(Near::get(frame.body).map_err(refusal)?))
             }
             Kind::Hello | Kind::Welcome | Kind::Pinged | Kind::Found | Kind::Refused => {
@@ -97,58 +101,62 @@ impl FrameHandler {
         }
     }
 
-    /// Adds the pings of a frame to the group.
-    async fn gather(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
+    /// Adds the pings of a frame to the batch.
+    async fn add_to_batch(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
         let more = frame.pings().map_err(refusal)?.len();
-        may_say(self.caller.identity, self.caller.scope, frame)?;
+        check_sender(self.caller.identity, self.caller.scope, frame)?;
         if let Identity::Driver(driver) = self.caller.identity {
-            self.app.rates.admit_pings(driver, more)?;
+            self.app.rate_limits.admit_pings(driver, more)?;
         }
-        if self.pings.len() + more > GROUP_MAX {
-            self.settle().await;
+        if self.pings.len() + more > BATCH_MAX {
+            self.flush_batch().await;
         }
-        let bad = decode(frame, now, &mut self.pings)?;
-        self.frames.push(QueuedFrame { number: frame.number, end: self.pings.len(), bad });
-        self.counted[0].inc();
+        let invalid_pings = decode(frame, now, &mut self.pings)?;
+        self.frames.push(QueuedFrame {
+            number: frame.number,
+            end: self.pings.len(),
+            invalid_pings,
+        });
+        self.frame_counters[0].inc();
         Ok(())
     }
 
-    /// Applies the group and responds to its frames.
-    pub(super) async fn settle(&mut self) {
+    /// Applies the batch and responds to its frames.
+    pub(super) async fn flush_batch(&mut self) {
         if self.frames.is_empty() {
             return;
         }
         let fates = self.lane.apply(&self.pings).await;
         let mut start = 0;
         let mut bad_in_all = 0;
-        for QueuedFrame { number, end, bad } in self.frames.drain(..) {
+        for QueuedFrame { number, end, invalid_pings } in self.frames.drain(..) {
             let mut counts: PingCounts = fates[start..end].iter().copied().collect();
-            counts.refused += bad;
+            counts.refused += invalid_pings;
             Pinged(counts).put(number, &mut self.responses);
-            (start, bad_in_all) = (end, bad_in_all + bad);
+            (start, bad_in_all) = (end, bad_in_all + invalid_pings);
         }
         self.pings.clear();
         self.app.metrics.ping("refused", bad_in_all.into());
     }
 
     /// Serves a search for drivers.
-    async fn look(&mut self, number: u32, near: Near) -> Result<(), Refusal> {
+    async fn search_nearby(&mut self, number: u32, near: Near) -> Result<(), Refusal> {
         let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
-        nearby::within_sight(radius_m, max).map_err(|problem| problem.refusal)?;
+        nearby::check_search_limits(radius_m, max).map_err(|problem| problem.refusal)?;
         let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
         let scope = self.caller.scope;
-        let need = need.map(|need| nearby::need_at(&self.app, scope, center, need));
+        let need = need.map(|need| nearby::with_city_at(&self.app, scope, center, need));
         let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
-        let seek = Seek::free_only(free_only);
+        let seek = StatusFilter::free_only(free_only);
         let wanted =
             NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms: 0, scope };
-        let searched = timeout(NEAR_WITHIN, self.app.router.nearby(wanted)).await;
+        let searched = timeout(SEARCH_TIMEOUT, self.app.router.nearby(wanted)).await;
         let late = || Refusal::new(Code::Retry, "the search took too long");
         let NearbyResult { candidates, partial, .. } = searched.map_err(|_| late())??;
-        let partial = partial || self.app.facts.ready().is_err();
-        let drivers = candidates.into_iter().map(spotted).collect();
+        let partial = partial || self.app.cluster_info.ready().is_err();
+        let drivers = candidates.into_iter().map(nearby_driver).collect();
         Found { partial, drivers }.put(number, &mut self.responses);
-        self.counted[1].inc();
+        self.frame_counters[1].inc();
         Ok(())
     }
 }
@@ -159,7 +167,7 @@ enum FrameRequest {
     Near(Near),
 }
 
-fn spotted(candidate: Candidate) -> Spotted {
+fn nearby_driver(candidate: Candidate) -> FoundDriver {
     let Candidate { driver, point, at, distance_m, status, .. } = candidate;
-    Spotted { driver, point, distance_m, at, status, kind: None }
+    FoundDriver { driver, point, distance_m, at, status, kind: None }
 }

@@ -8,13 +8,14 @@ use proto::code::{Code, Refusal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The most connections. These are gateways, each with thousands of phones. With 256 KiB for
-/// reading and as much for decoded pings, all of them use 160 MiB.
-const PLACES: usize = 256;
-/// The most connections of drivers together, so that some are always left for gateways.
-const DRIVERS_MAX: usize = PLACES / 2;
-/// The most connections of one driver: the current one, and a broken one that was not detected yet.
-const A_DRIVER_MAX: usize = 2;
+/// Maximum number of connections. These are gateways, each with thousands of phones. With 256 KiB
+/// for reading and as much for decoded pings, all of them use 160 MiB.
+const CONNECTIONS_MAX: usize = 256;
+/// Maximum number of connections of drivers together, so that some are always left for gateways.
+const DRIVER_CONNECTIONS_MAX: usize = CONNECTIONS_MAX / 2;
+/// Maximum number of connections of one driver: the current one, and a broken one that was not
+/// detected yet.
+const CONNECTIONS_PER_DRIVER_MAX: usize = 2;
 /// When a client should retry if all connections are in use, in milliseconds. Another client must
 /// leave first.
 const RETRY_AFTER_MS: u32 = 5_000;
@@ -22,75 +23,79 @@ const RETRY_AFTER_MS: u32 = 5_000;
 /// The connections of one node.
 #[derive(Debug)]
 pub(super) struct ConnectionLimits {
-    taken: Mutex<ConnectionCounts>,
-    shown: Gauge,
+    counts: Mutex<ConnectionCounts>,
+    gauge: Gauge,
 }
 
 #[derive(Debug, Default)]
 struct ConnectionCounts {
     all: usize,
     /// The number of connections of each driver who has any.
-    of: BTreeMap<DriverId, usize>,
+    by_driver: BTreeMap<DriverId, usize>,
 }
 
 /// The right to one connection, until it is dropped.
 #[derive(Debug)]
-pub(super) struct Place {
-    places: Arc<ConnectionLimits>,
+pub(super) struct EdgePermit {
+    limits: Arc<ConnectionLimits>,
     driver: Option<DriverId>,
 }
 
 impl ConnectionLimits {
-    /// Starts without connections. `shown` is the gauge of open ones.
-    pub(super) fn new(shown: Gauge) -> Self {
-        Self { taken: Mutex::default(), shown }
+    /// Starts without connections. `gauge` counts the open ones.
+    pub(super) fn new(gauge: Gauge) -> Self {
+        Self { counts: Mutex::default(), gauge }
     }
 
     /// Reserves a connection for a client, unless a limit is reached.
-    pub(super) fn take(self: &Arc<Self>, who: Identity) -> Result<Place, Refusal> {
+    pub(super) fn try_acquire(self: &Arc<Self>, who: Identity) -> Result<EdgePermit, Refusal> {
         let driver = match who {
-            Identity::Believed | Identity::Gateway | Identity::Operator => None,
+            Identity::AuthDisabled | Identity::Gateway | Identity::Operator => None,
             Identity::Driver(driver) => Some(driver),
             Identity::Rider(_) | Identity::Staff(_) | Identity::Service | Identity::Backup => {
                 let detail = "only gateways, operators and drivers can use this port";
                 return Err(Refusal::new(Code::Forbidden, detail));
             }
         };
-        let mut taken = self.taken.lock();
-        if taken.all >= PLACES {
-            return Err(full(format!("{PLACES} connections are open on this node")));
+        let mut counts = self.counts.lock();
+        if counts.all >= CONNECTIONS_MAX {
+            return Err(full(format!("{CONNECTIONS_MAX} connections are open on this node")));
         }
         if let Some(driver) = driver {
-            if taken.of.values().sum::<usize>() >= DRIVERS_MAX {
-                return Err(full(format!("{DRIVERS_MAX} drivers' connections are open")));
+            if counts.by_driver.values().sum::<usize>() >= DRIVER_CONNECTIONS_MAX {
+                return Err(full(format!(
+                    "{DRIVER_CONNECTIONS_MAX} drivers' connections are open"
+                )));
             }
-            let open = taken.of.entry(driver).or_default();
-            if *open >= A_DRIVER_MAX {
-                return Err(full(format!("{A_DRIVER_MAX} connections of this driver are open")));
+            let open = counts.by_driver.entry(driver).or_default();
+            if *open >= CONNECTIONS_PER_DRIVER_MAX {
+                return Err(full(format!(
+                    "{CONNECTIONS_PER_DRIVER_MAX} connections of this driver are open"
+                )));
             }
             *open += 1;
         }
-        taken.all += 1;
-        drop(taken);
-        self.shown.inc();
-        Ok(Place { places: Arc::clone(self), driver })
+        counts.all += 1;
+        drop(counts);
+        self.gauge.inc();
+        Ok(EdgePermit { limits: Arc::clone(self), driver })
     }
 }
 
-impl Drop for Place {
+impl Drop for EdgePermit {
     fn drop(&mut self) {
-        let mut taken = self.places.taken.lock();
-        taken.all -= 1;
+        let mut counts = self.limits.counts.lock();
+        counts.all -= 1;
         if let Some(driver) = self.driver
-            && let Some(open) = taken.of.get_mut(&driver)
+            && let Some(open) = counts.by_driver.get_mut(&driver)
         {
             *open -= 1;
             if *open == 0 {
-                taken.of.remove(&driver);
+                counts.by_driver.remove(&driver);
             }
         }
-        drop(taken);
-        self.places.shown.dec();
+        drop(counts);
+        self.limits.gauge.dec();
     }
 }
 
@@ -103,48 +108,49 @@ mod tests {
     use super::*;
     use proto::RiderId;
 
-    fn places() -> Arc<ConnectionLimits> {
+    fn new_limits() -> Arc<ConnectionLimits> {
         Arc::new(ConnectionLimits::new(Gauge::default()))
     }
 
-    fn code(taken: Result<Place, Refusal>) -> Code {
-        taken.expect_err("no place").code
+    fn code(counts: Result<EdgePermit, Refusal>) -> Code {
+        counts.expect_err("no place").code
     }
 
     #[test]
-    fn who_finds_all_places_taken_is_told_when_to_come_again() {
-        let places = places();
-        let mut held: Vec<Place> =
-            (0..PLACES).map(|_| places.take(Identity::Gateway).unwrap()).collect();
-        assert_eq!(places.shown.get(), 256);
-        for late in [Identity::Gateway, Identity::Operator, Identity::Believed] {
-            let refusal = places.take(late).unwrap_err();
+    fn a_connection_over_the_limit_gets_a_retry_delay() {
+        let limits = new_limits();
+        let mut held: Vec<EdgePermit> =
+            (0..CONNECTIONS_MAX).map(|_| limits.try_acquire(Identity::Gateway).unwrap()).collect();
+        assert_eq!(limits.gauge.get(), 256);
+        for late in [Identity::Gateway, Identity::Operator, Identity::AuthDisabled] {
+            let refusal = limits.try_acquire(late).unwrap_err();
             assert_eq!((refusal.code, refusal.retry_after_ms), (Code::Overloaded, Some(5_000)));
         }
         held.pop();
-        held.push(places.take(Identity::Believed).unwrap());
-        assert_eq!(code(places.take(Identity::Gateway)), Code::Overloaded);
+        held.push(limits.try_acquire(Identity::AuthDisabled).unwrap());
+        assert_eq!(code(limits.try_acquire(Identity::Gateway)), Code::Overloaded);
     }
 
     #[test]
     fn drivers_leave_room_for_gateways_and_for_each_other() {
-        let places = places();
+        let limits = new_limits();
         let driver = |n| Identity::Driver(DriverId::from_raw(n));
-        let both = [places.take(driver(0)).unwrap(), places.take(driver(0)).unwrap()];
-        assert_eq!(code(places.take(driver(0))), Code::Overloaded);
-        let others: Vec<Place> = (1..127).map(|n| places.take(driver(n)).unwrap()).collect();
-        assert_eq!(code(places.take(driver(200))), Code::Overloaded);
-        assert!(places.take(Identity::Gateway).is_ok());
+        let both = [limits.try_acquire(driver(0)).unwrap(), limits.try_acquire(driver(0)).unwrap()];
+        assert_eq!(code(limits.try_acquire(driver(0))), Code::Overloaded);
+        let others: Vec<EdgePermit> =
+            (1..127).map(|n| limits.try_acquire(driver(n)).unwrap()).collect();
+        assert_eq!(code(limits.try_acquire(driver(200))), Code::Overloaded);
+        assert!(limits.try_acquire(Identity::Gateway).is_ok());
         // A driver without connections is removed from the table.
         drop((both, others));
-        assert!(places.taken.lock().of.is_empty());
-        assert!(places.take(driver(0)).is_ok());
-        assert_eq!(places.shown.get(), 0);
+        assert!(limits.counts.lock().by_driver.is_empty());
+        assert!(limits.try_acquire(driver(0)).is_ok());
+        assert_eq!(limits.gauge.get(), 0);
     }
 
     #[test]
-    fn riders_find_no_place() {
+    fn riders_cannot_connect() {
         let rider = Identity::Rider(RiderId::from_raw(1));
-        assert_eq!(code(places().take(rider)), Code::Forbidden);
+        assert_eq!(code(new_limits().try_acquire(rider)), Code::Forbidden);
     }
 }

@@ -5,7 +5,7 @@ use crate::telemetry::metrics::Metrics;
 use actors::deps::Context;
 use parking_lot::Mutex;
 use proto::envelope::Subject;
-use proto::record::positions::cell::{Ping, PingFate, PingFates};
+use proto::record::positions::cell::{Ping, PingResult, PingResults};
 use proto::record::positions::pings::PingBatch;
 use proto::rpc::Pings;
 use proto::{DriverId, NodeId, Scope};
@@ -17,21 +17,21 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 
 /// A queue of this many pings is sent at once, even if no client waits for them.
-const FLUSH_AT: usize = 256;
+const FLUSH_THRESHOLD: usize = 256;
 /// The longest delay of a ping for which no client waits. Phones send a ping every one to four
 /// seconds, and a car moves about a metre in this time. Each node calls each other one this often.
-const FLUSH_EVERY: Duration = Duration::from_millis(100);
-/// The most pings in one call. With 28 bytes each, these are 112 KiB, which do not delay other
-/// calls for long.
-const CALL_MAX: usize = 4_096;
-/// The most calls at once: one that is served, one on its way, and two for the responses. While all
-/// are in use, pings accumulate, and the next calls are larger.
-const CALLS_MAX: usize = 4;
-/// The most drivers whose pings may wait: a quarter of the fleet of a large city, and 4 MB. Further
-/// ones are refused.
-const WAITING_MAX: usize = 65_536;
+const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+/// Maximum number of pings in one call. With 28 bytes each, these are 112 KiB, which do not delay
+/// other calls for long.
+const PINGS_PER_CALL_MAX: usize = 4_096;
+/// Maximum number of calls at once: one that is served, one on its way, and two for the responses.
+/// While all are in use, pings accumulate, and the next calls are larger.
+const CALLS_IN_FLIGHT_MAX: usize = 4;
+/// Maximum number of drivers whose pings may wait: a quarter of the fleet of a large city, and 4
+/// MB. Further ones are refused.
+const QUEUE_MAX: usize = 65_536;
 /// How long a call may take, in milliseconds.
-const CALL_WITHIN_MS: u32 = 1_000;
+const CALL_TIMEOUT_MS: u32 = 1_000;
 
 /// What the peer is for the cell of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,50 +44,50 @@ pub(crate) enum Role {
 #[derive(Debug)]
 pub(crate) struct Outbox {
     node: NodeId,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<PingQueue>,
     /// Notified when there is something to send.
-    some: Notify,
+    not_empty: Notify,
     /// Notified when a client waits for a ping, or when the queue is long enough.
-    now: Notify,
+    flush_now: Notify,
     /// The number of consecutive calls without a response.
     failures: AtomicUsize,
     metrics: Arc<Metrics>,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct PingQueue {
     /// The position of each driver's ping, counted from the first one ever queued. Never iterated.
-    place_of: FxHashMap<DriverId, usize>,
-    queue: VecDeque<Waiter>,
+    index_by_driver: FxHashMap<DriverId, usize>,
+    queue: VecDeque<QueuedPing>,
     /// The number of pings that were removed.
-    taken: usize,
+    dequeued: usize,
 }
 
 #[derive(Debug)]
-struct Waiter {
+struct QueuedPing {
     ping: Ping,
     role: Role,
-    ticket: Option<Ticket>,
+    ticket: Option<ResultSlot>,
 }
 
 /// The batch that waits for the result of a ping, and the ping's index in it.
 #[derive(Debug)]
-struct Ticket(Arc<Awaited>, u32);
+struct ResultSlot(Arc<PendingBatch>, u32);
 
 /// A batch of pings, some of them forwarded, and their results.
 #[derive(Debug)]
-pub(crate) struct Awaited {
-    fates: Box<[AtomicU8]>,
+pub(crate) struct PendingBatch {
+    results: Box<[AtomicU8]>,
     /// The number of forwarded pings without a result.
-    left: AtomicUsize,
+    remaining: AtomicUsize,
     settled: Notify,
 }
 
-impl Awaited {
+impl PendingBatch {
     /// Creates a batch of `pings` pings, none of them forwarded yet.
     pub(crate) fn new(pings: usize) -> Arc<Self> {
-        let fates = (0..pings).map(|_| AtomicU8::new(PingFate::Lost as u8)).collect();
-        Arc::new(Self { fates, left: AtomicUsize::new(0), settled: Notify::new() })
+        let results = (0..pings).map(|_| AtomicU8::new(PingResult::Lost as u8)).collect();
+        Arc::new(Self { results, remaining: AtomicUsize::new(0), settled: Notify::new() })
     }
 
     /// Waits until every forwarded ping has a result. Must be called after all of them were added.
@@ -99,23 +99,23 @@ impl Awaited {
 
     /// Returns true if every forwarded ping has a result.
     pub(crate) fn is_settled(&self) -> bool {
-        self.left.load(Ordering::Acquire) == 0
+        self.remaining.load(Ordering::Acquire) == 0
     }
 
     /// Returns the result of a forwarded ping. It is `Lost` until it is known.
-    pub(crate) fn fate(&self, item: u32) -> PingFate {
-        match self.fates[item as usize].load(Ordering::Relaxed) {
-            0 => PingFate::Applied,
-            1 => PingFate::Stale,
-            2 => PingFate::Refused,
-            _ => PingFate::Lost,
+    pub(crate) fn result(&self, item: u32) -> PingResult {
+        match self.results[item as usize].load(Ordering::Relaxed) {
+            0 => PingResult::Applied,
+            1 => PingResult::Stale,
+            2 => PingResult::Refused,
+            _ => PingResult::Lost,
         }
     }
 
-    fn settle(&self, item: u32, fate: PingFate) {
+    fn settle(&self, item: u32, result: PingResult) {
         // Of several copies, the best result counts.
-        self.fates[item as usize].fetch_min(fate as u8, Ordering::Relaxed);
-        if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
+        self.results[item as usize].fetch_min(result as u8, Ordering::Relaxed);
+        if self.remaining.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.settled.notify_one();
         }
     }
@@ -124,9 +124,16 @@ impl Awaited {
 impl Outbox {
     pub(crate) fn new(node: NodeId, metrics: Arc<Metrics>) -> Arc<Self> {
         let waiting = Mutex::default();
-        let some = Notify::new();
-        let now = Notify::new();
-        Arc::new(Self { node, waiting, some, now, failures: AtomicUsize::new(0), metrics })
+        let not_empty = Notify::new();
+        let flush_now = Notify::new();
+        Arc::new(Self {
+            node,
+            waiting,
+            not_empty,
+            flush_now,
+            failures: AtomicUsize::new(0),
+            metrics,
+        })
     }
 
     /// Adds the pings with the indexes in `items`, whose results go to `awaited`. They are sent at
@@ -139,37 +146,38 @@ impl Outbox {
         pings: &[Ping],
         items: &[u32],
         role: Role,
-        awaited: Option<&Arc<Awaited>>,
+        awaited: Option<&Arc<PendingBatch>>,
     ) {
         let is_urgent = role == Role::Owner && awaited.is_some();
-        let awaited = awaited.filter(|_| self.failures.load(Ordering::Relaxed) < CALLS_MAX);
+        let awaited =
+            awaited.filter(|_| self.failures.load(Ordering::Relaxed) < CALLS_IN_FLIGHT_MAX);
         if let Some(awaited) = awaited {
-            awaited.left.fetch_add(items.len(), Ordering::AcqRel);
+            awaited.remaining.fetch_add(items.len(), Ordering::AcqRel);
         }
         let mut waiting = self.waiting.lock();
         let mut dropped = Vec::new();
         for item in items {
-            let ticket = awaited.map(|awaited| Ticket(Arc::clone(awaited), *item));
-            dropped.extend(waiting.add(Waiter { ping: pings[*item as usize], role, ticket }));
+            let ticket = awaited.map(|awaited| ResultSlot(Arc::clone(awaited), *item));
+            dropped.extend(waiting.add(QueuedPing { ping: pings[*item as usize], role, ticket }));
         }
-        let is_long = waiting.queue.len() >= FLUSH_AT;
+        let is_long = waiting.queue.len() >= FLUSH_THRESHOLD;
         drop(waiting);
         if !dropped.is_empty() {
             self.settle(dropped);
         }
-        self.some.notify_one();
+        self.not_empty.notify_one();
         if is_urgent || is_long {
-            self.now.notify_one();
+            self.flush_now.notify_one();
         }
     }
 
     /// Sends the queued pings, until dropped.
     pub(crate) async fn send_all(self: Arc<Self>, router: Arc<NodeRouter>) {
-        let permits = Arc::new(Semaphore::new(CALLS_MAX));
+        let permits = Arc::new(Semaphore::new(CALLS_IN_FLIGHT_MAX));
         loop {
-            self.some.notified().await;
+            self.not_empty.notified().await;
             // Both results are fine: the queue is urgent, or the time has passed.
-            let _ = tokio::time::timeout(FLUSH_EVERY, self.now.notified()).await;
+            let _ = tokio::time::timeout(FLUSH_INTERVAL, self.flush_now.notified()).await;
             loop {
                 let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
                 let Some(batch) = self.waiting.lock().take() else { break };
@@ -183,66 +191,68 @@ impl Outbox {
         }
     }
 
-    async fn call(&self, router: &NodeRouter, batch: Vec<Waiter>) {
+    async fn call(&self, router: &NodeRouter, batch: Vec<QueuedPing>) {
         let pings: Vec<Ping> = batch.iter().map(|waiter| waiter.ping).collect();
         let request = Pings { node: self.node, pings: PingBatch::from_pings(&pings) };
         let subject = Subject::Anonymous;
-        let context = Context { trace: 0, subject, deadline_ms: CALL_WITHIN_MS, scope: Scope::All };
-        let fates: Vec<PingFate> = match router.served(request, context).await.result {
-            Ok(fates) => PingFates::iter(&fates).collect(),
+        let context =
+            Context { trace: 0, subject, deadline_ms: CALL_TIMEOUT_MS, scope: Scope::All };
+        let results: Vec<PingResult> = match router.send(request, context).await.result {
+            Ok(results) => PingResults::iter(&results).collect(),
             Err(refusal) => {
                 let code = refusal.code;
-                tracing::debug!(member = %self.node, %code, pings = pings.len(), "pings lost");
+                tracing::debug!(member = %self.node, %code, pings = pings.len(), "dropped driver positions: failed to forward them to peer");
                 Vec::new()
             }
         };
-        match fates.is_empty() {
+        match results.is_empty() {
             true => self.failures.fetch_add(1, Ordering::Relaxed),
             false => self.failures.swap(0, Ordering::Relaxed),
         };
-        let fates = fates.into_iter().chain(std::iter::repeat(PingFate::Lost));
-        self.settle(batch.into_iter().zip(fates).collect());
+        let results = results.into_iter().chain(std::iter::repeat(PingResult::Lost));
+        self.settle(batch.into_iter().zip(results).collect());
     }
 
     /// Passes results on to those who wait. Counts those of owners, so that each ping counts once.
     /// That is done here, because the client may have disconnected.
-    fn settle(&self, results: Vec<(Waiter, PingFate)>) {
+    fn settle(&self, results: Vec<(QueuedPing, PingResult)>) {
         let of_owner = results.iter().filter(|(waiter, _)| waiter.role == Role::Owner);
-        self.metrics.count_pings(of_owner.map(|(_, fate)| *fate).collect());
-        for (Waiter { ticket, .. }, fate) in results {
-            if let Some(Ticket(awaited, item)) = ticket {
-                awaited.settle(item, fate);
+        self.metrics.count_pings(of_owner.map(|(_, result)| *result).collect());
+        for (QueuedPing { ticket, .. }, result) in results {
+            if let Some(ResultSlot(awaited, item)) = ticket {
+                awaited.settle(item, result);
             }
         }
     }
 }
 
-impl Waiting {
+impl PingQueue {
     /// Adds a ping. If this one or an older one is dropped for it, returns that ping and its result.
-    fn add(&mut self, new: Waiter) -> Option<(Waiter, PingFate)> {
-        if let Some(place) = self.place_of.get(&new.ping.driver) {
-            let known = &mut self.queue[*place - self.taken];
+    fn add(&mut self, new: QueuedPing) -> Option<(QueuedPing, PingResult)> {
+        if let Some(place) = self.index_by_driver.get(&new.ping.driver) {
+            let known = &mut self.queue[*place - self.dequeued];
             let older =
                 if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
-            return Some((older, PingFate::Stale));
+            return Some((older, PingResult::Stale));
         }
-        if self.queue.len() >= WAITING_MAX {
-            return Some((new, PingFate::Refused));
+        if self.queue.len() >= QUEUE_MAX {
+            return Some((new, PingResult::Refused));
         }
-        self.place_of.insert(new.ping.driver, self.taken + self.queue.len());
+        self.index_by_driver.insert(new.ping.driver, self.dequeued + self.queue.len());
         self.queue.push_back(new);
         None
     }
 
     /// Removes the pings for one call, the longest waiting drivers first; `None` if the queue is
     /// empty.
-    fn take(&mut self) -> Option<Vec<Waiter>> {
-        let batch: Vec<Waiter> = self.queue.drain(..self.queue.len().min(CALL_MAX)).collect();
-        self.taken += batch.len();
+    fn take(&mut self) -> Option<Vec<QueuedPing>> {
+        let batch: Vec<QueuedPing> =
+            self.queue.drain(..self.queue.len().min(PINGS_PER_CALL_MAX)).collect();
+        self.dequeued += batch.len();
         match self.queue.is_empty() {
-            true => self.place_of.clear(),
+            true => self.index_by_driver.clear(),
             false => batch.iter().for_each(|waiter| {
-                self.place_of.remove(&waiter.ping.driver);
+                self.index_by_driver.remove(&waiter.ping.driver);
             }),
         }
         (!batch.is_empty()).then_some(batch)
@@ -265,20 +275,20 @@ mod tests {
         }
     }
 
-    fn add(waiting: &mut Waiting, ping: Ping) -> Option<PingFate> {
-        waiting.add(Waiter { ping, role: Role::Owner, ticket: None }).map(|(_, fate)| fate)
+    fn add(waiting: &mut PingQueue, ping: Ping) -> Option<PingResult> {
+        waiting.add(QueuedPing { ping, role: Role::Owner, ticket: None }).map(|(_, result)| result)
     }
 
-    fn taken(waiting: &mut Waiting) -> Vec<Ping> {
+    fn taken(waiting: &mut PingQueue) -> Vec<Ping> {
         waiting.take().unwrap_or_default().into_iter().map(|waiter| waiter.ping).collect()
     }
 
     #[test]
     fn the_newest_ping_of_a_driver_wins_in_whatever_order_they_come() {
-        let mut waiting = Waiting::default();
+        let mut waiting = PingQueue::default();
         assert_eq!(add(&mut waiting, ping(1, 10)), None);
-        assert_eq!(add(&mut waiting, ping(1, 12)), Some(PingFate::Stale));
-        assert_eq!(add(&mut waiting, ping(1, 11)), Some(PingFate::Stale));
+        assert_eq!(add(&mut waiting, ping(1, 12)), Some(PingResult::Stale));
+        assert_eq!(add(&mut waiting, ping(1, 11)), Some(PingResult::Stale));
         assert_eq!(taken(&mut waiting), [ping(1, 12)]);
         assert_eq!(taken(&mut waiting), []);
         assert_eq!(add(&mut waiting, ping(1, 11)), None, "sent pings leave the queue");
@@ -286,35 +296,39 @@ mod tests {
 
     #[test]
     fn a_driver_too_many_is_refused_but_not_a_newer_ping_of_a_known_one() {
-        let mut waiting = Waiting::default();
-        for driver in 0..WAITING_MAX as u64 {
+        let mut waiting = PingQueue::default();
+        for driver in 0..QUEUE_MAX as u64 {
             assert_eq!(add(&mut waiting, ping(driver, 1)), None);
         }
-        assert_eq!(add(&mut waiting, ping(u64::MAX, 1)), Some(PingFate::Refused));
-        assert_eq!(add(&mut waiting, ping(2, 2)), Some(PingFate::Stale));
+        assert_eq!(add(&mut waiting, ping(u64::MAX, 1)), Some(PingResult::Refused));
+        assert_eq!(add(&mut waiting, ping(2, 2)), Some(PingResult::Stale));
         let mut all = Vec::new();
         while let Some(batch) = waiting.take() {
-            assert!(batch.len() <= CALL_MAX);
+            assert!(batch.len() <= PINGS_PER_CALL_MAX);
             all.extend(batch.into_iter().map(|waiter| waiter.ping));
         }
-        assert_eq!(all.len(), WAITING_MAX);
-        assert!(all.contains(&ping(2, 2)) && waiting.place_of.is_empty());
+        assert_eq!(all.len(), QUEUE_MAX);
+        assert!(all.contains(&ping(2, 2)) && waiting.index_by_driver.is_empty());
     }
 
     #[tokio::test]
-    async fn who_waits_hears_when_the_last_fate_is_known() {
-        let awaited = Awaited::new(3);
+    async fn a_batch_completes_with_its_last_result() {
+        let awaited = PendingBatch::new(3);
         let outbox = Outbox::new(NodeId(2), Arc::default());
         let pings = [ping(1, 1), ping(2, 1), ping(1, 2)];
         outbox.add(&pings, &[0, 1, 2], Role::Owner, Some(&awaited));
-        assert_eq!(awaited.fate(0), PingFate::Stale, "replaced by a newer ping of the same driver");
+        assert_eq!(
+            awaited.result(0),
+            PingResult::Stale,
+            "replaced by a newer ping of the same driver"
+        );
         let batch = outbox.waiting.lock().take().expect("two pings");
         assert_eq!(batch.len(), 2);
-        for Waiter { ticket, .. } in batch {
-            let Some(Ticket(awaited, item)) = ticket else { panic!("it was awaited") };
-            awaited.settle(item, PingFate::Applied);
+        for QueuedPing { ticket, .. } in batch {
+            let Some(ResultSlot(awaited, item)) = ticket else { panic!("it was awaited") };
+            awaited.settle(item, PingResult::Applied);
         }
         tokio::time::timeout(Duration::from_secs(1), awaited.settled()).await.expect("all known");
-        assert_eq!([1, 2].map(|item| awaited.fate(item)), [PingFate::Applied; 2]);
+        assert_eq!([1, 2].map(|item| awaited.result(item)), [PingResult::Applied; 2]);
     }
 }

@@ -17,14 +17,14 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
 /// How often to check for new leaders, which must get the sessions at once.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// All sessions are sent again after this many checks.
-const LOOKS_BETWEEN: u32 = 25;
-/// The most sessions in one message. With about 40 bytes each, they are far below the size of a
-/// frame.
+const POLLS_PER_FULL_REFRESH: u32 = 25;
+/// Maximum number of sessions in one message. With about 40 bytes each, they are far below the size
+/// of a frame.
 const BATCH_MAX: usize = 2_048;
 /// How long a node may take to respond, in milliseconds.
-const WITHIN_MS: u32 = 2_000;
+const REQUEST_TIMEOUT_MS: u32 = 2_000;
 
 /// A node and its generation. A node that restarts has a new generation, and no sessions.
 type Leader = (NodeId, u64);
@@ -40,11 +40,11 @@ pub(crate) struct SessionRefresher {
 impl SessionRefresher {
     /// Sends sessions, until dropped.
     pub(crate) async fn run(self) {
-        let mut every = interval(LOOK_EVERY);
+        let mut every = interval(POLL_INTERVAL);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // For each partition, the leader that has its drivers' sessions.
         let mut told: BTreeMap<GroupId, Leader> = BTreeMap::new();
-        for look in (0..LOOKS_BETWEEN).cycle() {
+        for look in (0..POLLS_PER_FULL_REFRESH).cycle() {
             every.tick().await;
             let Some(partitions) = self.router.partitions() else { continue };
             let mut due = self.leaders(partitions);
@@ -55,7 +55,7 @@ impl SessionRefresher {
             let sessions = self.sockets.sessions();
             for (leader, groups) in by_leader(&due, |slot| partitions.group(slot), sessions) {
                 let sessions: Vec<_> = groups.values().flatten().copied().collect();
-                if self.tell(leader.0, &sessions).await {
+                if self.send_sessions(leader.0, &sessions).await {
                     told.extend(groups.into_keys().map(|group| (group, leader)));
                 }
             }
@@ -75,11 +75,11 @@ impl SessionRefresher {
 
     /// Sends sessions to one node, and passes the drivers' current offers to their sockets. Returns
     /// false if a message failed.
-    async fn tell(&self, node: NodeId, sessions: &[(DriverId, Session)]) -> bool {
+    async fn send_sessions(&self, node: NodeId, sessions: &[(DriverId, Session)]) -> bool {
         for batch in sessions.chunks(BATCH_MAX) {
-            let context = self.router.own_context(WITHIN_MS);
+            let context = self.router.internal_context(REQUEST_TIMEOUT_MS);
             let request = RefreshSessions { node, sessions: batch.to_vec() };
-            let Ok(before) = self.router.served(request, context).await.result else {
+            let Ok(before) = self.router.send(request, context).await.result else {
                 return false;
             };
             let sockets: BTreeMap<DriverId, Session> = batch.iter().copied().collect();

@@ -2,18 +2,18 @@
 
 use super::cursor;
 use crate::people::views::initiator;
-use crate::rides::streams::{DriverEvent, Told, Why};
+use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
 use crate::rides::views::{offer, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
 use proto::{DriverId, NodeId, RegionId, WallMs};
 
-const fn offer_end_reason(why: Why) -> OfferEndReason {
+const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
     match why {
-        Why::Filled => OfferEndReason::FilledByAnotherDriver,
-        Why::Expired => OfferEndReason::Expired,
-        Why::Declined => OfferEndReason::Declined,
-        Why::Cancelled => OfferEndReason::Cancelled,
+        OfferEnding::Filled => OfferEndReason::FilledByAnotherDriver,
+        OfferEnding::Expired => OfferEndReason::Expired,
+        OfferEnding::Declined => OfferEndReason::Declined,
+        OfferEnding::Cancelled => OfferEndReason::Cancelled,
     }
 }
 
@@ -23,10 +23,10 @@ pub(crate) fn message(
     now: WallMs,
     (own, node): (RegionId, NodeId),
     driver_id: DriverId,
-    told: Told,
+    update: DriverUpdate,
 ) -> DriverMessage {
-    let cursor = told.place.map(|place| cursor::of_driver(own, now, &place));
-    match told.news {
+    let cursor = update.cursor.map(|place| cursor::encode_driver_cursor(own, now, &place));
+    match update.event {
         DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
         DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(&made)), cursor },
         DriverEvent::Itinerary => {
@@ -53,6 +53,6 @@ pub(crate) fn message(
             eta_sec: advice.eta_s,
             expires_in_ms: DRIVE_MAX_MS,
         },
-        DriverEvent::Still => DriverMessage::Cursor { cursor },
+        DriverEvent::Heartbeat => DriverMessage::Cursor { cursor },
     }
 }

@@ -14,12 +14,12 @@ use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::http::sse::{BEAT_EVERY, between, json, over};
+use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::people::eligibility;
 use crate::people::views::initiator;
 use crate::rides::privacy::{self, Reader};
 use crate::rides::streaming::cursor::Cursor;
-use crate::rides::streams::{Down, Records, STREAMS_MAX};
+use crate::rides::streams::{Records, RiderUpdate, STREAMS_MAX};
 use crate::rides::views::{self, trip_status};
 use api::{BookingEvent, DriverPosition, EventName, OfferEnd, SafetyCheck};
 use axum::extract::State;
@@ -29,7 +29,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use domain::sos::safety::Sign;
 use futures_util::{StreamExt, stream};
 use proto::code::{Code, Refusal};
-use proto::record::events::event::{EventKind, OfferClose};
+use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::rpc::{GetBooking, Mark};
 use proto::{BookingId, RegionId, RiderId, WallMs};
 use serde::Deserialize;
@@ -38,29 +38,30 @@ use std::iter::empty;
 use std::sync::Arc;
 use utoipa::IntoParams;
 
-/// The same for riders, in milliseconds. It is random, because a node can have thousands of them.
-const RIDERS_COME_BACK_MS: (u64, u64) = (250, 1_000);
+/// How long riders wait before they reconnect, in milliseconds. It is random, because a node can
+/// have thousands of them.
+const RIDER_RECONNECT_DELAY_MS: (u64, u64) = (250, 1_000);
 
 /// The position after which a stream continues.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct Since {
+pub(crate) struct CursorQuery {
     /// The `id` of the last event, or the `cursor` of the last message, from any node. The header
     /// `Last-Event-ID` has precedence.
     cursor: Option<String>,
 }
 
-impl Since {
+impl CursorQuery {
     /// Returns the client's last position, and the name of the field that has it. An empty value
     /// counts as none: browsers without a previous event send no value or an empty one.
-    pub(crate) fn place(
+    pub(crate) fn resume_position(
         self,
         headers: &HeaderMap,
     ) -> Result<Option<(&'static str, String)>, Problem> {
         let place = match headers.get("last-event-id") {
             Some(id) => {
                 let field = "header Last-Event-ID";
-                let text = id.to_str().map_err(|_| Problem::bad(field, "is not text"))?;
+                let text = id.to_str().map_err(|_| Problem::bad_request(field, "is not text"))?;
                 Some((field, text.to_owned()))
             }
             None => self.cursor.map(|text| ("cursor", text)),
@@ -73,7 +74,7 @@ impl Since {
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "the field only describes the header, the handler reads it")]
-pub(crate) struct LastEvent {
+pub(crate) struct LastEventIdHeader {
     /// The `id` of the last event, or the `cursor` of the last message, that the client received.
     #[param(rename = "Last-Event-ID")]
     id: Option<String>,
@@ -105,7 +106,7 @@ pub(crate) struct LastEvent {
     get,
     path = "/v1/bookings/{id}/stream",
     tag = "bookings",
-    params(("id" = BookingId, Path), Since, LastEvent, openapi::ByRider),
+    params(("id" = BookingId, Path), CursorQuery, LastEventIdHeader, openapi::RiderHeader),
     responses(
         (status = 200, description = "Events", body = BookingEvent, content_type = "text/event-stream"),
         openapi::FollowBooking,
@@ -115,66 +116,67 @@ pub(crate) async fn follow(
     State(app): State<App>,
     call: RequestContext,
     Id(booking): Id<BookingId>,
-    QueryParams(since): QueryParams<Since>,
+    QueryParams(since): QueryParams<CursorQuery>,
     headers: HeaderMap,
 ) -> Reply {
     let own = app.documents.current().region();
-    let after = match since.place(&headers)? {
+    let after = match since.resume_position(&headers)? {
         Some((field, text)) => {
-            let cursor: Cursor = text.parse().map_err(|error| Problem::bad(field, error))?;
-            cursor.here(own)
+            let cursor: Cursor =
+                text.parse().map_err(|error| Problem::bad_request(field, error))?;
+            cursor.position_in(own)
         }
         None => None,
     };
-    let booking = app.router.served(GetBooking { booking }, call.context()).await.value()?;
+    let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
     // Drivers who only got an offer may read the booking, but not the position of its driver.
-    call.acts_as().concerns(booking.rider, empty())?;
+    call.effective_identity().require_participant(booking.rider, empty())?;
     if booking.state.is_over() {
-        eligibility::not_banned(&app, &call).await?;
+        eligibility::check_not_banned(&app, &call).await?;
     }
-    let news = app.streams.of_booking(&booking, after).ok_or_else(|| {
+    let news = app.streams.open_booking_stream(&booking, after).ok_or_else(|| {
         let detail = format!("all {STREAMS_MAX} streams of this node are in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
-    let come_back = between(RIDERS_COME_BACK_MS, app.rng.random());
+    let come_back = random_duration(RIDER_RECONNECT_DELAY_MS, app.rng.random());
     let hello = Event::default().comment("following").retry(come_back);
     let clock = Arc::clone(&app.clock);
     let rider = call.only_rider();
     let events = stream::unfold((news, clock), move |(mut news, clock)| async move {
         let told = news.recv().await?;
-        Some((shown(told, own, (rider, clock.wall())), (news, clock)))
+        Some((to_sse_event(told, own, (rider, clock.wall())), (news, clock)))
     });
     let events = stream::iter([hello]).chain(events).map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(over(app, call.caller())));
-    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(BEAT_EVERY)).into_response())
+    let events = events.take_until(Box::pin(wait_for_expiry(app, call.caller())));
+    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }
 
 /// The rider for whom the stream is, if the request names one, and the time.
 type Viewer = (Option<RiderId>, WallMs);
 
 /// Converts an update to a server-sent event.
-fn shown(down: Down, own: RegionId, viewer: Viewer) -> Event {
+fn to_sse_event(update: RiderUpdate, own: RegionId, viewer: Viewer) -> Event {
     let event = |name: &str, mark: Mark| {
         Event::default().event(name).id(Cursor::new(own, mark).to_string())
     };
-    match down {
-        Down::Afresh { mark, now } => {
+    match update {
+        RiderUpdate::Snapshot { mark, now } => {
             json(event("booking", mark), &event_of(Some(EventName::Snapshot), Some(now), viewer))
         }
-        Down::End { mark, now } => {
+        RiderUpdate::End { mark, now } => {
             json(event("end", mark), &event_of(Some(EventName::End), Some(now), viewer))
         }
-        Down::Replaced { mark, by, now } => {
+        RiderUpdate::Replaced { mark, by, now } => {
             let told = event_of(Some(EventName::Replaced), Some(now), viewer);
             let told = BookingEvent { booking_id: Some(by), ..told };
             json(event("replaced", mark), &told)
         }
-        Down::Happened { happened: news, now } => {
+        RiderUpdate::Event { happened: news, now } => {
             let trip = matches!(news.what, EventKind::TripMoved { .. });
             let name = if trip { "trip" } else { "booking" };
-            json(event(name, news.mark), &happened(news.at, &news.what, now, viewer))
+            json(event(name, news.mark), &log_event_view(news.at, &news.what, now, viewer))
         }
-        Down::Position { mark, fix, eta_s, sign } => {
+        RiderUpdate::Position { mark, fix, eta_s, sign } => {
             let position = DriverPosition {
                 driver_id: fix.driver,
                 lat: fix.point.lat(),
@@ -203,7 +205,7 @@ fn event_of(
     (rider, wall): Viewer,
 ) -> BookingEvent {
     let (booking, trip) = now.map(|now| *now).unzip();
-    let shown = |trip| views::trip_for(rider, privacy::trip(Reader::Rider, trip, wall));
+    let shown = |trip| views::trip_for(rider, privacy::redact_trip(Reader::Rider, trip, wall));
     BookingEvent {
         what,
         booking: booking.map(views::booking),
@@ -212,7 +214,7 @@ fn event_of(
     }
 }
 
-fn happened(
+fn log_event_view(
     at: WallMs,
     what: &EventKind,
     now: Option<Box<Records>>,
@@ -260,11 +262,11 @@ fn happened(
     }
 }
 
-const fn offer_close(why: OfferClose) -> OfferEnd {
+const fn offer_close(why: OfferCloseReason) -> OfferEnd {
     match why {
-        OfferClose::Expired => OfferEnd::Expired,
-        OfferClose::Declined | OfferClose::NotHeld => OfferEnd::Declined,
-        OfferClose::Assigned | OfferClose::Cancelled => OfferEnd::Taken,
+        OfferCloseReason::Expired => OfferEnd::Expired,
+        OfferCloseReason::Declined | OfferCloseReason::NotHeld => OfferEnd::Declined,
+        OfferCloseReason::Assigned | OfferCloseReason::Cancelled => OfferEnd::Taken,
     }
 }
 
@@ -303,8 +305,8 @@ const fn name(what: &EventKind) -> Option<EventName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::server::SILENCE_MAX;
-    use crate::http::sse::LASTS_MS;
+    use crate::http::server::IDLE_TIMEOUT;
+    use crate::http::sse::STREAM_LIFETIME_MS;
     use proto::record::people::party::Pin;
     use proto::record::rides::trip::StartCode;
     use proto::record::{BookingState, Trip};
@@ -325,9 +327,10 @@ mod tests {
 
     #[test]
     fn streams_that_opened_together_end_in_different_seconds() {
-        let seconds: BTreeSet<u64> =
-            (0..=10_000).map(|random| between(LASTS_MS, random).as_secs()).collect();
+        let seconds: BTreeSet<u64> = (0..=10_000)
+            .map(|random| random_duration(STREAM_LIFETIME_MS, random).as_secs())
+            .collect();
         assert_eq!(seconds, (60..=70).collect());
-        assert!(between(LASTS_MS, 10_000) < SILENCE_MAX);
+        assert!(random_duration(STREAM_LIFETIME_MS, 10_000) < IDLE_TIMEOUT);
     }
 }

@@ -15,17 +15,17 @@ use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::identity::Caller;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::http::server::SILENCE_MAX;
+use crate::http::server::IDLE_TIMEOUT;
 use crate::http::{openapi, subprotocol};
-use crate::input::place::{Checked, ping};
+use crate::input::place::{CheckedPings, ping};
 use crate::input::position;
 use crate::regions::redirect;
 use crate::rides::fares;
-use crate::rides::itinerary::{self, Workload};
+use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::sockets::Connection;
 use crate::rides::streaming::driver_events::message;
-use crate::rides::streaming::sse::{LastEvent, Since};
-use crate::rides::streams::{DriverEvent, DriverStreamHandle, SOCKETS_MAX, Told};
+use crate::rides::streaming::sse::{CursorQuery, LastEventIdHeader};
+use crate::rides::streams::{DriverEvent, DriverStreamHandle, DriverUpdate, SOCKETS_MAX};
 use actors::deps::Context;
 use api::{AppMessage, DriverMessage};
 use axum::extract::State;
@@ -33,7 +33,7 @@ use axum::extract::ws::rejection::WebSocketUpgradeRejection;
 use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
 use axum::http::HeaderMap;
 use axum::response::IntoResponse;
-use binary::{Response, Unfit, made};
+use binary::{FrameRejection, Response, await_response};
 use proto::code::{Code, Refusal};
 use proto::edge::Refused;
 use proto::record::CityId;
@@ -47,42 +47,42 @@ use tokio_tungstenite::tungstenite::error::ProtocolError;
 
 /// The largest message from an app, in bytes: a batch of a hundred positions. One with all fields
 /// and digits has 166 bytes, and perhaps further fields, which the node ignores.
-const MESSAGE_MAX: usize = 32 << 10;
+const MESSAGE_BYTES_MAX: usize = 32 << 10;
 /// The size of a socket's read buffer, in bytes: some twenty positions. The default of the
 /// library, 128 KiB, needs half a gigabyte for 4,000 phones.
 const READ_BUFFER: usize = 4 << 10;
 /// How often the node sends a heartbeat to the phone and checks its token.
-const BEAT_EVERY: Duration = Duration::from_secs(5);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of these checks after which the app gets a new cursor: 30 seconds. An app in a
 /// browser does not see pings, and notices a lost connection by the lack of this message. An app
 /// that reconnects does not need a long part of the log.
-const BEATS_A_CURSOR: u32 = 6;
+const HEARTBEATS_PER_CURSOR: u32 = 6;
 /// Timeout for writing a message to the connection. A phone that takes longer is gone, or needs a
 /// new connection.
-const SEND_WITHIN: Duration = Duration::from_secs(5);
+const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a phone may take to read why its socket was closed.
 const LINGER: Duration = Duration::from_secs(2);
 /// After this many bad messages in a row, the socket is closed, because the client is broken.
-const BAD_MAX: u32 = 16;
+const INVALID_MESSAGES_MAX: u32 = 16;
 
 /// Why the node closes a socket.
-enum End {
+enum CloseReason {
     /// The connection is lost or too slow.
-    Gone,
+    ConnectionLost,
     /// The phone closed the socket.
-    Left,
+    ClosedByClient,
     /// The node closes it, with this code and reason.
-    Closed(u16, String),
-    /// The same after bytes that are not a message. The rest of the data cannot be read.
+    ClosedByServer(u16, String),
+    /// The node closes it after bytes that are not a message. The rest of the data cannot be read.
     Unreadable(u16, String),
 }
 
-impl End {
+impl CloseReason {
     /// Returns how a socket ends after an error of its next read.
-    fn after(error: axum::Error) -> Self {
+    fn from_read_error(error: axum::Error) -> Self {
         use tungstenite::Error::{Capacity, Protocol, Utf8};
         let Ok(error) = error.into_inner().downcast::<tungstenite::Error>() else {
-            return Self::Gone;
+            return Self::ConnectionLost;
         };
         let lost = ProtocolError::ResetWithoutClosingHandshake;
         let code = if matches!(&*error, Protocol(what) if *what != lost) {
@@ -92,7 +92,7 @@ impl End {
         } else if matches!(&*error, Capacity(_)) {
             close_code::SIZE
         } else {
-            return Self::Gone;
+            return Self::ConnectionLost;
         };
         Self::Unreadable(code, error.to_string())
     }
@@ -152,31 +152,32 @@ impl End {
     get,
     path = "/v1/drivers/{id}/stream",
     tag = "drivers",
-    params(("id" = DriverId, Path), Since, LastEvent, openapi::ByDriver),
+    params(("id" = DriverId, Path), CursorQuery, LastEventIdHeader, openapi::DriverHeader),
     responses((status = 101, description = "The socket is open"), openapi::Stream),
 )]
 pub(crate) async fn open(
     State(app): State<App>,
     call: RequestContext,
     Id(driver): Id<DriverId>,
-    QueryParams(since): QueryParams<Since>,
+    QueryParams(since): QueryParams<CursorQuery>,
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Reply {
-    call.acts_as().owns_driver(driver)?;
-    let upgrade = upgrade.map_err(|error| Problem::bad("WebSocket", error.body_text()))?;
-    let place = since.place(&headers)?;
+    call.effective_identity().require_driver_access(driver)?;
+    let upgrade = upgrade.map_err(|error| Problem::bad_request("WebSocket", error.body_text()))?;
+    let place = since.resume_position(&headers)?;
     let own = app.documents.current().region();
-    let after = place.and_then(|(_, text)| cursor::driver_after(own, app.clock.wall(), &text));
+    let after =
+        place.and_then(|(_, text)| cursor::parse_driver_cursor(own, app.clock.wall(), &text));
     let context = call.context();
     let mut city = None;
-    redirect::serves_driver(&app, context, driver, &mut city).await?;
+    redirect::check_driver_region(&app, context, driver, &mut city).await?;
     let connection = app.sockets.open(driver, app.node, app.clock.wall());
     let session = connection.session;
     // An unknown driver is refused before the upgrade, so that the client can read the problem. If
     // the driver's partition is down, the socket opens anyway, and is registered when the partition
     // is back.
-    let registered = app.router.served(RegisterSession { driver, session }, context).await;
+    let registered = app.router.send(RegisterSession { driver, session }, context).await;
     if let Err(problem) = registered.value()
         && !problem.refusal.code.retryable()
     {
@@ -184,18 +185,28 @@ pub(crate) async fn open(
     }
     // The stream opens after the registration. If the rider cancels while the log is read, the end
     // of the offer is then pushed to this node.
-    let line = app.streams.of_driver(driver, after).ok_or_else(|| {
+    let stream = app.streams.open_driver_stream(driver, after).ok_or_else(|| {
         let detail = format!("all {SOCKETS_MAX} sockets of this node are in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
     let caller = call.caller();
-    let heard = app.clock.mono();
-    let held = OpenSocket { app, driver, city, context, connection, line, caller, bad: 0, heard };
+    let last_message_at = app.clock.mono();
+    let held = OpenSocket {
+        app,
+        driver,
+        city,
+        context,
+        connection,
+        stream,
+        caller,
+        invalid_messages: 0,
+        last_message_at,
+    };
     let response = upgrade
         .protocols([subprotocol::NAME])
         .read_buffer_size(READ_BUFFER)
-        .max_message_size(MESSAGE_MAX)
-        .max_frame_size(MESSAGE_MAX)
+        .max_message_size(MESSAGE_BYTES_MAX)
+        .max_frame_size(MESSAGE_BYTES_MAX)
         .on_upgrade(move |socket| held.run_socket(socket));
     Ok(response.into_response())
 }
@@ -208,30 +219,32 @@ struct OpenSocket {
     city: Option<CityId>,
     context: Context,
     connection: Connection,
-    line: DriverStreamHandle,
+    stream: DriverStreamHandle,
     /// The caller with the token that opened it.
     caller: Caller,
-    bad: u32,
+    invalid_messages: u32,
     /// When the last message was complete.
-    heard: MonoMs,
+    last_message_at: MonoMs,
 }
 
 impl OpenSocket {
     async fn run_socket(mut self, mut socket: WebSocket) {
-        let ended = self.converse(&mut socket).await;
+        let ended = self.event_loop(&mut socket).await;
         // This removes the registration, so that later pushes go to another socket of the driver,
         // or to none.
         drop(self);
         match ended {
-            Err(End::Closed(code, reason)) => close(&mut socket, code, reason).await,
-            Err(End::Unreadable(code, reason)) => {
+            Err(CloseReason::ClosedByServer(code, reason)) => {
+                close(&mut socket, code, reason).await
+            }
+            Err(CloseReason::Unreadable(code, reason)) => {
                 close(&mut socket, code, reason).await;
                 sleep(LINGER).await;
                 return;
             }
             // The reply to the phone's close frame is sent with the next read.
-            Err(End::Left) => {}
-            Ok(()) | Err(End::Gone) => return,
+            Err(CloseReason::ClosedByClient) => {}
+            Ok(()) | Err(CloseReason::ConnectionLost) => return,
         }
         // A connection that is closed with unread data is reset. The reset would arrive before the
         // reason.
@@ -239,8 +252,8 @@ impl OpenSocket {
         let _ = timeout(LINGER, rest).await;
     }
 
-    async fn converse(&mut self, socket: &mut WebSocket) -> Result<(), End> {
-        let mut every = interval(BEAT_EVERY);
+    async fn event_loop(&mut self, socket: &mut WebSocket) -> Result<(), CloseReason> {
+        let mut every = interval(HEARTBEAT_INTERVAL);
         every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         every.tick().await; // the first tick is immediate
         let mut beats = 0;
@@ -249,128 +262,140 @@ impl OpenSocket {
         loop {
             tokio::select! {
                 message = socket.recv(), if response.is_none() => match message {
-                    Some(Ok(message)) => response = self.hear(socket, message).await?,
-                    Some(Err(error)) => return Err(End::after(error)),
-                    None => return Err(End::Gone),
+                    Some(Ok(message)) => response = self.handle_message(socket, message).await?,
+                    Some(Err(error)) => return Err(CloseReason::from_read_error(error)),
+                    None => return Err(CloseReason::ConnectionLost),
                 },
-                frame = made(&mut response) => {
+                frame = await_response(&mut response) => {
                     response = None;
                     send(socket, Message::binary(frame)).await?;
                 }
-                told = self.line.news.recv() => match told {
-                    Some(told) => self.show(socket, told).await?,
+                update = self.stream.events.recv() => match update {
+                    Some(update) => self.send_event(socket, update).await?,
                     None => {
                         let detail = "reconnect with the last cursor".to_owned();
-                        return Err(End::Closed(close_code::AGAIN, detail));
+                        return Err(CloseReason::ClosedByServer(close_code::AGAIN, detail));
                     }
                 },
                 push = self.connection.queue.recv() => match push {
                     Some(push) => {
-                        self.line.pushed(push);
+                        self.stream.on_push(push);
                         // The sender of the push gets its reply when the next push is received. By
                         // then, the messages of this one must be written.
-                        while let Ok(told) = self.line.news.try_recv() {
-                            self.show(socket, told).await?;
+                        while let Ok(update) = self.stream.events.try_recv() {
+                            self.send_event(socket, update).await?;
                         }
                     }
                     None => {
                         let detail = "this node stops, reconnect to another one".to_owned();
-                        return Err(End::Closed(close_code::AWAY, detail));
+                        return Err(CloseReason::ClosedByServer(close_code::AWAY, detail));
                     }
                 },
                 _ = every.tick() => {
                     beats += 1;
-                    self.beat(socket, beats).await?;
+                    self.heartbeat(socket, beats).await?;
                 }
             }
         }
     }
 
-    async fn beat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), End> {
+    async fn heartbeat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), CloseReason> {
         if let Err(refusal) = self.caller.check(&self.app) {
-            return Err(End::Closed(close_code::POLICY, refusal.detail));
+            return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
         let Self { app, driver, city, context, .. } = self;
-        if let Err(refusal) = redirect::serves_driver(app, *context, *driver, city).await {
-            return Err(End::Closed(close_code::AGAIN, refusal.detail));
+        if let Err(refusal) = redirect::check_driver_region(app, *context, *driver, city).await {
+            return Err(CloseReason::ClosedByServer(close_code::AGAIN, refusal.detail));
         }
         // A message that never ends keeps the connection busy, so only this check closes it.
-        let silence = Duration::from_millis(self.app.clock.mono().since(self.heard));
-        if silence >= SILENCE_MAX {
+        let silence = Duration::from_millis(self.app.clock.mono().since(self.last_message_at));
+        if silence >= IDLE_TIMEOUT {
             let detail = "no message for too long, reconnect with the last cursor".to_owned();
-            return Err(End::Closed(close_code::AGAIN, detail));
+            return Err(CloseReason::ClosedByServer(close_code::AGAIN, detail));
         }
-        if beats.is_multiple_of(BEATS_A_CURSOR) {
-            self.line.still();
+        if beats.is_multiple_of(HEARTBEATS_PER_CURSOR) {
+            self.stream.send_cursor();
         }
         // A phone that sends positions need not prove that it is there. An unsolicited pong is a
         // heartbeat without a reply (RFC 6455, 5.5.3).
-        let beat = if silence < BEAT_EVERY { Message::Pong } else { Message::Ping };
+        let beat = if silence < HEARTBEAT_INTERVAL { Message::Pong } else { Message::Ping };
         let beat = socket.send(beat(Default::default()));
-        timeout(SEND_WITHIN, beat).await.map_err(|_| End::Gone)?.map_err(|_| End::Gone)
+        timeout(SEND_TIMEOUT, beat)
+            .await
+            .map_err(|_| CloseReason::ConnectionLost)?
+            .map_err(|_| CloseReason::ConnectionLost)
     }
 
-    async fn show(&self, socket: &mut WebSocket, told: Told) -> Result<(), End> {
+    async fn send_event(
+        &self,
+        socket: &mut WebSocket,
+        update: DriverUpdate,
+    ) -> Result<(), CloseReason> {
         let now = self.app.clock.wall();
         let from = (self.app.documents.current().region(), self.app.node);
         let Self { app, context, driver, .. } = self;
-        let has_trips =
-            matches!(&told.news, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
-        let mut message = message(now, from, *driver, told);
+        let has_trips = matches!(&update.event, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
+        let mut message = message(now, from, *driver, update);
         if let DriverMessage::Offer { offer, .. } = &mut message {
-            fares::add_ride(app, *context, offer).await;
+            fares::fetch_ride_details(app, *context, offer).await;
             if has_trips {
                 Box::pin(itinerary::add_to_offer(app, *context, offer)).await;
             }
         } else if let DriverMessage::Itinerary { itinerary, .. } = &mut message {
             // The app must not drive by an old itinerary. It gets the current one after it has reconnected.
-            let read = Box::pin(Workload::read(app, *context, *driver)).await;
-            let again =
-                |_| End::Closed(close_code::AGAIN, "reconnect with the last cursor".to_owned());
+            let read = Box::pin(DriverTrips::read(app, *context, *driver)).await;
+            let again = |_| {
+                CloseReason::ClosedByServer(
+                    close_code::AGAIN,
+                    "reconnect with the last cursor".to_owned(),
+                )
+            };
             *itinerary = read.map_err(again)?.itinerary(app);
         }
-        say(socket, &message).await
+        send_json(socket, &message).await
     }
 
     /// Handles a message. Returns the reply if it takes a while.
-    async fn hear(
+    async fn handle_message(
         &mut self,
         socket: &mut WebSocket,
         message: Message,
-    ) -> Result<Option<Response>, End> {
+    ) -> Result<Option<Response>, CloseReason> {
         let now = self.app.clock.wall();
-        self.heard = self.app.clock.mono();
-        let taken: Result<Option<Response>, Unfit> = match message {
-            Message::Text(text) => match self.take(&text, now) {
+        self.last_message_at = self.app.clock.mono();
+        let taken: Result<Option<Response>, FrameRejection> = match message {
+            Message::Text(text) => match self.handle_positions(&text, now) {
                 // The other positions of the message were stored, so it does not count as a bad
                 // message.
                 Ok(Some(refusal)) => {
-                    tell(socket, None, &refusal).await?;
+                    send_error(socket, None, &refusal).await?;
                     Ok(None)
                 }
                 Ok(None) => Ok(None),
                 Err(refusal) => Err((None, refusal)),
             },
-            Message::Binary(frame) => self.take_frame(&frame, now).map(Some),
+            Message::Binary(frame) => self.handle_frame(&frame, now).map(Some),
             Message::Ping(_) | Message::Pong(_) => {
                 // The WebSocket library responds to pings, which costs as much as a position.
-                let admitted = self.app.rates.admit_pings(self.driver, 1);
-                let too_many = |refusal: Refusal| End::Closed(close_code::POLICY, refusal.detail);
+                let admitted = self.app.rate_limits.admit_pings(self.driver, 1);
+                let too_many = |refusal: Refusal| {
+                    CloseReason::ClosedByServer(close_code::POLICY, refusal.detail)
+                };
                 return admitted.map(|()| None).map_err(too_many);
             }
-            Message::Close(_) => return Err(End::Left),
+            Message::Close(_) => return Err(CloseReason::ClosedByClient),
         };
         match taken {
             Ok(response) => {
-                self.bad = 0;
+                self.invalid_messages = 0;
                 Ok(response)
             }
             Err((number, refusal)) => {
-                self.bad += 1;
-                tell(socket, number, &refusal).await?;
-                if self.bad >= BAD_MAX {
+                self.invalid_messages += 1;
+                send_error(socket, number, &refusal).await?;
+                if self.invalid_messages >= INVALID_MESSAGES_MAX {
                     let detail = "too many bad messages".to_owned();
-                    return Err(End::Closed(close_code::POLICY, detail));
+                    return Err(CloseReason::ClosedByServer(close_code::POLICY, detail));
                 }
                 Ok(None)
             }
@@ -379,29 +404,33 @@ impl OpenSocket {
 
     /// Takes the positions of a message. Returns the first reason if some were refused, and fails
     /// if all were.
-    fn take(&self, text: &str, now: WallMs) -> Result<Option<Refusal>, Refusal> {
+    fn handle_positions(&self, text: &str, now: WallMs) -> Result<Option<Refusal>, Refusal> {
         let message: AppMessage = serde_json::from_str(text)
             .map_err(|error| Refusal::new(Code::BadRequest, error.to_string()))?;
         let positions = match message {
             AppMessage::Ping(fix) => vec![fix],
             AppMessage::Pings { pings } => pings,
         };
-        self.app.rates.admit_pings(self.driver, positions.len())?;
-        let checked = Checked::of(positions.iter().map(|fix| ping(fix, self.driver)));
+        self.app.rate_limits.admit_pings(self.driver, positions.len())?;
+        let checked = CheckedPings::of(positions.iter().map(|fix| ping(fix, self.driver)));
         let mut checked = checked.map_err(|problem| problem.refusal)?;
-        position::not_ahead(now, &mut checked.pings);
-        checked.pings.into_iter().for_each(|ping| self.app.pings.take(ping));
-        Ok(checked.first.map(|problem| problem.refusal))
+        position::correct_future_times(now, &mut checked.pings);
+        checked.pings.into_iter().for_each(|ping| self.app.pings.apply_without_waiting(ping));
+        Ok(checked.first_error.map(|problem| problem.refusal))
     }
 }
 
 /// Sends the reason why a message was refused. The response to a frame is a frame.
-async fn tell(socket: &mut WebSocket, number: Option<u32>, refusal: &Refusal) -> Result<(), End> {
+async fn send_error(
+    socket: &mut WebSocket,
+    number: Option<u32>,
+    refusal: &Refusal,
+) -> Result<(), CloseReason> {
     match number {
         None => {
             let code = refusal.code.as_str().to_owned();
             let detail = refusal.detail.clone();
-            say(socket, &DriverMessage::Error { code, detail }).await
+            send_json(socket, &DriverMessage::Error { code, detail }).await
         }
         Some(number) => {
             let mut frame = Vec::new();
@@ -413,18 +442,18 @@ async fn tell(socket: &mut WebSocket, number: Option<u32>, refusal: &Refusal) ->
 
 async fn close(socket: &mut WebSocket, code: u16, reason: String) {
     let frame = CloseFrame { code, reason: reason.into() };
-    let _ = timeout(SEND_WITHIN, socket.send(Message::Close(Some(frame)))).await;
+    let _ = timeout(SEND_TIMEOUT, socket.send(Message::Close(Some(frame)))).await;
 }
 
-async fn say(socket: &mut WebSocket, message: &DriverMessage) -> Result<(), End> {
-    let text = serde_json::to_string(message).map_err(|_| End::Gone)?;
+async fn send_json(socket: &mut WebSocket, message: &DriverMessage) -> Result<(), CloseReason> {
+    let text = serde_json::to_string(message).map_err(|_| CloseReason::ConnectionLost)?;
     send(socket, Message::text(text)).await
 }
 
-async fn send(socket: &mut WebSocket, message: Message) -> Result<(), End> {
-    match timeout(SEND_WITHIN, socket.send(message)).await {
+async fn send(socket: &mut WebSocket, message: Message) -> Result<(), CloseReason> {
+    match timeout(SEND_TIMEOUT, socket.send(message)).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) | Err(_) => Err(End::Gone),
+        Ok(Err(_)) | Err(_) => Err(CloseReason::ConnectionLost),
     }
 }
 
@@ -435,7 +464,7 @@ mod tests {
 
     #[test]
     fn an_app_that_sees_no_pings_gets_a_message_every_half_minute() {
-        assert!(BEAT_EVERY * BEATS_A_CURSOR <= Duration::from_secs(30));
+        assert!(HEARTBEAT_INTERVAL * HEARTBEATS_PER_CURSOR <= Duration::from_secs(30));
     }
 
     #[test]
@@ -450,6 +479,6 @@ mod tests {
         };
         let batch = AppMessage::Pings { pings: vec![fix; 100] };
         let bytes = serde_json::to_string(&batch).unwrap().len();
-        assert!(bytes <= MESSAGE_MAX, "{bytes} bytes");
+        assert!(bytes <= MESSAGE_BYTES_MAX, "{bytes} bytes");
     }
 }

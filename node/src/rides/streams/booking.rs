@@ -4,7 +4,9 @@
 use crate::rides::streams::table::{Next, StreamState};
 use domain::sos::safety::{self, Sign};
 use proto::record::{Booking, CityId, Trip};
-use proto::rpc::{Followed, Followee, Following, Happened, LastPosition, Mark, Now};
+use proto::rpc::{
+    CurrentRecords, FollowTarget, Followed, FollowedEvent, Following, LastPosition, Mark,
+};
 use proto::units::Point;
 use proto::{BookingId, DriverId, RiderId, TripId};
 
@@ -13,17 +15,17 @@ pub(crate) type Records = (Booking, Option<Trip>);
 
 /// A message of a rider's stream. A stream can continue after any message with a mark.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Down {
+pub(crate) enum RiderUpdate {
     /// The current state. Earlier events are not sent.
-    Afresh { mark: Mark, now: Box<Records> },
+    Snapshot { mark: Mark, now: Box<Records> },
     /// An event. If there are several, the newest one includes the current state.
-    Happened { happened: Happened, now: Option<Box<Records>> },
+    Event { happened: FollowedEvent, now: Option<Box<Records>> },
     /// The driver's position, the estimated time to the destination in seconds, and whether the
     /// rider may need help.
     Position { mark: Mark, fix: LastPosition, eta_s: u32, sign: Option<Sign> },
     /// The booking has ended, and all events were sent.
     End { mark: Mark, now: Box<Records> },
-    /// The same, and another booking replaces this one.
+    /// The booking has ended, and another one replaces it.
     Replaced { mark: Mark, by: BookingId, now: Box<Records> },
 }
 
@@ -35,79 +37,79 @@ pub(super) struct BookingStream {
     trip: Option<TripId>,
     after: Option<Mark>,
     /// `None` until the first response.
-    now: Option<Records>,
+    current: Option<Records>,
 }
 
 impl BookingStream {
     pub(super) fn new(booking: &Booking, after: Option<Mark>) -> Self {
         let rider = booking.rider;
         let trip = booking.trip;
-        Self { rider, booking: booking.id, trip, after, now: None }
+        Self { rider, booking: booking.id, trip, after, current: None }
     }
 
     /// Returns the next query. For a booking that has ended, it only verifies that all events
     /// were sent.
-    fn question(&self) -> Following {
+    fn next_query(&self) -> Following {
         let Self { booking, trip, after, .. } = *self;
-        let confirm = self.now.as_ref().is_none_or(has_ended);
-        Following { of: Followee::Booking { booking, trip }, after, confirm }
+        let confirm = self.current.as_ref().is_none_or(has_ended);
+        Following { of: FollowTarget::Booking { booking, trip }, after, confirm }
     }
 
     /// Returns the messages that follow from the response to the last query.
-    fn news(&mut self, response: Followed) -> Vec<Down> {
+    fn handle_response(&mut self, response: Followed) -> Vec<RiderUpdate> {
         let Followed { upto: mark, afresh, more, events, now } = response;
-        let had_ended = self.now.as_ref().is_some_and(has_ended);
+        let had_ended = self.current.as_ref().is_some_and(has_ended);
         self.after = Some(mark);
-        if let Some(Now::Booking(now)) = now {
+        if let Some(CurrentRecords::Booking(now)) = now {
             self.trip = now.0.trip.or(self.trip);
-            self.now = Some(*now);
+            self.current = Some(*now);
         }
-        let now = || self.now.clone().map(Box::new);
-        let mut downs = Vec::new();
+        let now = || self.current.clone().map(Box::new);
+        let mut updates = Vec::new();
         if afresh {
-            downs.extend(now().map(|now| Down::Afresh { mark, now }));
+            updates.extend(now().map(|now| RiderUpdate::Snapshot { mark, now }));
         }
         let all_told = had_ended && !more && !afresh && events.is_empty();
         let newest = events.len();
         for (number, happened) in (1..).zip(events) {
             let now = if number == newest { now() } else { None };
-            downs.push(Down::Happened { happened, now });
+            updates.push(RiderUpdate::Event { happened, now });
         }
         if all_told {
-            downs.extend(now().map(|now| match now.0.replaced_by {
-                Some(by) => Down::Replaced { mark, by, now },
-                None => Down::End { mark, now },
+            updates.extend(now().map(|now| match now.0.replaced_by {
+                Some(by) => RiderUpdate::Replaced { mark, by, now },
+                None => RiderUpdate::End { mark, now },
             }));
         }
-        downs
+        updates
     }
 
     /// Returns the driver of the trip, and the place to which the driver is heading: the pickup or
     /// the destination. The city is that of the booking.
-    pub(super) fn way(&self) -> Option<(DriverId, Point, CityId)> {
-        let (booking, trip) = self.now.as_ref()?;
+    pub(super) fn driver_destination(&self) -> Option<(DriverId, Point, CityId)> {
+        let (booking, trip) = self.current.as_ref()?;
         let trip = trip.as_ref()?;
         Some((trip.driver, trip.heading()?, booking.need.city))
     }
 
     /// Returns a message with a position; `None` before the stream has begun.
-    pub(super) fn position(&self, fix: LastPosition, eta_s: u32) -> Option<Down> {
-        let trip = self.now.as_ref().and_then(|(_, trip)| trip.as_ref());
+    pub(super) fn position(&self, fix: LastPosition, eta_s: u32) -> Option<RiderUpdate> {
+        let trip = self.current.as_ref().and_then(|(_, trip)| trip.as_ref());
         let trip = trip.filter(|_| safety::is_accurate(&fix));
         let sign = trip.and_then(|trip| safety::sign(trip, fix.point, eta_s, fix.at));
-        Some(Down::Position { mark: self.after?, fix, eta_s, sign })
+        Some(RiderUpdate::Position { mark: self.after?, fix, eta_s, sign })
     }
 }
 
 impl StreamState for BookingStream {
-    type Down = Down;
+    type Update = RiderUpdate;
 
-    fn whose(&self) -> u64 {
+    fn client_key(&self) -> u64 {
         self.rider.to_raw()
     }
 
-    fn questions(&self) -> Vec<Following> {
-        vec![self.question()]
+    fn queries(&self) -> Vec<Following> {
+        vec![self.next_query()]
     }
 
     /// The records that were sent may be newer than the last event. They must never go back.
@@ -115,26 +117,28 @@ impl StreamState for BookingStream {
         let age = |(booking, trip): &Records| {
             (booking.updated_at, trip.as_ref().map(|trip| trip.transitions.len()))
         };
-        let sent = self.now.as_ref().map(age);
-        matches!(&response.now, Some(Now::Booking(now)) if Some(age(now)) < sent)
+        let sent = self.current.as_ref().map(age);
+        matches!(&response.now, Some(CurrentRecords::Booking(now)) if Some(age(now)) < sent)
     }
 
-    fn apply_events(&mut self, question: &Following, response: Followed) -> (Vec<Down>, Next) {
-        if question.after != self.after {
+    fn apply_events(&mut self, query: &Following, response: Followed) -> (Vec<RiderUpdate>, Next) {
+        if query.after != self.after {
             return (Vec::new(), Next::Wait); // Another response to this query came first.
         }
-        let begins = self.now.is_none();
+        let begins = self.current.is_none();
         let more = response.more;
-        let downs = self.news(response);
-        let ends = |down: &Down| matches!(down, Down::End { .. } | Down::Replaced { .. });
-        let next = match downs.iter().any(ends) {
+        let updates = self.handle_response(response);
+        let ends = |update: &RiderUpdate| {
+            matches!(update, RiderUpdate::End { .. } | RiderUpdate::Replaced { .. })
+        };
+        let next = match updates.iter().any(ends) {
             true => Next::End,
             // A client that returns after a while must first read past the events of other
             // bookings.
-            false if begins && more => Next::Hurry,
+            false if begins && more => Next::PollNow,
             false => Next::Wait,
         };
-        (downs, next)
+        (updates, next)
     }
 }
 
@@ -154,8 +158,8 @@ mod tests {
         Mark { index, n: 0 }
     }
 
-    fn news(indexes: &[u64], upto: u64, state: Option<BookingState>) -> Followed {
-        let happened = |index: &u64| Happened {
+    fn response_with(indexes: &[u64], upto: u64, state: Option<BookingState>) -> Followed {
+        let happened = |index: &u64| FollowedEvent {
             mark: at(*index),
             at: WallMs(1),
             what: EventKind::BookingExpired,
@@ -165,68 +169,72 @@ mod tests {
             afresh: false,
             more: !indexes.is_empty(),
             events: indexes.iter().map(happened).collect(),
-            now: state.map(|state| Now::Booking(Box::new((booking(state), None)))),
+            now: state.map(|state| CurrentRecords::Booking(Box::new((booking(state), None)))),
         }
     }
 
     impl BookingStream {
-        fn told(&mut self, response: Followed) -> Vec<Down> {
-            let question = self.question();
-            self.apply_events(&question, response).0
+        fn updates(&mut self, response: Followed) -> Vec<RiderUpdate> {
+            let query = self.next_query();
+            self.apply_events(&query, response).0
         }
     }
 
     /// Returns the log index of each message, and whether it is the end.
-    fn places(downs: &[Down]) -> Vec<(u64, bool)> {
-        let place = |down: &Down| match down {
-            Down::Afresh { mark, .. } | Down::Position { mark, .. } => (mark.index, false),
-            Down::Happened { happened, .. } => (happened.mark.index, false),
-            Down::End { mark, .. } | Down::Replaced { mark, .. } => (mark.index, true),
+    fn log_indexes(updates: &[RiderUpdate]) -> Vec<(u64, bool)> {
+        let place = |update: &RiderUpdate| match update {
+            RiderUpdate::Snapshot { mark, .. } | RiderUpdate::Position { mark, .. } => {
+                (mark.index, false)
+            }
+            RiderUpdate::Event { happened, .. } => (happened.mark.index, false),
+            RiderUpdate::End { mark, .. } | RiderUpdate::Replaced { mark, .. } => {
+                (mark.index, true)
+            }
         };
-        downs.iter().map(place).collect()
+        updates.iter().map(place).collect()
     }
 
     #[test]
     fn a_stream_goes_on_from_its_place_and_ends_only_when_all_was_told() {
-        let mut follower = BookingStream::new(&booking(BookingState::Open), Some(at(3)));
-        let requested = follower.question();
+        let mut stream = BookingStream::new(&booking(BookingState::Open), Some(at(3)));
+        let requested = stream.next_query();
         assert_eq!((requested.after, requested.confirm), (Some(at(3)), true));
         // The records are newer than the events: the booking has ended, but that event was not sent
         // yet.
-        let downs = follower.told(news(&[4, 6], 8, Some(BookingState::Expired)));
-        assert_eq!(places(&downs), [(4, false), (6, false)]);
+        let updates = stream.updates(response_with(&[4, 6], 8, Some(BookingState::Expired)));
+        assert_eq!(log_indexes(&updates), [(4, false), (6, false)]);
         let newest: Vec<bool> =
-            downs.iter().map(|d| matches!(d, Down::Happened { now: Some(_), .. })).collect();
+            updates.iter().map(|d| matches!(d, RiderUpdate::Event { now: Some(_), .. })).collect();
         assert_eq!(newest, [false, true], "the newest event includes the current state");
-        assert_eq!((follower.question().after, follower.question().confirm), (Some(at(8)), true));
-        let downs = follower.told(news(&[9], 9, Some(BookingState::Expired)));
-        assert_eq!(places(&downs), [(9, false)]);
-        let downs = follower.told(news(&[], 9, Some(BookingState::Expired)));
-        assert_eq!(places(&downs), [(9, true)]);
+        assert_eq!((stream.next_query().after, stream.next_query().confirm), (Some(at(8)), true));
+        let updates = stream.updates(response_with(&[9], 9, Some(BookingState::Expired)));
+        assert_eq!(log_indexes(&updates), [(9, false)]);
+        let updates = stream.updates(response_with(&[], 9, Some(BookingState::Expired)));
+        assert_eq!(log_indexes(&updates), [(9, true)]);
     }
 
     #[test]
     fn a_quiet_booking_costs_no_records_and_does_not_end() {
-        let mut follower = BookingStream::new(&booking(BookingState::Open), None);
-        let first = Followed { afresh: true, ..news(&[], 5, Some(BookingState::Open)) };
-        assert_eq!(places(&follower.told(first)), [(5, false)]);
-        assert!(!follower.question().confirm);
-        assert_eq!(follower.told(news(&[], 7, None)), []);
-        assert_eq!(follower.question().after, Some(at(7)));
+        let mut stream = BookingStream::new(&booking(BookingState::Open), None);
+        let first = Followed { afresh: true, ..response_with(&[], 5, Some(BookingState::Open)) };
+        assert_eq!(log_indexes(&stream.updates(first)), [(5, false)]);
+        assert!(!stream.next_query().confirm);
+        assert_eq!(stream.updates(response_with(&[], 7, None)), []);
+        assert_eq!(stream.next_query().after, Some(at(7)));
     }
 
     #[test]
     fn a_phone_without_gps_gives_no_reason_to_ask_the_rider() {
         let booking = booking(BookingState::Open);
         let offer = nth_offer(1);
-        let mut follower = BookingStream::new(&booking, Some(at(1)));
-        follower.now = Some((booking, Some(Trip { state: TripState::Arrived, ..trip(&offer) })));
+        let mut stream = BookingStream::new(&booking, Some(at(1)));
+        stream.current = Some((booking, Some(Trip { state: TripState::Arrived, ..trip(&offer) })));
         // A kilometre from the pickup.
         let point = Point::from_degrees(40.76, -73.98).unwrap();
         let sign = |accuracy_m| {
             let fix = LastPosition { driver: offer.driver, point, at: WallMs(1), accuracy_m };
-            match follower.position(fix, 0) {
-                Some(Down::Position { sign, .. }) => sign,
+            match stream.position(fix, 0) {
+                Some(RiderUpdate::Position { sign, .. }) => sign,
                 other => panic!("{other:?}"),
             }
         };

@@ -3,35 +3,36 @@
 
 use proto::Slot;
 use proto::record::Key;
-use proto::rpc::{Followed, Followee, Following};
+use proto::rpc::{FollowTarget, Followed, Following};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use tokio::sync::mpsc;
 
-/// The most messages that wait for one reader: all events of a booking with 64 offers that were
-/// made and ended, and of a trip. A slower reader is disconnected, and continues from its last
+/// Maximum number of messages that wait for one reader: all events of a booking with 64 offers that
+/// were made and ended, and of a trip. A slower reader is disconnected, and continues from its last
 /// position after it reconnects.
 pub(super) const QUEUE_MAX: usize = 256;
-/// The most streams of one rider or driver on one node. A phone that reconnects often leaves
-/// connections behind that look alive for a minute. Beyond this limit, the oldest one is closed.
-pub(super) const EACH_MAX: usize = 8;
+/// Maximum number of streams of one rider or driver on one node. A phone that reconnects often
+/// leaves connections behind that look alive for a minute. Beyond this limit, the oldest one is
+/// closed.
+pub(super) const STREAMS_PER_CLIENT_MAX: usize = 8;
 
 /// An idle stream is polled once in this many turns. That finds events whose push was lost, or
 /// that a stuck replica on this node lacks: a
 /// driver has fifteen seconds to answer an offer, and four turns take two.
-const REST_TURNS: u64 = 4;
+const IDLE_POLL_TURNS: u64 = 4;
 
 /// The state of a stream, as a plain value.
 pub(super) trait StreamState {
     /// A message of the stream.
-    type Down;
+    type Update;
     /// Returns a number for the client of the stream. It is unique within a table.
-    fn whose(&self) -> u64;
+    fn client_key(&self) -> u64;
     /// Returns the queries for the leaders, a few at most.
-    fn questions(&self) -> Vec<Following>;
+    fn queries(&self) -> Vec<Following>;
     /// Returns true if every expected event will also be pushed. Then the leaders are polled less
     /// often.
-    fn rests(&self) -> bool {
+    fn is_push_driven(&self) -> bool {
         false
     }
     /// Returns true if a response of a replica that lags would tell the client something wrong.
@@ -40,8 +41,7 @@ pub(super) trait StreamState {
     }
     /// Handles a response, which may come late or twice. Returns the messages to send, and how the
     /// stream continues.
-    fn apply_events(&mut self, question: &Following, response: Followed)
-    -> (Vec<Self::Down>, Next);
+    fn apply_events(&mut self, query: &Following, response: Followed) -> (Vec<Self::Update>, Next);
 }
 
 /// How a stream continues.
@@ -50,7 +50,7 @@ pub(super) enum Next {
     /// It is polled again in its next turn.
     Wait,
     /// It has more queries and is polled at once.
-    Hurry,
+    PollNow,
     /// All events were sent.
     End,
 }
@@ -59,31 +59,31 @@ pub(super) enum Next {
 pub(super) type StreamId = (u64, u64);
 
 /// Returns the records whose events a query is about.
-fn subjects(of: Followee) -> impl Iterator<Item = Key> {
+fn subjects(of: FollowTarget) -> impl Iterator<Item = Key> {
     let (own, trip) = match of {
-        Followee::Booking { booking, trip } => (Key::Booking(booking), trip),
-        Followee::Former { booking, trip } => (Key::Booking(booking), Some(trip)),
-        Followee::Driver(driver) => (Key::Driver(driver), None),
+        FollowTarget::Booking { booking, trip } => (Key::Booking(booking), trip),
+        FollowTarget::Former { booking, trip } => (Key::Booking(booking), Some(trip)),
+        FollowTarget::Driver(driver) => (Key::Driver(driver), None),
     };
     [own].into_iter().chain(trip.map(Key::Trip))
 }
 
-struct Open<S: StreamState> {
-    follower: S,
-    queue: mpsc::Sender<S::Down>,
+struct OpenStream<S: StreamState> {
+    state: S,
+    queue: mpsc::Sender<S::Update>,
 }
 
 /// The open streams. Thousands of phones reconnect at once after a node dies, so neither opening a
 /// stream nor polling it at once passes over the streams of all other clients.
 pub(super) struct Table<S: StreamState> {
-    streams: BTreeMap<StreamId, Open<S>>,
+    streams: BTreeMap<StreamId, OpenStream<S>>,
     /// The streams to poll at once. Some may have been closed since.
     due: BTreeSet<StreamId>,
     /// The records that each stream has asked about, with the turn in which it last did.
     followed: BTreeMap<(Key, StreamId), u64>,
     /// The latest turn.
     turn: u64,
-    last: u64,
+    last_id: u64,
     max: usize,
 }
 
@@ -95,19 +95,19 @@ impl<S: StreamState> Table<S> {
             due: BTreeSet::new(),
             followed: BTreeMap::new(),
             turn: 0,
-            last: 0,
+            last_id: 0,
             max,
         }
     }
 
     /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
     /// receiver closes the stream.
-    pub(super) fn open(&mut self, follower: S) -> Option<(StreamId, mpsc::Receiver<S::Down>)> {
-        let whose = follower.whose();
-        let same_owner = self.streams.range((whose, 0)..=(whose, u64::MAX));
+    pub(super) fn open(&mut self, state: S) -> Option<(StreamId, mpsc::Receiver<S::Update>)> {
+        let client_key = state.client_key();
+        let same_owner = self.streams.range((client_key, 0)..=(client_key, u64::MAX));
         let living = same_owner.filter(|(_, open)| !open.queue.is_closed());
         let living: Vec<StreamId> = living.map(|(id, _)| *id).collect();
-        if living.len() >= EACH_MAX {
+        if living.len() >= STREAMS_PER_CLIENT_MAX {
             self.streams.remove(&living[0]);
         }
         if self.streams.len() >= self.max {
@@ -117,9 +117,9 @@ impl<S: StreamState> Table<S> {
             return None;
         }
         let (queue, news) = mpsc::channel(QUEUE_MAX);
-        self.last += 1;
-        let id = (whose, self.last);
-        self.streams.insert(id, Open { follower, queue });
+        self.last_id += 1;
+        let id = (client_key, self.last_id);
+        self.streams.insert(id, OpenStream { state, queue });
         self.due.insert(id);
         Some((id, news))
     }
@@ -138,7 +138,7 @@ impl<S: StreamState> Table<S> {
     /// Returns the next queries. In a turn, these are the queries of all streams, except most of those
     /// that are idle, or that a replica on this node will wake. Without a turn, they are those of
     /// streams that can't wait.
-    pub(super) fn questions(
+    pub(super) fn queries(
         &mut self,
         turn: Option<u64>,
         has_replica: impl Fn(Slot) -> bool,
@@ -146,17 +146,16 @@ impl<S: StreamState> Table<S> {
         let mut due = mem::take(&mut self.due);
         if let Some(turn) = turn {
             self.turn = turn;
-            if turn.is_multiple_of(REST_TURNS) {
+            if turn.is_multiple_of(IDLE_POLL_TURNS) {
                 self.sweep();
-                self.followed.retain(|_, asked| *asked + REST_TURNS >= turn);
+                self.followed.retain(|_, asked| *asked + IDLE_POLL_TURNS >= turn);
             }
-            let is_woken =
-                |question: &Following| !question.confirm && has_replica(question.of.slot());
-            let has_turn = |id: &StreamId, follower: &S| {
-                (id.1 + turn).is_multiple_of(REST_TURNS)
-                    || !follower.rests() && !follower.questions().iter().all(is_woken)
+            let is_woken = |query: &Following| !query.confirm && has_replica(query.of.slot());
+            let has_turn = |id: &StreamId, stream: &S| {
+                (id.1 + turn).is_multiple_of(IDLE_POLL_TURNS)
+                    || !stream.is_push_driven() && !stream.queries().iter().all(is_woken)
             };
-            let polled = self.streams.iter().filter(|(id, open)| has_turn(id, &open.follower));
+            let polled = self.streams.iter().filter(|(id, open)| has_turn(id, &open.state));
             due.extend(polled.map(|(id, _)| *id));
         }
         due.into_iter()
@@ -167,11 +166,11 @@ impl<S: StreamState> Table<S> {
     /// Returns the queries of a stream, and notes which records they are about.
     fn queries_of(&mut self, id: StreamId) -> Vec<Following> {
         let open = self.streams.get(&id).filter(|open| !open.queue.is_closed());
-        let questions = open.map(|open| open.follower.questions()).unwrap_or_default();
-        for subject in questions.iter().flat_map(|question| subjects(question.of)) {
+        let queries = open.map(|open| open.state.queries()).unwrap_or_default();
+        for subject in queries.iter().flat_map(|query| subjects(query.of)) {
             self.followed.insert((subject, id), self.turn);
         }
-        questions
+        queries
     }
 
     /// Marks the streams that follow these records to be polled at once. Returns true if there are any.
@@ -186,11 +185,11 @@ impl<S: StreamState> Table<S> {
 
     /// See [`StreamState::needs_leader`].
     pub(super) fn needs_leader(&self, id: StreamId, response: &Followed) -> bool {
-        self.streams.get(&id).is_some_and(|open| open.follower.needs_leader(response))
+        self.streams.get(&id).is_some_and(|open| open.state.needs_leader(response))
     }
 
     /// Marks a stream to be polled at once.
-    pub(super) fn hurry(&mut self, id: StreamId) {
+    pub(super) fn poll_now(&mut self, id: StreamId) {
         self.due.insert(id);
     }
 
@@ -198,44 +197,48 @@ impl<S: StreamState> Table<S> {
     pub(super) fn apply_events(
         &mut self,
         id: StreamId,
-        question: &Following,
+        query: &Following,
         response: Followed,
     ) -> bool {
         let Some(open) = self.streams.get_mut(&id) else { return false };
         let has_records = response.now.is_some();
-        let (downs, next) = open.follower.apply_events(question, response);
+        let (updates, next) = open.state.apply_events(query, response);
         if has_records {
             self.queries_of(id); // a booking may have got its trip
         }
-        if next == Next::Hurry {
-            self.hurry(id);
+        if next == Next::PollNow {
+            self.poll_now(id);
         }
-        self.send(id, downs);
+        self.send(id, updates);
         if next == Next::End {
             self.streams.remove(&id);
         }
-        next == Next::Hurry
+        next == Next::PollNow
     }
 
-    /// Sends each stream the message that `say` returns for it, if any.
-    pub(super) fn tell_all(&mut self, say: impl Fn(&S) -> Option<S::Down>) {
+    /// Sends each stream the message that `produce` returns for it, if any.
+    pub(super) fn broadcast(&mut self, produce: impl Fn(&S) -> Option<S::Update>) {
         self.streams.retain(|_, open| {
-            say(&open.follower).is_none_or(|down| open.queue.try_send(down).is_ok())
+            produce(&open.state).is_none_or(|update| open.queue.try_send(update).is_ok())
         });
     }
 
-    /// Sends one stream the messages that `say` returns.
-    pub(super) fn tell(&mut self, id: StreamId, say: impl FnOnce(&mut S) -> Vec<S::Down>) {
+    /// Sends one stream the messages that `produce` returns.
+    pub(super) fn send_with(
+        &mut self,
+        id: StreamId,
+        produce: impl FnOnce(&mut S) -> Vec<S::Update>,
+    ) {
         if let Some(open) = self.streams.get_mut(&id) {
-            let downs = say(&mut open.follower);
-            self.send(id, downs);
+            let updates = produce(&mut open.state);
+            self.send(id, updates);
         }
     }
 
     /// Sends messages to a stream. A reader that is too slow is disconnected.
-    fn send(&mut self, id: StreamId, downs: Vec<S::Down>) {
+    fn send(&mut self, id: StreamId, updates: Vec<S::Update>) {
         if let Some(open) = self.streams.get(&id)
-            && !downs.into_iter().all(|down| open.queue.try_send(down).is_ok())
+            && !updates.into_iter().all(|update| open.queue.try_send(update).is_ok())
         {
             self.streams.remove(&id);
         }
@@ -243,7 +246,7 @@ impl<S: StreamState> Table<S> {
 
     /// Returns the states of all streams.
     pub(super) fn states(&self) -> impl Iterator<Item = &S> {
-        self.streams.values().map(|open| &open.follower)
+        self.streams.values().map(|open| &open.state)
     }
 }
 
@@ -251,7 +254,7 @@ impl<S: StreamState> Table<S> {
 mod tests {
     use super::*;
     use proto::DriverId;
-    use proto::rpc::{Followee, Mark};
+    use proto::rpc::{FollowTarget, Mark};
     use std::cell::Cell;
     use std::rc::Rc;
 
@@ -259,20 +262,20 @@ mod tests {
     struct Echo(u64);
 
     impl StreamState for Echo {
-        type Down = u64;
-        fn whose(&self) -> u64 {
+        type Update = u64;
+        fn client_key(&self) -> u64 {
             self.0
         }
-        fn questions(&self) -> Vec<Following> {
-            vec![question()]
+        fn queries(&self) -> Vec<Following> {
+            vec![query()]
         }
         fn apply_events(&mut self, _: &Following, response: Followed) -> (Vec<u64>, Next) {
             (vec![response.upto.index], Next::Wait)
         }
     }
 
-    fn question() -> Following {
-        Following { of: Followee::Driver(DriverId::from_raw(1)), after: None, confirm: true }
+    fn query() -> Following {
+        Following { of: FollowTarget::Driver(DriverId::from_raw(1)), after: None, confirm: true }
     }
 
     fn respond(index: u64) -> Followed {
@@ -287,7 +290,7 @@ mod tests {
         let (number, mut waiting) = table.open(Echo(1)).unwrap();
         for index in 0..=QUEUE_MAX as u64 {
             assert_eq!(table.count(), 1, "cut off before {index}");
-            table.apply_events(number, &question(), respond(index));
+            table.apply_events(number, &query(), respond(index));
         }
         assert_eq!(table.count(), 0);
         let mut told = 0;
@@ -299,11 +302,11 @@ mod tests {
     }
 
     #[test]
-    fn a_party_has_so_many_streams_and_the_newest_wins() {
-        let mut table = Table::new(EACH_MAX + 1);
+    fn a_stream_over_the_limit_evicts_the_clients_oldest() {
+        let mut table = Table::new(STREAMS_PER_CLIENT_MAX + 1);
         let (_, other) = table.open(Echo(2)).unwrap();
         let mut same_owner: Vec<_> =
-            (0..EACH_MAX).map(|_| table.open(Echo(1)).unwrap().1).collect();
+            (0..STREAMS_PER_CLIENT_MAX).map(|_| table.open(Echo(1)).unwrap().1).collect();
         assert!(table.open(Echo(3)).is_none(), "the table is full");
         same_owner.push(table.open(Echo(1)).unwrap().1);
         let closed: Vec<bool> = same_owner.iter().map(mpsc::Receiver::is_closed).collect();
@@ -317,36 +320,36 @@ mod tests {
     fn a_stream_is_due_when_it_opens_and_when_somebody_hurries_it() {
         let mut table = Table::new(2);
         let (number, news) = table.open(Echo(1)).unwrap();
-        assert_eq!(table.questions(None, |_| false).len(), 1);
-        assert_eq!(table.questions(None, |_| false).len(), 0);
-        assert_eq!(table.questions(Some(0), |_| false).len(), 1);
-        table.hurry(number);
-        assert_eq!(table.questions(None, |_| false).len(), 1);
-        table.hurry(number);
+        assert_eq!(table.queries(None, |_| false).len(), 1);
+        assert_eq!(table.queries(None, |_| false).len(), 0);
+        assert_eq!(table.queries(Some(0), |_| false).len(), 1);
+        table.poll_now(number);
+        assert_eq!(table.queries(None, |_| false).len(), 1);
+        table.poll_now(number);
         drop(news);
-        assert_eq!(table.questions(None, |_| false).len(), 0, "the stream is closed");
+        assert_eq!(table.queries(None, |_| false).len(), 0, "the stream is closed");
     }
 
     #[test]
     fn closed_streams_of_a_party_do_not_cost_it_a_living_one() {
-        let mut table = Table::new(2 * EACH_MAX);
+        let mut table = Table::new(2 * STREAMS_PER_CLIENT_MAX);
         let (_, oldest) = table.open(Echo(1)).unwrap();
-        for _ in 0..EACH_MAX {
+        for _ in 0..STREAMS_PER_CLIENT_MAX {
             drop(table.open(Echo(1)).unwrap());
         }
         assert!(!oldest.is_closed());
     }
 
     /// A stream that counts how often the table reads whose it is.
-    struct Watched(u64, Rc<Cell<usize>>);
+    struct CountingStream(u64, Rc<Cell<usize>>);
 
-    impl StreamState for Watched {
-        type Down = ();
-        fn whose(&self) -> u64 {
+    impl StreamState for CountingStream {
+        type Update = ();
+        fn client_key(&self) -> u64 {
             self.1.update(|reads| reads + 1);
             self.0
         }
-        fn questions(&self) -> Vec<Following> {
+        fn queries(&self) -> Vec<Following> {
             Vec::new()
         }
         fn apply_events(&mut self, _: &Following, _: Followed) -> (Vec<()>, Next) {
@@ -359,7 +362,7 @@ mod tests {
         const PHONES: usize = 2_000;
         let reads = Rc::new(Cell::new(0));
         let mut table = Table::new(PHONES);
-        let open = |phone| table.open(Watched(phone, Rc::clone(&reads))).unwrap();
+        let open = |phone| table.open(CountingStream(phone, Rc::clone(&reads))).unwrap();
         let _news: Vec<_> = (1..).take(PHONES).map(open).collect();
         assert_eq!(reads.get(), PHONES);
     }
@@ -368,10 +371,10 @@ mod tests {
     fn an_event_wakes_the_streams_that_follow_its_subject() {
         let mut table = Table::new(1);
         let _open = table.open(Echo(1)).unwrap();
-        table.questions(None, |_| true);
+        table.queries(None, |_| true);
         let subject = |n| [Key::Driver(DriverId::from_raw(n))];
         assert!(!table.wake(&subject(2)));
         assert!(table.wake(&subject(1)));
-        assert_eq!(table.questions(None, |_| true).len(), 1);
+        assert_eq!(table.queries(None, |_| true).len(), 1);
     }
 }

@@ -3,11 +3,11 @@
 use crate::auth::Identity;
 use domain::rides::booking::attempts::offers as offers_of;
 use proto::record::matching::explain::{
-    Considered, Dropped, Explanation, Fate, Searched, SearchedNode,
+    CandidateOutcome, ConsideredCandidate, Dropped, Explanation, SearchRecord, SearchedNode,
 };
 use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferState};
 
-/// Lists all offers of a booking, as `asker` may see them.
+/// Lists all offers of a booking, as `caller` may see them.
 pub(crate) fn offers(booking: &Booking, caller: Identity) -> Vec<api::BookingOffer> {
     let made = |(offer, state): &(Offer, OfferState)| {
         let comes = matches!(state, OfferState::Accepted | OfferState::Reassigned { .. });
@@ -79,25 +79,29 @@ pub(crate) const fn attempt_error(error: AttemptError) -> api::AttemptError {
     }
 }
 
-fn searched_node(requested: SearchedNode) -> api::SearchedNode {
-    let SearchedNode { node, ring_keys, hops, found } = requested;
+fn searched_node(searched: SearchedNode) -> api::SearchedNode {
+    let SearchedNode { node, ring_keys, hops, found } = searched;
     let cells = ring_keys.into_iter().map(|key| format!("{key:x}")).collect();
     api::SearchedNode { node, cells, hops, candidates: found }
 }
 
-fn considered_driver(considered: Considered) -> api::ConsideredDriver {
-    let Considered { driver, rank, distance_m, eta_s, cost_ms, woken, fate, offer } = considered;
+fn considered_driver(considered: ConsideredCandidate) -> api::ConsideredDriver {
+    let ConsideredCandidate { driver, rank, distance_m, eta_s, cost_ms, woken, fate, offer } =
+        considered;
     let claim = match fate {
-        Fate::NotAsked => api::ClaimResult::NotAsked,
-        Fate::Asked => api::ClaimResult::Asked,
-        Fate::Granted => api::ClaimResult::Granted,
-        Fate::Lost(_) => api::ClaimResult::Lost,
-        Fate::Busy(_) => api::ClaimResult::Busy,
-        Fate::Silent => api::ClaimResult::Silent,
+        CandidateOutcome::NotAsked => api::ClaimResult::NotAsked,
+        CandidateOutcome::Asked => api::ClaimResult::Asked,
+        CandidateOutcome::Granted => api::ClaimResult::Granted,
+        CandidateOutcome::Lost(_) => api::ClaimResult::Lost,
+        CandidateOutcome::Busy(_) => api::ClaimResult::Busy,
+        CandidateOutcome::Silent => api::ClaimResult::Silent,
     };
     let other = match fate {
-        Fate::Lost(other) | Fate::Busy(other) => other,
-        Fate::NotAsked | Fate::Asked | Fate::Granted | Fate::Silent => None,
+        CandidateOutcome::Lost(other) | CandidateOutcome::Busy(other) => other,
+        CandidateOutcome::NotAsked
+        | CandidateOutcome::Asked
+        | CandidateOutcome::Granted
+        | CandidateOutcome::Silent => None,
     };
     api::ConsideredDriver {
         driver_id: driver,
@@ -117,14 +121,14 @@ fn dropped_driver(dropped: Dropped) -> api::DroppedDriver {
     api::DroppedDriver { driver_id: driver, filter: filter.as_str().to_owned(), distance_m }
 }
 
-fn search(searched: Searched) -> api::Search {
+fn search(searched: SearchRecord) -> api::Search {
     api::Search {
         attempt_number: searched.attempt,
         search_radius_m: searched.radius_m,
         age_ms: searched.age_ms,
         waiting: searched.waiting,
         partial: searched.partial,
-        asked: searched.requested.into_iter().map(searched_node).collect(),
+        asked: searched.queried_nodes.into_iter().map(searched_node).collect(),
         considered: searched.considered.into_iter().map(considered_driver).collect(),
         dropped: searched.dropped.into_iter().map(dropped_driver).collect(),
         more_dropped: searched.more_dropped,

@@ -106,7 +106,7 @@ pub(crate) struct Approach {
 }
 
 /// Adds where the car is, and when it comes.
-pub(crate) fn trip_at(Approach { at, stops_before }: Approach, trip: api::Trip) -> api::Trip {
+pub(crate) fn with_approach(Approach { at, stops_before }: Approach, trip: api::Trip) -> api::Trip {
     let eta_sec = at.map(|(_, eta_s)| eta_s);
     let current_location =
         at.map(|(fix, _)| api::LastPosition { at: fix.point.into(), at_ms: fix.at.0 });
@@ -114,7 +114,10 @@ pub(crate) fn trip_at(Approach { at, stops_before }: Approach, trip: api::Trip) 
 }
 
 /// Adds the current status of the payment, if it is known.
-pub(crate) fn trip_paid(paid: Option<(api::PaymentStatus, u64)>, trip: api::Trip) -> api::Trip {
+pub(crate) fn with_payment_status(
+    paid: Option<(api::PaymentStatus, u64)>,
+    trip: api::Trip,
+) -> api::Trip {
     api::Trip { payment_status: paid.map(|(status, _)| status).or(trip.payment_status), ..trip }
 }
 

@@ -1,10 +1,10 @@
 //! What phones need and send in an emergency.
 
-use super::{InPath, SosApp, bearer, body, prove};
+use super::{IncidentPath, SosApp, bearer, body, mark_authenticated};
 use crate::auth::Identity;
 use crate::http::openapi;
 use crate::http::response::Reply;
-use crate::net::connections::Source;
+use crate::net::connections::ClientAddress;
 use crate::sos::{Origin, Sender, SosCaller};
 use api::{SosReceipt, SosSettings, SosUpload};
 use axum::Json;
@@ -21,21 +21,22 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 /// The requests a second of one token, or of one address without tokens. A phone sends two.
-const PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not zero");
-/// The same at once, as after a tunnel.
-const AT_ONCE: NonZeroU32 = NonZeroU32::new(256).expect("it is not zero");
-const TOO_MANY: &str = "too many requests from this sender; call the emergency number yourself";
+const REQUESTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not zero");
+/// The burst size, for a phone that comes back online after a tunnel.
+const REQUESTS_BURST: NonZeroU32 = NonZeroU32::new(256).expect("it is not zero");
+const RATE_LIMITED_MESSAGE: &str =
+    "too many requests from this sender; call the emergency number yourself";
 
 /// How often senders may come. Reading a request can take milliseconds, so one sender could
 /// otherwise keep the threads of the service busy.
-pub(crate) struct SosRates {
+pub(crate) struct SosRateLimits {
     parties: Limiter<Party>,
-    addresses: Limiter<Source>,
+    addresses: Limiter<ClientAddress>,
 }
 
-impl SosRates {
+impl SosRateLimits {
     pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
-        let quota = Quota::per_second(PER_SECOND).allow_burst(AT_ONCE);
+        let quota = Quota::per_second(REQUESTS_PER_SECOND).allow_burst(REQUESTS_BURST);
         Self { parties: Limiter::new(quota, clock), addresses: Limiter::new(quota, clock) }
     }
 }
@@ -71,7 +72,7 @@ pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
     path = "/v1/sos/{id}",
     operation_id = "raise_emergency",
     tag = "emergencies",
-    params(("id" = String, Path, description = "The incident"), openapi::ByEither),
+    params(("id" = String, Path, description = "The incident"), openapi::PartyHeaders),
     request_body = SosUpload,
     responses(
         (status = 200, description = "The incident was known", body = SosReceipt),
@@ -81,21 +82,21 @@ pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
 )]
 pub(crate) async fn raise(
     State(app): State<SosApp>,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
     request: Request,
 ) -> Reply {
     let headers = request.headers();
     let identity = identity(&app, headers);
     let caller = identity.and_then(|(identity, scope)| caller(identity, scope, headers));
-    let address = Source::of(request.extensions(), headers, &app.proxies);
+    let address = ClientAddress::of(request.extensions(), headers, &app.proxies);
     match identity.filter(|_| caller.is_some()) {
         Some((identity, _)) => {
-            prove(request.extensions(), identity);
-            identity
-                .party()
-                .map_or(Ok(()), |party| app.rates.parties.admit_one(&party, TOO_MANY))?;
+            mark_authenticated(request.extensions(), identity);
+            identity.party().map_or(Ok(()), |party| {
+                app.rate_limits.parties.admit_one(&party, RATE_LIMITED_MESSAGE)
+            })?;
         }
-        None => app.rates.addresses.admit_one(&address, TOO_MANY)?,
+        None => app.rate_limits.addresses.admit_one(&address, RATE_LIMITED_MESSAGE)?,
     }
     let body = body(request).await;
     let sender = Sender { caller, origin: Origin::Address(address) };
@@ -108,7 +109,7 @@ pub(crate) async fn raise(
 fn identity(app: &SosApp, headers: &HeaderMap) -> Option<(Identity, Scope)> {
     match &app.verifier {
         Some(verifier) => verifier.identify_in_emergency(bearer(headers)?),
-        None => Some((Identity::Believed, Scope::All)),
+        None => Some((Identity::AuthDisabled, Scope::All)),
     }
 }
 
@@ -118,15 +119,15 @@ fn caller(identity: Identity, scope: Scope, headers: &HeaderMap) -> Option<SosCa
         Identity::Rider(_) | Identity::Driver(_) => identity.party(),
         // Staff must not write in a caller's name. What they raise, they can confirm as agents.
         Identity::Service | Identity::Backup | Identity::Staff(_) => return None,
-        Identity::Believed | Identity::Gateway | Identity::Operator => {
-            let rider = || named(headers, "x-user-id").map(Party::Rider);
-            named(headers, "x-driver-id").map(Party::Driver).or_else(rider)
+        Identity::AuthDisabled | Identity::Gateway | Identity::Operator => {
+            let rider = || id_header(headers, "x-user-id").map(Party::Rider);
+            id_header(headers, "x-driver-id").map(Party::Driver).or_else(rider)
         }
     };
     // The incident would get the name, the ride and the contacts of another tenant's person.
     Some(SosCaller { party: party.filter(|party| scope.owns(party.slot())) })
 }
 
-fn named<T: FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {
+fn id_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {
     headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }

@@ -3,7 +3,7 @@
 use super::{Agent, SosApp};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use crate::http::sse::{BEAT_EVERY, COME_BACK, json};
+use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, json};
 use api::Incident;
 use axum::extract::State;
 use axum::response::IntoResponse;
@@ -14,11 +14,12 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// How long a stream stays open. The client then opens the next one.
-const LASTS: Duration = Duration::from_mins(1);
+const STREAM_LIFETIME: Duration = Duration::from_mins(1);
 /// How often an open stream checks whether its token is still valid.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// The most incidents at the beginning of a stream. More are not closed only if nobody cares.
-const FIRST_MAX: usize = 10_000;
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of incidents at the beginning of a stream. More are not closed only if nobody
+/// cares.
+const INITIAL_INCIDENTS_MAX: usize = 10_000;
 
 /// Streams emergencies as server-sent events.
 ///
@@ -39,10 +40,10 @@ const FIRST_MAX: usize = 10_000;
 pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
     // From here on no change is missed, so one may come twice.
     let changes = app.sos.watch();
-    let (open, _) = app.sos.list(None, None, FIRST_MAX);
-    let closed = app.sos.just_closed();
+    let (open, _) = app.sos.list(None, None, INITIAL_INCIDENTS_MAX);
+    let closed = app.sos.recently_closed();
     let event = |incident: &Incident| json(Event::default().event("incident"), incident);
-    let hello = Event::default().comment("following").retry(COME_BACK);
+    let hello = Event::default().comment("following").retry(RECONNECT_DELAY);
     let known = open.iter().chain(&closed).map(event);
     let first: Vec<Event> = [hello].into_iter().chain(known).collect();
     let source = app.clone();
@@ -58,12 +59,12 @@ pub(crate) async fn follow(State(app): State<SosApp>, agent: Agent) -> Reply {
     let over = async move {
         let valid = async {
             while agent.is_valid(&app) {
-                sleep(CHECK_EVERY).await;
+                sleep(TOKEN_CHECK_INTERVAL).await;
             }
         };
-        let _ = timeout(LASTS, valid).await;
+        let _ = timeout(STREAM_LIFETIME, valid).await;
     };
     let events = stream::iter(first).chain(later).map(Ok::<_, Infallible>);
     let events = events.take_until(Box::pin(over));
-    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(BEAT_EVERY)).into_response())
+    Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }

@@ -1,11 +1,11 @@
 //! What the support team sees and does about emergencies. Each node responds from its own disk, so
 //! its response may lack what another node has accepted in the last two seconds.
 
-use super::{Agent, InPath, SosApp, json, query};
+use super::{Agent, IncidentPath, SosApp, json, query};
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
-use crate::sos::ListPlace;
+use crate::sos::ListCursor;
 use api::{
     AnonymousClosed, AnonymousClosing, Incident, IncidentClosing, IncidentDetails, IncidentList,
     IncidentNote, IncidentState, IncidentTrail, NewIncidentNote,
@@ -20,17 +20,17 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 /// The default and the highest number of incidents in a page.
-const PAGE: usize = 100;
-const PAGE_MAX: usize = 500;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const PAGE_SIZE_MAX: usize = 500;
 /// An agent has not seen incidents that are younger than this, in seconds.
-const SEEN_WITHIN_S: u32 = 10;
+const BULK_CLOSE_MIN_AGE_S: u32 = 10;
 /// The positions in a page.
-const TRAIL_PAGE: usize = 1_000;
+const TRAIL_PAGE_SIZE: usize = 1_000;
 
 /// The requested incidents.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct ListIn {
+pub(crate) struct ListQuery {
     /// Only incidents in this state. By default all that are not closed.
     state: Option<IncidentState>,
     /// The `next_cursor` of the previous page. The first page needs none.
@@ -49,32 +49,32 @@ pub(crate) struct ListIn {
     path = "/v1/sos",
     operation_id = "incidents",
     tag = "emergencies",
-    params(ListIn),
+    params(ListQuery),
     responses((status = 200, description = "The incidents", body = IncidentList), openapi::Operations),
 )]
 pub(crate) async fn list(State(app): State<SosApp>, _: Agent, uri: Uri) -> Reply {
-    let ListIn { state, cursor, limit } = query(&uri)?;
+    let ListQuery { state, cursor, limit } = query(&uri)?;
     let state = match state {
         Some(IncidentState::Open) => Some(incident::State::Open),
         Some(IncidentState::Acknowledged) => Some(incident::State::Acknowledged),
         Some(IncidentState::Closed) => Some(incident::State::Closed),
         Some(IncidentState::Unknown) => {
-            return Err(Problem::bad("state", "must be OPEN, ACKNOWLEDGED or CLOSED"));
+            return Err(Problem::bad_request("state", "must be OPEN, ACKNOWLEDGED or CLOSED"));
         }
         None => None,
     };
-    let max = limit.unwrap_or(PAGE);
-    if !(1..=PAGE_MAX).contains(&max) {
-        return Err(Problem::bad("limit", format!("must be 1 to {PAGE_MAX}")));
+    let max = limit.unwrap_or(DEFAULT_PAGE_SIZE);
+    if !(1..=PAGE_SIZE_MAX).contains(&max) {
+        return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
     }
-    let after = cursor.as_deref().map(place).transpose()?;
+    let after = cursor.as_deref().map(parse_cursor).transpose()?;
     let (incidents, next) = app.sos.list(state, after, max);
     let next_cursor =
         next.map(|(is_first, at, id)| format!("{}.{}.{id}", u8::from(is_first), at.0));
     Ok(Json(IncidentList { incidents, next_cursor }).into_response())
 }
 
-fn place(cursor: &str) -> Result<ListPlace, Problem> {
+fn parse_cursor(cursor: &str) -> Result<ListCursor, Problem> {
     let read = || {
         let (group, rest) = cursor.split_once('.')?;
         let (at, id) = rest.split_once('.')?;
@@ -85,7 +85,7 @@ fn place(cursor: &str) -> Result<ListPlace, Problem> {
         };
         Some((is_first, WallMs(at.parse().ok()?), id.parse::<IncidentId>().ok()?))
     };
-    read().ok_or_else(|| Problem::bad("cursor", "must be the next_cursor of a page"))
+    read().ok_or_else(|| Problem::bad_request("cursor", "must be the next_cursor of a page"))
 }
 
 /// Returns an emergency: its state, the caller, notes, messages and decisions.
@@ -102,7 +102,7 @@ fn place(cursor: &str) -> Result<ListPlace, Problem> {
 pub(crate) async fn incident(
     State(app): State<SosApp>,
     _: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
 ) -> Reply {
     Ok(Json(app.sos.details(incident).await?).into_response())
 }
@@ -110,7 +110,7 @@ pub(crate) async fn incident(
 /// The requested positions.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(crate) struct TrailIn {
+pub(crate) struct TrailQuery {
     /// The `next_cursor` of the previous page. The first page needs none.
     cursor: Option<String>,
 }
@@ -123,19 +123,20 @@ pub(crate) struct TrailIn {
     path = "/v1/sos/{id}/trail",
     operation_id = "incident_trail",
     tag = "emergencies",
-    params(("id" = IncidentId, Path), TrailIn),
+    params(("id" = IncidentId, Path), TrailQuery),
     responses((status = 200, description = "Positions", body = IncidentTrail), openapi::ReadIncident),
 )]
 pub(crate) async fn trail(
     State(app): State<SosApp>,
     _: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
     uri: Uri,
 ) -> Reply {
-    let TrailIn { cursor } = query(&uri)?;
+    let TrailQuery { cursor } = query(&uri)?;
     let first = cursor.map_or(Ok(0), |cursor| cursor.parse());
-    let first = first.map_err(|_| Problem::bad("cursor", "must be the next_cursor of a page"))?;
-    let (points, next) = app.sos.trail(incident, first, TRAIL_PAGE).await?;
+    let first =
+        first.map_err(|_| Problem::bad_request("cursor", "must be the next_cursor of a page"))?;
+    let (points, next) = app.sos.trail(incident, first, TRAIL_PAGE_SIZE).await?;
     let next_cursor = next.map(|next| next.to_string());
     Ok(Json(IncidentTrail { points, next_cursor }).into_response())
 }
@@ -154,7 +155,7 @@ pub(crate) async fn trail(
 pub(crate) async fn acknowledge(
     State(app): State<SosApp>,
     agent: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
 ) -> Reply {
     let incident = app.sos.acknowledge(incident, &agent.name).await?;
     Ok((StatusCode::CREATED, Json(incident)).into_response())
@@ -175,12 +176,12 @@ pub(crate) async fn acknowledge(
 pub(crate) async fn note(
     State(app): State<SosApp>,
     agent: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
     request: Request,
 ) -> Reply {
     let NewIncidentNote { text } = json(request).await?;
     if text.trim().is_empty() {
-        return Err(Problem::bad("text", "must not be empty"));
+        return Err(Problem::bad_request("text", "must not be empty"));
     }
     let note = app.sos.note(incident, &agent.name, &text).await?;
     Ok((StatusCode::CREATED, Json(note)).into_response())
@@ -205,11 +206,11 @@ pub(crate) async fn note(
 pub(crate) async fn finish(
     State(app): State<SosApp>,
     agent: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
     Path((_, task)): Path<(String, String)>,
 ) -> Reply {
     let task = task.parse().ok().filter(|task| (1..=3).contains(task));
-    let task = task.ok_or_else(|| Problem::bad("task in the path", "must be 1, 2 or 3"))?;
+    let task = task.ok_or_else(|| Problem::bad_request("task in the path", "must be 1, 2 or 3"))?;
     let incident = app.sos.finish(incident, &agent.name, task).await?;
     Ok((StatusCode::CREATED, Json(incident)).into_response())
 }
@@ -231,12 +232,12 @@ pub(crate) async fn finish(
 pub(crate) async fn close(
     State(app): State<SosApp>,
     agent: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
     request: Request,
 ) -> Reply {
     let IncidentClosing { taps, reason } = json(request).await?;
     if taps == 0 {
-        return Err(Problem::bad("taps", "must be 1 or more"));
+        return Err(Problem::bad_request("taps", "must be 1 or more"));
     }
     let reason = reason.unwrap_or_default();
     let incident = app.sos.close(incident, &agent.name, taps, &reason).await?;
@@ -258,7 +259,7 @@ pub(crate) async fn close(
 pub(crate) async fn revoke_links(
     State(app): State<SosApp>,
     agent: Agent,
-    InPath(incident): InPath,
+    IncidentPath(incident): IncidentPath,
 ) -> Reply {
     app.sos.revoke_links(incident, &agent.name).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -282,8 +283,8 @@ pub(crate) async fn close_anonymous(
     request: Request,
 ) -> Reply {
     let AnonymousClosing { reason, older_than_s } = json(request).await?;
-    let older_than_ms = u64::from(older_than_s.unwrap_or(SEEN_WITHIN_S)) * 1_000;
+    let older_than_ms = u64::from(older_than_s.unwrap_or(BULK_CLOSE_MIN_AGE_S)) * 1_000;
     let closed = app.sos.close_anonymous(&agent.name, &reason, older_than_ms).await;
-    tracing::info!(by = &*agent.name, closed, "an agent has closed the anonymous emergencies");
+    tracing::info!(by = &*agent.name, closed, "audit: support agent closed anonymous emergencies");
     Ok(Json(AnonymousClosed { closed }).into_response())
 }

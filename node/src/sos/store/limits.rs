@@ -15,33 +15,35 @@ use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
-use proto::record::sos::incident::{Entry, EntryKind, Incident, Numbers, PHONE, UNVERIFIED};
+use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED};
 
-/// The most open incidents of one rider or driver that count as verified. It limits the harm of a
-/// stolen token.
-const OPEN_MAX: usize = 8;
-/// The most open incidents that are anonymous.
+/// Maximum number of open incidents of one rider or driver that count as verified. It limits the
+/// harm of a stolen token.
+const OPEN_PER_PARTY_MAX: usize = 8;
+/// Maximum number of open incidents that are anonymous.
 const ANONYMOUS_MAX: usize = 1_000;
-/// The same for callers with a valid token. Strangers cannot take these further places.
+/// The higher limit on open anonymous incidents for callers with a valid token. Others cannot use
+/// this reserve.
 const ANONYMOUS_WITH_TOKEN_MAX: usize = 2 * ANONYMOUS_MAX;
-/// The most of them that one address, or one token beyond its limit, can begin at one node.
-const OF_BEGINNER_MAX: usize = 16;
-/// With so many open ones, each address gets a single place. It then takes over 500 addresses to
-/// fill the rest.
-const CROWDED: usize = ANONYMOUS_MAX / 2;
-/// The most entries of senders who are not the caller: positions for a quarter of an hour.
+/// Maximum number of anonymous incidents that one address, or one token beyond its limit, can open
+/// at one node.
+const ANONYMOUS_PER_SENDER_MAX: usize = 16;
+/// From this many open anonymous incidents on, each address may open only one. It then takes over
+/// 500 addresses to fill the rest.
+const STRICT_QUOTA_THRESHOLD: usize = ANONYMOUS_MAX / 2;
+/// Maximum number of entries of senders who are not the caller: positions for a quarter of an hour.
 const UNVERIFIED_ENTRIES_MAX: u32 = 2_000;
 
-/// The most entries of a phone besides positions, and the most entries of one node: one a minute
-/// for a week.
-pub(super) const OTHERS_MAX: u32 = 10_000;
-/// The further places for taps.
-const TAPS_MORE: u32 = 20;
-/// The most gaps in the numbers of a phone. It fills them before it goes on.
+/// Maximum number of entries of a phone besides positions, and the most entries of one node: one a
+/// minute for a week.
+pub(super) const OTHER_ENTRIES_MAX: u32 = 10_000;
+/// Extra entries that are reserved for presses of the emergency button.
+const EXTRA_TAPS: u32 = 20;
+/// Maximum number of gaps in the numbers of a phone. It fills them before it goes on.
 const GAPS_MAX: u32 = 256;
 
 /// How much a phone may store in an incident. One request may exceed it by its own 64 KiB.
-struct Room {
+struct Quota {
     positions: u32,
     /// Entries besides positions.
     others: u32,
@@ -53,29 +55,30 @@ struct Room {
 }
 
 /// With a valid token: positions for one hour at two a second, then for 4.8 days at one in 5 s.
-const WITH_TOKEN: Room =
-    Room { positions: 90_000, others: OTHERS_MAX, sources: 500, bytes: 256 << 10 };
+const AUTHENTICATED_QUOTA: Quota =
+    Quota { positions: 90_000, others: OTHER_ENTRIES_MAX, sources: 500, bytes: 256 << 10 };
 /// Without one: positions for one hour. It is 530 KB at most: 7,200 positions of 60 bytes, and the
 /// texts with one more request. So the open ones have 0.5 GB, or 1 GB with those of callers who are
 /// beyond their limit.
-const WITHOUT_TOKEN: Room = Room { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
+const ANONYMOUS_QUOTA: Quota =
+    Quota { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
 
-const fn room(incident: &Incident) -> &'static Room {
-    if incident.verified { &WITH_TOKEN } else { &WITHOUT_TOKEN }
+const fn quota_for(incident: &Incident) -> &'static Quota {
+    if incident.verified { &AUTHENTICATED_QUOTA } else { &ANONYMOUS_QUOTA }
 }
 
 /// Returns the number of entries of the phone besides positions.
-fn others(incident: &Incident) -> u32 {
-    let all = incident.known.get(&PHONE).map_or(0, Numbers::count);
+fn count_other_entries(incident: &Incident) -> u32 {
+    let all = incident.known.get(&PHONE).map_or(0, RangeSet::count);
     all.saturating_sub(incident.positions)
 }
 
 /// Returns what is stored of an entry from a phone. If the texts of the incident are too long, a
 /// tap loses its details, and a text is dropped.
-pub(super) fn fitted(incident: &Incident, entry: Entry) -> Option<Entry> {
+pub(super) fn fit_to_quota(incident: &Incident, entry: Entry) -> Option<Entry> {
     let has_text = matches!(entry.kind, EntryKind::Raised(_) | EntryKind::Note { .. });
     let is_too_long =
-        has_text && entry.key.source != UNVERIFIED && incident.bytes >= room(incident).bytes;
+        has_text && entry.key.source != UNVERIFIED && incident.bytes >= quota_for(incident).bytes;
     let entry = if is_too_long { retention::without_details(&entry)? } else { entry };
     has_room(incident, &entry).then_some(entry)
 }
@@ -88,24 +91,24 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
         return true;
     }
     if entry.key.source == UNVERIFIED {
-        let is_few = |known: &Numbers| {
+        let is_few = |known: &RangeSet| {
             known.count() < UNVERIFIED_ENTRIES_MAX && known.ranges().len() < GAPS_MAX as usize
         };
         return incident.known.get(&UNVERIFIED).is_none_or(is_few);
     }
-    let room = room(incident);
+    let quota = quota_for(incident);
     let Some(known) = incident.known.get(&entry.key.source) else {
-        return entry.key.source == PHONE || incident.known.len() < room.sources;
+        return entry.key.source == PHONE || incident.known.len() < quota.sources;
     };
     let n = entry.key.n;
     if known.contains(n) {
         return true;
     }
     let is_position = matches!(entry.kind, EntryKind::Position(_));
-    let more = if is_tap { TAPS_MORE } else { 0 };
+    let more = if is_tap { EXTRA_TAPS } else { 0 };
     let has_place = match is_position {
-        true => incident.positions < room.positions,
-        false => others(incident) < room.others + more,
+        true => incident.positions < quota.positions,
+        false => count_other_entries(incident) < quota.others + more,
     };
     let beside = [n.checked_sub(1), n.checked_add(1)];
     let fills = beside.into_iter().flatten().any(|n| known.contains(n));
@@ -115,10 +118,10 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
 /// Returns true if there is no room for positions or for other entries. The phone need not send
 /// again what is missing.
 pub(crate) fn is_full(incident: &Incident) -> bool {
-    let room = room(incident);
-    incident.positions >= room.positions
-        || others(incident) >= room.others
-        || incident.bytes >= room.bytes
+    let quota = quota_for(incident);
+    incident.positions >= quota.positions
+        || count_other_entries(incident) >= quota.others
+        || incident.bytes >= quota.bytes
 }
 
 /// Refuses a new incident if its sender has too many open ones. Returns whom it counts against, if
@@ -132,15 +135,15 @@ pub(super) fn admit(
     let address = QuotaKey::Address(address);
     let caller = sender.caller.filter(|_| !seeded_bugs.has(SeededBug::SosOneLimit));
     let (own, max) = match caller {
-        Some(SosCaller { party }) if has_place(table, party) => return Ok(None),
+        Some(SosCaller { party }) if is_below_open_limit(table, party) => return Ok(None),
         Some(SosCaller { party }) => (party.map(QuotaKey::Party), ANONYMOUS_WITH_TOKEN_MAX),
         None => (None, ANONYMOUS_MAX),
     };
-    let open = table.anonymous();
-    let places = if open < CROWDED { OF_BEGINNER_MAX } else { 1 };
+    let open = table.count_anonymous();
+    let places = if open < STRICT_QUOTA_THRESHOLD { ANONYMOUS_PER_SENDER_MAX } else { 1 };
     // The thief of a token may have used up its places, but not those of the owner's address.
     let mut quota_keys = own.into_iter().chain([address]);
-    match quota_keys.find(|quota_key| open < max && table.anonymous_of(*quota_key) < places) {
+    match quota_keys.find(|quota_key| open < max && table.count_anonymous_by(*quota_key) < places) {
         Some(quota_key) => Ok(Some(quota_key)),
         None => {
             let detail = "too many incidents are open; call the emergency number yourself";
@@ -151,8 +154,8 @@ pub(super) fn admit(
 
 /// Returns true if one more open incident of a party may count as verified. A gateway that names
 /// nobody has no limit.
-fn has_place(table: &Table, party: Option<Party>) -> bool {
-    party.is_none_or(|party| table.open_of(party) < OPEN_MAX)
+fn is_below_open_limit(table: &Table, party: Option<Party>) -> bool {
+    party.is_none_or(|party| table.count_open_by(party) < OPEN_PER_PARTY_MAX)
 }
 
 /// Returns true if a valid token says more about an incident than is known, and may do so. An
@@ -166,11 +169,11 @@ pub(super) fn may_identify(
 ) -> bool {
     let says_more = known
         .is_none_or(|incident| !incident.verified || incident.party.is_none() && party.is_some());
-    says_more && has_place(table, party) && is_open_with(known, entries)
+    says_more && is_below_open_limit(table, party) && is_open_with(known, entries)
 }
 
 /// Returns true if entries begin an incident, or open an anonymous one again.
-pub(super) fn begins(known: Option<&Incident>, entries: &[Entry]) -> bool {
+pub(super) fn opens_incident(known: Option<&Incident>, entries: &[Entry]) -> bool {
     known.is_none_or(|incident| {
         let is_closed = incident::state(incident) == State::Closed;
         is_closed && incident::is_anonymous(incident) && is_open_with(known, entries)
@@ -188,7 +191,7 @@ fn is_open_with(known: Option<&Incident>, entries: &[Entry]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{nobody, sender, start};
+    use super::super::tests::{ignore_sync, sender, start};
     use super::*;
     use ledger::MemoryDisk;
     use proto::record::notifications::Private;
@@ -223,11 +226,14 @@ mod tests {
         let by_ada = Some(SosCaller { party: ada() });
         let press = async |id, n, caller| {
             let tap = vec![entry(id, PHONE, n, tap())];
-            store.accept(IncidentId::from_raw(id), tap, sender(caller), nobody()).await.unwrap();
+            store
+                .accept(IncidentId::from_raw(id), tap, sender(caller), ignore_sync())
+                .await
+                .unwrap();
         };
         let close = async |id| {
             let id = IncidentId::from_raw(id);
-            store.write(id, |_| Ok(vec![closed()]), nobody()).await.unwrap();
+            store.write(id, |_| Ok(vec![closed()]), ignore_sync()).await.unwrap();
         };
         let known = |id| store.table().get(IncidentId::from_raw(id)).unwrap().clone();
         for id in 0..12 {
@@ -255,7 +261,7 @@ mod tests {
         while let Ok(Some(quota_key)) = admit(table, sender, SeededBugs::default()) {
             let tap = entry(table.iter().count() as u128, PHONE, 0, tap());
             table.add(&tap, true, MonoMs(0));
-            table.count_against(tap.key.incident, quota_key);
+            table.charge_quota(tap.key.incident, quota_key);
             begun += 1;
         }
         begun
@@ -294,11 +300,11 @@ mod tests {
         };
         let mut known = Incident { verified: true, ..Incident::default() };
         for n in 0..3_000 {
-            let stored = fitted(&known, long(n)).unwrap();
+            let stored = fit_to_quota(&known, long(n)).unwrap();
             incident::add(&mut known, &stored);
         }
         assert!(known.taps == 3_000 && known.bytes < 300_000, "{}", known.bytes);
-        assert_eq!(fitted(&known, entry(1, PHONE, 3_000, note())), None);
+        assert_eq!(fit_to_quota(&known, entry(1, PHONE, 3_000, note())), None);
     }
 
     #[tokio::test]
@@ -307,7 +313,7 @@ mod tests {
         let id = IncidentId::from_raw(1);
         let notes = |first: u32| (first..first + 100).map(|n| entry(1, PHONE, n, note()));
         let send = async |entries: Vec<Entry>| {
-            store.accept(id, entries, sender(None), nobody()).await.unwrap()
+            store.accept(id, entries, sender(None), ignore_sync()).await.unwrap()
         };
         assert_eq!(send(notes(0).collect()).await.len(), 100);
         assert!(is_full(&store.table().get(id).unwrap().incident));
@@ -334,7 +340,7 @@ mod tests {
     fn texts_without_numbers_are_limited_but_a_tap_always_opens_a_closed_incident() {
         for verified in [false, true] {
             let mut known = Incident { verified, ..Incident::default() };
-            let sources = room(&known).sources;
+            let sources = quota_for(&known).sources;
             for source in (UNVERIFIED + 1..).take(sources) {
                 let text = entry(1, source, 0, note());
                 assert!(has_room(&known, &text));

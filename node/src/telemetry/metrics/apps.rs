@@ -14,15 +14,15 @@ use proto::record::people::party::Party;
 use proto::{Code, MonoMs};
 use std::collections::BTreeMap;
 
-/// The most versions with a label of their own. Two apps on two systems have three releases each
-/// in use, and some room.
+/// Maximum number of versions with a label of their own. Two apps on two systems have three
+/// releases each in use, and some room.
 const VERSIONS_MAX: usize = 15;
 /// The label of all other versions.
 const OTHER: &str = "other";
 /// The longest version, in bytes.
-const LENGTH_MAX: usize = 32;
+const VERSION_LEN_MAX: usize = 32;
 /// How long a version keeps its label without a request, in milliseconds: a day.
-const UNUSED_MS: u64 = 24 * 60 * 60 * 1_000;
+const LABEL_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The labels of a request and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -85,7 +85,7 @@ impl AppRequests {
     fn label<'v>(&self, version: &'v [u8], by: Option<Party>, now: MonoMs) -> &'v str {
         let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"._+-/ ".contains(byte);
         let Some(version) = std::str::from_utf8(version).ok().filter(|text| {
-            (1..=LENGTH_MAX).contains(&text.len()) && text.as_bytes().iter().all(plain)
+            (1..=VERSION_LEN_MAX).contains(&text.len()) && text.as_bytes().iter().all(plain)
         }) else {
             return OTHER;
         };
@@ -99,7 +99,7 @@ impl AppRequests {
         }
         if versions.len() == VERSIONS_MAX {
             let oldest = versions.iter().min_by_key(|(_, (used, _))| *used);
-            let unused = oldest.filter(|(_, (used, _))| now.since(*used) >= UNUSED_MS);
+            let unused = oldest.filter(|(_, (used, _))| now.since(*used) >= LABEL_TTL_MS);
             let Some(unused) = unused.map(|(version, _)| version.clone()) else { return OTHER };
             versions.remove(&unused);
             self.forget(&unused);
@@ -141,9 +141,9 @@ mod tests {
         }
         assert_eq!(counted(OTHER), Some(5));
         count("rider/1.1", 30);
-        count("rider/1.17", UNUSED_MS + 1);
+        count("rider/1.17", LABEL_TTL_MS + 1);
         assert_eq!(counted(OTHER), Some(6), "version 1.2 was used less than a day ago");
-        count("rider/1.17", UNUSED_MS + 2);
+        count("rider/1.17", LABEL_TTL_MS + 2);
         assert_eq!((counted("rider/1.2"), counted("rider/1.17")), (None, Some(1)));
         assert_eq!(counted("rider/1.1"), Some(2));
     }

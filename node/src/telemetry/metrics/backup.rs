@@ -7,7 +7,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 /// The buckets of sealed values, in bytes. A trip with five steps has some 800.
-const BYTES: [f64; 7] = [128.0, 512.0, 1_024.0, 2_048.0, 4_096.0, 8_192.0, 16_384.0];
+const SIZE_BUCKETS: [f64; 7] = [128.0, 512.0, 1_024.0, 2_048.0, 4_096.0, 8_192.0, 16_384.0];
 
 /// The label of a restoration.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -15,7 +15,7 @@ struct ResultLabels {
     result: &'static str,
 }
 
-/// What is counted about the copies.
+/// Metrics of the trip backups on phones.
 #[derive(Debug)]
 pub struct BackupMetrics {
     /// The sizes of sealed values.
@@ -25,7 +25,7 @@ pub struct BackupMetrics {
 
 impl Default for BackupMetrics {
     fn default() -> Self {
-        Self { value_bytes: Histogram::new(BYTES), restored: Family::default() }
+        Self { value_bytes: Histogram::new(SIZE_BUCKETS), restored: Family::default() }
     }
 }
 

@@ -49,7 +49,7 @@ struct ResultLabels {
     result: &'static str,
 }
 
-/// What is counted about other regions.
+/// Metrics of cross-region replication and drills.
 #[derive(Debug)]
 pub struct RegionMetrics {
     /// How long the other regions needed for the trips of this node in the last drill.

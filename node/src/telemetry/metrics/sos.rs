@@ -1,6 +1,6 @@
 //! Metrics of the emergency service.
 
-use super::SECONDS;
+use super::LATENCY_BUCKETS_S;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -16,14 +16,14 @@ struct DeliveryLabels {
     outcome: &'static str,
 }
 
-/// What the emergency service counts.
+/// Metrics of the emergency service.
 #[derive(Debug)]
 pub struct SosMetrics {
     /// The time until phones have their responses.
     pub response_seconds: Histogram,
     /// Incidents that are not closed.
     pub open_incidents: Gauge,
-    /// Those of them of which nobody knows who has raised them.
+    /// Open incidents whose caller is unknown.
     pub anonymous_incidents: Gauge,
     /// All incidents that people can see.
     pub stored_incidents: Gauge,
@@ -40,7 +40,7 @@ impl Default for SosMetrics {
             drop(deliveries.get_or_create(&DeliveryLabels { action, outcome: "failed" }));
         }
         Self {
-            response_seconds: Histogram::new(SECONDS),
+            response_seconds: Histogram::new(LATENCY_BUCKETS_S),
             open_incidents: Gauge::default(),
             anonymous_incidents: Gauge::default(),
             stored_incidents: Gauge::default(),

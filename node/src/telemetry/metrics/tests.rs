@@ -19,7 +19,7 @@ fn filled() -> Metrics {
     let http = HttpLabels { method: "GET", path: path(), status: 200 };
     drop(metrics.http_requests.get_or_create(&http));
     drop(metrics.http_seconds.get_or_create(&PathLabels { path: path() }));
-    drop(metrics.rpcs.get_or_create(&RequestLabels { ask: "Accept", outcome: "OK" }));
+    drop(metrics.rpcs.get_or_create(&RequestLabels { request: "Accept", outcome: "OK" }));
     drop(metrics.hops.get_or_create(&HopsLabels { hops: 0 }));
     drop(metrics.forwards.get_or_create(&OutcomeLabels { outcome: "OK" }));
     drop(metrics.refusals.get_or_create(&OutcomeLabels { outcome: "RETRY" }));
@@ -29,7 +29,8 @@ fn filled() -> Metrics {
     metrics.notification("sms", "sent");
     drop(metrics.edge_frames.get_or_create(&KindLabels { kind: "pings" }));
     drop(metrics.edge_hellos.get_or_create(&OutcomeLabels { outcome: "OK" }));
-    drop(metrics.actors.get_or_create(&KindLabels { kind: "cell" }));
+    drop(metrics.actors.get_or_create(&KindLabels { kind: "supply" }));
+    drop(metrics.actor_failures.get_or_create(&KindLabels { kind: "supply" }));
     drop(metrics.streams.get_or_create(&KindLabels { kind: "rider" }));
     drop(metrics.stage_seconds.get_or_create(&StageLabels { stage: "claim" }));
     metrics.apps.count(b"rider/1.0", None, "OK", proto::MonoMs(0));

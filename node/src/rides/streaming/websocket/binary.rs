@@ -15,11 +15,15 @@ use std::future::pending;
 pub(super) type Response = BoxFuture<'static, Vec<u8>>;
 
 /// Why a message was refused, and the number of its frame if it was one.
-pub(super) type Unfit = (Option<u32>, Refusal);
+pub(super) type FrameRejection = (Option<u32>, Refusal);
 
 impl OpenSocket {
     /// Checks a frame of positions. The returned future applies them and makes the reply.
-    pub(super) fn take_frame(&self, message: &[u8], now: WallMs) -> Result<Response, Unfit> {
+    pub(super) fn handle_frame(
+        &self,
+        message: &[u8],
+        now: WallMs,
+    ) -> Result<Response, FrameRejection> {
         let none = |why: String| (None, Refusal::new(Code::BadRequest, why));
         let frame = Frame::first(message)
             .map_err(|bad| none(bad.to_string()))?
@@ -40,8 +44,8 @@ impl OpenSocket {
     /// Returns the positions of a frame, and the number of unusable ones.
     fn read(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
         let count = frame.pings().map_err(frames::refusal)?.len();
-        frames::may_say(Identity::Driver(self.driver), Scope::All, frame)?;
-        self.app.rates.admit_pings(self.driver, count)?;
+        frames::check_sender(Identity::Driver(self.driver), Scope::All, frame)?;
+        self.app.rate_limits.admit_pings(self.driver, count)?;
         let mut pings = Vec::new();
         let bad = frames::decode(frame, now, &mut pings)?;
         self.app.metrics.ping("refused", bad.into());
@@ -50,7 +54,7 @@ impl OpenSocket {
 }
 
 /// Waits for the reply. Without one, it waits forever.
-pub(super) async fn made(response: &mut Option<Response>) -> Vec<u8> {
+pub(super) async fn await_response(response: &mut Option<Response>) -> Vec<u8> {
     match response {
         Some(making) => making.await,
         None => pending().await,

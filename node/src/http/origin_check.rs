@@ -12,14 +12,14 @@ use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderName, Version, header};
 use std::net::IpAddr;
 
-/// Headers that only proxies add, besides those that [`is_of_proxy`] knows by a part of their name.
-const OF_PROXIES: [&str; 5] =
+/// Headers that only proxies add, besides those that [`is_proxy_header`] knows by a part of their name.
+const PROXY_HEADERS: [&str; 5] =
     ["forwarded", "via", "x-real-ip", "cf-connecting-ip", "x-envoy-external-address"];
 
 /// Returns true if only proxies add a header, such as `X-Forwarded-Port` or `True-Client-IP`.
-fn is_of_proxy(name: &HeaderName) -> bool {
+fn is_proxy_header(name: &HeaderName) -> bool {
     let name = name.as_str();
-    OF_PROXIES.contains(&name)
+    PROXY_HEADERS.contains(&name)
         || name.starts_with("x-forwarded")
         || name.ends_with("-forwarded-for")
         || name.ends_with("-client-ip")
@@ -81,7 +81,7 @@ fn check_host(
     if !local_only {
         return Ok(());
     }
-    if headers.keys().any(is_of_proxy) {
+    if headers.keys().any(is_proxy_header) {
         return Err("a node without --auth-keys refuses requests through a proxy");
     }
     if host(headers, target).is_some_and(|host| !is_local(host)) {
@@ -122,8 +122,8 @@ mod tests {
     }
 
     #[test]
-    fn a_page_commands_only_the_host_that_it_is_from() {
-        for (origin, host, fine) in [
+    fn cross_origin_requests_are_refused() {
+        for (origin, host, expected) in [
             ("http://127.0.0.1:8001", "127.0.0.1:8001", true),
             ("https://api.example.com", "API.example.com", true),
             ("http://127.0.0.1:3000", "127.0.0.1:8001", false),
@@ -132,11 +132,11 @@ mod tests {
             ("", "api.example.com", false),
         ] {
             let headers = headers(&[("origin", origin), ("host", host)]);
-            let requested = check_origin(&headers, None, &[]);
-            assert_eq!(requested.is_ok(), fine, "{origin} asks {host}");
+            let allowed = check_origin(&headers, None, &[]);
+            assert_eq!(allowed.is_ok(), expected, "{origin} asks {host}");
         }
         let permitted: [WebOrigin; 1] = ["https://app.example.com".parse().unwrap()];
-        for (origin, fine) in [
+        for (origin, expected) in [
             ("https://app.example.com", true),
             ("https://app.example.com:8443", false),
             ("http://app.example.com", false),
@@ -144,23 +144,23 @@ mod tests {
             ("null", false),
         ] {
             let headers = headers(&[("origin", origin), ("host", "api.example.com")]);
-            assert_eq!(check_origin(&headers, None, &permitted).is_ok(), fine, "{origin}");
+            assert_eq!(check_origin(&headers, None, &permitted).is_ok(), expected, "{origin}");
         }
     }
 
     #[test]
     fn a_node_without_keys_serves_only_its_own_machine() {
-        let requested = |list: &[(&'static str, &str)], local_only| {
+        let allowed = |list: &[(&'static str, &str)], local_only| {
             check_host(&headers(list), None, local_only).is_ok()
         };
         for host in
             ["localhost", "localhost:8001", "127.0.0.1:8001", "[::1]:8001", "demo.localhost", "n1"]
         {
-            assert!(requested(&[("host", host)], true), "{host}");
+            assert!(allowed(&[("host", host)], true), "{host}");
         }
         for host in ["evil.example", "192.0.2.7:8001", "127.0.0.1.evil.example:8001", "?"] {
-            assert!(!requested(&[("host", host)], true), "{host}");
-            assert!(requested(&[("host", host)], false), "{host}");
+            assert!(!allowed(&[("host", host)], true), "{host}");
+            assert!(allowed(&[("host", host)], false), "{host}");
         }
         assert!(
             check_host(&HeaderMap::new(), Some("evil.example"), true).is_err(),
@@ -177,11 +177,11 @@ mod tests {
             "true-client-ip",
             "x-envoy-external-address",
         ] {
-            assert!(!requested(&[("host", "localhost"), (name, "203.0.113.9")], true), "{name}");
-            assert!(requested(&[("host", "localhost"), (name, "203.0.113.9")], false), "{name}");
+            assert!(!allowed(&[("host", "localhost"), (name, "203.0.113.9")], true), "{name}");
+            assert!(allowed(&[("host", "localhost"), (name, "203.0.113.9")], false), "{name}");
         }
         for name in ["x-user-id", "idempotency-key", "x-trace-id", "accept"] {
-            assert!(requested(&[("host", "localhost"), (name, "x")], true), "{name}");
+            assert!(allowed(&[("host", "localhost"), (name, "x")], true), "{name}");
         }
         assert!(check_version(Version::HTTP_10, true).is_err());
         assert!(check_version(Version::HTTP_10, false).is_ok());

@@ -1,30 +1,30 @@
-//! The figures of this node that its actors do not have.
+//! Node statistics that do not come from the actors.
 
 use crate::config::Config;
 use crate::peer::discovery::Discovery;
 use crate::telemetry::metrics::Metrics;
 use ledger::Replicated;
 use ledger::replicated::{Health, ReplicaProgress, Takeover};
-use proto::record::admin::map::{Damage, NewLeader, NodeFigures, ReplicaFigures};
+use proto::record::admin::map::{Damage, NewLeader, NodeStats, ReplicaStats};
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-/// How many takeovers a node tells.
+/// Maximum number of recent takeovers that a node reports.
 pub const TAKEOVERS_MAX: usize = 32;
 
 /// Returns the figures of this node. The actors add theirs.
-pub(crate) fn figures(
+pub(crate) fn node_stats(
     ledger: &Replicated,
     discovery: &Discovery,
     metrics: &Metrics,
     config: &Config,
-) -> NodeFigures {
+) -> NodeStats {
     let short = |long: u64| u32::try_from(long).unwrap_or(u32::MAX);
-    let replica = |it: ReplicaProgress| ReplicaFigures {
+    let replica = |it: ReplicaProgress| ReplicaStats {
         group: it.group,
         applied: it.applied,
-        led_in: it.led_in.map(|term| term.0),
-        unled_ms: short(it.unled_ms),
+        leader_term: it.leader_term.map(|term| term.0),
+        leaderless_ms: short(it.leaderless_ms),
         voters: it.voters,
     };
     let takeover = |it: Takeover| {
@@ -33,17 +33,17 @@ pub(crate) fn figures(
     };
     let Health { damaged_segments, differing, .. } = ledger.health();
     let is_damaged = damaged_segments > 0 || !differing.is_empty();
-    NodeFigures {
+    NodeStats {
         damage: is_damaged.then(|| Damage { segments: short(damaged_segments as u64), differing }),
         clock_ahead_ms: ledger.clock_ahead_ms(),
         is_time_in_doubt: ledger.is_time_in_doubt(),
         requests: metrics.requests.load(Ordering::Relaxed),
         disk_free_pct: disk_free_pct(&config.data_dir),
-        lacks: config.lacks().map(str::to_owned).collect(),
+        lacks: config.missing_settings().map(str::to_owned).collect(),
         replicas: ledger.progress().into_iter().map(replica).collect(),
         takeovers: ledger.takeovers(TAKEOVERS_MAX).into_iter().map(takeover).collect(),
-        foreign: discovery.foreign().iter().map(ToString::to_string).collect(),
-        ..NodeFigures::default()
+        foreign: discovery.foreign_nodes().iter().map(ToString::to_string).collect(),
+        ..NodeStats::default()
     }
 }
 

@@ -6,7 +6,7 @@
 //!   missing. So members meet after a restart, even if all their seeds are gone.
 //! * It resolves all host names again, its own too, because a name may move to another address.
 
-use super::{Discovery, SeedError, WITHIN};
+use super::{Discovery, PROBE_TIMEOUT, SeedError};
 use futures_util::future::join_all;
 use ledger::Replicated;
 use ledger::replicated::LastAddresses;
@@ -19,28 +19,29 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The pause between two calls to a seed, and between two lookups of a name.
-const EVERY: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The tasks of a member that keep it in contact with its seeds and the other members. They run
 /// until they are dropped.
 #[derive(Clone)]
-pub(crate) struct Contacts {
+pub(crate) struct SeedMonitor {
     pub(crate) discovery: Arc<Discovery>,
     pub(crate) membership: Membership,
     pub(crate) cluster_id: ClusterId,
 }
 
-impl Contacts {
-    pub(crate) async fn call_seeds(self) {
+impl SeedMonitor {
+    pub(crate) async fn probe_seeds(self) {
         // Each seed has its own loop, so that a machine which is off delays no other call.
-        join_all(self.discovery.config.seeds.iter().map(|seed| self.keep_calling(seed))).await;
+        join_all(self.discovery.config.seeds.iter().map(|seed| self.probe_periodically(seed)))
+            .await;
         // A `--single` node has no seeds.
         std::future::pending().await
     }
 
-    async fn keep_calling(&self, seed: &Address) {
+    async fn probe_periodically(&self, seed: &Address) {
         loop {
-            let called = timeout(WITHIN, self.call(seed)).await;
+            let called = timeout(PROBE_TIMEOUT, self.call(seed)).await;
             let problem =
                 called.map_or(Some("does not respond (timed out)".to_owned()), Result::err);
             {
@@ -50,7 +51,7 @@ impl Contacts {
                     None => bad_seeds.remove(seed),
                 };
             }
-            sleep(EVERY).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 
@@ -67,10 +68,10 @@ impl Contacts {
             }
             Ok((_, SeedStatus::Member { .. })) => return Ok(()),
             Ok((_, SeedStatus::Empty(_))) => return Err("has an empty disk".to_owned()),
-            Err(error @ (SeedError::OtherName | SeedError::OtherKey)) => error.to_string(),
+            Err(error @ (SeedError::NameMismatch | SeedError::KeyMismatch)) => error.to_string(),
             Err(error) => return Err(error.to_string()),
         };
-        self.discovery.note_foreign(seed, &problem);
+        self.discovery.record_foreign_node(seed, &problem);
         Err(problem)
     }
 
@@ -105,10 +106,10 @@ impl Contacts {
             if let Ok(own) = self.discovery.own_address(bound).await
                 && view.member(view.me()).is_some_and(|me| me.peer != own)
             {
-                tracing::info!(%own, "the address of this node has changed");
+                tracing::info!(%own, "advertised peer address changed");
                 self.membership.set_peer(own);
             }
-            sleep(EVERY).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 }

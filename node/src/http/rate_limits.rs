@@ -2,7 +2,7 @@
 
 use super::problem::Problem;
 use crate::auth::Identity;
-use crate::net::connections::Source;
+use crate::net::connections::ClientAddress;
 use connectors::limiter::Limiter;
 use governor::Quota;
 use parking_lot::Mutex;
@@ -17,57 +17,57 @@ use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 
-/// The highest number of positions in one message from a driver.
+/// Maximum number of positions in one message from a driver.
 pub(crate) const PINGS_MAX: u32 = 100;
 /// Positions that a driver may send each second, over all connections. A phone sends one a second.
 /// A message without positions counts as one.
 const PINGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("it is not zero");
 /// Positions that a driver may send at once. A phone sends a hundred at a time after a tunnel.
-const PINGS_AT_ONCE: NonZeroU32 = NonZeroU32::new(4 * PINGS_MAX).expect("it is not zero");
+const PINGS_BURST: NonZeroU32 = NonZeroU32::new(4 * PINGS_MAX).expect("it is not zero");
 /// Requests that a driver's phone may send at once to back up its trips. The steps of a trip take
 /// nine: three after the accept, and two after each other step. One exchange takes at most eight.
-const BACKUPS_AT_ONCE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
+const BACKUPS_BURST: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 /// Requests that a refused phone may send when it returns. An exchange that is cut short begins
 /// anew, so a phone that returned for one request at a time would never finish.
-const BACKUPS_OF_EXCHANGE: NonZeroU32 = NonZeroU32::new(3).expect("it is not zero");
-/// The highest number of requests in progress of one rider or driver. An app that loads its first
+const REQUESTS_PER_BACKUP_EXCHANGE: NonZeroU32 = NonZeroU32::new(3).expect("it is not zero");
+/// Maximum number of requests in progress of one rider or driver. An app that loads its first
 /// screen has four or five.
-const UNDER_WAY_MAX: u32 = 8;
+const IN_FLIGHT_MAX: u32 = 8;
 /// Requests of a rider that call the payment service: to save a card, to pay, and to look up a
 /// payment every few seconds. The service has one rate limit for all, and fines card testing.
 const PROVIDER_CALLS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
-const PROVIDER_CALLS_AT_ONCE: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
+const PROVIDER_CALLS_BURST: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
 /// Requests for tokens from one address. The phones of a fleet can share one, and renew hourly.
 const SIGN_INS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
-const SIGN_INS_AT_ONCE: NonZeroU32 = NonZeroU32::new(100).expect("it is not zero");
+const SIGN_INS_BURST: NonZeroU32 = NonZeroU32::new(100).expect("it is not zero");
 /// Invitations by one dispatcher. They can register any number, and the firm pays for each SMS.
 const INVITATIONS_PER_HOUR: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
-/// The most failed requests a second that get a line in the log.
-const FAILURES_LOGGED: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
-const TWO: NonZeroU32 = NonZeroU32::new(2).expect("two is not zero");
+/// Maximum number of failed requests a second that get a line in the log.
+const FAILURE_LOGS_PER_SECOND: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
+const BURST_FACTOR: NonZeroU32 = NonZeroU32::new(2).expect("two is not zero");
 
 /// The limits on the requests of each rider and driver, and on the positions and backups of each
 /// driver.
-pub struct Rates {
+pub struct RateLimits {
     subjects: Limiter<Party>,
     pings: Limiter<DriverId>,
     backups: Limiter<DriverId>,
     provider_calls: Limiter<Party>,
     failures: Limiter<()>,
-    sign_ins: Limiter<Source>,
+    sign_ins: Limiter<ClientAddress>,
     invitations: Limiter<String>,
-    under_way: Arc<Mutex<BTreeMap<Party, u32>>>,
+    in_flight: Arc<Mutex<BTreeMap<Party, u32>>>,
 }
 
 /// A request of a rider or driver in progress. Dropping it ends the count.
-pub(crate) struct UnderWay {
+pub(crate) struct InFlightGuard {
     subject: Party,
-    of: Arc<Mutex<BTreeMap<Party, u32>>>,
+    counts: Arc<Mutex<BTreeMap<Party, u32>>>,
 }
 
-impl Drop for UnderWay {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        let mut all = self.of.lock();
+        let mut all = self.counts.lock();
         if let Entry::Occupied(mut count) = all.entry(self.subject) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
@@ -77,13 +77,13 @@ impl Drop for UnderWay {
     }
 }
 
-impl fmt::Debug for Rates {
+impl fmt::Debug for RateLimits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Rates").finish_non_exhaustive()
     }
 }
 
-impl Rates {
+impl RateLimits {
     /// Allows each subject `per_second` requests, and twice that in a burst. Allows the phone of
     /// each driver `backups_per_minute`, and 12 in a burst.
     pub fn new(
@@ -91,36 +91,40 @@ impl Rates {
         backups_per_minute: NonZeroU32,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let subjects = Quota::per_second(per_second).allow_burst(per_second.saturating_mul(TWO));
-        let pings = Quota::per_second(PINGS_PER_SECOND).allow_burst(PINGS_AT_ONCE);
-        let backups = Quota::per_minute(backups_per_minute).allow_burst(BACKUPS_AT_ONCE);
+        let subjects =
+            Quota::per_second(per_second).allow_burst(per_second.saturating_mul(BURST_FACTOR));
+        let pings = Quota::per_second(PINGS_PER_SECOND).allow_burst(PINGS_BURST);
+        let backups = Quota::per_minute(backups_per_minute).allow_burst(BACKUPS_BURST);
         let provider_calls =
-            Quota::per_minute(PROVIDER_CALLS_PER_MINUTE).allow_burst(PROVIDER_CALLS_AT_ONCE);
-        let sign_ins = Quota::per_second(SIGN_INS_PER_SECOND).allow_burst(SIGN_INS_AT_ONCE);
+            Quota::per_minute(PROVIDER_CALLS_PER_MINUTE).allow_burst(PROVIDER_CALLS_BURST);
+        let sign_ins = Quota::per_second(SIGN_INS_PER_SECOND).allow_burst(SIGN_INS_BURST);
         Self {
             subjects: Limiter::new(subjects, &clock),
             pings: Limiter::new(pings, &clock),
             backups: Limiter::new(backups, &clock),
             provider_calls: Limiter::new(provider_calls, &clock),
-            failures: Limiter::new(Quota::per_second(FAILURES_LOGGED), &clock),
+            failures: Limiter::new(Quota::per_second(FAILURE_LOGS_PER_SECOND), &clock),
             sign_ins: Limiter::new(sign_ins, &clock),
             invitations: Limiter::new(Quota::per_hour(INVITATIONS_PER_HOUR), &clock),
-            under_way: Arc::default(),
+            in_flight: Arc::default(),
         }
     }
 
     /// Counts a request until the returned value is dropped. Refuses it if the subject has too many
     /// requests in progress.
-    pub(crate) fn enter(&self, identity: Identity) -> Result<Option<UnderWay>, Refusal> {
+    pub(crate) fn begin_request(
+        &self,
+        identity: Identity,
+    ) -> Result<Option<InFlightGuard>, Refusal> {
         let Some(subject) = identity.party() else { return Ok(None) };
-        let mut all = self.under_way.lock();
+        let mut all = self.in_flight.lock();
         let count = all.entry(subject).or_default();
-        if *count >= UNDER_WAY_MAX {
-            let detail = format!("this party already has {UNDER_WAY_MAX} requests in progress");
+        if *count >= IN_FLIGHT_MAX {
+            let detail = format!("this party already has {IN_FLIGHT_MAX} requests in progress");
             return Err(Refusal::new(Code::RateLimited, detail));
         }
         *count += 1;
-        Ok(Some(UnderWay { subject, of: Arc::clone(&self.under_way) }))
+        Ok(Some(InFlightGuard { subject, counts: Arc::clone(&self.in_flight) }))
     }
 
     /// Counts one request of this subject. Refuses it if the subject sends too many.
@@ -130,7 +134,7 @@ impl Rates {
     }
 
     /// Counts a request that has a code or a secret instead of a token.
-    pub(crate) fn admit_sign_in(&self, source: Source) -> Result<(), Refusal> {
+    pub(crate) fn admit_sign_in(&self, source: ClientAddress) -> Result<(), Refusal> {
         self.sign_ins.admit_one(&source, "this address sends too many requests to sign in")
     }
 
@@ -154,7 +158,7 @@ impl Rates {
         acts_as: Identity,
     ) -> Result<(), Refusal> {
         let detail = "this rider has sent too many requests about cards and payments";
-        let party = acts_as.party().filter(|_| caller != Identity::Believed);
+        let party = acts_as.party().filter(|_| caller != Identity::AuthDisabled);
         party.map_or(Ok(()), |party| self.provider_calls.admit_one(&party, detail))
     }
 
@@ -177,15 +181,16 @@ impl Rates {
             "too many backup requests of this driver; nothing was changed; try again later";
         let backups = &self.backups;
         let Err(refusal) = backups.admit(&driver, NonZeroU32::MIN, detail) else { return Ok(()) };
-        let refusal = backups.admit(&driver, BACKUPS_OF_EXCHANGE, detail).err().unwrap_or(refusal);
-        let retry_after_ms = refusal.retry_after_ms.map(|ms| spread(ms, driver));
+        let refusal =
+            backups.admit(&driver, REQUESTS_PER_BACKUP_EXCHANGE, detail).err().unwrap_or(refusal);
+        let retry_after_ms = refusal.retry_after_ms.map(|ms| add_jitter(ms, driver));
         Err(Refusal { retry_after_ms, ..refusal })
     }
 }
 
 /// Adds a jitter of up to 100 % to a delay. It is a hash of the driver. Without it, phones that
 /// were refused together would return in the same second, again and again.
-fn spread(delay_ms: u32, driver: DriverId) -> u32 {
+fn add_jitter(delay_ms: u32, driver: DriverId) -> u32 {
     let [share, ..] = frozen_hash(&driver.to_raw().to_le_bytes()).to_le_bytes();
     delay_ms.saturating_add(delay_ms / 256 * u32::from(share))
 }
@@ -198,29 +203,29 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     /// Returns the limits with six backups a minute.
-    fn rates(clock: &Arc<ManualClock>) -> Rates {
+    fn rates(clock: &Arc<ManualClock>) -> RateLimits {
         let six = NonZeroU32::new(6).unwrap();
-        Rates::new(NonZeroU32::MIN, six, Arc::clone(clock) as Arc<dyn Clock>)
+        RateLimits::new(NonZeroU32::MIN, six, Arc::clone(clock) as Arc<dyn Clock>)
     }
 
     #[test]
-    fn of_one_subject_a_few_requests_are_under_way() {
+    fn requests_in_flight_are_limited_per_subject() {
         let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let ada = RiderId::of_name("ada");
         let bob = RiderId::of_name("bob");
-        let enter = |rider| rates.enter(Identity::Rider(rider));
-        let mut under_way: Vec<_> = (0..UNDER_WAY_MAX).map(|_| enter(ada).unwrap()).collect();
+        let enter = |rider| rates.begin_request(Identity::Rider(rider));
+        let mut under_way: Vec<_> = (0..IN_FLIGHT_MAX).map(|_| enter(ada).unwrap()).collect();
         assert!(enter(ada).is_err_and(|refusal| refusal.code == Code::RateLimited));
-        assert!(enter(bob).is_ok() && rates.enter(Identity::Gateway).is_ok());
+        assert!(enter(bob).is_ok() && rates.begin_request(Identity::Gateway).is_ok());
         under_way.pop();
         assert!(enter(ada).is_ok());
         under_way.clear();
-        assert_eq!(rates.under_way.lock().len(), 0, "no subject is left");
+        assert_eq!(rates.in_flight.lock().len(), 0, "no subject is left");
     }
 
     #[test]
-    fn pings_are_counted_one_by_one_and_of_each_driver_for_himself() {
+    fn pings_are_rate_limited_per_driver() {
         let clock = Arc::new(ManualClock::default());
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
@@ -246,8 +251,8 @@ mod tests {
         let rates = rates(&clock);
         let dee = DriverId::of_name("dee");
         let admit = || rates.admit_backup(dee).map_err(|it| (it.code, it.retry_after_ms));
-        let refused = |after_ms| Err((Code::RateLimited, Some(spread(after_ms, dee))));
-        let burst = || (0..BACKUPS_AT_ONCE.get()).all(|_| admit() == Ok(()));
+        let refused = |after_ms| Err((Code::RateLimited, Some(add_jitter(after_ms, dee))));
+        let burst = || (0..BACKUPS_BURST.get()).all(|_| admit() == Ok(()));
         assert!(burst());
         assert_eq!(admit(), refused(30_000));
         assert_eq!(rates.admit_backup(DriverId::of_name("eve")), Ok(()));

@@ -1,7 +1,7 @@
 //! The first start of a node: it probes its seeds until it is a member of a cluster.
 
 use super::Discovery;
-use crate::config::OtherLayout;
+use crate::config::LayoutMismatch;
 use crate::peer::probe::{Probe, ProbeResponse};
 use futures_util::future::join_all;
 use ledger::replicated::bootstrap::{
@@ -21,22 +21,22 @@ use tokio::time::sleep;
 /// the second.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(25), Duration::from_millis(250));
 /// A node that still waits logs a warning this often, in milliseconds.
-const WARN_EVERY_MS: u64 = 30_000;
+const WARN_INTERVAL_MS: u64 = 30_000;
 
 /// Why an empty node gives up. Its directory stays empty.
 #[derive(Debug, thiserror::Error)]
-pub enum EntryError {
+pub enum JoinError {
     #[error("cannot store which cluster this node belongs to")]
     Store(#[from] StoreError),
     #[error(transparent)]
-    OtherLayout(#[from] OtherLayout),
+    LayoutMismatch(#[from] LayoutMismatch),
     #[error(transparent)]
     TooOld(#[from] TooOld),
 }
 
 /// The responses to one round of probes.
 #[derive(Default)]
-struct Round {
+struct ProbeRound {
     seeds: Vec<Response>,
     callers: Vec<Response>,
     /// The addresses that have responded, each with true if it is a member.
@@ -50,7 +50,7 @@ impl Discovery {
         loop {
             match self.own_address(bound).await {
                 Ok(at) => {
-                    self.state.lock().waits_for.clear();
+                    self.state.lock().wait_reasons.clear();
                     return at;
                 }
                 Err(reason) => self.report(vec![reason], &mut warned),
@@ -62,11 +62,11 @@ impl Discovery {
     /// Joins or bootstraps a cluster, however long that takes. Returns once the record is durable
     /// in `log`, together with the addresses at which other nodes have responded. `level` is the
     /// highest feature level of this build.
-    pub(crate) async fn enter(
+    pub(crate) async fn join_or_bootstrap(
         &self,
         log: &mut dyn Store,
         level: Level,
-    ) -> Result<(MemberRecord, Vec<SocketAddr>), EntryError> {
+    ) -> Result<(MemberRecord, Vec<SocketAddr>), JoinError> {
         let mut pause = BACKOFF.0;
         let mut warned = self.clock.mono();
         loop {
@@ -97,7 +97,7 @@ impl Discovery {
                 Ok(record) => {
                     let member = Some((self.identity.cluster.clone(), record.clone()));
                     self.save(log, Origin { member, ..origin }).await?;
-                    self.state.lock().waits_for.clear();
+                    self.state.lock().wait_reasons.clear();
                     let how = if record.initial.disks.contains(&me.disk) {
                         "bootstrapped"
                     } else {
@@ -121,27 +121,27 @@ impl Discovery {
     }
 
     /// Probes the seeds, and the members that have called this node, all at once.
-    async fn query_all(&self) -> Round {
+    async fn query_all(&self) -> ProbeRound {
         let is_single = self.config.seeds.is_empty();
-        let mut requested = self.config.seeds.clone();
-        requested.extend(self.state.lock().members_met.iter().copied().map(Address::from));
+        let mut targets = self.config.seeds.clone();
+        targets.extend(self.state.lock().known_members.iter().copied().map(Address::from));
         let request =
             async |address: &Address| self.request(&self.resolve(address).await?, None).await;
-        let responses = join_all(requested.iter().map(request)).await;
-        let mut round = Round::default();
+        let responses = join_all(targets.iter().map(request)).await;
+        let mut round = ProbeRound::default();
         if is_single {
             round.seeds.push((self.config.peer.into(), Ok(self.status())));
         }
-        for (place, (address, response)) in requested.into_iter().zip(responses).enumerate() {
+        for (index, (address, response)) in targets.into_iter().zip(responses).enumerate() {
             if let Ok((at, status)) = &response {
                 let is_member = matches!(status, SeedStatus::Member { .. });
                 round.responded.push((*at, is_member));
                 if is_member {
-                    self.note_member(*at);
+                    self.record_member(*at);
                 }
             }
             let status = response.map(|(_, status)| status).map_err(|error| error.to_string());
-            let is_seed = place < self.config.seeds.len();
+            let is_seed = index < self.config.seeds.len();
             if is_seed { &mut round.seeds } else { &mut round.callers }.push((address, status));
         }
         round
@@ -153,7 +153,7 @@ impl Discovery {
         me: &EmptyNode,
         cluster: ClusterId,
         level: Level,
-        round: &Round,
+        round: &ProbeRound,
     ) -> Result<Result<MemberRecord, Vec<String>>, TooOld> {
         let probe =
             Probe::Join(cluster, Join { disk: me.disk, zone: self.config.zone.clone(), level });
@@ -182,12 +182,15 @@ impl Discovery {
     fn report(&self, reasons: Vec<String>, warned: &mut MonoMs) {
         let now = self.clock.mono();
         let mut state = self.state.lock();
-        if now.since(*warned) >= WARN_EVERY_MS {
+        if now.since(*warned) >= WARN_INTERVAL_MS {
             *warned = now;
-            tracing::warn!(reasons = reasons.join("; "), "still waiting for a cluster");
-        } else if state.waits_for != reasons {
-            tracing::info!(reasons = reasons.join("; "), "waiting for a cluster");
+            tracing::warn!(
+                reasons = reasons.join("; "),
+                "still waiting to join or bootstrap a cluster"
+            );
+        } else if state.wait_reasons != reasons {
+            tracing::info!(reasons = reasons.join("; "), "waiting to join or bootstrap a cluster");
         }
-        state.waits_for = reasons;
+        state.wait_reasons = reasons;
     }
 }

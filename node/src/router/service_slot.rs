@@ -5,10 +5,10 @@ use proto::code::{Code, Refusal};
 use std::fmt;
 use std::sync::Arc;
 
-/// The place of a service. It is empty while the node starts or stops.
-pub struct Attached<S: ?Sized>(RwLock<Option<Arc<S>>>);
+/// Holds a service while it runs. It is empty while the node starts or stops.
+pub struct ServiceSlot<S: ?Sized>(RwLock<Option<Arc<S>>>);
 
-impl<S: ?Sized> Attached<S> {
+impl<S: ?Sized> ServiceSlot<S> {
     pub(super) const fn empty() -> Self {
         Self(RwLock::new(None))
     }
@@ -25,7 +25,7 @@ impl<S: ?Sized> Attached<S> {
     }
 }
 
-impl<S: ?Sized> fmt::Debug for Attached<S> {
+impl<S: ?Sized> fmt::Debug for ServiceSlot<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Attached").field(&self.0.read().is_some()).finish()
     }

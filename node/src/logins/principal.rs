@@ -3,7 +3,7 @@
 use crate::App;
 use crate::auth::Role;
 use crate::auth::staff::{self, Member, Staff};
-use crate::router::scope::sees;
+use crate::router::scope::check_visible;
 use actors::deps::Context;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
@@ -15,11 +15,11 @@ use proto::{Scope, WallMs};
 use std::str::FromStr;
 
 /// How many versions of the document are read at once. Mostly the first one decides.
-const VERSIONS_AT_ONCE: u16 = 4;
+const HISTORY_PAGE_SIZE: u16 = 4;
 
 /// The id of a person who may or may not exist.
 #[derive(Debug, Clone)]
-pub(super) struct Holder {
+pub(super) struct Principal {
     /// The subject of their tokens.
     pub(super) id: String,
     pub(super) person: Person,
@@ -37,11 +37,11 @@ pub(super) struct Details {
     pub(super) has_other_login: bool,
 }
 
-impl FromStr for Holder {
+impl FromStr for Principal {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
-        if staff::is_id(text) {
+        if staff::is_valid_id(text) {
             return Ok(Self { id: text.to_owned(), person: Person::staff(text) });
         }
         let party = text.parse().map(Party::Rider).or_else(|_| text.parse().map(Party::Driver));
@@ -51,7 +51,7 @@ impl FromStr for Holder {
     }
 }
 
-impl Holder {
+impl Principal {
     pub(super) const fn is_staff(&self) -> bool {
         matches!(self.person, Person::Staff(_))
     }
@@ -63,12 +63,12 @@ impl Holder {
         let mut tenant = tenants.name(tenants.scope_of(self.person.slot())).map(str::to_owned);
         let (name, role, Profile { phone, locale, .. }) = match self.person {
             Person::Party(Party::Rider(rider)) => {
-                let rider = app.router.served(GetRider { rider }, context).await.result?;
+                let rider = app.router.send(GetRider { rider }, context).await.result?;
                 has_other_login = rider.external_id.is_some();
                 (rider.name, Role::Rider, rider.profile)
             }
             Person::Party(Party::Driver(driver)) => {
-                let driver = app.router.served(GetDriver { driver }, context).await.result?;
+                let driver = app.router.send(GetDriver { driver }, context).await.result?;
                 (driver.name, Role::Driver, driver.profile)
             }
             Person::Staff(_) => {
@@ -99,9 +99,9 @@ impl Holder {
 
     /// Returns the context with which the person's logins are reached, if they are in its scope. The
     /// slot of a member of staff shows no tenant, so the document decides.
-    fn reach(&self, app: &App, context: Context) -> Result<Context, Refusal> {
+    fn scoped_context(&self, app: &App, context: Context) -> Result<Context, Refusal> {
         match self.person {
-            Person::Party(party) => sees(context.scope, Key::of_party(party))?,
+            Person::Party(party) => check_visible(context.scope, Key::of_party(party))?,
             Person::Staff(_) if context.scope == Scope::All => {}
             Person::Staff(_) => drop(self.member(app, context.scope)?),
         }
@@ -111,11 +111,11 @@ impl Holder {
     /// Returns false for a member of staff who was missing from the document, or with another tenant,
     /// at some time since `since`. Their old devices must not work again when they return, or when another person gets
     /// their id.
-    pub(super) fn has_stayed(&self, app: &App, since: WallMs) -> Result<bool, Refusal> {
+    pub(super) fn is_member_since(&self, app: &App, since: WallMs) -> Result<bool, Refusal> {
         let mut before = None;
         let mut tenant = None;
         while self.is_staff() {
-            let versions = app.documents.history(staff::NAME, before, VERSIONS_AT_ONCE)?;
+            let versions = app.documents.history(staff::NAME, before, HISTORY_PAGE_SIZE)?;
             for version in &versions {
                 let staff: Staff = serde_json::from_slice(&version.body).unwrap_or_default();
                 let Some(member) = staff.member(&self.id) else { return Ok(false) };
@@ -133,8 +133,8 @@ impl Holder {
     }
 
     pub(super) async fn logins(&self, app: &App, context: Context) -> Result<Logins, Refusal> {
-        let context = self.reach(app, context)?;
-        app.router.served(GetLogins { person: self.person }, context).await.result
+        let context = self.scoped_context(app, context)?;
+        app.router.send(GetLogins { person: self.person }, context).await.result
     }
 
     pub(super) async fn change(
@@ -143,8 +143,8 @@ impl Holder {
         context: Context,
         change: LoginsChange,
     ) -> Result<(), Refusal> {
-        let context = self.reach(app, context)?;
+        let context = self.scoped_context(app, context)?;
         let command = Box::new(Command::ChangeLogins { person: self.person, change });
-        app.router.served(Submit { command, idempotency: None }, context).await.result.map(drop)
+        app.router.send(Submit { command, idempotency: None }, context).await.result.map(drop)
     }
 }

@@ -17,41 +17,41 @@ const PIPE_BYTES: usize = 64 << 10;
 
 /// The listeners by address. Dials to other addresses are refused.
 #[derive(Debug, Default)]
-pub(super) struct Wires(Mutex<BTreeMap<SocketAddr, Port>>);
+pub(super) struct PipeNet(Mutex<BTreeMap<SocketAddr, Port>>);
 
 #[derive(Debug, Default)]
 struct Port {
     dials: usize,
-    swallows: bool,
+    drops_dials: bool,
     panics: bool,
     /// Stalls the open connections.
     stall: Arc<Notify>,
     listener: Option<mpsc::Sender<BoxStream>>,
 }
 
-struct Plug {
+struct PipeListener {
     at: SocketAddr,
     streams: mpsc::Receiver<BoxStream>,
 }
 
-impl Wires {
+impl PipeNet {
     /// Returns how often an address was dialled.
     pub(super) fn dials(&self, at: SocketAddr) -> usize {
         self.0.lock().get(&at).map_or(0, |port| port.dials)
     }
     /// Leaves dials to this address without a response until a listener is bound there.
-    pub(super) fn swallow(&self, at: SocketAddr) {
-        self.0.lock().entry(at).or_default().swallows = true;
+    pub(super) fn drop_dials(&self, at: SocketAddr) {
+        self.0.lock().entry(at).or_default().drops_dials = true;
     }
     /// Loses all packets to this address, until [`Self::heal`]. Open connections stay silent even
     /// then, as if TCP's next retransmission never came.
     pub(super) fn black_hole(&self, at: SocketAddr) {
-        self.swallow(at);
+        self.drop_dials(at);
         self.0.lock()[&at].stall.notify_waiters();
     }
     /// Lets new connections to this address work again.
     pub(super) fn heal(&self, at: SocketAddr) {
-        self.0.lock().entry(at).or_default().swallows = false;
+        self.0.lock().entry(at).or_default().drops_dials = false;
     }
     /// Lets the next dial to this address panic.
     pub(super) fn panic_once(&self, at: SocketAddr) {
@@ -59,14 +59,14 @@ impl Wires {
     }
 }
 
-impl Net for Wires {
+impl Net for PipeNet {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move {
             let (swallows, panics, listener) = {
                 let mut ports = self.0.lock();
                 let port = ports.entry(to).or_default();
                 port.dials += 1;
-                (port.swallows, std::mem::take(&mut port.panics), port.listener.clone())
+                (port.drops_dials, std::mem::take(&mut port.panics), port.listener.clone())
             };
             assert!(!panics, "for this test");
             if swallows {
@@ -93,13 +93,13 @@ impl Net for Wires {
             let (sender, streams) = mpsc::channel(16);
             let mut ports = self.0.lock();
             let port = ports.entry(at).or_default();
-            (port.swallows, port.listener) = (false, Some(sender));
-            Ok(Box::new(Plug { at, streams }) as Box<dyn Listener>)
+            (port.drops_dials, port.listener) = (false, Some(sender));
+            Ok(Box::new(PipeListener { at, streams }) as Box<dyn Listener>)
         })
     }
 }
 
-impl Listener for Plug {
+impl Listener for PipeListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(BoxStream, SocketAddr)>> {
         Box::pin(async {
             let stream = self.streams.recv().await.ok_or(ErrorKind::NotConnected)?;
@@ -113,15 +113,15 @@ impl Listener for Plug {
 
 /// A clock that stands still until a test moves it.
 #[derive(Debug, Default)]
-pub(super) struct CommandContext(AtomicU64);
+pub(super) struct ManualClock(AtomicU64);
 
-impl CommandContext {
-    pub(super) fn forward_ms(&self, ms: u64) {
+impl ManualClock {
+    pub(super) fn advance_ms(&self, ms: u64) {
         self.0.fetch_add(ms, Ordering::Relaxed);
     }
 }
 
-impl Clock for CommandContext {
+impl Clock for ManualClock {
     fn mono(&self) -> MonoMs {
         MonoMs(self.0.load(Ordering::Relaxed))
     }

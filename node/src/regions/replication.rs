@@ -5,12 +5,14 @@
 //! memory nor disk, and a new one gets all people by reading the feed from its beginning.
 
 use super::RegionService;
-use super::neighbours::NoResponse;
-use super::sealed::{Copies, CopiesRequest, CopiesResponse, Message as _, PEOPLE_MAX, SentPerson};
+use super::neighbours::RegionCallError;
+use super::sealed::{
+    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_MAX,
+};
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use actors::deps::RandomSource as _;
 use domain::machine::{Machine, system};
-use domain::people::erasure::TOMBSTONE_MS;
+use domain::people::erasure::TOMBSTONE_TTL_MS;
 use futures_util::future::{join, join_all, pending};
 use futures_util::{StreamExt as _, stream};
 use ledger::{Ledger as _, LiveRecords, Refused};
@@ -28,39 +30,40 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The pause between two reads of the feeds.
-const PEOPLE_EVERY: Duration = Duration::from_secs(2);
+const FEED_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause between two requests for documents, and between two tries of a copy that waits.
-const OTHERS_EVERY: Duration = Duration::from_secs(4);
+const SYNC_INTERVAL: Duration = Duration::from_secs(4);
 /// How many partitions of a node send to a region at once.
-const PARTITIONS_AT_ONCE: usize = 4;
+const PARTITION_CONCURRENCY: usize = 4;
 /// A request is full with so many bytes of people. That is a quarter of the usual limit of bodies.
 const REQUEST_BYTES: usize = 64 << 10;
-/// The most requests with changes that a partition sends before the others have their turn.
+/// Maximum number of requests with changes that a partition sends before the others have their
+/// turn.
 const REQUESTS_MAX: usize = 16;
 /// How far the stored cursor may be behind, in milliseconds. The next leader sends those changes again.
-const STORE_AFTER_MS: u64 = 30_000;
+const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
 /// The time between two resends of all people, in milliseconds. They repair what a region has lost
 /// without a new cluster id, as after `hansom recover`.
-const RESEND_EVERY_MS: u64 = 24 * 60 * 60 * 1_000;
+const RESEND_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// Why another region is not up to date.
 #[derive(Debug, thiserror::Error)]
-enum Behind {
+enum ReplicationError {
     #[error(transparent)]
-    NoResponse(#[from] NoResponse),
+    NoResponse(#[from] RegionCallError),
     #[error("this node has no --seal-keys")]
     NoKeys,
     #[error("it was bootstrapped again a moment ago")]
-    Replaced,
+    ClusterReplaced,
     #[error(
         "the two regions were apart for longer than erasures are remembered, so one could bring erased \
          people back; bootstrap the one again that was away"
     )]
-    ApartTooLong,
+    DisconnectedTooLong,
     #[error("its document {0} is refused here: {1}")]
     Document(String, Refusal),
     #[error("{0}")]
-    Own(Refusal),
+    Local(Refusal),
     #[error(transparent)]
     Ledger(#[from] Refused),
     #[error(transparent)]
@@ -74,14 +77,14 @@ struct Progress {
     stored: CopyCursor,
     stored_at: Option<MonoMs>,
     /// The position of the daily resend in the feed.
-    resent: u64,
+    resend_position: u64,
     /// How long the oldest change has waited that the region lacks.
     lag_ms: u64,
 }
 
 /// Returns the people of a feed after a position, with their own positions.
 fn changes(live: &LiveRecords, after: u64) -> impl Iterator<Item = (u64, Person)> {
-    live.starting_at(Key::of_changes_from(after.saturating_add(1))).map_while(|(key, _)| {
+    live.starting_at(Key::changes_start(after.saturating_add(1))).map_while(|(key, _)| {
         let Ok(Key::Change(position, person)) = Key::from_bytes(key) else { return None };
         Some((position, person))
     })
@@ -93,21 +96,28 @@ fn cursor_for(
     cluster: u64,
     filter: u64,
     now: WallMs,
-) -> Result<CopyCursor, Behind> {
+) -> Result<CopyCursor, ReplicationError> {
     match known.cluster == cluster {
-        true if now.since(known.all_at) > TOMBSTONE_MS => Err(Behind::ApartTooLong),
+        true if now.since(known.all_at) > TOMBSTONE_TTL_MS => {
+            Err(ReplicationError::DisconnectedTooLong)
+        }
         true if known.filter == filter => Ok(known),
         true | false => Ok(CopyCursor { cluster, filter, position: 0, all_at: now }),
     }
 }
 
 /// Logs a fault when it begins, changes or ends.
-fn note(last: &mut Option<String>, region: RegionId, of: &str, fault: Option<Behind>) {
+fn log_transition(
+    last: &mut Option<String>,
+    region: RegionId,
+    of: &str,
+    fault: Option<ReplicationError>,
+) {
     let fault = fault.map(|fault| fault.to_string());
     match &fault {
         _ if fault == *last => {}
-        Some(error) => tracing::warn!(%region, of, error, "cannot copy between regions"),
-        None => tracing::info!(%region, of, "copying between regions again"),
+        Some(error) => tracing::warn!(%region, data = of, error, "cross-region replication failed"),
+        None => tracing::info!(%region, data = of, "cross-region replication recovered"),
     }
     *last = fault;
 }
@@ -115,7 +125,7 @@ fn note(last: &mut Option<String>, region: RegionId, of: &str, fault: Option<Beh
 impl RegionService {
     /// Copies people and documents as long as the node runs. Each region has its own loops, so one that
     /// is down delays no other.
-    pub(crate) async fn copy(self: Arc<Self>) {
+    pub(crate) async fn replicate(self: Arc<Self>) {
         let others = || -> Vec<RegionId> {
             self.store.table().others(self.region).map(|(region, _)| region).collect()
         };
@@ -129,9 +139,10 @@ impl RegionService {
             let waiting = async {
                 while others() == regions {
                     if !regions.is_empty() {
-                        self.merge_waiting().await;
+                        self.retry_deferred_merges().await;
                     }
-                    sleep(if regions.is_empty() { PEOPLE_EVERY } else { OTHERS_EVERY }).await;
+                    sleep(if regions.is_empty() { FEED_POLL_INTERVAL } else { SYNC_INTERVAL })
+                        .await;
                 }
             };
             tokio::select! { biased; () = waiting => {}, () = copying => {} }
@@ -147,38 +158,45 @@ impl RegionService {
     }
 
     /// Sends a sealed request to a region, and opens the response.
-    async fn exchange(&self, to: RegionId, copies: Copies) -> Result<CopiesResponse, Behind> {
+    async fn exchange(
+        &self,
+        to: RegionId,
+        copies: Copies,
+    ) -> Result<CopiesResponse, ReplicationError> {
         let (number, at) = (self.rng.random(), self.clock.wall());
         let request = CopiesRequest { number, at, from: self.region, to, copies };
-        let sealed = request.seal(&self.vault).ok_or(Behind::NoKeys)?;
+        let sealed = request.seal(&self.seal_keys).ok_or(ReplicationError::NoKeys)?;
         let place = self.store.table().place(to).cloned().unwrap_or_default();
         let response = self.neighbours.post(&place, COPIES_PATH, &sealed).await?;
-        let response = CopiesResponse::open(&self.vault, &response);
-        Ok(response.filter(|response| response.number == number).ok_or(NoResponse::OtherKeys)?)
+        let response = CopiesResponse::open(&self.seal_keys, &response);
+        Ok(response
+            .filter(|response| response.number == number)
+            .ok_or(RegionCallError::KeyMismatch)?)
     }
 
     async fn fetch_documents(&self, from: RegionId) {
         let (mut complete_at, mut last) = (self.clock.wall(), None);
         loop {
             let began = self.clock.wall();
-            let fault = if self.leads() { self.take_documents(from).await.err() } else { None };
+            let fault =
+                if self.leads_group_zero() { self.pull_documents(from).await.err() } else { None };
             if fault.is_none() {
                 complete_at = began;
             }
             self.metrics.regions.set_lag(from, "documents", began.since(complete_at));
-            note(&mut last, from, "documents", fault);
-            sleep(OTHERS_EVERY).await;
+            log_transition(&mut last, from, "documents", fault);
+            sleep(SYNC_INTERVAL).await;
         }
     }
 
     /// Takes the newer documents of a region. One that is refused does not hold up the others.
-    async fn take_documents(&self, from: RegionId) -> Result<(), Behind> {
+    async fn pull_documents(&self, from: RegionId) -> Result<(), ReplicationError> {
         let documents = self.store.documents();
-        let known = documents.stamps().map_err(Behind::Own)?;
+        let known = documents.stamps().map_err(ReplicationError::Local)?;
         let mut result = Ok(());
         for (name, document) in self.exchange(from, Copies::Documents(known)).await?.documents {
-            let taken = documents.take_copy(&name, document, self.clock.trusted()).await;
-            result = result.and(taken.map_err(|refusal| Behind::Document(name, refusal)));
+            let taken = documents.store_if_newer(&name, document, self.clock.trusted()).await;
+            result = result.and(taken.map_err(|refusal| ReplicationError::Document(name, refusal)));
         }
         result
     }
@@ -195,13 +213,13 @@ impl RegionService {
                     let sent = self.send_partition(to, cluster, group, &mut progress).await;
                     (group, progress, sent.err())
                 });
-            let sent: Vec<_> = sending.buffered(PARTITIONS_AT_ONCE).collect().await;
+            let sent: Vec<_> = sending.buffered(PARTITION_CONCURRENCY).collect().await;
             known = sent.iter().filter_map(|(group, it, _)| Some((*group, (*it)?))).collect();
             let lag_ms = known.values().map(|progress| progress.lag_ms).max().unwrap_or(0);
             self.metrics.regions.set_lag(to, "people", lag_ms);
             let fault = greeted.err().or_else(|| sent.into_iter().find_map(|(.., fault)| fault));
-            note(&mut last, to, "people", fault);
-            sleep(PEOPLE_EVERY).await;
+            log_transition(&mut last, to, "people", fault);
+            sleep(FEED_POLL_INTERVAL).await;
         }
     }
 
@@ -213,7 +231,7 @@ impl RegionService {
         cluster: Option<u64>,
         group: GroupId,
         progress: &mut Option<Progress>,
-    ) -> Result<(), Behind> {
+    ) -> Result<(), ReplicationError> {
         let live = self.ledger.live(group).await?;
         let slot = self.ledger.partitions().first_slot(group);
         let stored = live.get(&Key::CopyCursors(slot).to_bytes()).map(codec::decode::<CopyCursors>);
@@ -226,7 +244,7 @@ impl RegionService {
         };
         let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
         let oldest = match sent {
-            Err(Behind::ApartTooLong) => Some(cursor.all_at),
+            Err(ReplicationError::DisconnectedTooLong) => Some(cursor.all_at),
             Ok(()) | Err(_) => changes(&live, cursor.position).next().and_then(|(_, person)| {
                 let stamps = live.get(&Key::Stamps(person).to_bytes())?;
                 Some(codec::decode::<Stamps>(stamps).ok()?.changed_at)
@@ -234,7 +252,9 @@ impl RegionService {
         };
         progress.lag_ms = oldest.map_or(0, |at| now.since(at));
         let is_due = cursor.all_at != stored.all_at
-            || progress.stored_at.is_none_or(|at| self.clock.mono().since(at) > STORE_AFTER_MS);
+            || progress
+                .stored_at
+                .is_none_or(|at| self.clock.mono().since(at) > CHECKPOINT_INTERVAL_MS);
         if cursor != stored && is_due {
             let command = system(Command::SetCopyCursor { slot, region: to, cursor });
             self.ledger.propose(group, command).await?;
@@ -250,19 +270,19 @@ impl RegionService {
         cluster: u64,
         live: &LiveRecords,
         progress: &mut Progress,
-    ) -> Result<(), Behind> {
+    ) -> Result<(), ReplicationError> {
         let now = self.clock.wall();
-        let filter = frozen_hash(&codec::encode(&self.store.table().closed_to(to)));
+        let filter = frozen_hash(&codec::encode(&self.store.table().regions_withheld_from(to)));
         progress.cursor = cursor_for(progress.cursor, cluster, filter, now)?;
         for _ in 0..REQUESTS_MAX {
             let sent = self.send_page(to, cluster, live, progress.cursor.position).await?;
             let Some(position) = sent else { break };
             progress.cursor.position = position;
         }
-        if now.0.abs_diff(progress.cursor.all_at.0) > RESEND_EVERY_MS {
-            match self.send_page(to, cluster, live, progress.resent).await? {
-                Some(position) => progress.resent = position,
-                None => (progress.resent, progress.cursor.all_at) = (0, now),
+        if now.0.abs_diff(progress.cursor.all_at.0) > RESEND_INTERVAL_MS {
+            match self.send_page(to, cluster, live, progress.resend_position).await? {
+                Some(position) => progress.resend_position = position,
+                None => (progress.resend_position, progress.cursor.all_at) = (0, now),
             }
         }
         Ok(())
@@ -275,11 +295,11 @@ impl RegionService {
         cluster: u64,
         live: &LiveRecords,
         after: u64,
-    ) -> Result<Option<u64>, Behind> {
+    ) -> Result<Option<u64>, ReplicationError> {
         let (mut people, mut bytes, mut last) = (Vec::new(), 0, None);
         for (position, person) in changes(live, after).take(PEOPLE_MAX) {
             let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
-            let sent = copy.and_then(|copy| self.as_sent(copy, to));
+            let sent = copy.and_then(|copy| self.export_person(copy, to));
             bytes += codec::encode(&sent).len();
             people.extend(sent);
             last = Some(position);
@@ -289,28 +309,29 @@ impl RegionService {
         }
         if !people.is_empty() && self.exchange(to, Copies::People(people)).await?.cluster != cluster
         {
-            return Err(Behind::Replaced);
+            return Err(ReplicationError::ClusterReplaced);
         }
         Ok(last)
     }
 
     /// Returns what a region may get of a person. Each one gets erasures, because it may have the person
     /// from a driver's phone, or from a time before `copies_to` excluded it.
-    fn as_sent(&self, mut copy: PersonCopy, to: RegionId) -> Option<SentPerson> {
+    fn export_person(&self, mut copy: PersonCopy, to: RegionId) -> Option<ExportedPerson> {
         let home = *copy.home.get_or_insert(self.region);
         let table = self.store.table();
         // The people of a region that has left the file count as those of this one.
         let owner = if table.place(home).is_some() { home } else { self.region };
-        if !table.copies(owner, to) {
+        if !table.may_copy(owner, to) {
             copy.parts.clear();
         }
         let tenant = self.tenant_of(copy.person);
-        (copy.erasure.is_some() || !copy.parts.is_empty()).then_some(SentPerson { tenant, copy })
+        (copy.erasure.is_some() || !copy.parts.is_empty())
+            .then_some(ExportedPerson { tenant, copy })
     }
 
     /// Proposes the copies again that wait for the end of a ride.
-    async fn merge_waiting(&self) {
-        let prefix = &Key::of_waiting();
+    async fn retry_deferred_merges(&self) {
+        let prefix = &Key::waiting_copies_prefix();
         let merging = self.led_partitions().into_iter().map(|group| async move {
             let Ok(live) = self.ledger.live(group).await else { return };
             let waiting = live.starting_at(prefix.clone());
@@ -336,9 +357,9 @@ mod tests {
             let cursor = cursor_for(known, cluster, filter, known.all_at.plus_ms(after_ms));
             cursor.ok().map(|cursor| cursor.position)
         };
-        assert_eq!(position(1, 1, TOMBSTONE_MS), Some(9));
+        assert_eq!(position(1, 1, TOMBSTONE_TTL_MS), Some(9));
         assert_eq!([position(2, 1, 0), position(1, 2, 0)], [Some(0); 2]);
-        let late = TOMBSTONE_MS + 1;
+        let late = TOMBSTONE_TTL_MS + 1;
         assert_eq!([position(1, 1, late), position(1, 2, late)], [None; 2]);
         assert_eq!(position(2, 1, late), Some(0), "the region was bootstrapped again");
     }

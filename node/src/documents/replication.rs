@@ -1,7 +1,7 @@
 //! The documents that regions copy from each other. Of two versions the later one wins, and keeps its
 //! author and time. Revocations are the exception: regions keep those of both.
 
-use super::kinds::bad;
+use super::kinds::bad_request;
 use super::{Documents, Edit, drill, retention, vehicles};
 use crate::auth::{revoked, staff};
 use ledger::replicated::{Document, NewDocument};
@@ -13,27 +13,27 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The documents that others refer to, and that are therefore taken first.
-const FIRST: [&str; 3] = ["tenants", vehicles::NAME, "flags"];
-/// The most bytes of bodies in one response: 16 documents of the largest size. The others follow with
-/// the next one.
-const BODIES_MAX: usize = 1 << 20;
+const APPLIED_FIRST: [&str; 3] = ["tenants", vehicles::NAME, "flags"];
+/// Maximum number of bytes of bodies in one response: 16 documents of the largest size. The others
+/// follow with the next one.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
 /// A version of a document, as regions compare it. Its number means nothing elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Stamp {
+pub(crate) struct VersionStamp {
     pub(crate) at: WallMs,
     /// The hash of the body. It decides between equal times.
     pub(crate) body: u64,
 }
 
-impl Stamp {
+impl VersionStamp {
     fn of(document: &Document) -> Self {
         Self { at: document.stamp, body: frozen_hash(&document.body) }
     }
 }
 
 /// The versions that a region has, by name.
-pub(crate) type Stamps = BTreeMap<String, Stamp>;
+pub(crate) type VersionStamps = BTreeMap<String, VersionStamp>;
 
 /// Returns false for the documents that belong to one region. A switch reacts to a fault of one
 /// cluster. Retention follows the local law, and a mistake in it must not delete the data of all regions.
@@ -42,8 +42,8 @@ fn is_copied(name: &str) -> bool {
 }
 
 /// Returns true if a region that has the version `known` needs `document`.
-fn is_news(name: &str, document: &Document, known: Option<Stamp>) -> bool {
-    let stamp = Stamp::of(document);
+fn is_newer(name: &str, document: &Document, known: Option<VersionStamp>) -> bool {
+    let stamp = VersionStamp::of(document);
     match known {
         Some(known) if name == revoked::NAME => known.body != stamp.body,
         known => is_copied(name) && known < Some(stamp),
@@ -52,56 +52,59 @@ fn is_news(name: &str, document: &Document, known: Option<Stamp>) -> bool {
 
 impl Documents {
     /// Returns the versions of the documents that are copied.
-    pub(crate) fn stamps(&self) -> Result<Stamps, Refusal> {
-        let documents = self.used()?;
+    pub(crate) fn stamps(&self) -> Result<VersionStamps, Refusal> {
+        let documents = self.loaded()?;
         let copied = documents.iter().filter(|(name, _)| is_copied(name));
-        Ok(copied.map(|(name, document)| (name.clone(), Stamp::of(document))).collect())
+        Ok(copied.map(|(name, document)| (name.clone(), VersionStamp::of(document))).collect())
     }
 
     /// Returns the documents that another region needs, in the order in which it must take them. That of
     /// the staff has personal data, and is among them only `with_staff`.
     pub(crate) fn newer_than(
         &self,
-        known: &Stamps,
+        known: &VersionStamps,
         with_staff: bool,
     ) -> Result<Vec<(String, Document)>, Refusal> {
-        let documents = self.used()?;
+        let documents = self.loaded()?;
         let mut newer: Vec<_> = documents
             .iter()
             .filter(|(name, _)| with_staff || *name != staff::NAME)
-            .filter(|(name, document)| is_news(name, document, known.get(*name).copied()))
+            .filter(|(name, document)| is_newer(name, document, known.get(*name).copied()))
             .collect();
-        newer.sort_by_key(|(name, _)| FIRST.iter().position(|it| it == name).unwrap_or(usize::MAX));
+        newer.sort_by_key(|(name, _)| {
+            APPLIED_FIRST.iter().position(|it| it == name).unwrap_or(usize::MAX)
+        });
         let mut bytes = 0;
         let fitting = newer.into_iter().take_while(|(_, document)| {
             bytes += document.body.len();
-            bytes <= BODIES_MAX
+            bytes <= RESPONSE_BYTES_MAX
         });
         Ok(fitting.map(|(name, document)| (name.clone(), Document::clone(document))).collect())
     }
 
     /// Stores a document of another region, if it is newer. It passes the same check as an operator's.
-    pub(crate) async fn take_copy(
+    pub(crate) async fn store_if_newer(
         &self,
         name: &str,
         theirs: Document,
         now: WallMs,
     ) -> Result<(), Refusal> {
         let ours = self.find(name)?;
-        if !is_news(name, &theirs, ours.as_ref().map(Stamp::of)) {
+        if !is_newer(name, &theirs, ours.as_ref().map(VersionStamp::of)) {
             return Ok(());
         }
-        let parse = |body: &[u8]| serde_json::from_slice::<Value>(body).map_err(bad);
+        let parse = |body: &[u8]| serde_json::from_slice::<Value>(body).map_err(bad_request);
         let Document { at, stamp, by, why, mut body, .. } = theirs;
         if let Some(ours) = ours.as_ref().filter(|_| name == revoked::NAME) {
-            let union = revoked::union(parse(&ours.body)?, parse(&body)?, now).map_err(bad)?;
+            let union =
+                revoked::union(parse(&ours.body)?, parse(&body)?, now).map_err(bad_request)?;
             if union == parse(&ours.body)? {
                 return Ok(());
             }
             body = union.to_string().into_bytes();
         }
         let version = Some(ours.map_or(0, |ours| ours.version));
-        let checked = self.checked(name, Edit { version, by, why, body: parse(&body)? })?;
+        let checked = self.validate_edit(name, Edit { version, by, why, body: parse(&body)? })?;
         // The bytes stay as they came, so that both regions have the same stamp.
         self.store(NewDocument { body, at: Some((at, stamp)), ..checked }).await.map(drop)
     }

@@ -2,13 +2,14 @@
 //! core has the rules.
 
 use super::{
-    EVENT, IncidentStore, OnSynced, PAGE, POSITION, Write, entry, row, summary_key, unreadable,
+    EVENT_PREFIX, IncidentStore, OnSynced, PAGE_SIZE, POSITION_PREFIX, Write, entry, row,
+    summary_key, unreadable,
 };
 use domain::sos::incident::retention;
 use ledger::Batch;
 use ledger::replicated::JournalFailed;
 use proto::code::{Code, Refusal};
-use proto::record::sos::incident::{Entry, EntryKey, Incident, Numbers};
+use proto::record::sos::incident::{Entry, EntryKey, Incident, RangeSet};
 use proto::{IncidentId, WallMs, codec};
 use std::collections::BTreeMap;
 use tokio::sync::oneshot;
@@ -22,7 +23,7 @@ impl IncidentStore {
         }
         let now = self.clock.wall();
         let is_due = |incident: &Incident| {
-            retention::has_left(incident, now, keep_ms) && !retention::is_outline(incident)
+            retention::is_past_retention(incident, now, keep_ms) && !retention::is_outline(incident)
                 || retention::is_forgotten(incident, now)
         };
         let due: Vec<IncidentId> = {
@@ -31,25 +32,25 @@ impl IncidentStore {
             due.map(|(id, _)| id).collect()
         };
         for id in due {
-            self.leave(id, now, keep_ms).await?;
+            self.expire(id, now, keep_ms).await?;
         }
         Ok(())
     }
 
     /// Deletes the rows of an incident, then its summary or the details in it. If the node stops
     /// before the end, it begins again at its next start.
-    async fn leave(&self, id: IncidentId, now: WallMs, keep_ms: u64) -> Result<(), Refusal> {
+    async fn expire(&self, id: IncidentId, now: WallMs, keep_ms: u64) -> Result<(), Refusal> {
         let Some(incident) = self.summary(id) else { return Ok(()) };
         let is_forgotten = retention::is_forgotten(&incident, now);
         self.flush().await?;
-        for kind in [POSITION, EVENT] {
+        for kind in [POSITION_PREFIX, EVENT_PREFIX] {
             self.delete_rows(id, kind, &incident.known, is_forgotten).await?;
         }
-        let place = self.place().await?;
+        let place = self.reserve_queue_slot().await?;
         let mut table = self.table();
         // A tap may have opened it again. Other new entries leave next time.
         let is_same = |current: &&Incident| {
-            current.known == incident.known && retention::has_left(current, now, keep_ms)
+            current.known == incident.known && retention::is_past_retention(current, now, keep_ms)
         };
         let current = table.get(id).map(|known| &known.incident);
         let Some(current) = current.filter(is_same) else { return Ok(()) };
@@ -60,9 +61,9 @@ impl IncidentStore {
         } else {
             let outline = retention::outline(current);
             batch.put(summary_key(id), codec::encode(&outline));
-            table.shorten(id, outline);
+            table.replace_with_outline(id, outline);
         }
-        place.send(Write { batch, held: Box::new(|_| {}) });
+        place.send(Write { batch, on_synced: Box::new(|_| {}) });
         Ok(())
     }
 
@@ -73,13 +74,14 @@ impl IncidentStore {
         &self,
         id: IncidentId,
         kind: u8,
-        known: &BTreeMap<u64, Numbers>,
+        known: &BTreeMap<u64, RangeSet>,
         forgotten: bool,
     ) -> Result<(), Refusal> {
         let prefix = [&[kind][..], &id.to_raw().to_be_bytes()].concat();
         let mut after = Vec::new();
         loop {
-            let rows = self.journal.scan(prefix.clone(), after, PAGE).await.map_err(unreadable)?;
+            let rows =
+                self.journal.scan(prefix.clone(), after, PAGE_SIZE).await.map_err(unreadable)?;
             let Some((last, _)) = rows.last() else { return Ok(()) };
             after = last.clone();
             let mut batch = Batch::default();
@@ -107,10 +109,10 @@ impl IncidentStore {
     /// Waits until the disk has all rows of the summaries in memory.
     async fn flush(&self) -> Result<(), Refusal> {
         let (told, written) = oneshot::channel();
-        let held: OnSynced = Box::new(move |_| {
+        let on_synced: OnSynced = Box::new(move |_| {
             let _ = told.send(()); // the service has ended
         });
-        self.place().await?.send(Write { batch: Batch::default(), held });
+        self.reserve_queue_slot().await?.send(Write { batch: Batch::default(), on_synced });
         written.await.map_err(|_| unreadable(JournalFailed))
     }
 
@@ -124,21 +126,21 @@ impl IncidentStore {
     }
 
     /// Returns entries that another node lacks of an incident without details.
-    pub(super) async fn outline_lacking(
+    pub(super) async fn missing_outline_entries(
         &self,
         id: IncidentId,
-        theirs: &BTreeMap<u64, Numbers>,
+        theirs: &BTreeMap<u64, RangeSet>,
     ) -> Result<Vec<Entry>, Refusal> {
         let rest = self.events(id).await?;
         let mut rest: BTreeMap<EntryKey, Entry> =
             rest.into_iter().map(|entry| (entry.key, entry)).collect();
         let known = self.summary(id).ok_or(Code::IncidentNotFound)?.known;
-        let none = Numbers::default();
+        let none = RangeSet::default();
         let mut found = Vec::new();
         for (source, ours) in known.into_iter().rev() {
             for (first, last) in ours.without(theirs.get(&source).unwrap_or(&none)) {
                 for n in first..=last {
-                    if found.len() == PAGE {
+                    if found.len() == PAGE_SIZE {
                         return Ok(found);
                     }
                     let key = EntryKey { incident: id, source, n };
@@ -152,7 +154,7 @@ impl IncidentStore {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DAY_MS, nobody, sender, start};
+    use super::super::tests::{DAY_MS, ignore_sync, sender, start};
     use super::*;
     use ledger::{MemoryDisk, Store as _};
     use proto::Point;
@@ -175,13 +177,13 @@ mod tests {
         let disks = [MemoryDisk::default(), MemoryDisk::default()];
         let here = start(&disks[0], 7, 0);
         let away = start(&disks[1], 8, 0);
-        here.accept(id, entries.clone(), sender(None), nobody()).await.unwrap();
-        away.accept(id, entries[..3].to_vec(), sender(None), nobody()).await.unwrap();
+        here.accept(id, entries.clone(), sender(None), ignore_sync()).await.unwrap();
+        away.accept(id, entries[..3].to_vec(), sender(None), ignore_sync()).await.unwrap();
         // The other node stops before the closing.
         away.stop().await;
         let closed =
             EntryKind::Closed { agent: "eve".to_owned(), reason: "safe".to_owned(), taps: 1 };
-        here.write(id, |_| Ok(vec![closed]), nobody()).await.unwrap();
+        here.write(id, |_| Ok(vec![closed]), ignore_sync()).await.unwrap();
         here.archive_expired(KEEP_MS).await.unwrap();
         assert!(!here.has_only_outline(id), "it was closed today");
         here.stop().await;
@@ -199,13 +201,17 @@ mod tests {
         let away = start(&disks[1], 11, 92);
         assert!(away.table().get(id).unwrap().is_open());
         assert_eq!(here.differing(away.table().hashes()).len(), 1);
-        let missing = here.lacking(id, &away.numbered(id).known).await.unwrap();
-        assert_eq!(away.merge(&missing, nobody()).await.unwrap(), 4, "the closing, 3 positions");
+        let missing = here.missing_entries(id, &away.digest(id).known).await.unwrap();
+        assert_eq!(
+            away.merge(&missing, ignore_sync()).await.unwrap(),
+            4,
+            "the closing, 3 positions"
+        );
         assert!(!away.table().get(id).unwrap().is_open());
         away.archive_expired(KEEP_MS).await.unwrap();
         assert!(away.has_only_outline(id));
         assert_eq!(here.differing(away.table().hashes()), []);
-        assert_eq!(away.lacking(id, &here.numbered(id).known).await.unwrap(), []);
+        assert_eq!(away.missing_entries(id, &here.digest(id).known).await.unwrap(), []);
         here.stop().await;
         away.stop().await;
 

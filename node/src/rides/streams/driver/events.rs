@@ -12,23 +12,23 @@ pub(crate) struct Job {
     pub(crate) offer: OfferId,
     pub(crate) booking: BookingId,
     /// The number of sent steps of the trip; `None` until the driver accepts the offer.
-    pub(crate) told: Option<u32>,
+    pub(crate) steps_sent: Option<u32>,
 }
 
 /// How far the events were sent. A stream on another node continues from here.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct DriverCursor {
     /// The position in the driver's own log.
     pub(crate) mark: Mark,
     /// The driver's offer and trips at that position.
     pub(crate) jobs: Vec<Job>,
     /// An offer after that position that was already sent.
-    pub(crate) ahead: Option<OfferId>,
+    pub(crate) offer_sent_early: Option<OfferId>,
 }
 
 /// Why an offer can no longer be answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Why {
+pub(crate) enum OfferEnding {
     /// Another driver has the booking.
     Filled,
     /// The time to answer ran out.
@@ -49,7 +49,7 @@ pub(crate) enum DriverEvent {
     /// The itinerary has changed. It is read when this event is sent.
     Itinerary,
     /// An offer that ended without a trip.
-    OfferEnded { offer: OfferId, booking: BookingId, why: Why },
+    OfferEnded { offer: OfferId, booking: BookingId, why: OfferEnding },
     /// The trip took a step.
     Trip { trip: TripId, booking: BookingId, step: Transition },
     /// The driver is off duty.
@@ -57,31 +57,31 @@ pub(crate) enum DriverEvent {
     /// A better place to wait. It is not in the log.
     Advice(Advice),
     /// Nothing happened.
-    Still,
+    Heartbeat,
 }
 
 /// An event, and the position from which to continue after it. There is none while the initial
 /// state was sent only in part.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Told {
-    pub(crate) news: DriverEvent,
-    pub(crate) place: Option<Place>,
+pub(crate) struct DriverUpdate {
+    pub(crate) event: DriverEvent,
+    pub(crate) cursor: Option<DriverCursor>,
 }
 
 /// Returns why a booking ended an offer; `None` if it has not.
-pub(super) fn why(booking: &Booking, offer: OfferId) -> Option<Why> {
+pub(super) fn offer_ending(booking: &Booking, offer: OfferId) -> Option<OfferEnding> {
     let found = booking.offers.iter().find(|(made, _)| made.id == offer);
     match found.map(|(_, state)| *state) {
         Some(OfferState::Pending) => return None,
-        Some(OfferState::Expired) => return Some(Why::Expired),
-        Some(OfferState::Declined) => return Some(Why::Declined),
+        Some(OfferState::Expired) => return Some(OfferEnding::Expired),
+        Some(OfferState::Declined) => return Some(OfferEnding::Declined),
         Some(OfferState::Accepted | OfferState::Cancelled | OfferState::Reassigned { .. })
         | None => {}
     }
     let filled = booking.offers.iter().any(|(_, state)| *state == OfferState::Accepted);
     Some(match (filled, booking.state == BookingState::Expired) {
-        (true, _) => Why::Filled,
-        (false, true) => Why::Expired,
-        (false, false) => Why::Cancelled,
+        (true, _) => OfferEnding::Filled,
+        (false, true) => OfferEnding::Expired,
+        (false, false) => OfferEnding::Cancelled,
     })
 }
