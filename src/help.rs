@@ -9,16 +9,16 @@ use std::num::{IntErrorKind, ParseFloatError, ParseIntError};
 
 /// Shortens the texts of a command and its subcommands to their first sentences in `-h` and in
 /// lists of commands. `--help` has the whole texts.
-pub(crate) fn summarized(command: Command) -> Command {
+pub(crate) fn shorten_help(command: Command) -> Command {
     let text = command.get_long_about().or(command.get_about()).map(ToString::to_string);
     let command = match text {
         Some(text) => command.about(first_sentence(&text).to_owned()).long_about(text),
         None => command,
     };
-    command.mut_args(summarized_arg).mut_subcommands(summarized)
+    command.mut_args(shorten_arg_help).mut_subcommands(shorten_help)
 }
 
-fn summarized_arg(arg: Arg) -> Arg {
+fn shorten_arg_help(arg: Arg) -> Arg {
     let text = arg.get_long_help().or(arg.get_help()).map(ToString::to_string);
     // An equal text would make clap show the long layout for `-h`.
     match text.filter(|text| first_sentence(text).len() + 1 < text.len()) {
@@ -39,7 +39,7 @@ fn first_sentence(text: &str) -> &str {
 
 /// Replaces a reason of the standard library, such as "invalid digit found in string", by a value
 /// that would be right.
-pub(crate) fn explained(error: clap::Error, command: &Command) -> clap::Error {
+pub(crate) fn explain_error(error: clap::Error, command: &Command) -> clap::Error {
     let Some(hint) = error.source().and_then(hint) else { return error };
     let mut explained = clap::Error::new(error.kind()).with_cmd(command);
     for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue] {
@@ -75,7 +75,7 @@ mod tests {
     fn a_summary_is_the_first_sentence_and_the_help_has_every_word() {
         let text = "Show the cars that can serve a ride: sedans, ... and buses. Cars that are \
                     off duty are not shown.";
-        let command = summarized(Command::new("cars").about(text));
+        let command = shorten_help(Command::new("cars").about(text));
         let shown = |text: Option<&StyledStr>| text.map(ToString::to_string).unwrap_or_default();
         assert_eq!(
             shown(command.get_about()),
@@ -96,7 +96,7 @@ mod tests {
             let error = command.try_get_matches_from_mut(words).unwrap_err();
             let (flag, value) = arguments.rsplit_once(' ').unwrap();
             let flag = flag.rsplit_once(' ').unwrap().1;
-            let text = explained(error, &command).to_string();
+            let text = explain_error(error, &command).to_string();
             assert!([flag, value, right].iter().all(|word| text.contains(word)), "{text}");
             assert!(!text.contains("invalid digit") && !text.contains("syntax"), "{text}");
         }

@@ -141,9 +141,9 @@ fn main() -> ExitCode {
         load_no_name_service_modules();
     }
     node::startup::use_huge_pages(false);
-    let mut command = help::summarized(node::config::lenient(Cli::command()));
+    let mut command = help::shorten_help(node::config::lenient(Cli::command()));
     let matches = command.try_get_matches_from_mut(std::env::args_os());
-    let matches = matches.unwrap_or_else(|error| help::explained(error, &command).exit());
+    let matches = matches.unwrap_or_else(|error| help::explain_error(error, &command).exit());
     let command = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()).command;
     let opens_data = match &command {
         Command::Node(_) => true,
@@ -151,7 +151,7 @@ fn main() -> ExitCode {
             matches!(**tool, Tool::Ledger(_) | Tool::Backup(_) | Tool::Person(_))
         }
     };
-    if opens_data && let Err(error) = keep_to_itself() {
+    if opens_data && let Err(error) = harden_process() {
         print_message(format_args!("hansom: cannot turn off core dumps of this process: {error}"));
     }
     let code = match command {
@@ -193,14 +193,14 @@ fn block_on(command: impl Future<Output = ExitCode>) -> ExitCode {
 /// Restricts the files that this process writes to its own user, and turns off core dumps. A data
 /// directory, and the memory of a process that opens it, contain names and phone numbers.
 #[cfg(unix)]
-fn keep_to_itself() -> std::io::Result<()> {
+fn harden_process() -> std::io::Result<()> {
     use rustix::process::{Resource, Rlimit, setrlimit, umask};
     umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     Ok(setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) })?)
 }
 
 #[cfg(not(unix))]
-fn keep_to_itself() -> std::io::Result<()> {
+fn harden_process() -> std::io::Result<()> {
     Ok(())
 }
 

@@ -7,7 +7,7 @@ mod three;
 use ledger::{Ledger, Replicated};
 use node::clock::SystemClock;
 use node::print;
-use node::startup::told_to_stop;
+use node::startup::shutdown_signal;
 use proto::GroupId;
 use proto::units::Clock;
 use serde::Serialize;
@@ -48,14 +48,14 @@ pub(crate) struct LedgerArgs {
 const IN_FLIGHT: [usize; 3] = [1, 64, 1_024];
 /// The number of values in one partition while its snapshots are measured, and the proposals in
 /// progress then.
-const LIVE: u64 = 100_000;
-const LIVE_IN_FLIGHT: usize = 16;
+const SNAPSHOT_VALUES: u64 = 100_000;
+const FILL_IN_FLIGHT: usize = 16;
 /// The size of a command, in bytes: that of a booking.
 const COMMAND_BYTES: usize = 300;
 /// The number of keys in each partition.
 const KEYS: u64 = 1_000;
 /// The time before anything is counted, in each row.
-const WARM: Duration = Duration::from_millis(500);
+const WARM_UP: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 struct Row {
@@ -93,7 +93,7 @@ pub(crate) async fn run(args: LedgerArgs) -> ExitCode {
     // The files may be on the disk of a node. Dropping the measurement removes them.
     let measured = tokio::select! {
         biased;
-        () = told_to_stop() => Err(BenchError::Interrupted),
+        () = shutdown_signal() => Err(BenchError::Interrupted),
         measured = Box::pin(measure(&args)) => measured,
     };
     let shown = measured.map(|report| {
@@ -131,11 +131,11 @@ fn table(report: &Report) -> String {
 async fn measure(args: &LedgerArgs) -> Result<Report, BenchError> {
     let base = args.dir.clone().unwrap_or_else(std::env::temp_dir);
     let dir = base.join(format!("hansom-bench-{}", std::process::id()));
-    let scratch = Scratch::make(dir)?;
+    let scratch = ScratchDir::make(dir)?;
     let seconds = Duration::from_secs(args.seconds);
     let steps = IN_FLIGHT.len() as u64 + 3;
     let bar = indicatif::ProgressBar::new(steps * args.seconds);
-    let raw = raw_loop(&scratch.0, seconds.min(Duration::from_secs(2)))?;
+    let raw = measure_raw_disk(&scratch.0, seconds.min(Duration::from_secs(2)))?;
     bar.inc(args.seconds);
     let ledgers = three::start(args, &scratch.0).await?;
     let mut rows = Vec::new();
@@ -147,12 +147,12 @@ async fn measure(args: &LedgerArgs) -> Result<Report, BenchError> {
     // One partition with many values: first without snapshots, then while snapshots of it are
     // taken.
     fill(&ledgers).await;
-    let load = Load { groups: 1, keys: LIVE, in_flight: LIVE_IN_FLIGHT };
-    rows.push(row(&ledgers, args, load, format!("{LIVE} values in one")).await);
+    let load = Load { groups: 1, keys: SNAPSHOT_VALUES, in_flight: FILL_IN_FLIGHT };
+    rows.push(row(&ledgers, args, load, format!("{SNAPSHOT_VALUES} values in one")).await);
     bar.inc(args.seconds);
-    let painting = tokio::spawn(paint(ledgers.clone()));
+    let snapshotting = tokio::spawn(snapshot_repeatedly(ledgers.clone()));
     rows.push(row(&ledgers, args, load, "the same, snapshots being taken".to_owned()).await);
-    painting.abort();
+    snapshotting.abort();
     bar.inc(args.seconds);
     bar.finish_and_clear();
     for ledger in &ledgers {
@@ -167,9 +167,9 @@ async fn measure(args: &LedgerArgs) -> Result<Report, BenchError> {
 }
 
 /// A directory that is removed when this is dropped.
-struct Scratch(PathBuf);
+struct ScratchDir(PathBuf);
 
-impl Scratch {
+impl ScratchDir {
     fn make(dir: PathBuf) -> Result<Self, BenchError> {
         std::fs::create_dir_all(&dir)
             .map_err(|source| BenchError::Dir { dir: dir.clone(), source })?;
@@ -177,14 +177,14 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for ScratchDir {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.0); // the rest stays in a temporary directory
     }
 }
 
 /// Returns how many commands per second the disk can append and sync, one at a time.
-fn raw_loop(dir: &Path, lasts: Duration) -> Result<f64, BenchError> {
+fn measure_raw_disk(dir: &Path, lasts: Duration) -> Result<f64, BenchError> {
     let path = dir.join("raw");
     let failed = |source| BenchError::Dir { dir: dir.into(), source };
     let mut file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
@@ -209,7 +209,7 @@ struct Load {
 }
 
 /// The group whose snapshots are measured.
-const FILLED: GroupId = GroupId(1);
+const SNAPSHOT_GROUP: GroupId = GroupId(1);
 
 fn command(key: u64) -> Vec<u8> {
     let mut command = key.to_be_bytes().to_vec();
@@ -227,9 +227,9 @@ async fn fill(ledgers: &[Replicated]) {
     for filler in 0..256 {
         let ledgers = ledgers.to_vec();
         fillers.spawn(async move {
-            for key in (filler..LIVE).step_by(256) {
-                while match leader(&ledgers, FILLED) {
-                    Some(leader) => leader.propose(FILLED, command(key)).await.is_err(),
+            for key in (filler..SNAPSHOT_VALUES).step_by(256) {
+                while match leader(&ledgers, SNAPSHOT_GROUP) {
+                    Some(leader) => leader.propose(SNAPSHOT_GROUP, command(key)).await.is_err(),
                     None => true,
                 } {
                     tokio::time::sleep(Duration::from_millis(10)).await;
@@ -241,11 +241,11 @@ async fn fill(ledgers: &[Replicated]) {
 }
 
 /// Takes one snapshot after another on every replica of that partition.
-async fn paint(ledgers: Vec<Replicated>) {
+async fn snapshot_repeatedly(ledgers: Vec<Replicated>) {
     loop {
         for ledger in &ledgers {
             // This fails only without a replica, and here every ledger has one.
-            let _ = ledger.take_snapshot(FILLED).await;
+            let _ = ledger.take_snapshot(SNAPSHOT_GROUP).await;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -287,7 +287,7 @@ async fn row(ledgers: &[Replicated], args: &LedgerArgs, load: Load, what: String
             (took_us, failed)
         });
     }
-    tokio::time::sleep(WARM).await;
+    tokio::time::sleep(WARM_UP).await;
     let syncs = || -> u64 { ledgers.iter().map(|ledger| ledger.counts().syncs).sum() };
     let before = syncs();
     counting.store(true, Ordering::Relaxed);

@@ -22,9 +22,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Objects in transit. Each has at most 1 MB.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 /// How long the token of `create --keys` lasts, in seconds. A first backup may take hours.
-const TOKEN_S: u64 = 24 * 60 * 60;
+const TOKEN_TTL_S: u64 = 24 * 60 * 60;
 
 /// The subcommands of `hansom backup`.
 #[derive(Debug, clap::Subcommand)]
@@ -42,7 +42,7 @@ pub(crate) enum BackupCommand {
     /// Back a running cluster up. History that is there already is not sent again. Run this every hour.
     Create {
         #[command(flatten)]
-        place: Place,
+        place: RepositoryArgs,
         /// Delete backups that are older, in days. The first backup of each day does that.
         #[arg(long, default_value_t = 30, value_name = "DAYS", value_parser = clap::value_parser!(u16).range(1..=89))]
         keep_days: u16,
@@ -52,12 +52,12 @@ pub(crate) enum BackupCommand {
         target: NodeOption,
     },
     /// List the backups, oldest first.
-    List(Place),
+    List(RepositoryArgs),
     /// Read every object of a backup, and check it. Exits with 1 if one is missing or changed. With
     /// --storage-keys, it also checks that these keys decrypt the backup.
     Verify {
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: BackupSelector,
         #[command(flatten)]
         keys: StorageKeysFile,
     },
@@ -65,7 +65,7 @@ pub(crate) enum BackupCommand {
     /// old nodes before.
     Restore {
         #[command(flatten)]
-        chosen: Chosen,
+        chosen: BackupSelector,
         /// Data directory of the node. It must be empty or missing.
         #[arg(long, value_name = "DIR")]
         data_dir: PathBuf,
@@ -80,16 +80,16 @@ pub(crate) enum BackupCommand {
 
 /// Where the backups of one cluster are.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Place {
+pub(crate) struct RepositoryArgs {
     /// A folder, or s3://BUCKET/PREFIX. Each cluster needs its own.
     url: String,
 }
 
 /// One backup.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Chosen {
+pub(crate) struct BackupSelector {
     #[command(flatten)]
-    place: Place,
+    place: RepositoryArgs,
     /// Name of the backup, as `hansom backup list` prints it [default: the newest]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
@@ -130,7 +130,7 @@ impl From<RestoreError> for BackupError {
 pub(crate) async fn run(command: BackupCommand) -> ExitCode {
     let done = match command {
         BackupCommand::Create { place, keep_days, keys, target } => {
-            match keys.authorize(target, Role::Backup, "hansom backup", TOKEN_S) {
+            match keys.authorize(target, Role::Backup, "hansom backup", TOKEN_TTL_S) {
                 Ok(target) => create::create(&place, keep_days, &target).await,
                 Err(error) => Err(error.into()),
             }
@@ -153,7 +153,7 @@ fn progress(objects: usize) -> ProgressBar {
     bar.with_style(style.expect("the template is valid"))
 }
 
-async fn list(place: &Place) -> Result<String, BackupError> {
+async fn list(place: &RepositoryArgs) -> Result<String, BackupError> {
     let repository = Repository::open(&place.url)?;
     let mut rows = Vec::new();
     for name in repository.backups().await? {
@@ -169,7 +169,7 @@ async fn list(place: &Place) -> Result<String, BackupError> {
     Ok(print::list(["backup (UTC)", "cluster", "size", "storage key", "written by"], rows))
 }
 
-async fn verify(chosen: &Chosen, keys: &StorageKeysFile) -> Result<String, BackupError> {
+async fn verify(chosen: &BackupSelector, keys: &StorageKeysFile) -> Result<String, BackupError> {
     let keys = keys.open().map_err(BackupError::Usage)?;
     let repository = Repository::open(&chosen.place.url)?;
     let (name, manifest) = repository.choose(chosen.backup.as_deref()).await?;
@@ -187,7 +187,7 @@ async fn verify(chosen: &Chosen, keys: &StorageKeysFile) -> Result<String, Backu
     };
     stream::iter(&manifest.objects)
         .map(check)
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
     let (count, size) = (manifest.objects.len(), HumanBytes(manifest.bytes));

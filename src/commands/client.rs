@@ -14,9 +14,9 @@ pub(in crate::commands) mod tables;
 mod wallet;
 
 use args::{
-    BookingArgs, CancelArgs, CashArgs, DriverArgs, EndArgs, HistoryArgs, Keyed, NewDriverArgs,
-    PauseArgs, RateArgs, Reaching, RerouteArgs, ResponseArgs, RiddenArgs, RiderArgs, StartArgs,
-    StepArgs, place,
+    BookingArgs, CancelArgs, CashArgs, ConnectionArgs, DriverArgs, EndArgs, HistoryArgs,
+    IdempotencyArgs, NewDriverArgs, PastTripArgs, PauseArgs, RateArgs, RerouteArgs, ResponseArgs,
+    RiderArgs, StartArgs, StepArgs, place,
 };
 use context::CommandContext;
 use error::CommandError;
@@ -68,7 +68,7 @@ pub(crate) struct ClientArgs {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
-    reaching: Reaching,
+    connection: ConnectionArgs,
 }
 
 /// The subcommands.
@@ -128,7 +128,7 @@ enum Command {
         #[command(flatten)]
         booking: BookingArgs,
         #[command(flatten)]
-        keyed: Keyed,
+        idempotency: IdempotencyArgs,
     },
     /// Show the pending offer of a driver.
     Offers {
@@ -168,7 +168,7 @@ enum Command {
     /// Report that the rider has paid in cash. Before that, the driver gets no other ride.
     Cash(CashArgs),
     /// Show the receipt of a trip that is over, with each line of the fare.
-    Receipt(RiddenArgs),
+    Receipt(PastTripArgs),
     /// Rate the driver as the rider of a trip, or the rider as its driver. Each can do so once,
     /// until the rider completes another trip.
     Rate(RateArgs),
@@ -213,7 +213,7 @@ enum Register {
         /// Name. It is the external id too, so other commands find the rider by it.
         name: String,
         #[command(flatten)]
-        keyed: Keyed,
+        idempotency: IdempotencyArgs,
     },
     /// Register a driver and their vehicle. The driver is off duty at first.
     Driver {
@@ -222,13 +222,13 @@ enum Register {
         #[command(flatten)]
         details: NewDriverArgs,
         #[command(flatten)]
-        keyed: Keyed,
+        idempotency: IdempotencyArgs,
     },
 }
 
 /// Runs a command and prints its result.
 pub(crate) async fn run(args: ClientArgs) -> ExitCode {
-    let done = match CommandContext::new(args.reaching) {
+    let done = match CommandContext::new(args.connection) {
         Ok(context) => Box::pin(requests::run(&context, args.command)).await,
         Err(trouble) => Err(trouble),
     };
@@ -253,7 +253,7 @@ mod tests {
     use clap::Args as _;
 
     #[test]
-    fn the_command_line_makes_sense_down_to_its_leaves() {
+    fn all_subcommand_definitions_are_valid() {
         ClientArgs::augment_args(clap::Command::new("client")).debug_assert();
     }
 }

@@ -123,18 +123,18 @@ enum DocumentsError {
     #[error(transparent)]
     Tool(#[from] ToolError),
     #[error("{} cannot be read: {source}", file.display())]
-    Unread { file: PathBuf, source: std::io::Error },
+    Read { file: PathBuf, source: std::io::Error },
     #[error("{} is not JSON: {source}", file.display())]
-    NoJson { file: PathBuf, source: serde_json::Error },
-    #[error("{} is no border: {source}", file.display())]
-    NoBorder { file: PathBuf, source: border::BorderError },
+    InvalidJson { file: PathBuf, source: serde_json::Error },
+    #[error("{} is not a valid city border: {source}", file.display())]
+    InvalidBorder { file: PathBuf, source: border::BorderError },
     #[error("{name} has no version {version}; see `hansom documents history {name}`")]
     NoVersion { name: String, version: u64 },
     #[error(
         "{name} has version {version}, which {by} set {age}; nothing was changed; if the file is \
          based on it, add --based-on {version}"
     )]
-    NoBase { name: String, version: u64, by: String, age: String },
+    MissingBaseVersion { name: String, version: u64, by: String, age: String },
     #[error(
         "city 1 has no document, so its riders would be refused from now on; nothing was changed; \
          set city.1 first, or add --based-on 0 if it has no riders"
@@ -164,16 +164,16 @@ pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
         Some(DocumentsAction::Set { name, file, based_on, border, dry_run, reason, options }) => {
             let files = (file.as_path(), border.as_deref());
             let set = set_file(&options, &name, files, based_on, dry_run, reason.why).await;
-            let table = if dry_run { content } else { stored };
+            let table = if dry_run { content } else { stored_message };
             finish("hansom documents set", &options, set, table)
         }
         Some(DocumentsAction::History { name, before, options }) => {
             let found = history(&options, &name, before, 50).await;
-            finish("hansom documents history", &options, found, |page| past(page, now()))
+            finish("hansom documents history", &options, found, |page| history_table(page, now()))
         }
         Some(DocumentsAction::Restore { name, version, options }) => {
             let restored = restore(&options, &name, version).await;
-            finish("hansom documents restore", &options, restored, stored)
+            finish("hansom documents restore", &options, restored, stored_message)
         }
     }
 }
@@ -208,13 +208,13 @@ async fn version(
     needs_base: bool,
 ) -> Result<u64, DocumentsError> {
     let all: DocumentsView = request(&options.target, PATH, &[]).await?;
-    replaced(&all, name, needs_base, now())
+    base_version(&all, name, needs_base, now())
 }
 
 /// Returns the version that a change replaces, 0 if there is none. Refuses changes that could do
 /// more than the operator expects: a file may be older than the last change of another operator,
 /// and the first city ends the service everywhere else.
-fn replaced(
+fn base_version(
     all: &DocumentsView,
     name: &str,
     needs_base: bool,
@@ -226,7 +226,7 @@ fn replaced(
         Some(DocumentEntry { version, set_at_ms, by, .. }) if needs_base => {
             let age = ago(*set_at_ms, now);
             let name = name.to_owned();
-            Err(DocumentsError::NoBase { name, version: *version, by: by.clone(), age })
+            Err(DocumentsError::MissingBaseVersion { name, version: *version, by: by.clone(), age })
         }
         Some(entry) => Ok(entry.version),
         None if is_first_city && name != "city.1" => Err(DocumentsError::FirstCity),
@@ -247,14 +247,14 @@ async fn set_file(
         true => std::fs::read_to_string(file),
         false => std::io::read_to_string(std::io::stdin()),
     };
-    let text = text.map_err(|source| DocumentsError::Unread { file: file.to_owned(), source })?;
+    let text = text.map_err(|source| DocumentsError::Read { file: file.to_owned(), source })?;
     let mut body: Value = serde_json::from_str(&text)
-        .map_err(|source| DocumentsError::NoJson { file: file.to_owned(), source })?;
+        .map_err(|source| DocumentsError::InvalidJson { file: file.to_owned(), source })?;
     if let (Some(file), Some(city)) = (border, body.as_object_mut()) {
         let text = std::fs::read_to_string(file)
-            .map_err(|source| DocumentsError::Unread { file: file.to_owned(), source })?;
-        let border = border::Border::of_geojson(&text)
-            .map_err(|source| DocumentsError::NoBorder { file: file.to_owned(), source })?;
+            .map_err(|source| DocumentsError::Read { file: file.to_owned(), source })?;
+        let border = border::Border::from_geojson(&text)
+            .map_err(|source| DocumentsError::InvalidBorder { file: file.to_owned(), source })?;
         print::print_message(format_args!("{border}"));
         city.insert("rings".to_owned(), serde_json::json!(border.rings));
     }
@@ -324,7 +324,7 @@ fn list(view: &DocumentsView, now: WallMs) -> String {
     print::list(["document", "feature", "version", "set", "by", "why"], rows)
 }
 
-fn past(page: &VersionsPage, now: WallMs) -> String {
+fn history_table(page: &VersionsPage, now: WallMs) -> String {
     if page.versions.is_empty() {
         return "there are no such versions; `hansom documents` lists what was set".to_owned();
     }
@@ -343,7 +343,7 @@ fn content(view: &DocumentView) -> String {
     format!("{:#}", view.body)
 }
 
-fn stored(view: &DocumentView) -> String {
+fn stored_message(view: &DocumentView) -> String {
     format!("{} has version {}, on all nodes within two seconds", view.name, view.version)
 }
 
@@ -366,7 +366,7 @@ mod tests {
             DocumentsView { documents: names.iter().map(entry).collect() }
         };
         let check = |names: &[&str], name: &str, is_file| {
-            let replaced = replaced(&documents(names), name, is_file, now);
+            let replaced = base_version(&documents(names), name, is_file, now);
             replaced.map_err(|error| error.to_string())
         };
         let refused = check(&["policy"], "policy", true).unwrap_err();

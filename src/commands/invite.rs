@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 const STAFF: &str = "/v1/documents/staff";
 /// How long the command's own token lasts, in seconds.
-const TOKEN_S: u64 = 300;
+const TOKEN_TTL_S: u64 = 300;
 
 /// The options of `hansom invite`.
 #[derive(Debug, clap::Args)]
@@ -61,10 +61,10 @@ pub(crate) async fn run(args: InviteArgs) -> ExitCode {
 
 async fn invite(args: InviteArgs) -> Result<String, InviteError> {
     let InviteArgs { person, role, name, tenant, keys, target } = args;
-    let target = keys.authorize(target, Role::Operator, "hansom invite", TOKEN_S)?;
+    let target = keys.authorize(target, Role::Operator, "hansom invite", TOKEN_TTL_S)?;
     let session = Session::new(&target)?;
     if let Some(role) = role {
-        enlist(&session, &person, role, name, tenant).await?;
+        upsert_staff_member(&session, &person, role, name, tenant).await?;
     }
     let new = NewInvitation { person, reveal: true };
     let invitation: Invitation =
@@ -73,7 +73,7 @@ async fn invite(args: InviteArgs) -> Result<String, InviteError> {
 }
 
 /// Adds a member to the document `staff`, or changes their role, name and tenant.
-async fn enlist(
+async fn upsert_staff_member(
     session: &Session<'_>,
     id: &str,
     role: Role,

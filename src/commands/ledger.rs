@@ -22,20 +22,20 @@ use std::process::ExitCode;
 #[derive(Debug, Clone, clap::Subcommand)]
 pub(crate) enum LedgerCommand {
     /// Show the terms, indexes, voters and entities of a data directory, one partition per line.
-    Inspect(Directory),
+    Inspect(DirectoryArgs),
     /// Verify a data directory: reads every checksum, number and digest, and replays every log.
     /// Reports damage, and exits with 1 if there is any.
-    Verify(Directory),
+    Verify(DirectoryArgs),
     /// Make this node the only voter after a majority of disks was lost for good. Changes that the
     /// lost nodes had committed and this node had not received are lost. The cluster warns of the
     /// loss until `hansom node acknowledge-loss`. Do this on one node only: the one whose `inspect`
     /// shows the highest indexes. It is refused if the node has no replica of some partition.
-    UnsafeRecover(Recovery),
+    UnsafeRecover(RecoveryArgs),
 }
 
 /// The options of `inspect` and `verify`.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Directory {
+pub(crate) struct DirectoryArgs {
     /// Data directory of a node, as in --data-dir.
     pub(crate) dir: PathBuf,
     #[command(flatten)]
@@ -59,9 +59,9 @@ impl StorageKeysFile {
 
 /// The options of `unsafe-recover`.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Recovery {
+pub(crate) struct RecoveryArgs {
     #[command(flatten)]
-    pub(crate) directory: Directory,
+    pub(crate) directory: DirectoryArgs,
     /// Make the change. Without this flag, the command only prints what would happen.
     #[arg(long)]
     pub(crate) i_accept_losses: bool,
@@ -71,8 +71,8 @@ pub(crate) struct Recovery {
 pub(crate) fn run(command: LedgerCommand) -> ExitCode {
     let (LedgerCommand::Inspect(directory)
     | LedgerCommand::Verify(directory)
-    | LedgerCommand::UnsafeRecover(Recovery { directory, .. })) = &command;
-    let Directory { dir, keys } = directory;
+    | LedgerCommand::UnsafeRecover(RecoveryArgs { directory, .. })) = &command;
+    let DirectoryArgs { dir, keys } = directory;
     if let Err(refused) = check_user(dir, rustix::process::geteuid().as_raw()) {
         return print::finish("hansom ledger", Err::<String, _>(refused));
     }
@@ -83,15 +83,21 @@ pub(crate) fn run(command: LedgerCommand) -> ExitCode {
     let done = match command {
         LedgerCommand::Inspect(_) => inspect(dir, &keys).map(|found| table(&found)),
         LedgerCommand::Verify(_) => inspect(dir, &keys).map(|found| verdict(&found)),
-        LedgerCommand::UnsafeRecover(Recovery { i_accept_losses: false, .. }) => {
+        LedgerCommand::UnsafeRecover(RecoveryArgs { i_accept_losses: false, .. }) => {
             inspect(dir, &keys).map(|found| warning(&found))
         }
-        LedgerCommand::UnsafeRecover(Recovery { i_accept_losses: true, .. }) => {
+        LedgerCommand::UnsafeRecover(RecoveryArgs { i_accept_losses: true, .. }) => {
             let Ok(rng) = SeededRandom::from_os() else {
                 let error = "the operating system returns no random bytes; nothing was changed";
                 return print::finish("hansom ledger", Err::<String, _>(error));
             };
-            offline::go_on_alone(dir, &keys, ClusterId(rng.random()), SystemClock::new().wall()).map(|groups| {
+            offline::force_single_voter(
+                dir,
+                &keys,
+                ClusterId(rng.random()),
+                SystemClock::new().wall(),
+            )
+            .map(|groups| {
                 format!(
                     "this node is now the only voter of {groups} partitions; start it as before; \
                      the other old nodes now belong to another cluster, so empty their data \

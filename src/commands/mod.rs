@@ -43,8 +43,8 @@ use std::time::Duration;
 use warnings::{Ring, not_ready, warnings};
 
 /// How long a node may take to respond.
-const WITHIN: Duration = Duration::from_secs(5);
-/// The most split cells in a table; a hundred lines would hide the rest.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of split cells in a table; a hundred lines would hide the rest.
 const SPLITS_SHOWN: usize = 40;
 
 /// The node to query, and the format of its response.
@@ -64,12 +64,12 @@ pub(crate) struct NodeOption {
     #[arg(long, env = "HANSOM_NODE", default_value = "http://127.0.0.1:8001", value_name = "URL")]
     pub(crate) node: String,
     #[command(flatten)]
-    pub(crate) bearer: Bearer,
+    pub(crate) bearer: Credentials,
 }
 
 /// The token of the caller, and whom they trust.
 #[derive(Debug, Clone, clap::Args)]
-pub(crate) struct Bearer {
+pub(crate) struct Credentials {
     /// Bearer token, if the cluster requires one (`hansom token --help`).
     #[arg(
         long,
@@ -109,7 +109,7 @@ fn ca_file(path: &str) -> Result<CaFile, String> {
     Ok(CaFile { path: path.to_owned(), authorities })
 }
 
-impl Bearer {
+impl Credentials {
     fn authorities(&self) -> &[reqwest::Certificate] {
         self.ca_file.as_ref().map_or(&[], |file| &file.authorities)
     }
@@ -171,14 +171,14 @@ enum ToolError {
         "{node} responds, but not as this command expects; is --node right, and the token that of \
          an operator? ({source})"
     )]
-    Unreadable { node: String, source: serde_json::Error },
+    InvalidResponse { node: String, source: serde_json::Error },
     #[error("{node} refused the request: {problem}")]
     Refused { node: String, status: Option<StatusCode>, problem: String },
 }
 
 /// Returns what to check after an error, and its cause.
 fn why_unreachable(error: &reqwest::Error) -> String {
-    let cause = innermost(error);
+    let cause = root_cause(error);
     let check = if cause.contains("UnknownIssuer") {
         "this machine does not trust its certificate, so name the authority in --ca-file"
     } else if cause.contains("invalid HTTP version") {
@@ -190,7 +190,7 @@ fn why_unreachable(error: &reqwest::Error) -> String {
 }
 
 /// Returns the first cause of an error, as the operating system or TLS reports it.
-fn innermost(error: &reqwest::Error) -> String {
+fn root_cause(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {
         cause = source;
@@ -236,7 +236,7 @@ async fn request<T: DeserializeOwned>(
     exchange(target, reqwest::Method::GET, path, query, None).await
 }
 
-async fn tell<T: DeserializeOwned>(target: &NodeOption, path: &str) -> Result<T, ToolError> {
+async fn post<T: DeserializeOwned>(target: &NodeOption, path: &str) -> Result<T, ToolError> {
     exchange(target, reqwest::Method::POST, path, &[], None).await
 }
 
@@ -265,7 +265,7 @@ async fn exchange<T: DeserializeOwned>(
 /// Reads a response. A phone's token gets other responses than that of an operator, and another
 /// server may use the port.
 fn read<T: DeserializeOwned>(node: String, text: &[u8]) -> Result<T, ToolError> {
-    serde_json::from_slice(text).map_err(|source| ToolError::Unreadable { node, source })
+    serde_json::from_slice(text).map_err(|source| ToolError::InvalidResponse { node, source })
 }
 
 /// Sends a request. Returns the node's URL and its response, whose body has not been read.
@@ -277,7 +277,7 @@ async fn open(
     body: Option<serde_json::Value>,
 ) -> Result<(String, reqwest::Response), ToolError> {
     let (node, url) = address(target, path);
-    let mut request = client(target, WITHIN)?.request(method, url).query(query);
+    let mut request = client(target, RESPONSE_TIMEOUT)?.request(method, url).query(query);
     if let Some(body) = body {
         request = request.json(&body);
     }
@@ -325,11 +325,11 @@ struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// The pauses before the repetitions, in seconds. An election or a restart is over by the last.
-    const PAUSES_S: [u64; 4] = [1, 2, 4, 8];
+    const RETRY_DELAYS_S: [u64; 4] = [1, 2, 4, 8];
 
     fn new(target: &'a NodeOption) -> Result<Self, ToolError> {
         // A node gives up after 10 s, and then says why.
-        Ok(Self { target, client: client(target, 3 * WITHIN)? })
+        Ok(Self { target, client: client(target, 3 * RESPONSE_TIMEOUT)? })
     }
 
     async fn request<T: DeserializeOwned>(
@@ -338,7 +338,7 @@ impl<'a> Session<'a> {
         path: &str,
         complete: impl Fn(reqwest::RequestBuilder) -> reqwest::RequestBuilder,
     ) -> Result<T, ToolError> {
-        let mut pauses = Self::PAUSES_S.into_iter();
+        let mut pauses = Self::RETRY_DELAYS_S.into_iter();
         loop {
             let (node, url) = address(self.target, path);
             let request = complete(self.client.request(method.clone(), url));
@@ -374,7 +374,7 @@ fn finish<T: Serialize>(
 }
 
 /// Returns a status as the API writes it.
-fn word(status: &impl Serialize) -> String {
+fn status_name(status: &impl Serialize) -> String {
     let text = serde_json::to_value(status).ok();
     text.and_then(|text| text.as_str().map(str::to_owned)).unwrap_or_default()
 }
@@ -440,7 +440,7 @@ fn split_table(view: &Cluster) -> String {
 fn lookup_table(found: &Lookup) -> String {
     print::record([
         ("key", Some(found.key.clone())),
-        ("kind", Some(word(&found.kind))),
+        ("kind", Some(status_name(&found.kind))),
         ("slot", found.slot.map(|slot| slot.to_string())),
         ("partition", found.group.map(|group| format!("g{group}"))),
         ("ring key", found.ring_key.clone()),

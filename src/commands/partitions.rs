@@ -1,6 +1,6 @@
 //! `hansom ring --partitions` and the subcommands of `hansom node`.
 
-use super::{NodeOption, QueryOptions, ToolError, exchange, request, tell, word};
+use super::{NodeOption, QueryOptions, ToolError, exchange, post, request, status_name};
 use api::{Cluster, NodeStatus, Partition, Partitions};
 use node::print;
 use proto::NodeId;
@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The interval between polls of a drain's progress.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// The most polls in a row that the leaving node may fail to respond to. Its address may not be
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of polls in a row that the leaving node may fail to respond to. Its address may not be
 /// reachable from here at all. They take up to two minutes.
-const SILENT_MAX: u32 = 20;
+const FAILED_POLLS_MAX: u32 = 20;
 
 /// The changes to a node of a running cluster.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -111,14 +111,14 @@ impl Drain {
             return Progress::Cancelled;
         }
         self.is_received = is_draining;
-        Progress::Left(votes(view, self.name))
+        Progress::Left(voter_count(view, self.name))
     }
 }
 
 /// Runs a subcommand of `hansom node`.
 pub(crate) async fn change_nodes(action: Action) -> ExitCode {
     match action {
-        Action::Drain(args) => print::finish("hansom node drain", drained(args).await),
+        Action::Drain(args) => print::finish("hansom node drain", run_drain(args).await),
         Action::Remove(RemoveArgs { id, target }) => {
             let path = format!("/v1/cluster/nodes/{id}");
             let removed = exchange(&target, reqwest::Method::DELETE, &path, &[], None).await;
@@ -126,17 +126,17 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
             print::finish("hansom node remove", removed)
         }
         Action::AcknowledgeLoss(target) => {
-            let told = tell(&target, "/v1/cluster/acknowledge-loss").await;
+            let told = post(&target, "/v1/cluster/acknowledge-loss").await;
             let told = told.map(|_: Partitions| "the cluster no longer warns of lost data");
             print::finish("hansom node acknowledge-loss", told)
         }
     }
 }
 
-async fn drained(args: DrainArgs) -> Result<String, DrainError> {
+async fn run_drain(args: DrainArgs) -> Result<String, DrainError> {
     let verb = if args.undo { "activate" } else { "drain" };
     let path = format!("/v1/cluster/nodes/{}/{verb}", args.id);
-    let told: Partitions = tell(&args.target, &path).await?;
+    let told: Partitions = post(&args.target, &path).await?;
     let name = args.id;
     if args.undo || args.no_wait {
         return Ok(format!("{name} is {}", if args.undo { "active" } else { "draining" }));
@@ -179,13 +179,13 @@ async fn drained(args: DrainArgs) -> Result<String, DrainError> {
                     }
                 }
             }
-            Err(error @ ToolError::Unreachable { .. }) if silent < SILENT_MAX => {
+            Err(error @ ToolError::Unreachable { .. }) if silent < FAILED_POLLS_MAX => {
                 silent += 1;
                 bar.suspend(|| print::print_message(error));
             }
             Err(error) => return Err(error.into()),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -222,7 +222,7 @@ fn is_draining(view: &Partitions, name: NodeId) -> bool {
 }
 
 /// Returns the number of partitions in which a node votes.
-fn votes(view: &Partitions, name: NodeId) -> usize {
+fn voter_count(view: &Partitions, name: NodeId) -> usize {
     let held = |p: &&Partition| p.voters.as_ref().is_some_and(|voters| voters.contains(&name));
     view.partitions.iter().filter(held).count()
 }
@@ -242,7 +242,7 @@ fn table(view: &Partitions) -> String {
         let alive = if node.alive { "yes" } else { "no" };
         let votes = node.votes_in.to_string();
         let level = node.level.to_string();
-        [node.node.to_string(), word(&node.standing), alive.to_owned(), votes, level]
+        [node.node.to_string(), status_name(&node.standing), alive.to_owned(), votes, level]
     });
     let nodes = print::list(["node", "standing", "alive", "votes in", "feature level"], nodes);
     let number = |n: Option<u64>| n.map_or_else(String::new, |n| n.to_string());

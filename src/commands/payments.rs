@@ -1,7 +1,7 @@
 //! `hansom payments`: compares the payments of the cluster with those of the payment services, and
 //! emulates such a service.
 
-use super::{NodeOption, QueryOptions, ToolError, address, finish, word};
+use super::{NodeOption, QueryOptions, ToolError, address, finish, status_name};
 use api::{Payment, PaymentStatus, Problem};
 use connectors::payments::{BadSettings, Providers};
 use domain::payments::payment::REFUNDABLE_MS;
@@ -27,13 +27,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// How long a node may take to respond. It may wait for the payment service.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(12);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Number of requests to the cluster at the same time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 /// How often a request is tried, and the pause between two tries.
 const TRIES: u32 = 10;
-const PAUSE: Duration = Duration::from_secs(1);
-/// The most differences. More of them have one common cause.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Maximum number of differences. More of them have one common cause.
 const DIFFERENCES_MAX: usize = 1_000;
 
 /// The subcommands of `hansom payments`.
@@ -83,7 +83,7 @@ enum ReconcileError {
     #[error("the days are not valid: {0}")]
     Days(#[from] jiff::Error),
     #[error("the first day, {0}, is after the last one, {1}; set --from and --to")]
-    NoDays(Date, Date),
+    EmptyPeriod(Date, Date),
     #[error(transparent)]
     Provider(#[from] ProviderError),
     #[error(transparent)]
@@ -94,7 +94,7 @@ enum ReconcileError {
 
 /// The result.
 #[derive(Debug, Default, Serialize)]
-struct Reconciled {
+struct Reconciliation {
     /// Number of charges and refunds that were compared.
     charges: u64,
     refunds: u64,
@@ -136,8 +136,8 @@ pub(crate) async fn payments(command: PaymentsCommand) -> ExitCode {
     }
 }
 
-fn table(result: &Reconciled) -> String {
-    let Reconciled { charges, refunds, differences } = result;
+fn table(result: &Reconciliation) -> String {
+    let Reconciliation { charges, refunds, differences } = result;
     let count = differences.len();
     let counts = format!("charges: {charges}, refunds: {refunds}, differences: {count}");
     if differences.is_empty() {
@@ -163,25 +163,25 @@ fn period(args: &ReconcileArgs, now: WallMs) -> Result<(WallMs, WallMs), Reconci
     let to = args.to.unwrap_or(today);
     // Nothing would be compared, and so nothing would differ.
     if from > to {
-        return Err(ReconcileError::NoDays(from, to));
+        return Err(ReconcileError::EmptyPeriod(from, to));
     }
     Ok((begins(from)?, begins(to.tomorrow()?)?))
 }
 
-async fn reconcile(args: &ReconcileArgs) -> Result<Reconciled, ReconcileError> {
+async fn reconcile(args: &ReconcileArgs) -> Result<Reconciliation, ReconcileError> {
     let clock = SystemClock::new();
     let (from, to) = period(args, clock.wall())?;
     let table = args.file.read()?.table("payments")?.ok_or(ReconcileError::NoServices)?;
     let providers = Providers::new(Arc::new(clock));
     providers.prepare(Some(table))?();
     let cluster = Cluster::new(&args.options.target)?;
-    let mut result = Reconciled::default();
+    let mut result = Reconciliation::default();
     for provider in providers.names() {
         let wanted =
             |of, from| StatementQuery { provider: provider.clone(), of, from, to, after: None };
         let charges = lines(&providers, wanted(StatementKind::Charges, from)).await?;
         result.charges += charges.len() as u64;
-        cluster.compare(&provider, &charges, Check::Agrees(charged), &mut result).await?;
+        cluster.compare(&provider, &charges, Check::Agrees(check_charge), &mut result).await?;
 
         let mut refunded: BTreeMap<PaymentId, StatementLine> = BTreeMap::new();
         for (payment, line) in lines(&providers, wanted(StatementKind::Refunds, from)).await? {
@@ -190,7 +190,7 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciled, ReconcileError> {
             refunded.insert(payment, StatementLine { minor: known + line.minor, ..line });
         }
         let refunded: Vec<_> = refunded.into_iter().collect();
-        cluster.compare(&provider, &refunded, Check::Agrees(refunds_of), &mut result).await?;
+        cluster.compare(&provider, &refunded, Check::Agrees(check_refunds), &mut result).await?;
 
         // Lists go by the day on which an object was created, and these change weeks later.
         let long_before = WallMs(from.0.saturating_sub(REFUNDABLE_MS));
@@ -243,7 +243,7 @@ async fn page(
                 | ProviderError::Unavailable(_),
             ) if tries < TRIES => {
                 tries += 1;
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
             result => return result,
         }
@@ -251,7 +251,7 @@ async fn page(
 }
 
 /// Compares a charge with the payment. Returns the difference, if there is one.
-fn charged(line: &StatementLine, known: &Payment) -> Option<String> {
+fn check_charge(line: &StatementLine, known: &Payment) -> Option<String> {
     if known.provider_reference.as_ref() != Some(&line.intent) {
         return Some("the card was charged twice, or by another payment intent".to_owned());
     }
@@ -261,19 +261,20 @@ fn charged(line: &StatementLine, known: &Payment) -> Option<String> {
         return Some(format!("{minor} {currency} were charged, not {total_minor} {own}"));
     }
     let is_paid = known.status == PaymentStatus::Paid;
-    (!is_paid).then(|| format!("the card was charged, but the payment is {}", word(&known.status)))
+    (!is_paid)
+        .then(|| format!("the card was charged, but the payment is {}", status_name(&known.status)))
 }
 
 /// Compares the sum of the refunds of these days with the payment. Earlier and later ones can make
 /// the sum of the cluster larger.
-fn refunds_of(line: &StatementLine, known: &Payment) -> Option<String> {
+fn check_refunds(line: &StatementLine, known: &Payment) -> Option<String> {
     let at_provider = line.minor;
     let own = known.refunded_minor;
     (own < at_provider).then(|| format!("{at_provider} were refunded, but the cluster has {own}"))
 }
 
 /// Says what a look-up has changed. The event of the service that should have said it was lost.
-fn corrected(before: &Payment, after: &Payment) -> Option<String> {
+fn describe_correction(before: &Payment, after: &Payment) -> Option<String> {
     let sums = |payment: &Payment| (payment.refunded_minor, payment.disputed_minor);
     let ((refunded, disputed), (had_refunded, had_disputed)) = (sums(after), sums(before));
     (sums(after) != sums(before)).then(|| {
@@ -292,7 +293,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn new(target: &'a NodeOption) -> Result<Self, ToolError> {
-        let client = target.bearer.client().timeout(RESPONSE_WITHIN).build();
+        let client = target.bearer.client().timeout(RESPONSE_TIMEOUT).build();
         let client = client
             .map_err(|source| ToolError::Unreachable { node: target.node.clone(), source })?;
         Ok(Self { client, target })
@@ -304,9 +305,9 @@ impl<'a> Cluster<'a> {
         provider: &str,
         lines: &[(PaymentId, StatementLine)],
         check: Check,
-        result: &mut Reconciled,
+        result: &mut Reconciliation,
     ) -> Result<(), ReconcileError> {
-        for some in lines.chunks(AT_ONCE) {
+        for some in lines.chunks(CONCURRENCY) {
             let compare =
                 |own: &(PaymentId, StatementLine)| self.difference(own.0, own.1.clone(), check);
             let found = join_all(some.iter().map(compare)).await;
@@ -341,7 +342,7 @@ impl<'a> Cluster<'a> {
         let looked_up = self.payment(Method::POST, &format!("{path}/look-up")).await?;
         Ok(looked_up.map_or_else(missing, |now| match check {
             Check::Agrees(differs) => differs(&line, &now),
-            Check::Stays => corrected(&known, &now),
+            Check::Stays => describe_correction(&known, &now),
         }))
     }
 
@@ -369,7 +370,7 @@ impl<'a> Cluster<'a> {
                 return Err(ToolError::Refused { node, status: None, problem: problem.detail });
             }
             tries += 1;
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 }
@@ -412,14 +413,15 @@ mod tests {
 
     #[test]
     fn a_charge_must_be_the_one_of_its_payment() {
-        let what = |line: &StatementLine, known: &Payment| charged(line, known).unwrap_or_default();
+        let what =
+            |line: &StatementLine, known: &Payment| check_charge(line, known).unwrap_or_default();
         assert_eq!(what(&line("pi_1", 1_186), &known()), "");
         assert!(what(&line("pi_2", 1_186), &known()).contains("twice"));
         assert!(what(&line("pi_1", 1_185), &known()).contains("not 1186 EUR"));
         let open = Payment { status: PaymentStatus::Processing, ..known() };
         assert!(what(&line("pi_1", 1_186), &open).contains("PROCESSING"));
-        assert_eq!(refunds_of(&line("pi_1", 100), &known()), None);
-        assert!(refunds_of(&line("pi_1", 101), &known()).is_some());
+        assert_eq!(check_refunds(&line("pi_1", 100), &known()), None);
+        assert!(check_refunds(&line("pi_1", 101), &known()).is_some());
     }
 
     #[test]
@@ -434,6 +436,6 @@ mod tests {
         assert_eq!(period(&one, now).unwrap(), (from, WallMs(1_797_724_800_000)));
         // The default of the first day is yesterday, which is after this last one.
         let none = ReconcileArgs { to: day("2026-12-18"), ..options() };
-        assert!(matches!(period(&none, now), Err(ReconcileError::NoDays(..))));
+        assert!(matches!(period(&none, now), Err(ReconcileError::EmptyPeriod(..))));
     }
 }

@@ -24,7 +24,7 @@ Examples:
   hansom policy tariff.per_km_minor=150")]
 pub(crate) struct PolicyArgs {
     /// Value to set, as in pickup_cap_ms=240000; lists and objects as JSON.
-    #[arg(value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(value_name = "NAME=VALUE", value_parser = parse_assignment)]
     pub(crate) set: Vec<(String, Value)>,
     #[command(flatten)]
     pub(crate) options: QueryOptions,
@@ -45,7 +45,7 @@ enum PolicyError {
 }
 
 /// Parses a name and a value. A value that is not JSON counts as a string.
-fn pair(text: &str) -> Result<(String, Value), String> {
+fn parse_assignment(text: &str) -> Result<(String, Value), String> {
     let (name, value) = text.split_once('=').ok_or("a value needs a name: NAME=VALUE")?;
     let value = serde_json::from_str(value).unwrap_or_else(|_| Value::String(value.to_owned()));
     Ok((name.replace('-', "_"), value))
@@ -53,11 +53,11 @@ fn pair(text: &str) -> Result<(String, Value), String> {
 
 /// `hansom policy`.
 pub(crate) async fn policy(args: PolicyArgs) -> ExitCode {
-    let found = shown_or_set(&args).await;
+    let found = get_or_set(&args).await;
     finish("hansom policy", &args.options, found, table)
 }
 
-async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
+async fn get_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
     let target = &args.options.target;
     let path = "/v1/policy";
     let view: Policy = exchange(target, Method::GET, path, &[], None).await?;
@@ -71,7 +71,9 @@ async fn shown_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
     let changed = session.request(Method::PATCH, path, |request| request.json(&change)).await;
     changed.map_err(|error| match error {
         ToolError::Refused { .. } => PolicyError::Refused(error),
-        ToolError::Unreachable { .. } | ToolError::Unreadable { .. } => PolicyError::Tool(error),
+        ToolError::Unreachable { .. } | ToolError::InvalidResponse { .. } => {
+            PolicyError::Tool(error)
+        }
     })
 }
 
@@ -121,16 +123,19 @@ mod tests {
         for (text, value) in
             [("a=3", json!(3)), ("a=[1,2]", json!([1, 2])), ("a=per-trip", json!("per-trip"))]
         {
-            assert_eq!(pair(text), Ok(("a".to_owned(), value)));
+            assert_eq!(parse_assignment(text), Ok(("a".to_owned(), value)));
         }
-        assert_eq!(pair("pickup-cap-ms=1").map(|(name, _)| name), Ok("pickup_cap_ms".to_owned()));
-        assert!(pair("a").is_err());
+        assert_eq!(
+            parse_assignment("pickup-cap-ms=1").map(|(name, _)| name),
+            Ok("pickup_cap_ms".to_owned())
+        );
+        assert!(parse_assignment("a").is_err());
     }
 
     #[test]
     fn a_name_with_a_dot_sets_one_field() {
         let policy = json!({ "seats": 4, "tariff": { "base_minor": 250, "per_km_minor": 120 } });
-        let set = |text| changes(policy.as_object().unwrap(), &[pair(text).unwrap()]);
+        let set = |text| changes(policy.as_object().unwrap(), &[parse_assignment(text).unwrap()]);
         let tariff = json!({ "tariff": { "base_minor": 250, "per_km_minor": 95 } });
         assert_eq!(Value::Object(set("tariff.per_km_minor=95").unwrap()), tariff);
         assert_eq!(Value::Object(set("seats=6").unwrap()), json!({ "seats": 6 }));

@@ -13,10 +13,10 @@ use tokio::time::sleep;
 
 const PATH: &str = "/v1/regions";
 /// Interval between two looks at a drill.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a drill may take after the phones have sent their copies, in seconds. The cluster gives
 /// up earlier.
-const DRILL_WITHIN_S: u32 = 120;
+const DRILL_TIMEOUT_S: u32 = 120;
 
 /// The options of `hansom region`.
 #[derive(Debug, Clone, clap::Args)]
@@ -102,9 +102,9 @@ enum RegionError {
     #[error(transparent)]
     Tool(#[from] ToolError),
     #[error("{} cannot be read: {source}", file.display())]
-    Unread { file: PathBuf, source: std::io::Error },
+    Read { file: PathBuf, source: std::io::Error },
     #[error("{} is not a regions file: {source}; see `hansom region --help`", file.display())]
-    NoFile { file: PathBuf, source: serde_json::Error },
+    InvalidFile { file: PathBuf, source: serde_json::Error },
     #[error("the drill has no result yet; `hansom region status` shows it later")]
     Late,
 }
@@ -129,7 +129,7 @@ pub(crate) async fn region(args: RegionArgs) -> ExitCode {
             let path = format!("{PATH}/cities/{city}/take");
             let taken: Result<Regions, _> =
                 exchange(&options.target, Method::POST, &path, &[], None).await;
-            finish("hansom region take", &options, taken, |view| moved(view, city))
+            finish("hansom region take", &options, taken, |view| takeover_message(view, city))
         }
         RegionAction::Drill { within_s, options } => {
             let done = drill(&options, within_s).await;
@@ -145,9 +145,9 @@ async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError
         true => std::io::read_to_string(std::io::stdin()),
         false => std::fs::read_to_string(file),
     };
-    let text = text.map_err(|source| RegionError::Unread { file: file.to_owned(), source })?;
+    let text = text.map_err(|source| RegionError::Read { file: file.to_owned(), source })?;
     let regions: RegionsFile = serde_json::from_str(&text)
-        .map_err(|source| RegionError::NoFile { file: file.to_owned(), source })?;
+        .map_err(|source| RegionError::InvalidFile { file: file.to_owned(), source })?;
     let body = serde_json::to_value(regions).unwrap_or_default();
     Ok(exchange(&options.target, Method::PUT, PATH, &[], Some(body)).await?)
 }
@@ -161,8 +161,8 @@ async fn drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionErr
     let begun: Regions = exchange(target, Method::POST, &path, &query, None).await?;
     let began_at_ms = begun.drill.map_or(0, |drill| drill.began_at_ms);
     print::print_message(format_args!("drivers' phones send their copies for {within_s} s ..."));
-    for _ in 0..within_s + DRILL_WITHIN_S {
-        sleep(LOOK_EVERY).await;
+    for _ in 0..within_s + DRILL_TIMEOUT_S {
+        sleep(POLL_INTERVAL).await;
         // The node may not respond for a moment. If another operator has started a drill since, its
         // result is as good.
         let now: Result<Regions, ToolError> = request(target, PATH, &[]).await;
@@ -193,7 +193,7 @@ fn result(drill: &Drill) -> String {
 }
 
 /// Returns what follows after a region has taken a city, and what is left to do.
-fn moved(view: &Regions, city: u16) -> String {
+fn takeover_message(view: &Regions, city: u16) -> String {
     let region = view.this;
     let silent = view.silent.iter().map(|silent| {
         format!(
@@ -256,7 +256,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn the_file_that_the_help_shows_is_one() {
+    fn the_example_file_in_the_help_is_valid() {
         use clap::Args as _;
         let command = RegionArgs::augment_args(clap::Command::new("x"));
         let help = command.get_after_long_help().map(ToString::to_string).unwrap_or_default();
@@ -269,11 +269,11 @@ mod tests {
     #[test]
     fn an_operator_who_takes_a_city_hears_of_nodes_that_would_keep_its_phones() {
         let mut view = Regions { this: 2, ..Regions::default() };
-        let text = moved(&view, 7);
+        let text = takeover_message(&view, 7);
         assert!(text.starts_with("region 2 serves city 7;") && text.contains("stop its nodes"));
         assert!(!text.contains("does not respond"), "{text}");
         view.silent = vec![1, 3];
-        let text = moved(&view, 7);
+        let text = takeover_message(&view, 7);
         assert!(text.contains("\nregion 1 does not") && text.contains("\nregion 3 does not"));
     }
 

@@ -2,18 +2,18 @@
 
 mod texts;
 
-use super::client::args::{Reaching, driver, place, rider};
+use super::client::args::{ConnectionArgs, driver, place, rider};
 use super::client::context::{CommandContext, random};
 use super::client::error::CommandError;
 use super::client::finish;
-use super::word;
+use super::status_name;
 use api::client::{Failure, NoResponse, Party, SosLog, SosSender, Token};
 use api::{
     Incident, IncidentDetails, IncidentList, IncidentNote, IncidentState, SosCaller, SosRaised,
 };
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use node::print;
-use node::startup::told_to_stop;
+use node::startup::shutdown_signal;
 use proto::units::Clock as _;
 use proto::{DriverId, IncidentId, Point, RiderId};
 use serde_json::json;
@@ -23,11 +23,11 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::sync::Arc;
-use texts::{accepted, brief, details, table};
+use texts::{details, format_receipt, format_summary, table};
 
 /// How long `raise` waits for the list of listeners, in milliseconds. The nodes of --node are as
 /// good.
-const SETTINGS_WITHIN_MS: u64 = 1_000;
+const SETTINGS_TIMEOUT_MS: u64 = 1_000;
 
 /// The options of `hansom sos`.
 #[derive(Debug, Clone, clap::Args)]
@@ -59,7 +59,7 @@ pub(crate) struct SosArgs {
     #[command(subcommand)]
     command: SosCommand,
     #[command(flatten)]
-    reaching: Reaching,
+    connection: ConnectionArgs,
 }
 
 /// The subcommands.
@@ -179,13 +179,13 @@ pub(crate) async fn sos(args: SosArgs) -> ExitCode {
 }
 
 /// Returns what remains to be printed.
-async fn run(SosArgs { command, reaching }: SosArgs) -> Result<String, CommandError> {
-    let token = reaching.token()?;
-    let nodes = reaching.node.clone();
-    let options = reaching.options();
-    let context = CommandContext::new(reaching)?;
+async fn run(SosArgs { command, connection }: SosArgs) -> Result<String, CommandError> {
+    let token = connection.token()?;
+    let nodes = connection.node.clone();
+    let options = connection.options();
+    let context = CommandContext::new(connection)?;
     let client = &context.client;
-    let brief = |incident: &Incident, now| brief(incident, &options, now);
+    let brief = |incident: &Incident, now| format_summary(incident, &options, now);
     match command {
         SosCommand::Raise(args) => raise(&context, &args, nodes, token).await,
         SosCommand::Watch => watch(&context, &options).await.map(|()| String::new()),
@@ -211,7 +211,7 @@ async fn run(SosArgs { command, reaching }: SosArgs) -> Result<String, CommandEr
             };
             let page = |cursor: Option<&str>| client.incidents(state, cursor).read_as();
             let all = context.pages("incidents", page).await?;
-            context.shown(json!({ "incidents": all, "next_cursor": null }), table)
+            context.format_response(json!({ "incidents": all, "next_cursor": null }), table)
         }
         #[cfg(feature = "tools")]
         SosCommand::Centre(args) => {
@@ -226,7 +226,7 @@ async fn watch(context: &CommandContext, options: &str) -> Result<(), CommandErr
     print::print_message("waiting for emergencies, until Ctrl-C");
     tokio::select! {
         ended = follow(context, options) => ended.map(|never| match never {}),
-        () = told_to_stop() => Ok(()),
+        () = shutdown_signal() => Ok(()),
     }
 }
 
@@ -249,7 +249,10 @@ async fn follow(context: &CommandContext, options: &str) -> Result<Infallible, C
         }
         let still = without_place(&incident);
         if shown.insert(incident.incident_id, still.clone()) != Some(still) {
-            print::data(format_args!("{}\n", brief(&incident, options, context.clock.wall())))?;
+            print::data(format_args!(
+                "{}\n",
+                format_summary(&incident, options, context.clock.wall())
+            ))?;
         }
     }
 }
@@ -262,7 +265,7 @@ fn without_place(incident: &Incident) -> Incident {
 }
 
 fn failed(failure: Failure) -> CommandError {
-    CommandError::Failed { failure, keyed: false, found: None }
+    CommandError::Failed { failure, needs_key: false, found: None }
 }
 
 /// Acts as the phone of a caller.
@@ -272,7 +275,7 @@ async fn raise(
     nodes: Vec<String>,
     token: Option<Token>,
 ) -> Result<String, CommandError> {
-    let settings = context.client.sos_settings().within_ms(SETTINGS_WITHIN_MS).send().await;
+    let settings = context.client.sos_settings().within_ms(SETTINGS_TIMEOUT_MS).send().await;
     let listeners = settings.map(|settings| settings.listeners).unwrap_or_default();
     let listeners = if listeners.is_empty() { nodes } else { listeners };
     let mut phone = Phone::new(context, args, &listeners, token)?;
@@ -284,7 +287,7 @@ async fn raise(
     }
     tokio::select! {
         ended = phone.send(args) => ended?,
-        () = told_to_stop() => {}
+        () = shutdown_signal() => {}
     }
     let Some(state) = phone.log.receipt().map(|receipt| receipt.state) else {
         return Err(CommandError::Sentence(format!(
@@ -293,7 +296,7 @@ async fn raise(
         )));
     };
     if context.json {
-        let state = word(&state);
+        let state = status_name(&state);
         return Ok(json!({ "incident_id": incident.to_string(), "state": state }).to_string());
     }
     Ok(match state {
@@ -334,16 +337,16 @@ impl<'a> Phone<'a> {
     async fn send(&mut self, args: &RaiseArgs) -> Result<(), CommandError> {
         let clock = &self.context.clock;
         loop {
-            let every_ms = self.log.position_every_ms(clock.mono());
+            let every_ms = self.log.position_interval_ms(clock.mono());
             self.sender.exchange(&mut self.log, clock, every_ms).await;
             match self.log.receipt() {
                 Some(receipt) => {
                     let news = (receipt.state, receipt.copies >= 2);
                     if self.said.replace(news) != Some(news) && !self.context.json {
-                        print::data(accepted(receipt))?;
+                        print::data(format_receipt(receipt))?;
                     }
                 }
-                None => self.complain(),
+                None => self.report_failure(),
             }
             if self.log.is_closed() || args.once && self.log.receipt().is_some() {
                 return Ok(());
@@ -353,8 +356,8 @@ impl<'a> Phone<'a> {
     }
 
     /// Prints why no node has accepted the incident, once for each reason.
-    fn complain(&mut self) {
-        let why = self.sender.trouble();
+    fn report_failure(&mut self) {
+        let why = self.sender.last_error();
         if self.trouble == why {
             return;
         }
@@ -364,7 +367,7 @@ impl<'a> Phone<'a> {
             false => "",
         };
         print::print_message(format_args!(
-            "no node has accepted it yet, trying again: {why}{next}"
+            "no node has accepted the emergency yet, trying again: {why}{next}"
         ));
     }
 }
@@ -375,7 +378,7 @@ mod tests {
     use clap::Args as _;
 
     #[test]
-    fn the_command_line_makes_sense_down_to_its_leaves() {
+    fn all_subcommand_definitions_are_valid() {
         SosArgs::augment_args(clap::Command::new("sos")).debug_assert();
     }
 }

@@ -10,7 +10,7 @@ use jsonwebtoken::jwk::{
     AlgorithmParameters, CommonParameters, Jwk, KeyAlgorithm, OctetKeyParameters, OctetKeyType,
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
-use node::auth::{self, BadKeys, Claims, KeySources, Role};
+use node::auth::{self, Claims, KeySetError, KeySources, Role};
 use node::clock::SystemClock;
 use node::print;
 use node::random::SeededRandom;
@@ -85,7 +85,7 @@ pub(crate) enum TokenCommand {
         expires_at: Option<u64>,
         /// Print a link that opens the operators' console with the token. URL is the address of a
         /// node or of the load balancer.
-        #[arg(long, value_name = "URL", value_parser = site)]
+        #[arg(long, value_name = "URL", value_parser = parse_site)]
         link: Option<String>,
     },
 }
@@ -123,15 +123,15 @@ impl SigningKeys {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TokenError {
     #[error(transparent)]
-    Keys(#[from] BadKeys),
+    Keys(#[from] KeySetError),
     #[error("{path} has a key {kid:?} already; choose another name")]
-    Twice { path: PathBuf, kid: String },
+    DuplicateKeyId { path: PathBuf, kid: String },
     #[error("{0} has no shared secret; only its issuer can create its tokens")]
-    NotOurs(PathBuf),
+    NoSharedSecret(PathBuf),
     #[error("cannot write {path}: {source}")]
     Write { path: PathBuf, source: std::io::Error },
-    #[error("the operating system gives no random bytes: {0}")]
-    Chance(String),
+    #[error("failed to get random bytes from the operating system: {0}")]
+    Random(String),
     #[error("cannot sign: {0}")]
     Sign(#[from] jsonwebtoken::errors::Error),
     #[error("--subject {0:?} is neither an id of this role (rdr_..., drv_...) nor an external_id")]
@@ -145,12 +145,12 @@ fn key_file(text: &str) -> Result<PathBuf, String> {
 }
 
 /// Checks the address of a node or of a load balancer. Returns it without the slash at its end.
-fn site(text: &str) -> Result<String, String> {
+fn parse_site(text: &str) -> Result<String, String> {
     let url = reqwest::Url::parse(text).map_err(|error| error.to_string())?;
     let is_plain = url.query().is_none() && url.fragment().is_none();
     match matches!(url.scheme(), "http" | "https") && is_plain {
         true => Ok(url.as_str().trim_end_matches('/').to_owned()),
-        false => Err("it must be as in https://hansom.example.com".to_owned()),
+        false => Err("expected a URL such as https://hansom.example.com".to_owned()),
     }
 }
 
@@ -183,10 +183,10 @@ pub(crate) fn run(command: TokenCommand) -> ExitCode {
 pub(super) fn new_key(path: &Path, kid: String) -> Result<String, TokenError> {
     let mut keys = if path.exists() { auth::read_keys(path)? } else { Vec::new() };
     if keys.iter().any(|key| key["kid"] == *kid) {
-        return Err(TokenError::Twice { path: path.to_owned(), kid });
+        return Err(TokenError::DuplicateKeyId { path: path.to_owned(), kid });
     }
     let mut secret = [0; SECRET_BYTES];
-    let chance = SeededRandom::from_os().map_err(|error| TokenError::Chance(error.to_string()))?;
+    let chance = SeededRandom::from_os().map_err(|error| TokenError::Random(error.to_string()))?;
     chance.fill(&mut secret);
     let new = Jwk {
         common: CommonParameters {
@@ -209,7 +209,7 @@ pub(super) fn new_key(path: &Path, kid: String) -> Result<String, TokenError> {
     let file = options.write(true).create(true).truncate(true).mode(0o600).open(&draft);
     let written = file.and_then(|mut file| {
         file.write_all(text.as_bytes())?;
-        keep_readers(&file, path)?;
+        copy_permissions(&file, path)?;
         file.sync_all()
     });
     let replaced = written.and_then(|()| std::fs::rename(&draft, path));
@@ -223,7 +223,7 @@ pub(super) fn new_key(path: &Path, kid: String) -> Result<String, TokenError> {
 
 /// Gives a file the owner and the permissions of the one that it replaces, if there is one. The
 /// node often runs as another user than the operator, and could not read its keys any more.
-fn keep_readers(file: &File, replaced: &Path) -> io::Result<()> {
+fn copy_permissions(file: &File, replaced: &Path) -> io::Result<()> {
     let old = match std::fs::metadata(replaced) {
         Ok(old) => old,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -248,7 +248,7 @@ fn sign(
         return Err(TokenError::Subject(named));
     }
     let keys = auth::read_keys(path)?;
-    let not_ours = || TokenError::NotOurs(path.to_owned());
+    let not_ours = || TokenError::NoSharedSecret(path.to_owned());
     // The set may also have the public keys of another issuer.
     let shared = |key| {
         let Jwk { common, algorithm } = serde_json::from_value(key).ok()?;
@@ -313,11 +313,11 @@ mod tests {
             ("https://hansom.example.com", "https://hansom.example.com/console/#token=a.b.c"),
             ("http://127.0.0.1:8001/", "http://127.0.0.1:8001/console/#token=a.b.c"),
         ] {
-            assert_eq!(console_link(&site(text).unwrap(), "a.b.c"), link);
+            assert_eq!(console_link(&parse_site(text).unwrap(), "a.b.c"), link);
         }
         for text in ["", "hansom.example.com", "localhost:8001", "https://a.b/?c", "https://a.b/#c"]
         {
-            assert!(site(text).is_err(), "{text}");
+            assert!(parse_site(text).is_err(), "{text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! What `hansom ring` shows beside the members: why a node is not ready, and the warnings.
 //! The warnings are in the first `nodes` event of the live map.
 
-use super::{NodeOption, ToolError, WITHIN, address, open};
+use super::{NodeOption, RESPONSE_TIMEOUT, ToolError, address, open};
 use api::{Cluster, LiveNodes, Readiness, Warning};
 use reqwest::Method;
 use serde::Serialize;
@@ -24,7 +24,7 @@ pub(super) struct Ring {
 pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
     let (_, url) = address(target, "/readyz");
     let Ok(client) = target.bearer.client().build() else { return Vec::new() };
-    let request = client.get(url).timeout(WITHIN).send();
+    let request = client.get(url).timeout(RESPONSE_TIMEOUT).send();
     let Ok(response) = request.await else { return Vec::new() };
     response.json::<Readiness>().await.map_or(Vec::new(), |readiness| readiness.reasons)
 }

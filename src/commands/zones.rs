@@ -59,9 +59,9 @@ pub(crate) enum Action {
 #[derive(Debug, thiserror::Error)]
 enum FileError {
     #[error("{} cannot be read: {source}", file.display())]
-    Unread { file: PathBuf, source: std::io::Error },
+    Read { file: PathBuf, source: std::io::Error },
     #[error("{} is not a list of zones, see `hansom zones --help`: {source}", file.display())]
-    NoList { file: PathBuf, source: serde_json::Error },
+    InvalidList { file: PathBuf, source: serde_json::Error },
 }
 
 /// `hansom zones`.
@@ -86,9 +86,9 @@ pub(crate) async fn zones(args: ZonesArgs) -> ExitCode {
 fn read(file: PathBuf) -> Result<Vec<NewZone>, FileError> {
     let text = match std::fs::read(&file) {
         Ok(text) => text,
-        Err(source) => return Err(FileError::Unread { file, source }),
+        Err(source) => return Err(FileError::Read { file, source }),
     };
-    serde_json::from_slice(&text).map_err(|source| FileError::NoList { file, source })
+    serde_json::from_slice(&text).map_err(|source| FileError::InvalidList { file, source })
 }
 
 async fn set(options: &QueryOptions, zones: Vec<NewZone>) -> Result<Zones, ToolError> {
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_that_the_help_shows_is_one() {
+    fn the_example_file_in_the_help_is_valid() {
         use clap::Args as _;
         let command = ZonesArgs::augment_args(clap::Command::new("x"));
         let help = command.get_after_long_help().map(ToString::to_string).unwrap_or_default();

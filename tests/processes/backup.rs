@@ -4,13 +4,13 @@
 
 use crate::support::files::seal_keys;
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use api::BackupOrders;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use testkit::{Response, Ride, SQUARE, eventually};
 
-/// The most requests of one exchange. A restoration takes three.
+/// Maximum number of requests of one exchange. A restoration takes three.
 const REQUESTS_MAX: usize = 8;
 
 /// The copies on a phone, by key.
@@ -38,7 +38,7 @@ impl Copies {
             let body = json!({ "app": "test/1.0", "keys": keys, "values": values });
             // While an earlier request is in progress, the phone has to wait.
             let response: Response = eventually("the phone is served", async || {
-                let response = cluster.post(&path, By::Driver(driver), &body).await;
+                let response = cluster.post(&path, Caller::Driver(driver), &body).await;
                 (response.status != 429).then_some(response)
             })
             .await;
@@ -68,7 +68,7 @@ async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
     phone.back_up(&cluster, &dee).await;
     assert_eq!(phone.keys(), [format!("{trip}@1.3")]);
 
-    cluster.found_again(&[&keys, "--region=2"]).await;
+    cluster.bootstrap_again(&[&keys, "--region=2"]).await;
     let about = format!("/v1/trips/{trip}");
     cluster.get(1, &about).await.problem(404, "TRIP_NOT_FOUND");
     phone.back_up(&cluster, &dee).await;
@@ -82,7 +82,7 @@ async fn a_ride_goes_on_after_all_nodes_have_lost_their_disks() {
     cluster.step(&dee, &trip, &["end"]).await;
     let as_ada = cluster.request(cluster.any(), &format!("GET /v1/bookings/{booking}")).rider(&ada);
     assert_eq!(as_ada.send().await.expect(200).json["status"], "COMPLETED");
-    cluster.becomes(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
     phone.back_up(&cluster, &dee).await;
     assert_eq!(phone.keys(), [format!("{trip}@1.3-2.4+over")]);
 }
@@ -100,7 +100,7 @@ async fn a_finished_ride_does_not_come_back() {
     phone.back_up(&cluster, &dee).await;
     assert_eq!(phone.keys(), [format!("{trip}@1.3+over")]);
 
-    cluster.found_again(&[&keys, "--region=2"]).await;
+    cluster.bootstrap_again(&[&keys, "--region=2"]).await;
     let about = format!("/v1/trips/{trip}");
     phone.back_up(&cluster, &dee).await;
     cluster.get(1, &about).await.problem(404, "TRIP_NOT_FOUND");
@@ -119,12 +119,12 @@ async fn a_socket_that_was_open_before_tells_what_happens_to_a_ride_that_came_ba
     let mut copies = Copies::default();
     copies.back_up(&cluster, &dee).await;
 
-    cluster.found_again(&[&keys, "--region=2"]).await;
+    cluster.bootstrap_again(&[&keys, "--region=2"]).await;
     assert_eq!(cluster.free_driver_at(1, "dee", SQUARE).await, dee);
     let mut phone = cluster.phone(1, &dee).await;
     copies.back_up(&cluster, &dee).await;
     let cancel = format!("/v1/trips/{trip}/cancel");
-    cluster.post(&cancel, By::Rider(&ada), &json!({})).await.expect(200);
+    cluster.post(&cancel, Caller::Rider(&ada), &json!({})).await.expect(200);
     while phone.wait_for("trip").await["status"] != "CANCELLED" {}
     assert!(phone.seen.iter().all(|seen| seen["type"] != "offer"), "{:?}", phone.seen);
 }

@@ -6,7 +6,12 @@ use serde_json::{Value, json};
 use testkit::{SQUARE, booking_body, now_ms, unknown};
 
 /// Sends each body and expects its error code.
-async fn bodies(cluster: &Cluster, what: &str, who: (&str, &str), table: &[(&str, &str)]) {
+async fn assert_bodies_refused(
+    cluster: &Cluster,
+    what: &str,
+    who: (&str, &str),
+    table: &[(&str, &str)],
+) {
     for (body, code) in table {
         let request = cluster.request(cluster.any(), what).header(who.0, who.1).body(*body);
         let mut response = request.send().await;
@@ -50,7 +55,8 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         &deep_field,
         &long,
     ];
-    bodies(&cluster, "POST /v1/riders", nobody, &names.map(|body| (body, bad))).await;
+    assert_bodies_refused(&cluster, "POST /v1/riders", nobody, &names.map(|body| (body, bad)))
+        .await;
     let bytes: [&[u8]; 3] = [b"{\"name\":\"\xff\xfe\"}", b"\x00\x01\x02", b"\x1f\x8b\x08\x00"];
     for body in bytes {
         cluster.request(cluster.any(), "POST /v1/riders").body(body).send().await.problem(400, bad);
@@ -91,7 +97,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         driver("/locale", json!("not a language")),
     ];
     let table: Vec<(&str, &str)> = drivers.iter().map(|body| (body.as_str(), bad)).collect();
-    bodies(&cluster, "POST /v1/drivers", nobody, &table).await;
+    assert_bodies_refused(&cluster, "POST /v1/drivers", nobody, &table).await;
 
     let booking = |field: &str, value: Value| {
         let mut body = booking_body(SQUARE);
@@ -135,7 +141,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
     ];
     let table: Vec<(&str, &str)> =
         bookings.iter().map(|(body, code)| (body.as_str(), *code)).collect();
-    bodies(&cluster, "POST /v1/bookings", rider, &table).await;
+    assert_bodies_refused(&cluster, "POST /v1/bookings", rider, &table).await;
 
     let id = unknown(0).driver;
     let fix = |field: &str, value: Value| {
@@ -168,7 +174,7 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
     ];
     let table: Vec<(&str, &str)> =
         positions.iter().map(|(body, code)| (body.as_str(), *code)).collect();
-    bodies(&cluster, "PUT /v1/drivers/location", nobody, &table).await;
+    assert_bodies_refused(&cluster, "PUT /v1/drivers/location", nobody, &table).await;
 
     let trip = format!("POST /v1/trips/{}/end", unknown(7).trip);
     let ends = [
@@ -178,17 +184,19 @@ async fn bodies_that_make_no_sense_are_refused_by_name() {
         "{\"odometer_km\":\"1\"}",
     ];
     let by = ("x-driver-id", id.as_str());
-    bodies(&cluster, &trip, by, &ends.map(|body| (body, bad))).await;
+    assert_bodies_refused(&cluster, &trip, by, &ends.map(|body| (body, bad))).await;
     let accepts = [
         "{}",
         "{\"offer_id\":null}",
         "{\"offer_id\":\"off_1\"}",
         "{\"offer_id\":\"trp_00000000000000000000000000\"}",
     ];
-    bodies(&cluster, "POST /v1/trips/accept", by, &accepts.map(|body| (body, bad))).await;
+    assert_bodies_refused(&cluster, "POST /v1/trips/accept", by, &accepts.map(|body| (body, bad)))
+        .await;
     let reason = json!({ "reason": "card 4111-1111-1111-1111" }).to_string();
     let cancel = format!("POST /v1/bookings/{}/cancel", unknown(7).booking);
-    bodies(&cluster, &cancel, rider, &[("{\"reason\":1}", bad), (&reason, bad)]).await;
+    assert_bodies_refused(&cluster, &cancel, rider, &[("{\"reason\":1}", bad), (&reason, bad)])
+        .await;
 
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }

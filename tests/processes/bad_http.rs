@@ -3,7 +3,7 @@
 
 use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
-use testkit::{Response, SQUARE, Unknown, WITHIN, booking_body, now_ms, unknown};
+use testkit::{Response, SQUARE, UnknownIds, WAIT_TIMEOUT, booking_body, now_ms, unknown};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -24,7 +24,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
     };
 
     for slot in [0, u16::MAX] {
-        let Unknown { booking, trip, offer, driver, rider } = unknown(slot);
+        let UnknownIds { booking, trip, offer, driver, rider } = unknown(slot);
         let post = async |what: &str, status: u16, code: &str| {
             let request = cluster.request(cluster.any(), what).driver(&driver).json(&json!({}));
             request.send().await.problem(status, code);
@@ -152,7 +152,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
     {
         expect(&format!("GET /v1/cluster/lookup?{key}"), 400, bad).await;
     }
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }
 
 #[tokio::test]
@@ -244,7 +244,7 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
         let cancel = format!("POST /v1/bookings/{booking}/cancel");
         cluster.request(cluster.any(), &cancel).rider(&rider).send().await.expect(200);
     }
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }
 
 /// Sends bytes to an HTTP port, and then ends the sending side. Returns the response.
@@ -255,7 +255,7 @@ async fn raw(cluster: &Cluster, node: u64, bytes: &[u8]) -> Vec<u8> {
     let _closed = stream.shutdown().await;
     let mut response = Vec::new();
     let reading = stream.read_to_end(&mut response);
-    let _reset = timeout(WITHIN, reading).await.expect("the node closes it");
+    let _reset = timeout(WAIT_TIMEOUT, reading).await.expect("the node closes it");
     response
 }
 
@@ -302,5 +302,5 @@ async fn bytes_that_are_no_http_cost_their_connection_and_nothing_else() {
             said.is_empty() || said.starts_with("HTTP/1.1 4") || said.starts_with("HTTP/1.0 4");
         assert!(refused, "{shown:?}: {said}");
     }
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }

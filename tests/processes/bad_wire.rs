@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 use ledger::replicated::bootstrap::ClusterId;
 use node::clock::SystemClock;
 use node::net::{Net, Tcp};
-use node::peer::encryption::Private;
-use node::peer::handshake::{self, HandshakeRefusal, HelloError, Identity};
+use node::peer::encryption::EncryptedStream;
+use node::peer::handshake::{self, HandshakeError, HandshakeRefusal, Identity};
 use node::peer::pool::Pool;
 use node::random::SeededRandom;
 use proto::envelope::{Envelope, FRAME_MAX, Route, Subject};
@@ -19,7 +19,7 @@ use sim_harness::nodes::process::KillOnDrop;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::{Phone, SQUARE, WITHIN, eventually, free_address, now_ms};
+use testkit::{Phone, SQUARE, WAIT_TIMEOUT, eventually, free_address, now_ms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -41,7 +41,7 @@ fn code_of(message: Option<Value>) -> String {
 }
 
 #[tokio::test]
-async fn a_phone_that_talks_nonsense_is_told_so_and_in_the_end_cut_off() {
+async fn a_phone_that_sends_invalid_messages_gets_errors_and_is_disconnected() {
     let (cluster, riders) = Cluster::with_riders().await;
     let driver = cluster.driver_at(1, "dee").await;
 
@@ -79,23 +79,23 @@ async fn a_phone_that_talks_nonsense_is_told_so_and_in_the_end_cut_off() {
     // A valid message in between resets the count of invalid ones.
     for round in 0..3 {
         for (message, code) in table {
-            phone.say(message).await;
-            assert_eq!(code_of(phone.hear().await), code, "round {round}: {message}");
+            phone.send_text(message).await;
+            assert_eq!(code_of(phone.recv().await), code, "round {round}: {message}");
         }
         phone.send(Message::binary(vec![0xff; 100])).await;
-        assert_eq!(code_of(phone.hear().await), "BAD_REQUEST");
-        phone.say(ping(SQUARE.0).to_string()).await;
+        assert_eq!(code_of(phone.recv().await), "BAD_REQUEST");
+        phone.send_text(ping(SQUARE.0).to_string()).await;
     }
     for _ in 0..16 {
-        phone.say("nonsense").await;
+        phone.send_text("nonsense").await;
     }
     phone.closed().await;
 
     let largest = 32 << 10;
     let mut phone = open(&cluster, 3, &driver).await;
-    phone.say(" ".repeat(largest)).await;
-    assert_eq!(code_of(phone.hear().await), "BAD_REQUEST");
-    phone.say(" ".repeat(largest + 1)).await;
+    phone.send_text(" ".repeat(largest)).await;
+    assert_eq!(code_of(phone.recv().await), "BAD_REQUEST");
+    phone.send_text(" ".repeat(largest + 1)).await;
     assert_eq!(phone.closed_with().await.map(|(code, _)| code), Some(1009));
     // Garbage, an unmasked frame, a frame of 2^62 bytes, a continuation without a first frame, and
     // a text that is not UTF-8.
@@ -116,21 +116,21 @@ async fn a_phone_that_talks_nonsense_is_told_so_and_in_the_end_cut_off() {
     let mut first = open(&cluster, 1, &driver).await;
     let mut second = open(&cluster, 2, &driver).await;
     for phone in [&mut first, &mut second] {
-        phone.say("nonsense").await;
-        assert_eq!(code_of(phone.hear().await), "BAD_REQUEST");
+        phone.send_text("nonsense").await;
+        assert_eq!(code_of(phone.recv().await), "BAD_REQUEST");
     }
     drop(first);
     drop(second);
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }
 
 /// Sends bytes to a port and waits until the node has closed the connection.
-async fn until_cut_off(address: SocketAddr, bytes: &[u8]) {
+async fn send_until_closed(address: SocketAddr, bytes: &[u8]) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _closed_already = stream.write_all(bytes).await;
     let mut rest = Vec::new();
     let reading = stream.read_to_end(&mut rest);
-    let ended = timeout(WITHIN, reading).await;
+    let ended = timeout(WAIT_TIMEOUT, reading).await;
     assert!(
         ended.is_ok(),
         "an unauthenticated peer that sent {:?} is still connected",
@@ -149,35 +149,35 @@ async fn identity(of: &Cluster, cluster: &str, secret: &str) -> Identity {
     let line = ["x", "--single", "--cluster", cluster, "--cluster-key", secret];
     let config = Line::parse_from(line).args.into_config().unwrap();
     let id = of.get(1, "/v1/cluster").await.text("cluster_id");
-    let cluster = config.name_among_members(ClusterId(u64::from_str_radix(&id, 16).unwrap()));
-    Identity { cluster, node: NodeId(9), keys: config.keys.hello }
+    let cluster = config.qualified_name_with_id(ClusterId(u64::from_str_radix(&id, 16).unwrap()));
+    Identity { cluster, node: NodeId(9), keys: config.keys.handshake }
 }
 
-async fn greet(
+async fn send_handshake(
     address: SocketAddr,
     expected: u64,
     me: &Identity,
-) -> (BoxStream, Result<(), HelloError>) {
+) -> (BoxStream, Result<(), HandshakeError>) {
     let mut stream = Tcp.connect(address).await.unwrap();
     let rng = SeededRandom::from_os().unwrap();
     match handshake::dial(&mut stream, me, (NodeId(expected), handshake::Priority::Normal), &rng)
         .await
     {
-        Ok(session) => (Box::new(Private::new(stream, session)), Ok(())),
+        Ok(session) => (Box::new(EncryptedStream::new(stream, session)), Ok(())),
         Err(error) => (stream, Err(error)),
     }
 }
 
 #[tokio::test]
-async fn a_phone_that_says_too_much_is_told_so_and_then_closed() {
+async fn a_phone_that_sends_too_much_gets_an_error_and_is_disconnected() {
     let cluster = Cluster::start(3, &[]).await;
     let driver = cluster.driver_at(1, "dee").await;
     let mut phone = open(&cluster, 2, &driver).await;
     let ping = json!({ "type": "ping", "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() });
     for _ in 0..1_000 {
-        phone.say(ping.to_string()).await;
+        phone.send_text(ping.to_string()).await;
     }
-    assert_eq!(code_of(phone.hear().await), "RATE_LIMITED");
+    assert_eq!(code_of(phone.recv().await), "RATE_LIMITED");
     let closed = phone.closed_with().await;
     assert_eq!(closed, Some((1008, "too many bad messages".to_owned())));
 }
@@ -196,30 +196,34 @@ async fn strangers_at_the_peer_port_are_cut_off_while_the_members_go_on_talking(
         b"\x00\x03\x09\x09\x09",
     ];
     let peers: Vec<SocketAddr> = cluster.running().iter().map(|node| cluster.peer(*node)).collect();
-    let strangers = peers.iter().flat_map(|peer| garbage.map(|bytes| until_cut_off(*peer, bytes)));
+    let strangers =
+        peers.iter().flat_map(|peer| garbage.map(|bytes| send_until_closed(*peer, bytes)));
     tokio::join!(join_all(strangers), async {
         for _ in 0..20 {
-            cluster.all_serve_all(&riders).await;
+            cluster.assert_all_nodes_serve(&riders).await;
         }
     });
 
     // More silent connections than a node accepts from unauthenticated peers.
     let crowd = (0..300).map(|_| TcpStream::connect(cluster.peer(2)));
     let crowd = join_all(crowd).await;
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
     drop(crowd);
 
     let wrong_key = identity(&cluster, "hansom", "another secret, as long as it").await;
-    let (_, met) = greet(cluster.peer(1), 1, &wrong_key).await;
-    assert!(matches!(met, Err(HelloError::WereTurnedAway(HandshakeRefusal::Key))), "{met:?}");
+    let (_, met) = send_handshake(cluster.peer(1), 1, &wrong_key).await;
+    assert!(matches!(met, Err(HandshakeError::RejectedByPeer(HandshakeRefusal::Key))), "{met:?}");
     let elsewhere = identity(&cluster, "elsewhere", SECRET).await;
-    let (_, met) = greet(cluster.peer(1), 1, &elsewhere).await;
-    assert!(matches!(met, Err(HelloError::WereTurnedAway(HandshakeRefusal::Cluster))), "{met:?}");
-    cluster.all_serve_all(&riders).await;
+    let (_, met) = send_handshake(cluster.peer(1), 1, &elsewhere).await;
+    assert!(
+        matches!(met, Err(HandshakeError::RejectedByPeer(HandshakeRefusal::Cluster))),
+        "{met:?}"
+    );
+    cluster.assert_all_nodes_serve(&riders).await;
 }
 
 #[tokio::test]
-async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
+async fn a_peer_that_sends_garbage_loses_only_its_own_connection() {
     let (cluster, riders) = Cluster::with_riders().await;
     let me = identity(&cluster, "hansom", SECRET).await;
     let oversized = u32::try_from(FRAME_MAX + 1).unwrap().to_be_bytes();
@@ -228,11 +232,11 @@ async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
     let http = b"GET / HTTP/1.1\r\n\r\n";
     for node in cluster.running() {
         for bytes in [&oversized[..], &empty, &garbage, http, &[0xff; 64]] {
-            let (mut stream, met) = greet(cluster.peer(node), node, &me).await;
+            let (mut stream, met) = send_handshake(cluster.peer(node), node, &me).await;
             met.unwrap();
             stream.write_all(bytes).await.unwrap();
             let mut rest = Vec::new();
-            let ended = timeout(WITHIN, stream.read_to_end(&mut rest)).await;
+            let ended = timeout(WAIT_TIMEOUT, stream.read_to_end(&mut rest)).await;
             assert!(ended.is_ok(), "still connected after {:?}", &bytes[..4]);
         }
     }
@@ -277,11 +281,11 @@ async fn a_member_gone_mad_costs_its_own_connection_and_no_other() {
         }
     }
     assert_eq!(pool.counts(), (3, 3), "their connections are still open");
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }
 
 #[tokio::test]
-async fn strangers_to_the_gossip_are_not_heard() {
+async fn unauthenticated_gossip_is_ignored() {
     let (cluster, riders) = Cluster::with_riders().await;
     // A node without the right key gets no id, and never gossips.
     let directory = tempfile::tempdir().unwrap();
@@ -310,9 +314,9 @@ async fn strangers_to_the_gossip_are_not_heard() {
         sleep(Duration::from_millis(50)).await;
     }
     let ready = client.get(format!("http://{http}/readyz")).send().await.unwrap();
-    let is_logged = async || cluster.read_log(1).contains("peer refused").then_some(());
+    let is_logged = async || cluster.read_log(1).contains("rejected peer connection").then_some(());
     eventually("the seed logs the refusal", is_logged).await;
     drop(keyless);
     assert_eq!((refused, ready.status().as_u16()), (503, 503));
-    cluster.all_serve_all(&riders).await;
+    cluster.assert_all_nodes_serve(&riders).await;
 }

@@ -2,19 +2,19 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::tiers::sized;
+use crate::support::tiers::count_for_tier;
 use serde_json::Value;
-use testkit::{Ride, WITHIN, eventually, note_seen, within};
+use testkit::{Ride, WAIT_TIMEOUT, eventually, note_seen, within};
 
 /// The default of the nodes. Other tests do not wait.
-const WAITING: &str = "--bootstrap-wait-ms=3000";
-const IMPATIENT: &str = "--replace-after-ms=2000";
+const BOOTSTRAP_WAIT_FLAG: &str = "--bootstrap-wait-ms=3000";
+const FAST_REPLACE_FLAG: &str = "--replace-after-ms=2000";
 
 impl Cluster {
     /// Waits until a node warns only of the files that these nodes are started without, and of
     /// this machine's disk if that is nearly full.
     async fn is_calm(&self, node: u64) {
-        self.ring_says(node, "without [emergencies]").await;
+        self.wait_for_ring_output(node, "without [emergencies]").await;
         eventually("the node has no other warning", async || {
             let mut command = hansom();
             command.args(["ring", "--json", "--node", &format!("http://{}", self.http(node))]);
@@ -36,7 +36,7 @@ impl Cluster {
     }
 
     /// Waits until `/readyz` and the log of a node give a reason with these words.
-    async fn waits(&self, node: u64, words: &str) {
+    async fn wait_for_unready_reason(&self, node: u64, words: &str) {
         eventually(&format!("node {node} waits, and says: {words}"), async || {
             let ready = self.request(node, "GET /readyz").try_send().await?;
             note_seen(&ready.text);
@@ -47,7 +47,7 @@ impl Cluster {
     }
 
     /// Waits until `hansom ring` at a node prints these words.
-    async fn ring_says(&self, node: u64, words: &str) {
+    async fn wait_for_ring_output(&self, node: u64, words: &str) {
         eventually(&format!("`hansom ring` says: {words}"), async || {
             let mut command = hansom();
             command.args(["ring", "--node", &format!("http://{}", self.http(node))]);
@@ -83,7 +83,7 @@ impl Cluster {
 
 #[tokio::test]
 async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_each_disk() {
-    let mut cluster = Cluster::unstarted(3, &[WAITING, IMPATIENT]);
+    let mut cluster = Cluster::unstarted(3, &[BOOTSTRAP_WAIT_FLAG, FAST_REPLACE_FLAG]);
     let seeds = cluster.seeds(&[1, 2, 3]);
     for node in 1..=3 {
         cluster.set_own_flags(node, &[&seeds]);
@@ -91,18 +91,18 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
     let last = format!("seed localhost:{} does not respond", cluster.peer(2).port());
     for node in [3, 1] {
         cluster.spawn(node);
-        cluster.waits(node, &last).await;
+        cluster.wait_for_unready_reason(node, &last).await;
     }
-    cluster.ring_says(1, &last).await;
+    cluster.wait_for_ring_output(1, &last).await;
     // A node that waits takes no rides, but it accepts emergencies, and stops when it is told to.
     cluster.request(1, "POST /v1/riders").try_send().await.unwrap().problem(503, "NOT_READY");
     cluster.get(1, "/v1/sos/settings").await.expect(200);
-    cluster.hang_up(3);
+    cluster.send_sighup(3);
     cluster.stop(3).await;
     for node in [2, 3] {
         cluster.spawn(node);
     }
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
     let trip = cluster.finished_ride().await;
 
     for old in 1..=3 {
@@ -111,7 +111,7 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
         let new = cluster.rejoin(old).await;
         assert_eq!(cluster.get(new, "/v1/cluster").await.json["node"], format!("n{}", old + 3));
         cluster.is_calm(new).await;
-        cluster.spread().await;
+        cluster.wait_until_balanced().await;
     }
     cluster.all_have(&trip).await;
 }
@@ -119,18 +119,18 @@ async fn three_empty_nodes_start_from_one_list_and_a_ride_survives_the_loss_of_e
 #[tokio::test]
 #[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
-    let partitions = format!("--partitions={}", sized(8, 64));
-    let mut cluster = Cluster::unstarted(1, &[&partitions, WAITING]);
+    let partitions = format!("--partitions={}", count_for_tier(8, 64));
+    let mut cluster = Cluster::unstarted(1, &[&partitions, BOOTSTRAP_WAIT_FLAG]);
     cluster.set_own_flags(1, &["--single"]);
     cluster.restart(1).await;
     let trip = cluster.finished_ride().await;
     cluster.is_calm(1).await;
 
     cluster.join().await;
-    cluster.ring_says(2, "Add one more node").await;
+    cluster.wait_for_ring_output(2, "Add one more node").await;
     assert!(cluster.gauge("hansom_partitions_under_replicated").await > 0);
     cluster.join().await;
-    within(3 * WITHIN, "each partition has three voters", async || {
+    within(3 * WAIT_TIMEOUT, "each partition has three voters", async || {
         let view = cluster.get(3, "/v1/cluster/partitions").await.expect(200).json;
         let voters = |it: &serde_json::Value| it["voters"].as_array().map_or(0, Vec::len);
         view["partitions"].as_array()?.iter().all(|it| voters(it) == 3).then_some(())
@@ -153,7 +153,7 @@ async fn a_single_node_grows_to_three_voters_and_its_rides_survive_its_disk() {
     for node in [2, 3] {
         cluster.spawn(node);
     }
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
 
     cluster.kill(1);
     cluster.all_have(&trip).await;
@@ -183,7 +183,7 @@ async fn a_single_node_moves_to_another_machine_and_ends_when_it_is_removed() {
     .await;
     cluster.is_calm(second).await;
     cluster.resume(1);
-    let (status, log) = cluster.ends(1).await;
+    let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status == 2 && log.contains("n1 was removed from its cluster"), "{log}");
     cluster.all_have(&trip).await;
 }
@@ -212,7 +212,7 @@ async fn each_mistake_in_a_list_is_named_and_a_corrected_start_works() {
     for (flags, reporter, words) in bugs {
         cluster.set_own_flags(3, flags);
         cluster.spawn(3);
-        cluster.waits(reporter, words).await;
+        cluster.wait_for_unready_reason(reporter, words).await;
         cluster.kill(3);
     }
     cluster.set_own_flags(3, &[&seeds]);
@@ -228,14 +228,14 @@ async fn two_clusters_with_one_name_and_key_exchange_nothing_and_raise_an_alert(
     let both = format!("--seeds={},{}", ours.peer(1), theirs.peer(1));
     let empty = ours.add(&[&both]);
     ours.spawn(empty);
-    ours.waits(empty, "all seeds must be nodes of one cluster").await;
+    ours.wait_for_unready_reason(empty, "all seeds must be nodes of one cluster").await;
     ours.kill(empty);
 
     ours.kill(1);
     ours.set_own_flags(1, &[&both]);
     ours.restart(1).await;
     for cluster in [&ours, &theirs] {
-        cluster.ring_says(1, "meets another cluster at").await;
+        cluster.wait_for_ring_output(1, "meets another cluster at").await;
         assert_eq!(cluster.gauge("hansom_foreign_nodes").await, 1);
         assert_eq!(cluster.members(1).await, Some(vec![1]));
     }

@@ -5,7 +5,7 @@ use crate::support::tokens::{self, Issuer};
 use futures_util::StreamExt;
 use reqwest::header::{AUTHORIZATION, ORIGIN};
 use serde_json::{Value, json};
-use testkit::{SQUARE, WITHIN, eventually};
+use testkit::{SQUARE, WAIT_TIMEOUT, eventually};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Error;
@@ -62,7 +62,7 @@ async fn a_listed_app_follows_a_ride_and_a_foreign_page_commands_nothing() {
     assert_eq!(stream.headers()["access-control-allow-origin"], APP);
     let mut events = String::new();
     while !events.contains("event: booking") {
-        let chunk = timeout(WITHIN, stream.chunk()).await.expect("an event").unwrap();
+        let chunk = timeout(WAIT_TIMEOUT, stream.chunk()).await.expect("an event").unwrap();
         events.push_str(std::str::from_utf8(&chunk.expect("the stream is open")).unwrap());
     }
 
@@ -114,7 +114,7 @@ async fn a_drivers_web_app_sends_its_token_as_a_subprotocol_and_no_log_has_it() 
     assert_eq!(open(&cluster, &driver, APP, &other).await.err(), Some(403));
     assert_eq!(open(&cluster, &driver, APP, "a.b.c").await.err(), Some(401));
     let mut socket = open(&cluster, &driver, APP, &token).await.unwrap();
-    let hello = timeout(WITHIN, socket.next()).await.expect("a message").unwrap().unwrap();
+    let hello = timeout(WAIT_TIMEOUT, socket.next()).await.expect("a message").unwrap().unwrap();
     let hello: Value = serde_json::from_str(hello.to_text().unwrap()).unwrap();
     assert_eq!((&hello["type"], &hello["driver_id"]), (&json!("hello"), &json!(driver)));
     for node in cluster.running() {

@@ -2,7 +2,7 @@
 //! `sim/cluster/tests/it/races.rs` runs this race and five others many times.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{Request, Response, SQUARE, north_of};
 
@@ -18,7 +18,7 @@ enum Order {
 const ORDERS: [Order; 4] = [Order::FirstWins, Order::SecondWins, Order::AtOnce, Order::AtOnce];
 
 /// Returns the result of a request: `ok` or an error code.
-fn said(response: &Response) -> String {
+fn outcome(response: &Response) -> String {
     let code = response.json["code"].as_str().map(str::to_owned);
     code.unwrap_or_else(|| if response.status < 300 { "ok".into() } else { response.text.clone() })
 }
@@ -42,7 +42,7 @@ async fn race(
         }
         Order::AtOnce => tokio::join!(first.send(), second.send()),
     };
-    let ended = (said(&first), said(&second));
+    let ended = (outcome(&first), outcome(&second));
     let first_won = ("ok", lost.1);
     let second_won = (lost.0, "ok");
     let legal: &[(&str, &str)] = match order {
@@ -54,10 +54,10 @@ async fn race(
     (first, second)
 }
 
-async fn go_home(cluster: &Cluster, driver: &str) {
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+async fn go_offline(cluster: &Cluster, driver: &str) {
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
     let path = format!("/v1/drivers/{driver}/offline");
-    cluster.post(&path, By::Nobody, &json!({})).await.expect(200);
+    cluster.post(&path, Caller::Nobody, &json!({})).await.expect(200);
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
         let rider = cluster.rider_at(2, &format!("ada {n}")).await;
         let booking = cluster.book(&rider, SQUARE).await;
         let accept = async |driver: &str| {
-            let offer = cluster.offer_before(driver).await;
+            let offer = cluster.wait_for_offer(driver).await;
             let body = json!({ "offer_id": offer["offer_id"] });
             cluster
                 .request(cluster.any(), "POST /v1/trips/accept")
@@ -83,12 +83,12 @@ async fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
         let (winner, trip, loser) =
             if one.status == 201 { (&near, one, &far) } else { (&far, two, &near) };
         let path = format!("/v1/drivers/{loser}");
-        cluster.becomes(&path, "can_accept_bookings", true).await;
+        cluster.wait_for_field(&path, "can_accept_bookings", true).await;
         let found = cluster.get(cluster.any(), &format!("/v1/bookings/{booking}")).await.json;
         assert_eq!((&found["status"], &found["driver_id"]), (&json!("ASSIGNED"), &json!(winner)));
         let trip = trip.text("trip_id");
         cluster.step(winner, &trip, &["start", "end"]).await;
-        go_home(&cluster, &near).await;
-        go_home(&cluster, &far).await;
+        go_offline(&cluster, &near).await;
+        go_offline(&cluster, &far).await;
     }
 }

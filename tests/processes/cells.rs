@@ -10,14 +10,14 @@ use tokio::time::sleep;
 /// Number of cars around the square, all within reach of one r8 cell.
 const CARS: usize = 8;
 /// Interval between two positions of a car.
-const PING_EVERY: Duration = Duration::from_millis(200);
+const PING_INTERVAL: Duration = Duration::from_millis(200);
 
-struct Rank {
+struct ParkedFleet {
     cluster: Cluster,
     cars: Vec<String>,
 }
 
-impl Rank {
+impl ParkedFleet {
     async fn of(flags: &[&str]) -> Self {
         Self::in_cluster(Cluster::start(3, flags).await).await
     }
@@ -42,7 +42,7 @@ impl Rank {
     }
 
     /// Returns how many cars a node finds, and whether its response is complete.
-    async fn seen(&self, node: u64) -> (usize, bool) {
+    async fn count_found(&self, node: u64) -> (usize, bool) {
         let path = format!("/v1/nearby?lat={}&lng={}&radius_m=500&limit=50", SQUARE.0, SQUARE.1);
         let found = self.cluster.get(node, &path).await.expect(200).json;
         let seen = found["drivers"].as_array().map_or(&[][..], Vec::as_slice);
@@ -54,7 +54,7 @@ impl Rank {
 
 #[tokio::test]
 async fn without_copies_cars_are_found_and_matched_one_ping_after_their_cells_owner_died() {
-    let mut rank = Rank::of(&["--cell-replicas", "1"]).await;
+    let mut rank = ParkedFleet::of(&["--cell-replicas", "1"]).await;
     let owner = rank.owner().await;
     let other = 1 + owner % 3;
     let rider = rank.cluster.rider_at(other, "ada").await;
@@ -63,8 +63,8 @@ async fn without_copies_cars_are_found_and_matched_one_ping_after_their_cells_ow
     let booking = rank.cluster.book(&rider, SQUARE).await;
     eventually("all cars are found again", async || {
         rank.ping().await;
-        sleep(PING_EVERY).await;
-        (rank.seen(other).await == (CARS, true)).then_some(())
+        sleep(PING_INTERVAL).await;
+        (rank.count_found(other).await == (CARS, true)).then_some(())
     })
     .await;
     eventually("the booking is offered to a driver", async || {
@@ -83,24 +83,24 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
     // A search waits 200 ms for an owner. If a node has no CPU core for longer, the response is
     // partial.
     let cluster = Cluster::start_alone(3, &[]).await;
-    let mut rank = Rank::in_cluster(cluster).await;
+    let mut rank = ParkedFleet::in_cluster(cluster).await;
     let owner = rank.owner().await;
     let others = [1 + owner % 3, 1 + (owner + 1) % 3];
     // Copies are used only after they have existed for five seconds.
     for _ in 0..30 {
         rank.ping().await;
-        sleep(PING_EVERY).await;
+        sleep(PING_INTERVAL).await;
     }
     // One node reads its own copy. The other one sends backup requests: early if its searches have
     // earned that, and else after the owner's timeout.
     for _ in 0..220 {
-        assert_eq!(rank.seen(others[0]).await.0, CARS);
+        assert_eq!(rank.count_found(others[0]).await.0, CARS);
     }
     rank.ping().await;
     rank.cluster.pause(owner);
     let mut looks = Vec::new();
     for look in 0..12 {
-        looks.push(rank.seen(others[look % 2]).await);
+        looks.push(rank.count_found(others[look % 2]).await);
         sleep(Duration::from_millis(80)).await;
     }
     rank.cluster.resume(owner);
@@ -114,7 +114,7 @@ async fn with_copies_nobody_is_out_of_sight_while_the_owner_stands_still() {
 
 #[tokio::test]
 async fn drivers_and_bookings_are_counted_by_area() {
-    let rank = Rank::of(&[]).await;
+    let rank = ParkedFleet::of(&[]).await;
     let rider = rank.cluster.rider_at(1, "ada").await;
     rank.cluster.book(&rider, SQUARE).await;
     let path = format!("/v1/supply?lat={}&lng={}&rings=1", SQUARE.0, SQUARE.1);

@@ -31,7 +31,7 @@ fn run_green(mut command: Command, report: &Path) -> (Value, String) {
 }
 
 /// Checks that each kind of fault happened, that it hit a leader, and that no invariant was violated.
-fn survives(report: &Value, kinds: &[&str]) {
+fn assert_survived(report: &Value, kinds: &[&str]) {
     assert_eq!(report["verdict"], "GREEN", "{report}");
     assert_eq!(report["violations"].as_array().unwrap().len(), 0, "{report}");
     for kind in kinds {
@@ -44,8 +44,8 @@ fn survives(report: &Value, kinds: &[&str]) {
 }
 
 /// Checks the same, and that each part of the workload was done.
-fn proves(report: &Value, kinds: &[&str]) {
-    survives(report, kinds);
+fn assert_full_coverage(report: &Value, kinds: &[&str]) {
+    assert_survived(report, kinds);
     assert!(report["figures"]["settled"].as_u64() > Some(100), "{}", report["figures"]);
     let payments = &report["city"]["payments"];
     assert!(payments["paid"].as_u64() > Some(0), "{payments}");
@@ -75,7 +75,7 @@ fn nodes_are_killed_at_random_and_no_invariant_is_violated() {
     command.args("chaos --net direct --faults kill --minutes 0.3 --speed 60".split(' '));
     command.args("--nodes 3 --partitions 4 --rate 20 --riders 8 --cars 8".split(' '));
     let (report, _) = run_green(command, directory.path());
-    survives(&report, &["kill"]);
+    assert_survived(&report, &["kill"]);
     let history = std::fs::read_to_string(directory.path().join("history.jsonl")).unwrap();
     assert!(history.contains("accept_acked"), "no booking got a car");
 }
@@ -91,7 +91,7 @@ fn nodes_are_killed_paused_and_isolated_and_the_page_tells_of_it() {
     let faults = kinds.join(",");
     let (report, _) =
         chaos(&["--minutes", "0.3", "--faults", &faults, "--seed", "6"], directory.path());
-    proves(&report, &kinds);
+    assert_full_coverage(&report, &kinds);
     let page = std::fs::read_to_string(directory.path().join("report.html")).unwrap();
     for part in ["<svg ", "GREEN", "By kind of fault", "hansom chaos --minutes"] {
         assert!(page.contains(part), "no {part}");
@@ -115,7 +115,7 @@ fn links_are_cut_and_slowed_by_proxies_where_nothing_else_is_permitted() {
     let faults = kinds.join(",");
     let flags = ["--net", "proxies", "--minutes", "0.3", "--faults", &faults, "--seed", "3"];
     let (report, _) = chaos(&flags, directory.path());
-    proves(&report, &kinds);
+    assert_full_coverage(&report, &kinds);
     assert_eq!(report["setup"]["net"], "proxies");
 }
 
@@ -128,7 +128,7 @@ fn nodes_with_a_flipped_bit_or_an_older_disk_repair_themselves() {
     let directory = tempfile::tempdir().unwrap();
     let flags = ["--minutes", "0.2", "--faults", "flip-bit,set-back", "--seed", "2"];
     let (report, stderr) = chaos(&flags, directory.path());
-    proves(&report, &["flip-bit", "set-back"]);
+    assert_full_coverage(&report, &["flip-bit", "set-back"]);
     assert!(stderr.contains("reading all records back from the last one"), "{stderr}");
 }
 
@@ -142,7 +142,7 @@ fn riders_are_served_beside_a_distant_node_and_billed_right_after_wrong_clocks()
     let directory = tempfile::tempdir().unwrap();
     let kinds = ["gray-delay", "clock-jump", "clock-at-start"];
     let (report, _) = chaos(&["--minutes", "0.1", "--faults", &kinds.join(",")], directory.path());
-    survives(&report, &kinds);
+    assert_survived(&report, &kinds);
     let counts = &report["figures"]["availability"];
     assert!(counts["during_faults"].as_u64() > Some(0), "{counts}");
 }

@@ -4,20 +4,20 @@
 
 use crate::support::lists;
 use crate::support::nodes::{Cluster, PHONE};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use crate::support::tokens::{self, Issuer};
 use proto::record::VehicleType;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use testkit::{At, Client, Response, SQUARE, booking_body, eventually, north_of};
+use testkit::{Client, LatLng, Response, SQUARE, booking_body, eventually, north_of};
 
 /// The middle of the second city.
-const FAIR: At = (50.112, 8.647);
+const SECOND_CITY_CENTRE: LatLng = (50.112, 8.647);
 /// A rider's tier that has prices of its own.
 const TIER: u8 = 9;
 
 /// A city that reaches 33 km to the north of its middle, and serves rides of 20 km.
-fn city(name: &str, currency: &str, (lat, lng): At) -> Value {
+fn city(name: &str, currency: &str, (lat, lng): LatLng) -> Value {
     let corners = [(-0.3, -0.3), (-0.3, 0.3), (0.3, 0.3), (0.3, -0.3)];
     let ring = corners.map(|(north, east)| [lat + north, lng + east]);
     json!({
@@ -45,7 +45,7 @@ fn policy(first: u32, second: u32) -> Value {
 }
 
 /// A ride from a place to another one so many metres north.
-fn ride(from: At, metres: f64) -> Value {
+fn ride(from: LatLng, metres: f64) -> Value {
     let mut body = booking_body(from);
     body["destination"]["lat"] = json!(north_of(from, metres).0);
     body
@@ -74,7 +74,7 @@ struct Person {
 
 impl Cities {
     /// Sends a request as an operator.
-    async fn operate(&self, what: &str, body: &Value) -> Response {
+    async fn send_as_operator(&self, what: &str, body: &Value) -> Response {
         self.cluster.request(self.cluster.any(), what).json(body).send().await.expect(200)
     }
 
@@ -83,7 +83,7 @@ impl Cities {
     }
 
     /// Waits until a ride from a place has this price on all nodes.
-    async fn has_price(&self, (lat, lng): At, price: u32) {
+    async fn wait_for_price(&self, (lat, lng): LatLng, price: u32) {
         let path = format!("/v1/policy/at?lat={lat}&lng={lng}");
         eventually(&format!("the price is {price} on all nodes"), async || {
             for node in self.cluster.running() {
@@ -115,7 +115,7 @@ impl Cities {
         let online = format!("{me}/online");
         dee.app.post(&online, &json!({})).await.problem(403, "KYC_REQUIRED");
         let verify = format!("PUT {me}/kyc");
-        self.operate(&verify, &json!({})).await;
+        self.send_as_operator(&verify, &json!({})).await;
         dee.app.post(&online, &json!({})).await.expect(200);
 
         let change = async |body: Value| {
@@ -134,10 +134,10 @@ impl Cities {
             "the new car has to be verified"
         );
         dee.app.post(&online, &json!({})).await.problem(403, "KYC_REQUIRED");
-        self.operate(&verify, &json!({})).await;
+        self.send_as_operator(&verify, &json!({})).await;
         dee.app.post(&online, &json!({})).await.expect(200);
         self.cluster.ping(&dee.id, SQUARE).await;
-        self.cluster.finds(&dee.id, SQUARE, "online").await;
+        self.cluster.wait_until_found(&dee.id, SQUARE, "online").await;
         dee
     }
 
@@ -157,13 +157,13 @@ impl Cities {
         let bob = cluster.rider_at(2, "bob").await;
         let waits = cluster.book(&bob, SQUARE).await;
         let offers = format!("/v1/bookings/{waits}/offers");
-        cluster.post(&offers, By::Nobody, &json!({ "driver_id": fay })).await.expect(201);
+        cluster.post(&offers, Caller::Nobody, &json!({ "driver_id": fay })).await.expect(201);
         let other = cluster.accept(&fay).await;
-        cluster.becomes(&format!("/v1/bookings/{waits}"), "trip_id", other).await;
+        cluster.wait_for_field(&format!("/v1/bookings/{waits}"), "trip_id", other).await;
     }
 
     /// Checks that neither a quote nor a booking is possible.
-    async fn refuses(&self, by: &Person, ride: &Value, code: &str) {
+    async fn assert_refused(&self, by: &Person, ride: &Value, code: &str) {
         for path in ["/v1/quotes", "/v1/bookings"] {
             by.app.post(path, ride).await.problem(422, code);
         }
@@ -173,7 +173,8 @@ impl Cities {
     async fn close_and_open(&self, rider: &Person) {
         let here = ride(SQUARE, 2_000.0);
         for off in [true, false] {
-            self.operate("PUT /v1/documents/off.bookings.1", &json!({ "body": off })).await;
+            self.send_as_operator("PUT /v1/documents/off.bookings.1", &json!({ "body": off }))
+                .await;
             let status = if off { 422 } else { 200 };
             eventually("all nodes have the switch", async || {
                 for node in self.cluster.running() {
@@ -187,7 +188,7 @@ impl Cities {
                 let refused = rider.app.post("/v1/bookings", &here).await;
                 refused.problem(422, "CITY_CLOSED");
                 assert!(refused.text("detail").contains("no new bookings"), "{}", refused.text);
-                self.quotes(rider, &ride(FAIR, 2_000.0)).await;
+                self.quotes(rider, &ride(SECOND_CITY_CENTRE, 2_000.0)).await;
             }
         }
     }
@@ -198,10 +199,10 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     let issuer = Issuer::new();
     let cities = Cities { cluster: tokens::cluster(&issuer).await, issuer };
     cities.set("city.1", 0, city("Sampletown", "USD", SQUARE)).await;
-    cities.set("city.2", 0, city("Fairview", "EUR", FAIR)).await;
+    cities.set("city.2", 0, city("Fairview", "EUR", SECOND_CITY_CENTRE)).await;
     cities.set("policy", 0, policy(1_000, 700)).await;
-    cities.has_price(SQUARE, 1_000).await;
-    cities.has_price(FAIR, 700).await;
+    cities.wait_for_price(SQUARE, 1_000).await;
+    cities.wait_for_price(SECOND_CITY_CENTRE, 700).await;
 
     let dee = cities.new_driver().await;
     let ada = cities.sign_up("rider", "auth0|ada", json!({ "name": "Ada" })).await;
@@ -226,10 +227,10 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
 
     // A document changes the prices of the first city only.
     cities.set("policy", 1, policy(3_000, 700)).await;
-    cities.has_price(SQUARE, 3_000).await;
+    cities.wait_for_price(SQUARE, 3_000).await;
     let here = cities.quotes(&other, &ride(SQUARE, 2_000.0)).await;
     assert_eq!((prices(&here)["SEDAN"], prices(&here)["SUV"]), (3_000, 6_000));
-    let there = cities.quotes(&other, &ride(FAIR, 2_000.0)).await;
+    let there = cities.quotes(&other, &ride(SECOND_CITY_CENTRE, 2_000.0)).await;
     assert_eq!((&there["city_id"], &there["currency"]), (&json!(2), &json!("EUR")));
     assert_eq!(prices(&there)["SEDAN"], 700);
 
@@ -241,12 +242,12 @@ async fn a_ride_keeps_its_quoted_price_while_the_prices_of_its_city_change() {
     let receipt = receipt.expect(200).json;
     assert_eq!((&receipt["total_minor"], &receipt["currency"]), (&json!(2_000), &json!("USD")));
 
-    cities.refuses(&other, &ride(SQUARE, 40_000.0), "NOT_SERVED").await;
-    cities.refuses(&other, &ride(SQUARE, 25_000.0), "RIDE_TOO_LONG").await;
+    cities.assert_refused(&other, &ride(SQUARE, 40_000.0), "NOT_SERVED").await;
+    cities.assert_refused(&other, &ride(SQUARE, 25_000.0), "RIDE_TOO_LONG").await;
     cities.close_and_open(&other).await;
 
     let tier = json!({ "tier": TIER });
-    cities.operate(&format!("PATCH /v1/riders/{}", other.id), &tier).await;
+    cities.send_as_operator(&format!("PATCH /v1/riders/{}", other.id), &tier).await;
     let new_booking = ride(SQUARE, 2_000.0);
     assert_eq!(prices(&cities.quotes(&other, &new_booking).await)["SEDAN"], 1_500);
     let booking = other.app.post("/v1/bookings", &new_booking).await.expect(201).json;
@@ -260,7 +261,7 @@ async fn a_closed_city_does_not_deny_a_booking_that_it_cannot_look_up() {
         cluster.at(1).set_document(name, 0, &body).await.expect(200)
     };
     set("city.1", city("Sampletown", "USD", SQUARE)).await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let ada = cluster.rider_at(1, "ada").await;
     let book = |cluster: &Cluster, key| {
         cluster.request(1, "POST /v1/bookings").rider(&ada).key(key).json(&ride(SQUARE, 2_000.0))
@@ -273,5 +274,5 @@ async fn a_closed_city_does_not_deny_a_booking_that_it_cannot_look_up() {
     cluster.kill(2);
     cluster.kill(3);
     let repeated = book(&cluster, "first").send_once().await;
-    assert!(repeated.says_again(), "{}", repeated.text);
+    assert!(repeated.is_retryable(), "{}", repeated.text);
 }

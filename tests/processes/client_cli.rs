@@ -1,21 +1,21 @@
 //! `hansom client`: rides by hand with the built binary, as an engineer tries the system. It also
 //! tests commands whose reader has closed the pipe.
 
-use crate::support::commands::{Background, missing, run};
+use crate::support::commands::{BackgroundCommand, missing, run};
 use crate::support::nodes::{Cluster, hansom};
 use crate::support::tokens::{self, Issuer};
 use proto::{DriverId, RiderId};
 use serde_json::Value;
 use std::process::{Command, Stdio};
-use testkit::{WITHIN, eventually, free_address};
+use testkit::{WAIT_TIMEOUT, eventually, free_address};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
 /// Where the driver waits, and where the ride begins and ends.
-const HERE: &str = "40.7580,-73.9855";
+const DRIVER_POSITION: &str = "40.7580,-73.9855";
 const PICKUP: &str = "40.7585,-73.9850";
-const THERE: &str = "40.7128,-74.0060";
+const DROPOFF: &str = "40.7128,-74.0060";
 
 /// Returns `hansom client` with the address of one node of a cluster.
 fn client(cluster: &Cluster, arguments: &str) -> Command {
@@ -26,7 +26,7 @@ fn client(cluster: &Cluster, arguments: &str) -> Command {
 }
 
 /// Runs a command that must succeed. Returns its output.
-async fn done(cluster: &Cluster, arguments: &str) -> String {
+async fn run_ok(cluster: &Cluster, arguments: &str) -> String {
     let (status, out, stderr) = run(client(cluster, arguments)).await;
     assert_eq!(status, 0, "`{arguments}` printed: {out}{stderr}");
     assert_eq!(stderr, "", "`{arguments}`");
@@ -35,12 +35,12 @@ async fn done(cluster: &Cluster, arguments: &str) -> String {
 
 /// Runs a command that must succeed. Returns its output as JSON.
 async fn json(cluster: &Cluster, arguments: &str) -> Value {
-    let out = done(cluster, &format!("--json {arguments}")).await;
+    let out = run_ok(cluster, &format!("--json {arguments}")).await;
     serde_json::from_str(&out).unwrap_or_else(|error| panic!("`{arguments}`: {error}: {out}"))
 }
 
 /// Runs a command that must fail. Returns its error output.
-async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
+async fn run_failing(cluster: &Cluster, arguments: &str, status: i32) -> String {
     let (got, out, stderr) = run(client(cluster, arguments)).await;
     assert_eq!((got, out.as_str()), (status, ""), "`{arguments}` printed: {stderr}");
     assert!(!stderr.contains("panicked"), "`{arguments}` printed: {stderr}");
@@ -48,41 +48,44 @@ async fn fails(cluster: &Cluster, arguments: &str, status: i32) -> String {
 }
 
 /// Fails unless all words are in the text, in this order.
-fn in_order(text: &str, words: &[&str]) {
+fn assert_in_order(text: &str, words: &[&str]) {
     assert_eq!(missing(text, words), None, "is missing, or too early, in\n{text}");
 }
 
 #[tokio::test]
 async fn a_ride_is_two_commands() {
     let cluster = Cluster::start(3, &[]).await;
-    let drive = format!("drive --name dee --at {HERE} --accept --step 1");
-    let mut drive = Background::start(client(&cluster, &drive));
-    let ride = format!("ride --name ada --from {PICKUP} --to {THERE}");
-    let ridden = done(&cluster, &ride).await;
+    let drive = format!("drive --name dee --at {DRIVER_POSITION} --accept --step 1");
+    let mut drive = BackgroundCommand::start(client(&cluster, &drive));
+    let ride = format!("ride --name ada --from {PICKUP} --to {DROPOFF}");
+    let ridden = run_ok(&cluster, &ride).await;
     let steps = ["booked bkg_", "offer to drv_", "ASSIGNED", "trp_", "DRIVER_ASSIGNED by DRIVER"];
-    in_order(&ridden, &steps);
+    assert_in_order(&ridden, &steps);
     let steps = ["DRIVER_ARRIVED by DRIVER", "IN_PROGRESS by DRIVER", "COMPLETED by DRIVER"];
-    in_order(&ridden, &steps);
-    in_order(&ridden, &["COMPLETED by", "bkg_", "COMPLETED", "driver found after", "ride took"]);
+    assert_in_order(&ridden, &steps);
+    assert_in_order(
+        &ridden,
+        &["COMPLETED by", "bkg_", "COMPLETED", "driver found after", "ride took"],
+    );
     // Each step is printed once, although the command polls often.
     assert_eq!(ridden.matches("DRIVER_ARRIVED").count(), 1, "{ridden}");
     // The driver returns to the first place, so the same ride works again.
-    done(&cluster, &ride).await;
+    run_ok(&cluster, &ride).await;
 
     let steps = ["on duty at 40.75800,-73.98550", "off_", "ASSIGNED", "IN_PROGRESS", "COMPLETED"];
-    drive.says(&steps).await;
+    drive.wait_for_output(&steps).await;
     eventually("the driver is free again", async || {
         let driver = json(&cluster, "driver dee").await;
         (driver["can_accept_bookings"] == true).then_some(())
     })
     .await;
-    let (status, out, stderr) = drive.interrupted().await;
+    let (status, out, stderr) = drive.interrupt().await;
     assert_eq!((status, stderr.as_str()), (0, ""), "{out}");
-    in_order(&out, &["COMPLETED", "dee is off duty"]);
+    assert_in_order(&out, &["COMPLETED", "dee is off duty"]);
     assert_eq!(json(&cluster, "driver dee").await["status"], "offline");
     let past = json(&cluster, "history --rider ada").await;
     assert_eq!(past[0]["status"], "COMPLETED", "{past}");
-    assert!(done(&cluster, "history --driver dee").await.contains("2 in all"));
+    assert!(run_ok(&cluster, "history --driver dee").await.contains("2 in all"));
 }
 
 #[tokio::test]
@@ -93,16 +96,16 @@ async fn a_ride_goes_on_when_the_only_node_that_both_were_told_of_dies() {
         let mut command = hansom();
         command.args(["client", "--node", &cluster.http(1).to_string()]);
         command.args(arguments.split_whitespace());
-        Background::start(command)
+        BackgroundCommand::start(command)
     };
-    let mut drive = told(&format!("drive --name dee --at {HERE} --accept --step 1"));
-    let mut ride = told(&format!("ride --name ada --from {PICKUP} --to {THERE}"));
-    ride.says(&["DRIVER_ASSIGNED"]).await;
+    let mut drive = told(&format!("drive --name dee --at {DRIVER_POSITION} --accept --step 1"));
+    let mut ride = told(&format!("ride --name ada --from {PICKUP} --to {DROPOFF}"));
+    ride.wait_for_output(&["DRIVER_ASSIGNED"]).await;
     cluster.kill(1);
     let (status, out, stderr) = ride.ended().await;
     assert_eq!(status, 0, "{out}{stderr}");
-    in_order(&out, &["DRIVER_ARRIVED", "IN_PROGRESS", "COMPLETED"]);
-    let (status, out, stderr) = drive.interrupted().await;
+    assert_in_order(&out, &["DRIVER_ARRIVED", "IN_PROGRESS", "COMPLETED"]);
+    let (status, out, stderr) = drive.interrupt().await;
     assert_eq!(status, 0, "{out}{stderr}");
 }
 
@@ -111,7 +114,7 @@ async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
     let cluster =
         Cluster::start(1, &["--set=policy.booking_ttl_ms=8000", "--set=policy.attempt_ms=1000"])
             .await;
-    let ride = format!("--json ride --name ada --from {PICKUP} --to {THERE}");
+    let ride = format!("--json ride --name ada --from {PICKUP} --to {DROPOFF}");
     let (status, out, stderr) = run(client(&cluster, &ride)).await;
     assert_eq!(status, 1, "{out}{stderr}");
     assert!(stderr.contains("no ride: REQUEST_EXPIRED"), "{stderr}");
@@ -119,11 +122,11 @@ async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
     let last = events.last().unwrap();
     assert!(last["event"] == "ended" && last["status"] == "REQUEST_EXPIRED", "{out}");
 
-    let mut waiting = Background::start(client(&cluster, &ride));
-    let booked = waiting.says(&["booked", "\n"]).await;
+    let mut waiting = BackgroundCommand::start(client(&cluster, &ride));
+    let booked = waiting.wait_for_output(&["booked", "\n"]).await;
     let booked: Value = serde_json::from_str(booked.lines().next().unwrap()).unwrap();
     let booking = booked["booking_id"].as_str().unwrap();
-    let (status, _, stderr) = waiting.interrupted().await;
+    let (status, _, stderr) = waiting.interrupt().await;
     assert!(status == 1 && stderr.contains("is called off"), "{stderr}");
     let booking = json(&cluster, &format!("booking {booking}")).await;
     assert_eq!(booking["status"], "CANCELLED", "{booking}");
@@ -132,66 +135,74 @@ async fn a_rider_who_stops_waiting_calls_it_off_and_no_ride_is_no_success() {
 #[tokio::test]
 async fn every_step_of_a_ride_is_a_command() {
     let cluster = Cluster::start(1, &[]).await;
-    assert!(done(&cluster, "register rider ada").await.contains("rdr_"));
+    assert!(run_ok(&cluster, "register rider ada").await.contains("rdr_"));
     let van = "register driver dee --vehicle suv --seats 6 --capability child_seat --plate H7";
     let driver = json(&cluster, van).await["driver_id"].as_str().unwrap().to_owned();
-    let shown = done(&cluster, &format!("driver {driver}")).await;
-    in_order(&shown, &["offline", "SUV, 6 seats, child_seat, H7", "can be asked", "no"]);
-    assert!(done(&cluster, "offers dee").await.contains("the driver has no open offer"));
-    assert!(fails(&cluster, "accept dee", 1).await.contains("offers DRIVER --wait"));
-    done(&cluster, "online dee").await;
+    let shown = run_ok(&cluster, &format!("driver {driver}")).await;
+    assert_in_order(&shown, &["offline", "SUV, 6 seats, child_seat, H7", "can be asked", "no"]);
+    assert!(run_ok(&cluster, "offers dee").await.contains("the driver has no open offer"));
+    assert!(run_failing(&cluster, "accept dee", 1).await.contains("offers DRIVER --wait"));
+    run_ok(&cluster, "online dee").await;
     eventually("the driver is found", async || {
-        assert!(done(&cluster, &format!("ping dee {HERE}")).await.contains("applied"));
-        let near = done(&cluster, &format!("nearby {PICKUP} --vehicle suv --limit 3")).await;
+        assert!(run_ok(&cluster, &format!("ping dee {DRIVER_POSITION}")).await.contains("applied"));
+        let near = run_ok(&cluster, &format!("nearby {PICKUP} --vehicle suv --limit 3")).await;
         near.contains(&driver).then_some(())
     })
     .await;
 
-    let ride = format!("--rider ada --from {PICKUP} --to {THERE} --seats 5");
-    in_order(&done(&cluster, &format!("quote {ride}")).await, &["SUV", "EUR", "--quote"]);
+    let ride = format!("--rider ada --from {PICKUP} --to {DROPOFF} --seats 5");
+    assert_in_order(&run_ok(&cluster, &format!("quote {ride}")).await, &["SUV", "EUR", "--quote"]);
     let quotes = json(&cluster, &format!("quote {ride}")).await;
     let mut rides = quotes["rides"].as_array().unwrap().iter();
     let quote =
         rides.find(|ride| ride["vehicle_type"] == "SUV").unwrap()["quote"].as_str().unwrap();
     let book = format!("book {ride} --vehicle suv");
-    let mut wait = Background::start(client(&cluster, "offers dee --wait"));
+    let mut wait = BackgroundCommand::start(client(&cluster, "offers dee --wait"));
     let booked = json(&cluster, &format!("{book} --quote={quote}")).await;
     let booking = booked["booking_id"].as_str().unwrap().to_owned();
     // An error has its code, and says what to do.
-    let busy = fails(&cluster, &book, 1).await;
-    in_order(&busy, &["refused with 409 RIDER_HAS_ACTIVE_BOOKING: ", "cancel --rider"]);
+    let busy = run_failing(&cluster, &book, 1).await;
+    assert_in_order(&busy, &["refused with 409 RIDER_HAS_ACTIVE_BOOKING: ", "cancel --rider"]);
     let (status, offers, stderr) = wait.ended().await;
     assert!(status == 0 && offers.contains(&booking), "{offers}{stderr}");
     let trip = json(&cluster, "accept dee").await["trip_id"].as_str().unwrap().to_owned();
-    assert!(fails(&cluster, "offline dee", 1).await.contains("DRIVER_BUSY"));
+    assert!(run_failing(&cluster, "offline dee", 1).await.contains("DRIVER_BUSY"));
     for (step, status) in [
         ("arrive", "DRIVER_ARRIVED"),
         ("start", "IN_PROGRESS"),
         ("pause", "PAUSED"),
         ("resume", "IN_PROGRESS"),
     ] {
-        let shown = done(&cluster, &format!("{step} --driver dee")).await;
-        in_order(&shown, &[&trip, status]);
+        let shown = run_ok(&cluster, &format!("{step} --driver dee")).await;
+        assert_in_order(&shown, &[&trip, status]);
     }
-    assert!(fails(&cluster, "cancel --rider ada", 1).await.contains("CANNOT_CANCEL_IN_PROGRESS"));
-    done(&cluster, &format!("end {trip} --driver {driver} --odometer 3.5")).await;
-    let shown = done(&cluster, &format!("trip {trip}")).await;
-    in_order(&shown, &["COMPLETED", "3.5 km", "PAUSED by DRIVER", "COMPLETED by DRIVER"]);
-    assert!(done(&cluster, &format!("booking {booking} --stale-ok")).await.contains(&trip));
-    let receipt = done(&cluster, "receipt --rider ada").await;
-    in_order(&receipt, &[&trip, "dee, H7", "base price", "2.50 EUR", "tax", "total", "PENDING"]);
+    assert!(
+        run_failing(&cluster, "cancel --rider ada", 1).await.contains("CANNOT_CANCEL_IN_PROGRESS")
+    );
+    run_ok(&cluster, &format!("end {trip} --driver {driver} --odometer 3.5")).await;
+    let shown = run_ok(&cluster, &format!("trip {trip}")).await;
+    assert_in_order(&shown, &["COMPLETED", "3.5 km", "PAUSED by DRIVER", "COMPLETED by DRIVER"]);
+    assert!(run_ok(&cluster, &format!("booking {booking} --stale-ok")).await.contains(&trip));
+    let receipt = run_ok(&cluster, "receipt --rider ada").await;
+    assert_in_order(
+        &receipt,
+        &[&trip, "dee, H7", "base price", "2.50 EUR", "tax", "total", "PENDING"],
+    );
     assert!(!receipt.contains("driver's share"), "{receipt}");
-    in_order(&done(&cluster, "receipt --driver dee").await, &[&trip, "total", "driver's share"]);
-    in_order(&done(&cluster, "rate --rider ada --stars 5").await, &[&trip, "5"]);
-    in_order(&done(&cluster, "rate --driver dee --stars 4").await, &[&trip, "4"]);
-    let again = fails(&cluster, &format!("rate {trip} --rider ada --stars 1"), 1).await;
+    assert_in_order(
+        &run_ok(&cluster, "receipt --driver dee").await,
+        &[&trip, "total", "driver's share"],
+    );
+    assert_in_order(&run_ok(&cluster, "rate --rider ada --stars 5").await, &[&trip, "5"]);
+    assert_in_order(&run_ok(&cluster, "rate --driver dee --stars 4").await, &[&trip, "4"]);
+    let again = run_failing(&cluster, &format!("rate {trip} --rider ada --stars 1"), 1).await;
     assert!(again.contains("RATING_CLOSED"), "{again}");
 
     // The rider cancels the second booking.
-    done(&cluster, &book).await;
-    let called_off = done(&cluster, "cancel --rider ada --reason rain").await;
-    assert!(called_off.contains("CANCELLED"), "{called_off}");
-    assert!(!done(&cluster, "rider ada").await.contains("active booking"));
+    run_ok(&cluster, &book).await;
+    let cancelled_in_time = run_ok(&cluster, "cancel --rider ada --reason rain").await;
+    assert!(cancelled_in_time.contains("CANCELLED"), "{cancelled_in_time}");
+    assert!(!run_ok(&cluster, "rider ada").await.contains("active booking"));
     let past = json(&cluster, "history --rider ada").await;
     assert_eq!(past.as_array().unwrap().len(), 2, "{past}");
     let past = json(&cluster, &format!("history {driver}")).await;
@@ -199,29 +210,29 @@ async fn every_step_of_a_ride_is_a_command() {
 
     // An operator cancels the third one.
     let booking = json(&cluster, &book).await["booking_id"].as_str().unwrap().to_owned();
-    let called_off = done(&cluster, &format!("cancel {booking} --reason rain")).await;
-    in_order(&called_off, &["CANCELLED", "SYSTEM"]);
+    let cancelled_in_time = run_ok(&cluster, &format!("cancel {booking} --reason rain")).await;
+    assert_in_order(&cancelled_in_time, &["CANCELLED", "SYSTEM"]);
 }
 
 #[tokio::test]
 async fn a_driver_without_a_position_learns_why_no_offer_comes() {
     let cluster = Cluster::start(1, &[]).await;
-    done(&cluster, "register driver dee").await;
-    done(&cluster, "online dee").await;
+    run_ok(&cluster, "register driver dee").await;
+    run_ok(&cluster, "online dee").await;
     let ping = format!("hansom client ping {} LAT,LNG", DriverId::of_name("dee"));
-    let wait = Background::start(client(&cluster, "offers dee --wait"));
+    let wait = BackgroundCommand::start(client(&cluster, "offers dee --wait"));
     eventually("the command says why it waits", async || {
         let stderr = std::fs::read_to_string(wait.stderr.path()).unwrap();
         stderr.contains(&ping).then_some(())
     })
     .await;
     eventually("the command names the reason without --wait too", async || {
-        done(&cluster, "offers dee").await.contains(&ping).then_some(())
+        run_ok(&cluster, "offers dee").await.contains(&ping).then_some(())
     })
     .await;
     eventually("a position removes the reason", async || {
-        done(&cluster, &format!("ping dee {HERE}")).await;
-        (!done(&cluster, "offers dee").await.contains(&ping)).then_some(())
+        run_ok(&cluster, &format!("ping dee {DRIVER_POSITION}")).await;
+        (!run_ok(&cluster, "offers dee").await.contains(&ping)).then_some(())
     })
     .await;
 }
@@ -246,7 +257,7 @@ async fn nonsense_is_refused_with_status_2_and_never_repeats_a_token() {
         ("--token gr\u{fc}n rider ada", "visible ASCII"),
     ];
     for (arguments, word) in table {
-        let stderr = fails(&cluster, arguments, 2).await;
+        let stderr = run_failing(&cluster, arguments, 2).await;
         assert!(stderr.contains(word), "`{arguments}` does not mention {word}: {stderr}");
         assert!(!stderr.contains("gr\u{fc}n"), "{stderr}");
     }
@@ -272,18 +283,18 @@ async fn a_client_with_a_token_acts_as_its_own_rider_or_driver() {
     let gateway = issuer.token("gateway", None);
     let (status, _, stderr) = run(as_(&gateway, "register driver dee")).await;
     assert_eq!(status, 0, "{stderr}");
-    let drive = format!("drive --name dee --at {HERE} --accept --step 1");
-    let mut drive = Background::start(as_(&dee, &drive));
+    let drive = format!("drive --name dee --at {DRIVER_POSITION} --accept --step 1");
+    let mut drive = BackgroundCommand::start(as_(&dee, &drive));
     let (status, ridden, stderr) =
-        run(as_(&ada, &format!("ride --name ada --from {PICKUP} --to {THERE}"))).await;
+        run(as_(&ada, &format!("ride --name ada --from {PICKUP} --to {DROPOFF}"))).await;
     assert!(status == 0 && ridden.contains("ride took"), "{ridden}{stderr}");
-    drive.says(&["COMPLETED"]).await;
-    let (status, out, stderr) = drive.interrupted().await;
+    drive.wait_for_output(&["COMPLETED"]).await;
+    let (status, out, stderr) = drive.interrupt().await;
     assert_eq!(status, 0, "{out}{stderr}");
 
     let (status, _, none) = run(as_("", "rider ada")).await;
     assert_eq!(status, 1, "{none}");
-    in_order(&none, &["401 UNAUTHENTICATED", "HANSOM_TOKEN"]);
+    assert_in_order(&none, &["401 UNAUTHENTICATED", "HANSOM_TOKEN"]);
     let (status, _, stderr) = run(as_(&ada, "driver dee")).await;
     assert!(status == 1 && stderr.contains("403 FORBIDDEN"), "{stderr}");
     // The commands for operators need a token as well.
@@ -304,9 +315,9 @@ async fn a_proxy_with_tls_gets_no_token_in_plain_text() {
         let mut command = hansom();
         command.args(arguments.split_whitespace()).env("HANSOM_TOKEN", "very.secret");
         command.env("HANSOM_NODE", format!("https://{address}"));
-        let _command = Background::start(command);
-        let (mut stream, _) = timeout(WITHIN, proxy.accept()).await.unwrap().unwrap();
-        let first = timeout(WITHIN, stream.read_u8()).await.unwrap().unwrap();
+        let _command = BackgroundCommand::start(command);
+        let (mut stream, _) = timeout(WAIT_TIMEOUT, proxy.accept()).await.unwrap().unwrap();
+        let first = timeout(WAIT_TIMEOUT, stream.read_u8()).await.unwrap().unwrap();
         assert_eq!(first, 22, "`{arguments}` begins with a TLS handshake");
     }
 }
@@ -321,7 +332,7 @@ fn register_ada_at(node: &str) -> Command {
 async fn a_change_without_a_running_node_has_changed_nothing() {
     let (status, _, stderr) = run(register_ada_at(&free_address().to_string())).await;
     assert_eq!(status, 1, "{stderr}");
-    in_order(&stderr, &["gave up", "is --node right", "changed nothing"]);
+    assert_in_order(&stderr, &["gave up", "is --node right", "changed nothing"]);
     assert!(!stderr.contains("nobody knows") && !stderr.contains("--key"), "{stderr}");
 }
 
@@ -338,32 +349,35 @@ async fn a_change_without_a_response_is_settled_by_the_same_command_with_its_key
     });
     let (status, _, stderr) = run(register_ada_at(&address)).await;
     assert_eq!(status, 1, "{stderr}");
-    in_order(&stderr, &["gave up", "nobody knows", "--key ", "settles it"]);
+    assert_in_order(&stderr, &["gave up", "nobody knows", "--key ", "settles it"]);
     let key = stderr.split_once("--key ").unwrap().1.split('`').next().unwrap();
-    assert!(done(&cluster, &format!("register rider ada --key {key}")).await.contains("ada"));
+    assert!(run_ok(&cluster, &format!("register rider ada --key {key}")).await.contains("ada"));
     // The same command with the same key books once. Another command with that key is refused.
-    let book = format!("book --rider ada --from {PICKUP} --to {THERE} --key {}", "5".repeat(32));
+    let book = format!("book --rider ada --from {PICKUP} --to {DROPOFF} --key {}", "5".repeat(32));
     let booking = &json(&cluster, &book).await["booking_id"];
     assert_eq!(json(&cluster, &book).await["booking_id"], *booking);
-    let other = fails(&cluster, &format!("{book} --seats 2"), 1).await;
-    in_order(&other, &["422 IDEMPOTENCY_KEY_REUSED", "without --key"]);
+    let other = run_failing(&cluster, &format!("{book} --seats 2"), 1).await;
+    assert_in_order(&other, &["422 IDEMPOTENCY_KEY_REUSED", "without --key"]);
 }
 
 #[tokio::test]
 async fn a_rider_agrees_to_a_surge_with_the_quote() {
     let cluster = Cluster::start(1, &[]).await;
-    done(&cluster, "register rider ada").await;
+    run_ok(&cluster, "register rider ada").await;
     let base = serde_json::json!({ "surge_min_bp": 15_000, "surge_max_bp": 15_000 });
     let policy = serde_json::json!({ "version": 0, "body": { "base": base } });
     cluster.request(1, "PUT /v1/documents/policy").json(&policy).send().await.expect(200);
-    let ride = format!("--rider ada --from {PICKUP} --to {THERE}");
+    let ride = format!("--rider ada --from {PICKUP} --to {DROPOFF}");
     let sedan = eventually("the quote has the surge", async || {
         let quotes = json(&cluster, &format!("quote {ride}")).await;
         let mut rides = quotes["rides"].as_array()?.iter();
         rides.find(|ride| ride["vehicle_type"] == "SEDAN" && ride["surge"] == 1.5).cloned()
     })
     .await;
-    in_order(&fails(&cluster, &format!("book {ride}"), 1).await, &["PRICE_CHANGED", "--quote"]);
+    assert_in_order(
+        &run_failing(&cluster, &format!("book {ride}"), 1).await,
+        &["PRICE_CHANGED", "--quote"],
+    );
     let quote = sedan["quote"].as_str().unwrap();
     let booked = json(&cluster, &format!("book {ride} --quote={quote}")).await;
     assert_eq!(booked["surge_multiplier"], 1.5, "{booked}");
@@ -373,17 +387,17 @@ async fn a_rider_agrees_to_a_surge_with_the_quote() {
 async fn a_quote_without_a_response_may_be_repeated_without_a_key() {
     let mut quote = hansom();
     quote.args(["client", "--node", &format!("http://{}", free_address()), "quote"]);
-    quote.args(["--rider", "ada", "--from", PICKUP, "--to", THERE]);
+    quote.args(["--rider", "ada", "--from", PICKUP, "--to", DROPOFF]);
     let (status, _, stderr) = run(quote).await;
     assert_eq!(status, 1, "{stderr}");
-    in_order(&stderr, &["gave up", "is --node right", "does no harm"]);
+    assert_in_order(&stderr, &["gave up", "is --node right", "does no harm"]);
     assert!(!stderr.contains("--key"), "{stderr}");
 }
 
 #[tokio::test]
-async fn a_reader_who_has_seen_enough_is_no_failure() {
+async fn a_closed_stdout_is_not_an_error() {
     let cluster = Cluster::start(1, &[]).await;
-    done(&cluster, "register rider ada").await;
+    run_ok(&cluster, "register rider ada").await;
     let node = format!("http://{}", cluster.http(1));
     let commands = [
         format!("ring --node {node}"),
@@ -392,13 +406,13 @@ async fn a_reader_who_has_seen_enough_is_no_failure() {
         format!("lookup --node {} 40.75,-73.98", cluster.http(1)),
         "node --single --print-config".to_owned(),
         format!("client --node {node} rider ada"),
-        format!("client --node {node} drive --name dee --at {HERE}"),
-        format!("client --node {node} ride --name ada --from {PICKUP} --to {THERE}"),
+        format!("client --node {node} drive --name dee --at {DRIVER_POSITION}"),
+        format!("client --node {node} ride --name ada --from {PICKUP} --to {DROPOFF}"),
     ];
     for arguments in commands {
         let mut command = hansom();
         command.args(arguments.split_whitespace());
-        let mut background = Background::unread(command);
+        let mut background = BackgroundCommand::start_with_closed_stdout(command);
         let (status, _, stderr) = background.ended().await;
         assert_eq!((status, stderr.as_str()), (0, ""), "`{arguments}`");
     }

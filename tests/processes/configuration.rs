@@ -318,7 +318,7 @@ async fn a_reload_takes_all_changes_or_none() {
         let sink = format!("[[sinks]]\nname = 'bus'\nkind = 'nats'\n{sink} = 'nats://127.0.0.1:1'");
         let text = format!("zone = 'new'\n[emergencies]\ndial.caller = '911'\n{sink}");
         std::fs::write(&file, text).unwrap();
-        cluster.hang_up(1);
+        cluster.send_sighup(1);
         let has_ended =
             async || (cluster.metric(1, "hansom_reload_failed").await == failed).then_some(());
         eventually("the reload has ended", has_ended).await;
@@ -334,7 +334,7 @@ async fn a_reload_takes_all_changes_or_none() {
     .await;
     // The log has an error on purpose.
     cluster.signal(1, rustix::process::Signal::TERM);
-    let (_, log) = cluster.ends(1).await;
+    let (_, log) = cluster.wait_for_exit(1).await;
     assert!(log.contains("line 7: sinks[0].adress") && log.contains("`address`"), "{log}");
     assert!(log.contains("only after a restart") && log.contains("zone"), "{log}");
 }
@@ -352,7 +352,7 @@ async fn the_cluster_key_rotates_under_load_and_the_old_one_is_refused_afterward
         cluster.spawn(node);
     };
     (1..=3).for_each(|node| start(&mut cluster, node));
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
     let ride = cluster.assigned_ride(2).await;
     cluster.step(&ride.driver, &ride.trip, &["arrive", "start"]).await;
 
@@ -360,9 +360,9 @@ async fn the_cluster_key_rotates_under_load_and_the_old_one_is_refused_afterward
         let steps: [&[&str]; 3] = [&["old", "new"], &["new", "old"], &["new"]];
         for (reloads, keys) in (1..).zip(steps) {
             for node in 1..=3 {
-                load.goes_on(CLIENTS).await;
+                load.wait_for_progress(CLIENTS).await;
                 std::fs::write(file(node), key_set(keys)).unwrap();
-                cluster.hang_up(node);
+                cluster.send_sighup(node);
                 eventually("the node has reloaded", async || {
                     (cluster.read_log(node).matches("reloaded the").count() == reloads)
                         .then_some(())
@@ -370,7 +370,7 @@ async fn the_cluster_key_rotates_under_load_and_the_old_one_is_refused_afterward
                 .await;
             }
         }
-        load.goes_on(4 * CLIENTS).await;
+        load.wait_for_progress(4 * CLIENTS).await;
     })
     .await;
     load.is_kept(&cluster).await;

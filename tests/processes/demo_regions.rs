@@ -3,7 +3,7 @@
 
 use crate::support::commands::run_group;
 use crate::support::nodes::hansom;
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use serde_json::Value;
 
 fn count(figures: &Value, name: &str) -> u64 {
@@ -15,7 +15,7 @@ fn demo(flags: &str) -> Value {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("report.json");
     // Six nodes run at once.
-    let _turn = Turn::alone();
+    let _permit = ClusterPermit::acquire_exclusive();
     let mut command = hansom();
     command.args(["demo", "--regions", "2"]);
     command.args("--speed 40 --no-page --bookings 60 --fleet-size 60".split(' '));

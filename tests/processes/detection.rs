@@ -9,9 +9,9 @@ use tokio::time::{sleep, timeout};
 const NODES: u64 = 5;
 const KILLS: usize = 3;
 /// Interval at which each survivor is polled for its members.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Longest time until a kill is detected.
-const WITHIN: Duration = Duration::from_secs(10);
+const DETECTION_DEADLINE: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn a_sigkill_is_seen_by_all_others() {
@@ -26,11 +26,11 @@ async fn a_sigkill_is_seen_by_all_others() {
         let watches = survivors.iter().map(|node| async move {
             let dropped = async {
                 while cluster_ref.members(*node).await.is_none_or(|seen| seen.contains(&victim)) {
-                    sleep(POLL).await;
+                    sleep(POLL_INTERVAL).await;
                 }
             };
-            timeout(WITHIN, dropped).await.unwrap_or_else(|_| {
-                panic!("node {node} has not detected within {WITHIN:?} that node {victim} is dead")
+            timeout(DETECTION_DEADLINE, dropped).await.unwrap_or_else(|_| {
+                panic!("node {node} has not detected within {DETECTION_DEADLINE:?} that node {victim} is dead")
             });
             now() - killed
         });

@@ -14,14 +14,14 @@ const VERSIONS: u64 = 8;
 /// Number of edits in a run that is no measurement.
 const EDITS: u64 = 5;
 
-struct Office {
+struct Fixture {
     cluster: Cluster,
     /// The headers of an operator with a name, and of one without.
     ann: String,
     nameless: String,
 }
 
-impl Office {
+impl Fixture {
     async fn put(&self, node: u64, by: &str, name: &str, body: &Value) -> Response {
         let request = self.cluster.request(node, &format!("PUT /v1/documents/{name}"));
         request.header("authorization", by).json(body).send().await
@@ -63,7 +63,7 @@ async fn each_version_reaches_all_nodes_and_is_in_the_history_once_with_its_auth
     let issuer = Issuer::new();
     let bearer = |name| format!("Bearer {}", issuer.token("operator", name));
     let [ann, nameless] = [Some("ann@example.com"), None].map(bearer);
-    let mut office = Office { cluster: tokens::cluster(&issuer).await, ann, nameless };
+    let mut fixture = Fixture { cluster: tokens::cluster(&issuer).await, ann, nameless };
 
     let mut expected = Vec::new();
     for version in 1..=VERSIONS {
@@ -71,13 +71,13 @@ async fn each_version_reaches_all_nodes_and_is_in_the_history_once_with_its_auth
         let why = format!("try {version}");
         let body = json!({ "version": version - 1, "why": why, "body": { "base": base } });
         let (by, name) = match version % 2 {
-            0 => (&office.ann, "ann@example.com"),
-            _ => (&office.nameless, "operator"),
+            0 => (&fixture.ann, "ann@example.com"),
+            _ => (&fixture.nameless, "operator"),
         };
-        let set = office.put(1 + version % 3, by, "policy", &body).await.expect(200).json;
+        let set = fixture.put(1 + version % 3, by, "policy", &body).await.expect(200).json;
         assert_eq!((&set["version"], &set["by"]), (&json!(version), &json!(name)));
-        office.is_everywhere("policy", version).await;
-        let policy = office.cluster.get(version % 3 + 1, "/v1/policy").await.expect(200).json;
+        fixture.is_everywhere("policy", version).await;
+        let policy = fixture.cluster.get(version % 3 + 1, "/v1/policy").await.expect(200).json;
         assert_eq!(policy["policy"]["offer_shown_ms"], 5_000 + version);
         expected.push(set);
     }
@@ -88,31 +88,31 @@ async fn each_version_reaches_all_nodes_and_is_in_the_history_once_with_its_auth
     let first = late(8_000);
     let second = late(9_000);
     let (one, other) = tokio::join!(
-        office.put(1, &office.ann, "policy", &first),
-        office.put(2, &office.ann, "policy", &second)
+        fixture.put(1, &fixture.ann, "policy", &first),
+        fixture.put(2, &fixture.ann, "policy", &second)
     );
     let (won, lost) = if one.status == 200 { (one, other) } else { (other, one) };
     lost.problem(409, "POLICY_CHANGED");
     expected.push(won.expect(200).json);
     for (node, off) in [(1, true), (2, false), (3, true)] {
-        let set = office.put(node, &office.ann, "off.surge", &json!({ "body": off })).await;
-        office.is_everywhere("off.surge", set.expect(200).json["version"].as_u64().unwrap()).await;
+        let set = fixture.put(node, &fixture.ann, "off.surge", &json!({ "body": off })).await;
+        fixture.is_everywhere("off.surge", set.expect(200).json["version"].as_u64().unwrap()).await;
     }
 
     for node in 1..=3 {
-        assert_eq!(office.history(node, "policy").await, expected, "on node {node}");
-        let switched = office.history(node, "off.surge").await;
+        assert_eq!(fixture.history(node, "policy").await, expected, "on node {node}");
+        let switched = fixture.history(node, "off.surge").await;
         let bodies: Vec<&Value> = switched.iter().map(|version| &version["body"]).collect();
         assert_eq!(bodies, [&json!(true), &json!(false), &json!(true)]);
     }
 
     // A node that was away has the current version as soon as it is ready.
-    office.cluster.kill(3);
+    fixture.cluster.kill(3);
     let body = json!({ "version": VERSIONS + 1, "body": { "base": {} } });
-    expected.push(office.put(1, &office.ann, "policy", &body).await.expect(200).json);
-    office.cluster.restart(3).await;
-    office.is_everywhere("policy", VERSIONS + 2).await;
-    assert_eq!(office.history(3, "policy").await, expected);
+    expected.push(fixture.put(1, &fixture.ann, "policy", &body).await.expect(200).json);
+    fixture.cluster.restart(3).await;
+    fixture.is_everywhere("policy", VERSIONS + 2).await;
+    assert_eq!(fixture.history(3, "policy").await, expected);
 }
 
 #[tokio::test]
@@ -194,7 +194,7 @@ fn show(mut took: Vec<Duration>) {
 }
 
 /// Waits until a node uses the value of an edit.
-async fn applies(cluster: &Cluster, node: u64, shown_ms: u64) {
+async fn wait_until_applied(cluster: &Cluster, node: u64, shown_ms: u64) {
     eventually(&format!("the edit applies on node {node}"), async || {
         let seen = cluster.get(node, "/v1/policy").await.json;
         (seen["policy"]["offer_shown_ms"] == shown_ms).then_some(())
@@ -206,7 +206,7 @@ async fn applies(cluster: &Cluster, node: u64, shown_ms: u64) {
 async fn an_edit_applies_on_the_last_of_five_nodes_soon() {
     let edits = std::env::var("HANSOM_EDITS").map_or(EDITS, |edits| edits.parse().unwrap());
     let cluster = Cluster::start(5, &[]).await;
-    cluster.serving().await;
+    cluster.wait_until_serving().await;
     let mut took = Vec::new();
     for edit in 0..edits {
         let shown_ms = 5_000 + edit;
@@ -215,7 +215,7 @@ async fn an_edit_applies_on_the_last_of_five_nodes_soon() {
         let set = cluster.request(cluster.any(), "PUT /v1/documents/policy").json(&body);
         set.send().await.expect(200);
         let nodes = cluster.running();
-        join_all(nodes.iter().map(|node| applies(&cluster, *node, shown_ms))).await;
+        join_all(nodes.iter().map(|node| wait_until_applied(&cluster, *node, shown_ms))).await;
         took.push(now() - began);
     }
     show(took);

@@ -5,8 +5,8 @@ mod listener;
 use crate::support::nodes::Cluster;
 use api::client::edge::{EdgeClient, EdgeError, Response};
 use proto::edge::{
-    self, CONNECTION, Frame, HEADER_BYTES, Hello, Kind, Near, PINGS_MAX, Pinged, Refused, Spotted,
-    Welcome,
+    self, CONNECTION_FRAME_NUMBER, FoundDriver, Frame, HEADER_BYTES, Hello, Kind, Near, PINGS_MAX,
+    Pinged, Refused, Welcome,
 };
 use proto::record::people::vehicle::{Capabilities, VehicleType};
 use proto::record::positions::cell::{Ping, PingCounts};
@@ -14,20 +14,20 @@ use proto::record::positions::pings::PING_BYTES;
 use proto::{Code, DriverId, Point, WallMs};
 use std::net::SocketAddr;
 use std::time::Duration;
-use testkit::{At, Phone, SQUARE, WITHIN, eventually, north_of, now_ms};
+use testkit::{LatLng, Phone, SQUARE, WAIT_TIMEOUT, eventually, north_of, now_ms};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::Message;
 
 /// Longest time until a node closes a connection that it closes at once.
-const HANGS_UP_WITHIN: Duration = Duration::from_secs(10);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-fn place((lat, lng): At) -> Point {
+fn place((lat, lng): LatLng) -> Point {
     Point::from_degrees(lat, lng).unwrap()
 }
 
-fn ping(driver: DriverId, at: At) -> Ping {
+fn ping(driver: DriverId, at: LatLng) -> Ping {
     // One millisecond later, so that it is newer than a position just sent over HTTP.
     let speed_cms = 800;
     let accuracy_m = 5;
@@ -36,7 +36,7 @@ fn ping(driver: DriverId, at: At) -> Ping {
 }
 
 /// Returns a search for all drivers within 100 m.
-fn near(at: At) -> Near {
+fn near(at: LatLng) -> Near {
     Near {
         center: place(at),
         radius_m: 100,
@@ -51,7 +51,7 @@ fn near(at: At) -> Near {
 
 /// Waits until exactly one driver is found at a place. The availability of a new driver arrives a
 /// moment after the position.
-async fn only_one_at(edge: &mut EdgeClient, at: At) -> Spotted {
+async fn wait_for_single_driver(edge: &mut EdgeClient, at: LatLng) -> FoundDriver {
     eventually("one driver is found", async || {
         let found = edge.near(&near(at)).await.unwrap();
         assert!(found.drivers.len() <= 1, "{found:?}");
@@ -74,14 +74,14 @@ fn code_of(error: &EdgeError) -> Code {
 }
 
 /// A raw connection, on which a test can send anything.
-struct Raw(TcpStream);
+struct RawConnection(TcpStream);
 
-impl Raw {
+impl RawConnection {
     async fn open(to: SocketAddr) -> Self {
         Self(TcpStream::connect(to).await.unwrap())
     }
     /// Opens a connection and waits for the welcome.
-    async fn welcomed(to: SocketAddr, token: &str) -> Self {
+    async fn open_with_handshake(to: SocketAddr, token: &str) -> Self {
         let mut raw = Self::open(to).await;
         let mut hello = Vec::new();
         Hello { version: 1, token }.put(77, &mut hello);
@@ -109,13 +109,13 @@ fn responses(mut bytes: &[u8]) -> Vec<(u32, Result<PingCounts, Code>)> {
     let mut all = Vec::new();
     while let Some(frame) = Frame::first(bytes).unwrap() {
         bytes = &bytes[frame.size()..];
-        all.push((frame.number, respond(&frame)));
+        all.push((frame.number, decode_response(&frame)));
     }
     assert!(bytes.is_empty());
     all
 }
 
-fn respond(frame: &Frame<'_>) -> Result<PingCounts, Code> {
+fn decode_response(frame: &Frame<'_>) -> Result<PingCounts, Code> {
     match frame.kind().unwrap() {
         Kind::Pinged => Ok(Pinged::get(frame.body).unwrap().0),
         Kind::Refused => Err(Refused::get(frame.body).unwrap().code().unwrap()),
@@ -148,7 +148,7 @@ async fn what_a_gateway_reports_is_found_at_every_node_once_it_is_acknowledged()
         let moved = moved.await;
         for other in 1..=3 {
             let mut other = EdgeClient::connect(cluster.edge(other), None).await.unwrap();
-            let seen = only_one_at(&mut other, at).await;
+            let seen = wait_for_single_driver(&mut other, at).await;
             assert_eq!((seen.driver, seen.point), (dee, place(at)));
             assert!(seen.at.0 <= moved + 1 && seen.distance_m == 0, "{seen:?}");
         }
@@ -192,7 +192,7 @@ async fn many_frames_are_under_way_and_every_ping_is_accounted_for() {
     let mut heard = Vec::new();
     let mut sum = PingCounts::default();
     for _ in 0..FRAMES {
-        let next = timeout(WITHIN, receiver.next()).await;
+        let next = timeout(WAIT_TIMEOUT, receiver.next()).await;
         let (number, response) = next.expect("a response in time").unwrap();
         let Response::Pinged(counts) = response else { panic!("{response:?}") };
         let PingCounts { applied, stale, refused, lost } = counts;
@@ -219,7 +219,7 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     let here = cluster.free_driver_at(1, "dee", north_of(SQUARE, 50.0)).await;
     let (a, b): (DriverId, DriverId) = (here.parse().unwrap(), DriverId::from_raw(2));
     let good = |number, driver| frame_of(number, &[ping(driver, SQUARE)]);
-    let hung_up = |code| (CONNECTION, Err(code));
+    let hung_up = |code| (CONNECTION_FRAME_NUMBER, Err(code));
 
     // One bit is flipped. The frame before is applied, but not the damaged frame and those after
     // it.
@@ -227,10 +227,10 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     flipped[HEADER_BYTES] ^= 1;
     let from_before = ping(b, SQUARE);
     let bytes = [good(1, a), flipped, frame_of(3, &[from_before])].concat();
-    let heard = Raw::welcomed(to, "").await.end(&bytes, HANGS_UP_WITHIN).await;
+    let heard = RawConnection::open_with_handshake(to, "").await.end(&bytes, CLOSE_TIMEOUT).await;
     assert_eq!(responses(&heard), [(1, Ok(applied(1))), hung_up(Code::BadPeer)]);
     let mut edge = EdgeClient::connect(to, None).await.unwrap();
-    let seen = only_one_at(&mut edge, SQUARE).await;
+    let seen = wait_for_single_driver(&mut edge, SQUARE).await;
     assert_eq!((seen.driver, seen.distance_m), (a, 0));
     // If it had been applied, this would be a repetition.
     assert_eq!(edge.pings(&[from_before]).await.unwrap(), applied(1));
@@ -240,18 +240,19 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
     let mut too_long = good(1, b);
     too_long[..4].copy_from_slice(&(1_u32 << 30).to_le_bytes());
     for (bytes, code) in [(&other_version, Code::BadPeer), (&too_long, Code::TooLarge)] {
-        let heard = Raw::welcomed(to, "").await.end(bytes, HANGS_UP_WITHIN).await;
+        let heard =
+            RawConnection::open_with_handshake(to, "").await.end(bytes, CLOSE_TIMEOUT).await;
         assert_eq!(responses(&heard), [hung_up(code)]);
     }
     // Before HELLO, the node refuses a frame by its header, if it is longer than any HELLO.
     let longer = frame_of(1, &[ping(b, SQUARE)].repeat(147));
-    let heard = Raw::open(to).await.end(&longer[..HEADER_BYTES], HANGS_UP_WITHIN).await;
+    let heard = RawConnection::open(to).await.end(&longer[..HEADER_BYTES], CLOSE_TIMEOUT).await;
     assert_eq!(responses(&heard), [hung_up(Code::TooLarge)]);
 
     // The node does not wait for a client that sends something else than HELLO, or only half of it.
-    let heard = Raw::open(to).await.end(&good(1, b), HANGS_UP_WITHIN).await;
+    let heard = RawConnection::open(to).await.end(&good(1, b), CLOSE_TIMEOUT).await;
     assert_eq!(responses(&heard), [hung_up(Code::BadRequest)]);
-    let heard = Raw::open(to).await.end(&good(1, b)[..20], HANGS_UP_WITHIN).await;
+    let heard = RawConnection::open(to).await.end(&good(1, b)[..20], CLOSE_TIMEOUT).await;
     assert_eq!(responses(&heard), [hung_up(Code::BadRequest)]);
 
     // Whole frames with invalid contents are refused, and the connection stays open.
@@ -266,10 +267,10 @@ async fn bytes_that_no_good_gateway_sends_end_the_connection_or_just_the_frame()
         let second = to.len() - PING_BYTES;
         to[second + 8..second + 12].copy_from_slice(&i32::MAX.to_le_bytes()); // an invalid place
     });
-    let mut raw = Raw::welcomed(to, "").await;
+    let mut raw = RawConnection::open_with_handshake(to, "").await;
     raw.0.write_all(&[strange, good(9, a)].concat()).await.unwrap();
     raw.0.shutdown().await.unwrap();
-    let heard = responses(&raw.end(&[], HANGS_UP_WITHIN).await);
+    let heard = responses(&raw.end(&[], CLOSE_TIMEOUT).await);
     let bad = |number, code| (number, Err(code));
     assert_eq!(heard[..2], [bad(5, Code::BadRequest), bad(6, Code::BadRequest)]);
     assert_eq!(heard[2], bad(7, Code::TooLarge));
@@ -290,12 +291,12 @@ async fn a_phone_sends_the_same_frames_on_its_socket() {
         let message = phone.frame().await;
         let frame = Frame::first(&message).unwrap().unwrap();
         assert_eq!((frame.number, frame.size()), (number, message.len()));
-        respond(&frame)
+        decode_response(&frame)
     };
     let own = ping(dee, at);
     assert_eq!(pinged(&mut phone, 7, &[own, own]).await, Ok(PingCounts { stale: 1, ..applied(1) }));
     let mut edge = EdgeClient::connect(cluster.edge(3), None).await.unwrap();
-    assert_eq!(only_one_at(&mut edge, at).await.driver, dee);
+    assert_eq!(wait_for_single_driver(&mut edge, at).await.driver, dee);
 
     let foreign = ping(DriverId::from_raw(1), at);
     assert_eq!(pinged(&mut phone, 8, &[own, foreign]).await, Err(Code::Forbidden));

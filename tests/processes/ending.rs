@@ -3,12 +3,12 @@
 //! sending one from far away.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{SQUARE, eventually, north_of};
 
 /// Returns all drivers in the newest search of a booking, each with the result of the claim.
-fn considered(explanation: &Value) -> Vec<(Value, Value)> {
+fn search_candidates(explanation: &Value) -> Vec<(Value, Value)> {
     let searches = explanation["told"][0]["searches"].as_array();
     let newest = searches.and_then(|searches| searches.last()).cloned().unwrap_or_default();
     let all = newest["considered"].as_array().cloned().unwrap_or_default();
@@ -40,7 +40,7 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     eventually("the driver's claim is granted", async || {
         cluster.ping(&near, before).await;
         let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
-        considered(&explanation).contains(&(json!(near), json!("GRANTED"))).then_some(())
+        search_candidates(&explanation).contains(&(json!(near), json!("GRANTED"))).then_some(())
     })
     .await;
     // The search for operators shows the drivers who will soon be free there, and the waiting
@@ -73,7 +73,7 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
         cluster.ping(&near, before).await;
         cluster.ping(&far, beyond).await;
         let explanation = cluster.get(cluster.any(), &path).await.expect(200).json;
-        let considered = considered(&explanation);
+        let considered = search_candidates(&explanation);
         (considered.len() == 2 && considered[0].1 == "GRANTED").then_some(considered)
     })
     .await;
@@ -81,7 +81,7 @@ async fn a_car_whose_ride_ends_next_door_is_waited_for_instead_of_one_from_far_a
     let offers = cluster.get(cluster.any(), &format!("/v1/drivers/{far}/offers")).await;
     assert_eq!(offers.json["offers"], json!([]), "{}", offers.text);
     let over = format!("/v1/trips/{trip}/end");
-    cluster.post(&over, By::Driver(&near), &json!({})).await.expect(200);
+    cluster.post(&over, Caller::Driver(&near), &json!({})).await.expect(200);
     let offer = eventually("the driver is offered the booking when free", async || {
         cluster.ping(&near, end).await;
         let offers = cluster.get(cluster.any(), &format!("/v1/drivers/{near}/offers")).await;

@@ -23,7 +23,7 @@ async fn a_consumer_has_each_step_of_each_ride_once_and_in_order() {
     let partitions = format!("--partitions={PARTITIONS}");
     let mut cluster =
         Cluster::start(3, &[&table_from("payments", emulator.file()), &partitions]).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let mut reader = Reader::new();
     reader.read(&cluster).await;
     assert_eq!(reader.events, Vec::<Value>::new(), "no ride, no message");
@@ -45,8 +45,8 @@ async fn a_consumer_has_each_step_of_each_ride_once_and_in_order() {
         }
         cluster.step(&driver, &trip, &["pause", "resume", "end"]).await;
         let payment = trip.replace("trp_", "pay_");
-        cluster.becomes(&format!("/v1/payments/{payment}"), "status", "PAID").await;
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "PAID").await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
         bookings.push(booking);
     }
     reader.read(&cluster).await;

@@ -2,7 +2,7 @@
 //! has each search.
 
 use crate::support::nodes::{Cluster, LONG_OFFERS};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{SQUARE, booking_body, eventually, north_of};
 
@@ -12,20 +12,23 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
     // One driver has an open offer until all has been read.
     let mut cluster = Cluster::start(3, &["--set=policy.offer_ttl_ms=60000"]).await;
     // Partitions that still move would change the node that decides.
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 100.0)).await;
     let off = cluster.free_driver_at(2, "off", north_of(SQUARE, 200.0)).await;
-    cluster.post(&format!("/v1/drivers/{off}/offline"), By::Nobody, &json!({})).await.expect(200);
+    cluster
+        .post(&format!("/v1/drivers/{off}/offline"), Caller::Nobody, &json!({}))
+        .await
+        .expect(200);
     let van = cluster.free_driver_at(3, "van", north_of(SQUARE, 250.0)).await;
     let rider = cluster.rider_at(2, "ada").await;
     // This driver is held by another booking's offer.
     let held = cluster.free_driver_at(1, "held", north_of(SQUARE, 3_000.0)).await;
     let other = cluster.rider_at(3, "bob").await;
     let first = cluster.book(&other, north_of(SQUARE, 3_000.0)).await;
-    let offer = cluster.offer_before(&held).await;
+    let offer = cluster.wait_for_offer(&held).await;
     assert_eq!(offer["booking_id"], first);
     cluster.ping(&held, north_of(SQUARE, 150.0)).await;
-    cluster.finds(&held, north_of(SQUARE, 150.0), "online").await;
+    cluster.wait_until_found(&held, north_of(SQUARE, 150.0), "online").await;
 
     let mut body = booking_body(SQUARE);
     body["seats"] = json!(4);
@@ -34,14 +37,14 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
     let (path, offered, living) = eventually("a complete search is explained", async || {
         let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
         let booking = request.send().await.expect(201).text("booking_id");
-        let offered = cluster.offer_before(&near).await;
+        let offered = cluster.wait_for_offer(&near).await;
         let path = format!("/v1/bookings/{booking}/explain");
         let living = cluster.get(cluster.any(), &path).await.expect(200).json;
         if living["told"][0]["searches"][0]["partial"] == false {
             return Some((path, offered, living));
         }
         let cancel = format!("/v1/bookings/{booking}/cancel");
-        cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
+        cluster.post(&cancel, Caller::Rider(&rider), &json!({})).await.expect(200);
         let free = format!("/v1/nearby?lat={}&lng={}&free_only=true", SQUARE.0, SQUARE.1);
         eventually("the driver is found free", async || {
             cluster.get(cluster.any(), &free).await.text.contains(&near).then_some(())
@@ -103,19 +106,19 @@ async fn a_booking_is_explained_by_the_node_that_dispatched_it() {
 #[tokio::test]
 async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_explanation_along() {
     let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let near = cluster.free_driver_at(1, "near", north_of(SQUARE, 100.0)).await;
     let far = cluster.free_driver_at(3, "far", north_of(SQUARE, 600.0)).await;
     let rider = cluster.rider_at(2, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
-    let offer = cluster.offer_before(&near).await["offer_id"].as_str().unwrap().to_owned();
+    let offer = cluster.wait_for_offer(&near).await["offer_id"].as_str().unwrap().to_owned();
     cluster.kill(2);
     let decline = format!("/v1/offers/{offer}/decline");
-    cluster.post(&decline, By::Driver(&near), &json!({})).await.expect(200);
+    cluster.post(&decline, Caller::Driver(&near), &json!({})).await.expect(200);
     for driver in [&near, &far] {
         cluster.ping(driver, north_of(SQUARE, 600.0)).await;
     }
-    cluster.offer_before(&far).await;
+    cluster.wait_for_offer(&far).await;
     let path = format!("/v1/bookings/{booking}");
     let read = cluster.get(cluster.any(), &path).await.expect(200).json;
     let attempts = read["dispatch_attempts"].as_array().unwrap();
@@ -133,7 +136,7 @@ async fn a_leader_that_dies_leaves_its_attempt_in_the_record_and_takes_its_expla
     assert_eq!(explanation["told"][0]["node"], next["node"], "{explanation}");
     assert_eq!(explanation["gone"][0]["node"], "n2", "{explanation}");
     let cancel = format!("{path}/cancel");
-    cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
+    cluster.post(&cancel, Caller::Rider(&rider), &json!({})).await.expect(200);
     let read = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert_eq!(read["dispatch_attempts"][1]["status"], "CANCELLED", "{read}");
 }

@@ -2,8 +2,8 @@
 //! cancel, no phone receives an offer of the booking.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
-use crate::support::tiers::sized;
+use crate::support::people::Caller;
+use crate::support::tiers::count_for_tier;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use proto::{DriverId, RiderId};
@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use testkit::{At, Phone, SQUARE, eventually, north_of, now_ms};
+use testkit::{LatLng, Phone, SQUARE, eventually, north_of, now_ms};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 /// Number of drivers who are offered one booking at once.
-const CROWD: usize = 50;
+const DRIVERS: usize = 50;
 /// Offers last longer than all waits here. So none of them ends by itself.
 const FAN_OUT: &[&str] =
     &["--set=policy.max_offers_per_attempt=50", "--set=policy.offer_ttl_ms=600000"];
@@ -30,7 +30,7 @@ async fn on_duty(cluster: &Cluster, name: &str) -> String {
 }
 
 /// Creates drivers on duty around a place, and waits until all are found there.
-async fn crowd(cluster: &Cluster, count: usize, (lat, lng): At) -> Vec<String> {
+async fn create_drivers(cluster: &Cluster, count: usize, (lat, lng): LatLng) -> Vec<String> {
     let one = async |n: usize| on_duty(cluster, &format!("driver {n} of {count}")).await;
     let drivers = join_all((0..count).map(one)).await;
     let nearby = format!("/v1/nearby?lat={lat}&lng={lng}&radius_m=1000&limit=200&free_only=true");
@@ -61,7 +61,7 @@ async fn is_free(cluster: &Cluster, driver: &str) -> bool {
 #[tokio::test]
 async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_others_are_free() {
     let cluster = Cluster::start_alone(3, FAN_OUT).await;
-    let drivers = crowd(&cluster, CROWD, SQUARE).await;
+    let drivers = create_drivers(&cluster, DRIVERS, SQUARE).await;
     let mut phones = Vec::new();
     for driver in &drivers[..6] {
         phones.push(cluster.phone(cluster.any(), driver).await);
@@ -72,13 +72,13 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     let path = format!("/v1/bookings/{booking}");
     eventually("all drivers are offered the booking", async || {
         let read = cluster.get(cluster.any(), &path).await.expect(200);
-        (read.json["dispatch_attempts"][0]["offers_pending"] == CROWD).then_some(())
+        (read.json["dispatch_attempts"][0]["offers_pending"] == DRIVERS).then_some(())
     })
     .await;
-    println!("{CROWD} offers are recorded {} ms after the booking", now_ms() - booked_at);
-    let offered = async |driver: &String| cluster.offer_before(driver).await;
+    println!("{DRIVERS} offers are recorded {} ms after the booking", now_ms() - booked_at);
+    let offered = async |driver: &String| cluster.wait_for_offer(driver).await;
     let offers = join_all(drivers.iter().map(offered)).await;
-    println!("{CROWD} drivers have an offer {} ms after the booking", now_ms() - booked_at);
+    println!("{DRIVERS} drivers have an offer {} ms after the booking", now_ms() - booked_at);
 
     let accept = |(driver, offer): (&String, &Value)| {
         let request =
@@ -87,7 +87,7 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
     };
     let responses = join_all(drivers.iter().zip(&offers).map(accept)).await;
     let responded_at = now_ms();
-    let won: Vec<usize> = (0..CROWD).filter(|n| responses[*n].status == 201).collect();
+    let won: Vec<usize> = (0..DRIVERS).filter(|n| responses[*n].status == 201).collect();
     assert_eq!(won.len(), 1, "one driver has the booking");
     let others = responses.iter().filter(|response| response.status != 201);
     for response in others {
@@ -117,13 +117,13 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
         let offers = read["offers"].as_array().unwrap();
         offers.iter().filter(|offer| offer["status"] == status).count()
     };
-    assert_eq!((counted("ACCEPTED"), counted("CANCELLED")), (1, CROWD - 1));
+    assert_eq!((counted("ACCEPTED"), counted("CANCELLED")), (1, DRIVERS - 1));
     let attempts = read["dispatch_attempts"].as_array().unwrap();
     assert_eq!(attempts.len(), 1, "{attempts:?}");
     assert_eq!(attempts[0]["status"], "ASSIGNED");
     assert_eq!(
         (&attempts[0]["offers_created"], &attempts[0]["offers_pending"]),
-        (&json!(CROWD), &json!(0))
+        (&json!(DRIVERS), &json!(0))
     );
 
     let trip = read["trip_id"].as_str().unwrap();
@@ -131,21 +131,21 @@ async fn of_fifty_drivers_who_accept_one_booking_at_once_one_has_it_and_the_othe
 }
 
 /// Number of drivers whose phones are watched.
-const WATCHED: usize = 12;
-/// The most bookings that are cancelled, until enough of them had open offers.
+const WATCHED_PHONES: usize = 12;
+/// Maximum number of bookings that are cancelled, until enough of them had open offers.
 const ROUNDS_MAX: u64 = 300;
 /// Time in which a test has read what was written before the acknowledgement, if the machine runs
 /// its tasks.
-const READ_WITHIN: Duration = Duration::from_millis(10);
+const READ_TIMEOUT: Duration = Duration::from_millis(10);
 /// A cluster gives up a push to a phone after this time, in milliseconds. If the machine has paused
 /// the phone's node, the push arrives later all the same.
-const GIVES_UP_MS: u64 = 500;
+const PUSH_TIMEOUT_MS: u64 = 500;
 
 /// Bookings whose cancel was acknowledged in time, and offers of them that a phone received after
 /// that.
 #[derive(Default)]
 struct Watch {
-    called_off: BTreeSet<String>,
+    cancelled_in_time: BTreeSet<String>,
     late: Vec<String>,
     shown: usize,
 }
@@ -154,12 +154,12 @@ struct Watch {
 fn watch(mut phone: Phone, seen: Arc<Mutex<Watch>>) -> JoinHandle<()> {
     tokio::spawn(async move {
         loop {
-            let Some(message) = phone.hear_within(Duration::from_secs(120)).await else { return };
+            let Some(message) = phone.recv_timeout(Duration::from_secs(120)).await else { return };
             if message["type"] == "offer" {
                 let booking = message["booking_id"].as_str().unwrap().to_owned();
                 let mut seen = seen.lock();
                 seen.shown += 1;
-                if seen.called_off.contains(&booking) {
+                if seen.cancelled_in_time.contains(&booking) {
                     seen.late.push(booking);
                 }
             }
@@ -172,8 +172,8 @@ fn watch(mut phone: Phone, seen: Arc<Mutex<Watch>>) -> JoinHandle<()> {
 async fn phones_have_read() {
     eventually("a sleep ends in time", async || {
         let began_ms = now_ms();
-        sleep(READ_WITHIN).await;
-        (Duration::from_millis(now_ms() - began_ms) < 2 * READ_WITHIN).then_some(())
+        sleep(READ_TIMEOUT).await;
+        (Duration::from_millis(now_ms() - began_ms) < 2 * READ_TIMEOUT).then_some(())
     })
     .await;
 }
@@ -181,7 +181,7 @@ async fn phones_have_read() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_booking() {
     let cluster = Cluster::start(3, FAN_OUT).await;
-    let drivers = crowd(&cluster, WATCHED, SQUARE).await;
+    let drivers = create_drivers(&cluster, WATCHED_PHONES, SQUARE).await;
     let seen = Arc::new(Mutex::new(Watch::default()));
     let mut watchers = Vec::new();
     for driver in &drivers {
@@ -193,7 +193,7 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
     let mut in_time = 0;
     let mut chance = 7_u64;
     for round in 0..ROUNDS_MAX {
-        if out > sized(10, 30) && seen.lock().shown > 10 && in_time > 0 {
+        if out > count_for_tier(10, 30) && seen.lock().shown > 10 && in_time > 0 {
             break;
         }
         if round % 10 == 0 {
@@ -207,14 +207,14 @@ async fn after_a_cancel_is_acknowledged_no_phone_is_shown_an_offer_of_the_bookin
         // The range grows, because a slow machine makes its offers later.
         sleep(Duration::from_millis((chance >> 33) % (30 + 2 * round).min(200))).await;
         let path = format!("/v1/bookings/{booking}/cancel");
-        let cancelled = cluster.post(&path, By::Rider(&rider), &json!({})).await.expect(200);
-        let is_in_time = now_ms() - booked_at < GIVES_UP_MS;
+        let cancelled = cluster.post(&path, Caller::Rider(&rider), &json!({})).await.expect(200);
+        let is_in_time = now_ms() - booked_at < PUSH_TIMEOUT_MS;
         let offers = cancelled.json["offers"].as_array().unwrap();
         out += usize::from(!offers.is_empty());
         phones_have_read().await;
         if is_in_time {
             in_time += usize::from(!offers.is_empty());
-            seen.lock().called_off.insert(booking.clone());
+            seen.lock().cancelled_in_time.insert(booking.clone());
         }
         let before = async |driver: &String| {
             let path = format!("/v1/drivers/{driver}/offers");
@@ -254,8 +254,8 @@ async fn a_cancel_is_acknowledged_when_the_driver_is_free_though_the_drivers_nod
     assert_eq!(request().send().await.expect(200).json, cancelled.json);
     cluster.resume(still);
     assert_eq!(phone.wait_for("offer_ended").await["offer_id"], offer["offer_id"]);
-    cluster.settled().await;
-    cluster.becomes(&path, "can_accept_bookings", true).await;
+    cluster.wait_until_converged().await;
+    cluster.wait_for_field(&path, "can_accept_bookings", true).await;
 }
 
 /// Returns the nodes that should have a replica of an id's partition.
@@ -269,7 +269,7 @@ async fn replicas(cluster: &Cluster, id: &str) -> Vec<u64> {
 #[tokio::test]
 async fn a_cancel_with_an_unreachable_driver_is_refused_until_the_driver_is_free() {
     let mut cluster = Cluster::start(5, &[]).await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     // These nodes have a majority of the driver's partition, and no replica of the rider's.
     let away = [4, 5];
     let mut driver = None;
@@ -295,7 +295,7 @@ async fn a_cancel_with_an_unreachable_driver_is_refused_until_the_driver_is_free
     let rider = request.send().await.expect(201).text("rider_id");
     cluster.ping(&driver, SQUARE).await;
     let booking = cluster.book(&rider, SQUARE).await;
-    cluster.offer_before(&driver).await;
+    cluster.wait_for_offer(&driver).await;
 
     away.iter().for_each(|node| cluster.pause(*node));
     let path = format!("/v1/bookings/{booking}");
@@ -315,5 +315,5 @@ async fn a_cancel_with_an_unreachable_driver_is_refused_until_the_driver_is_free
     assert_eq!(cancelled.json["status"], "CANCELLED");
     let before = cluster.get(1, &format!("/v1/drivers/{driver}/offers")).await.expect(200);
     assert_eq!(before.json["offers"], json!([]));
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
 }

@@ -4,7 +4,7 @@
 use crate::support::commands::run;
 use crate::support::files::files;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use futures_util::future::join_all;
 use serde_json::json;
 use std::fs;
@@ -17,7 +17,7 @@ const FLAGS: &[&str] = &["--partitions=1", "--replace-after-ms=2000"];
 const RIDERS: usize = 20;
 
 /// Flips a bit in each copy of some bytes in the files of a folder.
-fn flip(folder: &Path, bytes: &[u8]) {
+fn flip_bits(folder: &Path, bytes: &[u8]) {
     let mut flipped = 0;
     for file in files(folder) {
         let mut content = fs::read(&file).unwrap();
@@ -38,12 +38,12 @@ fn copy(from: &Path, to: &Path) {
 
 impl Cluster {
     /// Starts a node that sets its files aside, and starts it again. Returns its new id.
-    async fn heals(&mut self, node: u64, says: &str) -> u64 {
+    async fn restart_after_damage(&mut self, node: u64, says: &str) -> u64 {
         self.spawn(node);
-        let (status, log) = self.ends(node).await;
+        let (status, log) = self.wait_for_exit(node).await;
         assert!(status == 1 && log.contains(says) && log.contains("Its files were moved"), "{log}");
         let new = self.start_as_new(node).await;
-        self.spread().await;
+        self.wait_until_balanced().await;
         assert_eq!(self.metric(new, "hansom_set_aside_folders").await, 1);
         new
     }
@@ -51,13 +51,14 @@ impl Cluster {
     /// Cancels bookings until each node has a history segment on its disk. Returns them, oldest first.
     async fn fill_history(&self) -> Vec<String> {
         let ada = json!({ "name": "ada" });
-        let register =
-            async |_| self.post("/v1/riders", By::Nobody, &ada).await.expect(201).text("rider_id");
+        let register = async |_| {
+            self.post("/v1/riders", Caller::Nobody, &ada).await.expect(201).text("rider_id")
+        };
         let riders = join_all((0..RIDERS).map(register)).await;
         let book = async |rider: &String| {
             let booking = self.book(rider, SQUARE).await;
             let cancel = format!("/v1/bookings/{booking}/cancel");
-            self.post(&cancel, By::Rider(rider), &json!({ "reason": "no" })).await.expect(200);
+            self.post(&cancel, Caller::Rider(rider), &json!({ "reason": "no" })).await.expect(200);
             booking
         };
         let mut bookings = Vec::new();
@@ -78,11 +79,11 @@ impl Cluster {
 async fn a_damaged_log_and_a_disk_that_went_back_are_replaced_while_the_others_have_a_quorum() {
     let mut cluster = Cluster::start(3, FLAGS).await;
     let name = "Zacharias Marked";
-    let marked = cluster.post("/v1/riders", By::Nobody, &json!({ "name": name })).await;
+    let marked = cluster.post("/v1/riders", Caller::Nobody, &json!({ "name": name })).await;
     let marked = marked.expect(201).text("rider_id");
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
     cluster.stop(1).await;
-    flip(&cluster.data(1).join("log"), name.as_bytes());
+    flip_bits(&cluster.data(1).join("log"), name.as_bytes());
     let mut verify = hansom();
     verify.args(["ledger", "verify"]).arg(cluster.data(1));
     let (status, _, said) = run(verify).await;
@@ -91,23 +92,23 @@ async fn a_damaged_log_and_a_disk_that_went_back_are_replaced_while_the_others_h
     // Without a quorum of the others, this may be the last copy.
     cluster.kill(2);
     cluster.spawn(1);
-    assert!(cluster.ends(1).await.1.contains("Nothing was changed"));
+    assert!(cluster.wait_for_exit(1).await.1.contains("Nothing was changed"));
     cluster.restart(2).await;
-    cluster.heals(1, "is damaged").await;
+    cluster.restart_after_damage(1, "is damaged").await;
 
     let old = tempfile::tempdir().unwrap();
     cluster.stop(2).await;
     copy(&cluster.data(2), &old.path().join("data"));
     cluster.restart(2).await;
-    let later = cluster.post("/v1/riders", By::Nobody, &json!({ "name": "later" })).await;
+    let later = cluster.post("/v1/riders", Caller::Nobody, &json!({ "name": "later" })).await;
     let later = later.expect(201).text("rider_id");
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
     cluster.kill(2);
     cluster.wipe(2);
     copy(&old.path().join("data"), &cluster.data(2));
     cluster.spawn(2);
-    assert!(cluster.ends(2).await.1.contains("has gone back in time"));
-    cluster.heals(2, "has gone back in time").await;
+    assert!(cluster.wait_for_exit(2).await.1.contains("has gone back in time"));
+    cluster.restart_after_damage(2, "has gone back in time").await;
 
     cluster.kill(3);
     cluster.has_rider(&marked).await;
@@ -118,7 +119,7 @@ async fn a_damaged_log_and_a_disk_that_went_back_are_replaced_while_the_others_h
 async fn damaged_history_and_a_damaged_index_are_repaired() {
     let mut cluster = Cluster::start(3, FLAGS).await;
     let bookings = cluster.fill_history().await;
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
     // The record is encrypted with the secret of its rider. Its key is not, but the index leaves out how
     // neighbouring keys begin.
     let first = proto::record::Key::Booking(bookings[0].parse().unwrap()).to_bytes();
@@ -134,14 +135,14 @@ async fn damaged_history_and_a_damaged_index_are_repaired() {
     };
     for (node, store) in [(1, "pages"), (2, "snapshots")] {
         cluster.stop(node).await;
-        flip(&cluster.data(node).join(store), &first[first.len() - 8..]);
-        cluster.may_complain(node);
+        flip_bits(&cluster.data(node).join(store), &first[first.len() - 8..]);
+        cluster.allow_error_logs(node);
     }
     // The index loses what follows the damage, and gets it again from the segments.
     cluster.restart(1).await;
     serves_all(&cluster, 1).await;
     // The segment is still in the journal of its store, which cannot be opened with the damage.
-    let new = cluster.heals(2, "is damaged").await;
+    let new = cluster.restart_after_damage(2, "is damaged").await;
     cluster.kill(3);
     serves_all(&cluster, new).await;
 }
@@ -158,7 +159,7 @@ async fn a_node_heals_although_all_its_seeds_are_gone() {
     cluster.set_own_flags(node, &[&format!("--seeds={}", free_address())]);
 
     cluster.spawn(node);
-    let (_, log) = cluster.ends(node).await;
+    let (_, log) = cluster.wait_for_exit(node).await;
     assert!(log.contains("Its files were moved"), "{log}");
     cluster.start_as_new(node).await;
 }

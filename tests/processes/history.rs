@@ -2,14 +2,14 @@
 //! after most entries were archived, and after the node that led them died.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use proto::RiderId;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use testkit::{SQUARE, booking_body, eventually};
 
 /// More bookings than a partition keeps in its state.
-const MANY: usize = 290;
+const BOOKINGS: usize = 290;
 
 /// Returns all entries, page by page, each page from another node.
 async fn all(cluster: &Cluster, path: &str, limit: usize) -> Vec<Value> {
@@ -33,7 +33,7 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
     // There is only one partition, so that one rider's bookings push out another's.
     let mut cluster = Cluster::start(3, &["--partitions=1"]).await;
     // If its leader still changed, no later rider could be registered at this home.
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let home = cluster.owner(&RiderId::of_name("ada").to_string()).await;
     let ada = cluster.rider_at(home, "ada").await;
     let driver = cluster.free_driver_at(home, "dee", SQUARE).await;
@@ -47,19 +47,21 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
         request.send()
     };
     let ended = end(&cluster, "the first").await.expect(200);
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
-    cluster.post(&format!("/v1/drivers/{driver}/offline"), By::Driver(&driver), &json!({})).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+    cluster
+        .post(&format!("/v1/drivers/{driver}/offline"), Caller::Driver(&driver), &json!({}))
+        .await;
     let ridden = cluster.get(cluster.any(), &format!("/v1/bookings/{ride}")).await.expect(200);
     assert_eq!(ridden.json["status"], "COMPLETED");
 
     let rider = cluster.rider_at(home, "bob").await;
     let mut made = Vec::new();
-    for _ in 0..MANY {
+    for _ in 0..BOOKINGS {
         let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider);
         let booking =
             request.json(&booking_body(SQUARE)).send().await.expect(201).text("booking_id");
         let path = format!("/v1/bookings/{booking}/cancel");
-        cluster.post(&path, By::Rider(&rider), &json!({ "reason": "no" })).await.expect(200);
+        cluster.post(&path, Caller::Rider(&rider), &json!({ "reason": "no" })).await.expect(200);
         made.push(booking);
     }
     made.reverse();
@@ -111,7 +113,7 @@ async fn all_pages_are_there_after_most_bookings_have_left_and_a_node_has_died()
         .iter()
         .map(|it| it["booking_id"].as_str().unwrap().to_owned())
         .collect();
-    assert!(ids.contains(&new) && ids.len() == MANY + 1);
+    assert!(ids.contains(&new) && ids.len() == BOOKINGS + 1);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 //! the same response.
 
 use crate::support::nodes::{Cluster, LONG_OFFERS, PHONE};
-use crate::support::tiers::sized;
+use crate::support::tiers::count_for_tier;
 use futures_util::future::join_all;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
@@ -11,16 +11,18 @@ use reqwest::Client;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Duration;
-use testkit::{POLL, Request, Response, SQUARE, WITHIN, booking_body, eventually, north_of};
+use testkit::{
+    POLL_INTERVAL, Request, Response, SQUARE, WAIT_TIMEOUT, booking_body, eventually, north_of,
+};
 use tokio::time::{sleep, timeout};
 
 /// Number of changes in one ride.
 const CHANGES: usize = 16;
 /// Longest time from sending the copies to the death of a node, in milliseconds.
-const DIES_WITHIN_MS: u64 = 30;
+const KILL_DELAY_MAX_MS: u64 = 30;
 
 /// Clients that have the addresses of all nodes, and no information about which of them run.
-struct Crowd {
+struct DuplicatingClients {
     client: Client,
     nodes: Vec<SocketAddr>,
     rng: ChaCha8Rng,
@@ -28,7 +30,7 @@ struct Crowd {
     changes: usize,
 }
 
-impl Crowd {
+impl DuplicatingClients {
     /// Sends one to five copies of a change at once. Each goes to a random node, and again to
     /// others until it has a response. All responses must be the same. Returns the response.
     async fn change(
@@ -49,7 +51,7 @@ impl Crowd {
             let key = &key;
             let body = &body;
             async move {
-                let responded = timeout(WITHIN, async {
+                let responded = timeout(WAIT_TIMEOUT, async {
                     loop {
                         let node = nodes[rng.random_range(0..nodes.len())];
                         let mut request = Request::new(client, node, what).key(key).json(body);
@@ -57,8 +59,8 @@ impl Crowd {
                             request = request.header(header, id);
                         }
                         match request.try_send().await {
-                            Some(response) if !response.says_again() => return response,
-                            Some(_) | None => sleep(POLL).await,
+                            Some(response) if !response.is_retryable() => return response,
+                            Some(_) | None => sleep(POLL_INTERVAL).await,
                         }
                     }
                 });
@@ -78,14 +80,14 @@ impl Crowd {
 #[tokio::test]
 async fn every_change_that_is_sent_again_and_again_happens_once() {
     let mut cluster = Cluster::start(3, &[LONG_OFFERS]).await;
-    let mut crowd = Crowd {
+    let mut crowd = DuplicatingClients {
         client: Client::builder().no_proxy().timeout(Duration::from_secs(3)).build().unwrap(),
         nodes: cluster.running().into_iter().map(|node| cluster.http(node)).collect(),
         rng: ChaCha8Rng::seed_from_u64(7),
         changes: 0,
     };
     // In each ride, another node is killed, at another step.
-    for n in 0..sized(3, 6) {
+    for n in 0..count_for_tier(3, 6) {
         let victim = cluster.running()[n % 3];
         let dies_at = crowd.changes + (n * 5 + 2) % CHANGES;
         let at = north_of(SQUARE, 12_000.0 * f64::from(u32::try_from(n).unwrap()));
@@ -98,7 +100,7 @@ async fn every_change_that_is_sent_again_and_again_happens_once() {
         });
         macro_rules! change {
             ($what:expr, $by:expr, $body:expr) => {{
-                let pause = Duration::from_millis(crowd.rng.random_range(0..DIES_WITHIN_MS));
+                let pause = Duration::from_millis(crowd.rng.random_range(0..KILL_DELAY_MAX_MS));
                 let dies = crowd.changes == dies_at;
                 let killing = async {
                     if dies {
@@ -118,7 +120,7 @@ async fn every_change_that_is_sent_again_and_again_happens_once() {
 
         // One booking is declined and cancelled.
         let booking = change!("POST /v1/bookings", as_rider, booking_body(at)).text("booking_id");
-        let offer = cluster.offer_before(&driver).await;
+        let offer = cluster.wait_for_offer(&driver).await;
         let offer = offer["offer_id"].as_str().unwrap().to_owned();
         change!(format!("POST /v1/offers/{offer}/decline"), as_driver, json!({}));
         change!(format!("POST /v1/bookings/{booking}/cancel"), as_rider, json!({}));
@@ -140,7 +142,7 @@ async fn every_change_that_is_sent_again_and_again_happens_once() {
         for step in ["arrive", "start", "pause", "resume", "end"] {
             change!(format!("POST /v1/trips/{trip}/{step}"), as_driver, json!({}));
         }
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
         change!(format!("POST /v1/drivers/{driver}/offline"), None, json!({}));
         if cluster.running().len() < 3 {
             cluster.restart(victim).await;

@@ -2,12 +2,13 @@
 
 use crate::support::emulator::{Emulator, reconcile};
 use crate::support::nodes::{Cluster, table_from};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use testkit::{SQUARE, booking_body, eventually, north_of, now_ms};
 
-const PATIENT: [&str; 2] = ["--set=policy.booking_ttl_ms=600000", "--set=policy.fresh_ms=600000"];
+const LONG_TIMEOUT_FLAGS: [&str; 2] =
+    ["--set=policy.booking_ttl_ms=600000", "--set=policy.fresh_ms=600000"];
 
 impl Cluster {
     /// Creates a free driver who takes shared rides and deliveries.
@@ -25,34 +26,37 @@ impl Cluster {
     async fn book_with(&self, rider: &str, field: &str, value: Value) -> String {
         let mut body = booking_body(SQUARE);
         body[field] = value;
-        self.post("/v1/bookings", By::Rider(rider), &body).await.expect(201).text("booking_id")
+        self.post("/v1/bookings", Caller::Rider(rider), &body).await.expect(201).text("booking_id")
     }
 }
 
 #[tokio::test]
 async fn bookings_for_later_open_once_although_the_leader_and_then_all_nodes_die() {
-    let mut cluster =
-        Cluster::start(3, &["--partitions=1", "--set=policy.schedule_lead_ms=902000", PATIENT[0]])
-            .await;
+    let mut cluster = Cluster::start(
+        3,
+        &["--partitions=1", "--set=policy.schedule_lead_ms=902000", LONG_TIMEOUT_FLAGS[0]],
+    )
+    .await;
     let mut bookings = Vec::new();
     // They are due one after the other, for four seconds. None is due before it is stored.
     for n in 0..20 {
-        let rider =
-            cluster.post("/v1/riders", By::Nobody, &json!({ "name": format!("ada {n}") })).await;
+        let rider = cluster
+            .post("/v1/riders", Caller::Nobody, &json!({ "name": format!("ada {n}") }))
+            .await;
         let at =
             jiff::Timestamp::from_millisecond((now_ms() + 907_000 + 200 * n).try_into().unwrap());
         let at = json!(at.unwrap().to_string());
         bookings
             .push(cluster.book_with(&rider.expect(201).text("rider_id"), "pickup_at", at).await);
     }
-    cluster.becomes(&format!("/v1/bookings/{}", bookings[0]), "status", "PENDING").await;
+    cluster.wait_for_field(&format!("/v1/bookings/{}", bookings[0]), "status", "PENDING").await;
     let leader = cluster.owner(&bookings[0]).await;
     cluster.kill(leader);
-    cluster.becomes(&format!("/v1/bookings/{}", bookings[8]), "status", "PENDING").await;
+    cluster.wait_for_field(&format!("/v1/bookings/{}", bookings[8]), "status", "PENDING").await;
     cluster.restart(leader).await;
     cluster.kill_and_restart_all().await;
     for booking in &bookings {
-        cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "PENDING").await;
+        cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "PENDING").await;
     }
     let mut opened = eventually("each has its event", async || {
         let page = cluster.get(cluster.any(), "/v1/events?topic=booking.opened&wait_s=0").await;
@@ -67,7 +71,7 @@ async fn bookings_for_later_open_once_although_the_leader_and_then_all_nodes_die
 
 #[tokio::test]
 async fn a_car_takes_a_further_rider_after_the_leader_of_its_driver_has_died() {
-    let mut cluster = Cluster::start(3, &PATIENT).await;
+    let mut cluster = Cluster::start(3, &LONG_TIMEOUT_FLAGS).await;
     let driver = cluster.van(1, "dee").await;
     let (ada, bob) = (cluster.rider_at(2, "ada").await, cluster.rider_at(3, "bob").await);
     cluster.book_with(&ada, "share", json!(true)).await;
@@ -98,14 +102,14 @@ async fn a_car_takes_a_further_rider_after_the_leader_of_its_driver_has_died() {
 async fn five_cars_take_the_twenty_parcels_of_a_shop_and_each_is_charged_once() {
     let emulator = Emulator::start(&[]).await;
     let flags = [
-        PATIENT[0],
-        PATIENT[1],
+        LONG_TIMEOUT_FLAGS[0],
+        LONG_TIMEOUT_FLAGS[1],
         "--set=policy.top_speed_kmh=0",
         "--set=policy.no_show_ms=1",
         &table_from("payments", emulator.file()),
     ];
     let cluster = Cluster::start(3, &flags).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let shop = cluster.rider_at(2, "shop").await;
     emulator.save_card(&cluster, &shop, "pm_card_visa").await;
     let mut drivers = Vec::new();
@@ -131,18 +135,18 @@ async fn five_cars_take_the_twenty_parcels_of_a_shop_and_each_is_charged_once() 
                 cluster.step(driver, trip, &["pause"]).await;
                 eventually("the wait is over", async || {
                     let path = format!("/v1/trips/{trip}/undeliverable");
-                    (cluster.post(&path, By::Driver(driver), &json!({})).await.status == 200)
+                    (cluster.post(&path, Caller::Driver(driver), &json!({})).await.status == 200)
                         .then_some(())
                 })
                 .await;
             }
             let ended = cluster
-                .post(&format!("/v1/trips/{trip}/end"), By::Driver(driver), &json!({}))
+                .post(&format!("/v1/trips/{trip}/end"), Caller::Driver(driver), &json!({}))
                 .await
                 .expect(200)
                 .json;
             let paid = cluster
-                .becomes(
+                .wait_for_field(
                     &format!("/v1/payments/{}", trip.replace("trp_", "pay_")),
                     "status",
                     "PAID",

@@ -8,7 +8,7 @@ use testkit::{SQUARE, booking_body, eventually};
 async fn a_dispatcher_support_and_an_accountant_need_no_rights_of_an_operator() {
     let issuer = Issuer::new();
     let cluster = cluster_with(&issuer, &[]).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let bearer =
         |role: &str| format!("Bearer {}", issuer.token(role, Some(&format!("{role}@example.com"))));

@@ -2,13 +2,13 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom, number};
-use crate::support::tiers::sized;
+use crate::support::tiers::count_for_tier;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use testkit::{At, SQUARE, eventually, north_of};
+use testkit::{LatLng, SQUARE, eventually, north_of};
 
 /// Returns coordinates so far apart that each is in its own cell.
-fn places() -> Vec<At> {
+fn places() -> Vec<LatLng> {
     let steps =
         (0..12).flat_map(|row| (0..12).map(move |column| (f64::from(row), f64::from(column))));
     steps.map(|(row, column)| (40.0 + row / 4.0, -75.0 + column / 4.0)).collect()
@@ -42,7 +42,7 @@ async fn owners(cluster: &Cluster) -> Vec<u64> {
 }
 
 /// Waits until all nodes have the same ring. Returns its version.
-async fn one_ring(cluster: &Cluster) -> String {
+async fn wait_for_same_ring(cluster: &Cluster) -> String {
     eventually("all nodes have one ring", async || {
         let mut versions = BTreeSet::new();
         for node in cluster.running() {
@@ -58,10 +58,10 @@ async fn one_ring(cluster: &Cluster) -> String {
 
 #[tokio::test]
 async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() {
-    let partitions = sized(16, 64);
+    let partitions = count_for_tier(16, 64);
     let mut cluster = Cluster::start(3, &[&format!("--partitions={partitions}")]).await;
     let before = owners(&cluster).await;
-    let three = one_ring(&cluster).await;
+    let three = wait_for_same_ring(&cluster).await;
 
     let riders = [
         cluster.rider_at(1, "ada").await,
@@ -69,7 +69,7 @@ async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() 
         cluster.rider_at(3, "cyd").await,
     ];
     let fourth = cluster.join().await;
-    assert_ne!(one_ring(&cluster).await, three);
+    assert_ne!(wait_for_same_ring(&cluster).await, three);
     let after = owners(&cluster).await;
     for (was, is) in before.iter().zip(&after) {
         assert!(was == is || *is == fourth, "a cell moved from {was} to {is}");
@@ -82,14 +82,14 @@ async fn three_nodes_form_a_cluster_and_a_fourth_takes_its_share_of_the_cells() 
     assert!((10..=80).contains(&shares[&fourth]), "{shares:?}");
 
     // The new node serves all data at once, and leads its share after it has caught up.
-    cluster.all_serve_all(&riders).await;
-    cluster.spread().await;
-    let leads = cluster.leads().await;
+    cluster.assert_all_nodes_serve(&riders).await;
+    cluster.wait_until_balanced().await;
+    let leads = cluster.leader_counts().await;
     assert!(leads[&fourth] >= partitions / 6, "{leads:?}");
     let late = cluster.rider_at(fourth, "dot").await;
-    cluster.all_serve_all(&riders).await;
-    cluster.all_serve_all(&[late]).await;
-    cluster.equal().await;
+    cluster.assert_all_nodes_serve(&riders).await;
+    cluster.assert_all_nodes_serve(&[late]).await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -100,7 +100,7 @@ async fn a_cluster_whose_seeds_are_all_gone_comes_back_after_all_its_nodes_died(
         cluster.join().await;
         let drain = format!("POST /v1/cluster/nodes/{seed}/drain");
         cluster.request(cluster.any(), &drain).send().await.expect(200);
-        cluster.spread().await;
+        cluster.wait_until_balanced().await;
         cluster.stop(seed).await;
     }
     for node in 4..=6 {
@@ -111,15 +111,15 @@ async fn a_cluster_whose_seeds_are_all_gone_comes_back_after_all_its_nodes_died(
     for node in [4, 5] {
         cluster.spawn(node);
     }
-    cluster.settled().await;
-    cluster.all_serve_all(&[rider]).await;
+    cluster.wait_until_converged().await;
+    cluster.assert_all_nodes_serve(&[rider]).await;
 }
 
 #[tokio::test]
 async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() {
     let mut cluster = Cluster::start(3, &[]).await;
     let fourth = cluster.join().await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let mut command = hansom();
     command.args(["node", "drain", "1", "--node", &format!("http://{}", cluster.http(fourth))]);
     let (status, out, stderr) = run(command).await;
@@ -143,14 +143,14 @@ async fn a_node_is_drained_through_any_node_then_stopped_and_removed_for_good() 
     let listed = cluster.get(fourth, "/v1/cluster/partitions").await.expect(200).json;
     assert_eq!(listed["nodes"].as_array().unwrap().len(), 3, "{listed}");
     cluster.spawn(1);
-    let (status, log) = cluster.ends(1).await;
+    let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status == 2 && log.contains("n1 was removed from its cluster"), "{log}");
 }
 
 #[tokio::test]
 async fn any_node_serves_any_booking_driver_trip_and_coordinate_over_one_forward_at_most() {
     let cluster = Cluster::start(3, &[]).await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let mut paths = Vec::new();
     for (home, other) in [(1, 2), (2, 3), (3, 1)] {
         let at = north_of(SQUARE, 5_000.0 * f64::from(u32::try_from(home).unwrap()));
@@ -196,7 +196,7 @@ async fn any_node_serves_any_booking_driver_trip_and_coordinate_over_one_forward
 async fn an_operator_sees_members_and_owners_from_the_command_line() {
     let cluster = Cluster::start(3, &[]).await;
     // A partition that still moves would get another owner.
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let rider = cluster.rider_at(3, "ada").await;
     let node = format!("http://{}", cluster.http(2));
     let run = |arguments: &[&str]| {

@@ -2,7 +2,7 @@
 //! a restart.
 
 use crate::support::nodes::{Cluster, LONG_OFFERS};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{Ride, SQUARE, north_of};
 
@@ -40,14 +40,14 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
     let other = cluster.rider_at(dead, "bob").await;
     let cancelled = cluster.book(&other, south).await;
     let path = format!("/v1/bookings/{cancelled}/cancel");
-    cluster.post(&path, By::Rider(&other), &json!({})).await.expect(200);
+    cluster.post(&path, Caller::Rider(&other), &json!({})).await.expect(200);
     let theirs = cluster.free_driver_at(dead, "eve", north).await;
     let elsewhere = cluster.rider_at(3, "fay").await;
     cluster.book(&elsewhere, north).await;
     let their_trip = cluster.accept(&theirs).await;
     cluster.step(&theirs, &their_trip, &["arrive", "start"]).await;
-    cluster.becomes(&format!("/v1/drivers/{theirs}"), "current_trip_id", &*their_trip).await;
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", &*trip).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{theirs}"), "current_trip_id", &*their_trip).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", &*trip).await;
 
     let mut paths: Vec<String> =
         [&theirs, &driver].iter().map(|id| format!("/v1/drivers/{id}")).collect();
@@ -69,7 +69,7 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
     let end = cluster.request(1, &end).driver(&driver).key("end").json(&json!({})).send().await;
     assert_eq!(end.expect(200).json["status"], "COMPLETED");
     for path in &paths[..2] {
-        cluster.becomes(path, "can_accept_bookings", true).await;
+        cluster.wait_for_field(path, "can_accept_bookings", true).await;
     }
     // New rides are also possible, even in cells that the dead node owned.
     for (place, metres) in [("one", 20_000.0), ("two", 40_000.0), ("three", 60_000.0)] {
@@ -79,8 +79,8 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
         let booking = cluster.book(&rider, at).await;
         let trip = cluster.accept(&driver).await;
         cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
-        cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     }
 
     let before = read(&cluster, &paths).await;
@@ -92,9 +92,9 @@ async fn what_a_killed_node_acked_is_served_by_the_others_and_goes_on_there() {
         }
     }
     // The node leads its partitions again.
-    cluster.spread().await;
-    cluster.all_serve_all(&[rider, other, elsewhere]).await;
-    cluster.equal().await;
+    cluster.wait_until_balanced().await;
+    cluster.assert_all_nodes_serve(&[rider, other, elsewhere]).await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -104,7 +104,10 @@ async fn a_driver_whose_node_dies_gets_the_pending_offer_again_from_another() {
     let dead = 2;
     let other = 3;
     let driver = cluster.driver_at(home, "dee").await;
-    cluster.post(&format!("/v1/drivers/{driver}/online"), By::Nobody, &json!({})).await.expect(200);
+    cluster
+        .post(&format!("/v1/drivers/{driver}/online"), Caller::Nobody, &json!({}))
+        .await
+        .expect(200);
     let mut phone = cluster.phone(dead, &driver).await;
     cluster.ping(&driver, SQUARE).await;
     let rider = cluster.rider_at(home, "ada").await;
@@ -122,7 +125,7 @@ async fn a_driver_whose_node_dies_gets_the_pending_offer_again_from_another() {
     for status in ["DRIVER_ARRIVED", "IN_PROGRESS", "COMPLETED"] {
         assert_eq!(phone.wait_for("trip").await["status"], status);
     }
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -134,21 +137,21 @@ async fn a_search_goes_on_after_the_node_that_ran_it_has_come_back() {
     let booking = cluster.book(&rider, SQUARE).await;
     cluster.kill(home);
     cluster.restart(home).await;
-    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "PENDING").await;
+    cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "PENDING").await;
     // The driver appears only now. The booking is still searching.
     let driver = cluster.free_driver_at(elsewhere, "dee", SQUARE).await;
-    let offer = cluster.offer_before(&driver).await;
+    let offer = cluster.wait_for_offer(&driver).await;
     assert_eq!(offer["booking_id"], booking);
 
     // The same with a pending offer: the driver's node dies, and the driver still has the offer.
     cluster.kill(elsewhere);
     cluster.restart(elsewhere).await;
-    let again = cluster.offer_before(&driver).await;
+    let again = cluster.wait_for_offer(&driver).await;
     assert_eq!(again["offer_id"], offer["offer_id"]);
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
-    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-    cluster.equal().await;
+    cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -168,8 +171,8 @@ async fn a_cluster_that_lost_all_its_nodes_at_once_comes_back_whole() {
         assert_eq!(read(&cluster, &paths).await, acked, "in round {round}");
     }
     cluster.step(&driver, &trip, &["end"]).await;
-    cluster.becomes(&paths[1], "can_accept_bookings", true).await;
-    cluster.equal().await;
+    cluster.wait_for_field(&paths[1], "can_accept_bookings", true).await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -179,19 +182,19 @@ async fn a_node_that_is_told_to_stop_hands_over_says_goodbye_and_comes_back() {
     let mut phone = cluster.phone(2, &driver).await;
     let rider = cluster.rider_at(2, "ada").await;
     // It has no file to read again, and SIGHUP must not end it.
-    cluster.hang_up(2);
-    cluster.spread().await;
-    let led = cluster.leads().await[&2];
+    cluster.send_sighup(2);
+    cluster.wait_until_balanced().await;
+    let led = cluster.leader_counts().await[&2];
     cluster.stop(2).await;
     let log = cluster.read_log(2);
     let (_, since_signal) = log.split_once("stopping").unwrap();
-    assert_eq!(since_signal.matches("leadership handed over").count(), led, "{log}");
+    assert_eq!(since_signal.matches("transferred Raft leadership").count(), led, "{log}");
     assert_eq!(phone.closed_with().await.map(|(code, _)| code), Some(1001));
-    cluster.settled().await;
-    cluster.all_serve_all(std::slice::from_ref(&rider)).await;
+    cluster.wait_until_converged().await;
+    cluster.assert_all_nodes_serve(std::slice::from_ref(&rider)).await;
     cluster.restart(2).await;
-    cluster.all_serve_all(&[rider]).await;
-    cluster.equal().await;
+    cluster.assert_all_nodes_serve(&[rider]).await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -202,14 +205,14 @@ async fn an_offer_outlives_the_node_that_led_both_its_booking_and_its_driver() {
         let driver = cluster.free_driver_at(dead, &format!("dee {n}"), at).await;
         let rider = cluster.rider_at(dead, &format!("ada {n}")).await;
         let booking = cluster.book(&rider, at).await;
-        let offer = cluster.offer_before(&driver).await;
+        let offer = cluster.wait_for_offer(&driver).await;
         cluster.kill(dead);
-        cluster.serving().await;
+        cluster.wait_until_serving().await;
         let now = cluster.get(cluster.any(), &format!("/v1/bookings/{booking}")).await.json;
         assert_eq!(now["offers"][0]["status"], "PENDING", "{now}");
         let yes = json!({ "offer_id": offer["offer_id"] });
-        cluster.post("/v1/trips/accept", By::Driver(&driver), &yes).await.expect(201);
+        cluster.post("/v1/trips/accept", Caller::Driver(&driver), &yes).await.expect(201);
         cluster.restart(dead).await;
-        cluster.spread().await;
+        cluster.wait_until_balanced().await;
     }
 }

@@ -6,14 +6,14 @@
 
 use crate::support::nodes::Cluster;
 use serde_json::{Value, json};
-use sim_harness::stats::Spread;
+use sim_harness::stats::Distribution;
 use testkit::{SQUARE, eventually, now_ms};
 
 /// Number of responses in a run that is no measurement.
 const LAUNCHES: usize = 1;
 /// Longest time until a response, in milliseconds. A loaded machine needs far longer than the
 /// 400 ms of the node.
-const WITHIN_MS: f64 = 5_000.0;
+const LATENCY_MAX_MS: f64 = 5_000.0;
 
 impl Cluster {
     /// Sets a document for the first time. Waits until the response to `what` has a word of it, at
@@ -42,7 +42,7 @@ impl Cluster {
 async fn apps_read_flags_texts_and_their_first_screen_at_any_node() {
     let mut cluster = Cluster::start(3, &[]).await;
     // The rider's partition must go back to its node at the end of the test.
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let rider = cluster.rider_at(3, "ada").await;
     let flag = |rules: Value| {
         json!({
@@ -144,13 +144,13 @@ async fn the_first_screen_comes_soon_although_the_owner_of_the_place_is_silent()
         cluster.resume(silent);
         assert!(launch["city"]["ok"].is_object(), "{launch:#}");
         // The others may have taken over its cells, if the pause was long.
-        cluster.settled().await;
+        cluster.wait_until_converged().await;
         eventually("the owner is back", async || {
             (cluster.owner(&place).await == silent).then_some(())
         })
         .await;
     }
-    let Spread { p50, p95, max, n, .. } = Spread::of(took_ms);
+    let Distribution { p50, p95, max, n, .. } = Distribution::of(took_ms);
     println!("launch screen beside a silent owner: median {p50} ms, p95 {p95} ms of {n}");
-    assert!(max < WITHIN_MS, "{max} ms");
+    assert!(max < LATENCY_MAX_MS, "{max} ms");
 }

@@ -2,7 +2,7 @@
 
 use crate::support::lists::{all, complete};
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use testkit::{Ride, SQUARE, eventually, north_of};
@@ -60,7 +60,8 @@ async fn an_operator_finds_a_ride_and_offers_a_waiting_booking_to_a_driver_far_a
     assert_eq!(again["offers"].as_array().map(Vec::len), Some(1), "the same request: {again}");
 
     let trip = cluster.accept(&far).await;
-    let found = cluster.becomes(&format!("/v1/bookings/{waits}"), "status", "ASSIGNED").await;
+    let found =
+        cluster.wait_for_field(&format!("/v1/bookings/{waits}"), "status", "ASSIGNED").await;
     assert_eq!((&found["trip_id"], &found["driver_id"]), (&json!(trip), &json!(far)));
     to(&driver, "late").await.problem(409, "BOOKING_ALREADY_ASSIGNED");
 }
@@ -78,7 +79,7 @@ async fn a_list_has_each_booking_once_or_says_that_a_part_is_missing() {
     let passing = async || {
         let booking = cluster.book(&eve, SQUARE).await;
         let cancel = format!("/v1/bookings/{booking}/cancel");
-        cluster.post(&cancel, By::Rider(&eve), &json!({})).await.expect(200);
+        cluster.post(&cancel, Caller::Rider(&eve), &json!({})).await.expect(200);
     };
     let found = eventually("the list is complete", async || {
         complete(&cluster, "bookings", "state=PENDING&limit=1", &passing).await
@@ -96,6 +97,6 @@ async fn a_list_has_each_booking_once_or_says_that_a_part_is_missing() {
     .await;
     cluster.resume(2);
     cluster.resume(3);
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
     assert!(ids(&all(&cluster, "bookings", "limit=200").await).is_superset(&stay));
 }

@@ -5,15 +5,15 @@ use reqwest::Response;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use testkit::{SQUARE, WITHIN, eventually, north_of};
+use testkit::{SQUARE, WAIT_TIMEOUT, eventually, north_of};
 use tokio::time::{sleep, timeout};
 
 /// The box around the square.
 const CITY: &str = "box=40.70,-74.02,40.80,-73.93";
 /// Time in which no further request may come.
-const MOMENT: Duration = Duration::from_secs(1);
-/// The most tabs of a node.
-const MAPS: usize = 8;
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+/// Maximum number of tabs of a node.
+const TABS_MAX: usize = 8;
 
 /// A tab with the live map.
 struct Tab {
@@ -58,13 +58,13 @@ impl Tab {
                 }
             }
         };
-        let event = timeout(WITHIN, reading).await;
-        event.unwrap_or_else(|_| panic!("no event {name} within {WITHIN:?}"))
+        let event = timeout(WAIT_TIMEOUT, reading).await;
+        event.unwrap_or_else(|_| panic!("no event {name} within {WAIT_TIMEOUT:?}"))
     }
 
     /// Waits until a driver's car is on the map with this state, and returns where it is going. The
     /// driver sends positions meanwhile.
-    async fn shows(&mut self, cluster: &Cluster, driver: &str, state: char) -> Value {
+    async fn wait_for_car(&mut self, cluster: &Cluster, driver: &str, state: char) -> Value {
         eventually(&format!("{driver} is on the map as {state}"), async || {
             cluster.ping(driver, SQUARE).await;
             let cars = self.next("cars").await;
@@ -81,11 +81,11 @@ impl Tab {
 }
 
 /// Returns how often the nodes were queried for their part of the map.
-async fn requested(cluster: &Cluster) -> u64 {
+async fn query_count(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in cluster.running() {
         let metrics = cluster.get(node, "/metrics").await.expect(200);
-        let series = "hansom_asks_total{ask=\"GetMapView\"";
+        let series = "hansom_actor_requests_total{request=\"GetMapView\"";
         let lines = metrics.text.lines().filter(|line| line.starts_with(series));
         let counts = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
         sum += counts.sum::<u64>();
@@ -99,16 +99,16 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
     let dee = cluster.free_driver_at(1, "dee", SQUARE).await;
     let ada = cluster.rider_at(2, "ada").await;
     let bea = cluster.rider_at(3, "bea").await;
-    assert_eq!(requested(&cluster).await, 0, "no tab is open");
+    assert_eq!(query_count(&cluster).await, 0, "no tab is open");
 
     let mut tab = Tab::open(&cluster, 3, CITY).await.unwrap();
-    assert_eq!(tab.shows(&cluster, &dee, 'F').await, Value::Null);
+    assert_eq!(tab.wait_for_car(&cluster, &dee, 'F').await, Value::Null);
     cluster.book(&ada, SQUARE).await;
-    assert_eq!(tab.shows(&cluster, &dee, 'O').await, Value::Null);
+    assert_eq!(tab.wait_for_car(&cluster, &dee, 'O').await, Value::Null);
     let trip = cluster.accept(&dee).await;
-    let pickup = tab.shows(&cluster, &dee, 'P').await;
+    let pickup = tab.wait_for_car(&cluster, &dee, 'P').await;
     cluster.step(&dee, &trip, &["arrive", "start"]).await;
-    let destination = tab.shows(&cluster, &dee, 'R').await;
+    let destination = tab.wait_for_car(&cluster, &dee, 'R').await;
     assert_eq!(pickup[0], destination[0], "the ride goes north");
     assert!(pickup[1].as_i64() < destination[1].as_i64(), "{pickup} to {destination}");
     // No car is free, so this booking waits.
@@ -126,13 +126,13 @@ async fn the_map_shows_what_cars_do_and_costs_nothing_while_it_is_closed() {
     })
     .await;
     cluster.step(&dee, &trip, &["pause"]).await;
-    tab.shows(&cluster, &dee, 'R').await;
+    tab.wait_for_car(&cluster, &dee, 'R').await;
 
     drop(tab);
     eventually("no node is queried after the tab has closed", async || {
-        let before = requested(&cluster).await;
-        sleep(MOMENT).await;
-        (requested(&cluster).await == before).then_some(())
+        let before = query_count(&cluster).await;
+        sleep(QUIET_PERIOD).await;
+        (query_count(&cluster).await == before).then_some(())
     })
     .await;
 }
@@ -169,7 +169,7 @@ async fn a_killed_node_is_marked_and_a_ninth_map_is_refused() {
     let mut cluster = Cluster::start(3, &[]).await;
     let watched = 3;
     let mut tabs = Vec::new();
-    for _ in 0..MAPS {
+    for _ in 0..TABS_MAX {
         tabs.push(Tab::open(&cluster, watched, CITY).await.unwrap());
     }
     let refused = Tab::open(&cluster, watched, CITY).await.err();

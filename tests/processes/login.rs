@@ -127,7 +127,7 @@ async fn people_log_in_at_an_issuer_that_rotates_its_keys_goes_away_and_comes_ba
     let of_dee = SECOND.sign(Some("driver"), &driver);
     let mut phone = Phone::open(&cluster.at(1).with_token(&of_dee), &driver).await;
     let issuer = Issuer::publish(at, &[&FIRST]).await;
-    cluster.hang_up(1);
+    cluster.send_sighup(1);
     let end = Some((1008, "the key of the token was removed".to_owned()));
     assert_eq!(phone.closed_with().await, end);
     rider(&cluster, ADA, &renewed).await.problem(401, "UNAUTHENTICATED");

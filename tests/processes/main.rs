@@ -5,7 +5,7 @@
 //! `cargo test --features slow-tests` runs both. With `HANSOM_FULL=1`, some tests use larger counts.
 //!
 //! Few tests run at once, because nodes without a CPU core fail for no reason; see
-//! [`support::test_lock::Turn`]. No test waits for a fixed time. It polls until the expected event has
+//! [`support::test_lock::ClusterPermit`]. No test waits for a fixed time. It polls until the expected event has
 //! happened, and otherwise fails with the nodes' logs. A node that panicked or logged an error
 //! fails the test that used it.
 #![expect(clippy::unwrap_used, reason = "a test's helpers may fail it")]

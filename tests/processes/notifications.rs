@@ -1,7 +1,7 @@
 //! Notifications: pushes, SMS and mails for people whose apps are closed. The services are fakes
 //! that respond as the real ones do, except for the mail server.
 
-use crate::support::events::knows;
+use crate::support::events::wait_for_sink_cursors;
 use crate::support::nodes::{Cluster, PHONE, table_from};
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -31,7 +31,7 @@ reHlx9L+DIIs+CTzxJrsViAy086hRANCAAQlJKVEFGNfJB0bQjVpJAenfxp+oGj7
 const GOOGLE_ACCOUNT: &str =
     include_str!("../../connectors/src/notifications/tests/service-account.json");
 /// The token of an app that was removed from its phone.
-const DEAD: &str = "dead-token";
+const UNREGISTERED_TOKEN: &str = "dead-token";
 
 /// A notification that a service has taken.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,7 +89,7 @@ impl Services {
             self.take(field("To"), field("Body"));
             return (StatusCode::CREATED, "{}".to_owned());
         };
-        if to == DEAD {
+        if to == UNREGISTERED_TOKEN {
             let error = json!({ "details": [{ "errorCode": "UNREGISTERED" }] });
             return (StatusCode::NOT_FOUND, json!({ "error": error }).to_string());
         }
@@ -104,7 +104,7 @@ impl Services {
     }
 
     /// Returns what the services have taken so far, in order of the recipients.
-    fn taken(&self) -> Vec<Delivered> {
+    fn deliveries(&self) -> Vec<Delivered> {
         let mut taken = self.journal.lock().clone();
         taken.sort();
         taken
@@ -137,7 +137,7 @@ impl MailServer {
         let directory = tempfile::tempdir().unwrap();
         let child = Self::spawn(python, at, &directory);
         let server = Self { child, python, at, directory };
-        server.listens().await;
+        server.wait_listening().await;
         Some(server)
     }
 
@@ -148,7 +148,7 @@ impl MailServer {
         KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap())
     }
 
-    async fn listens(&self) {
+    async fn wait_listening(&self) {
         eventually("the mail server listens", async || TcpStream::connect(self.at).ok()).await;
     }
 
@@ -160,7 +160,7 @@ impl MailServer {
     /// Starts the server again. It still has its mails.
     async fn restart(&mut self) {
         self.child = Self::spawn(self.python, self.at, &self.directory);
-        self.listens().await;
+        self.wait_listening().await;
     }
 
     /// Returns the mails that contain these words.
@@ -205,7 +205,7 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     let flags = [&table_from("channels", file.path()), "--partitions=3"];
     let cluster = Cluster::start(3, &flags).await;
     if mails.is_some() {
-        knows(&cluster, "mail").await;
+        wait_for_sink_cursors(&cluster, "mail").await;
     }
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
@@ -215,7 +215,7 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     let apple = json!({ "kind": "apns", "token": "ab01", "app": "com.example.drivers" });
     set(format!("PUT /v1/drivers/{driver}/devices/phone"), apple).await;
     let google = |token: &str| json!({ "kind": "fcm", "token": token });
-    set(format!("PUT /v1/riders/{rider}/devices/old"), google(DEAD)).await;
+    set(format!("PUT /v1/riders/{rider}/devices/old"), google(UNREGISTERED_TOKEN)).await;
     set(format!("PUT /v1/riders/{rider}/devices/new"), google("live")).await;
     set(format!("PATCH /v1/riders/{rider}"), json!({ "phone": PHONE })).await;
     let mail = json!({ "mail": "ada@example.com" });
@@ -223,7 +223,7 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
 
     // Each node gets the same requests, as from a phone that receives no response.
     let booking = cluster.book(&rider, SQUARE).await;
-    let offer = cluster.offer_before(&driver).await["offer_id"].as_str().unwrap().to_owned();
+    let offer = cluster.wait_for_offer(&driver).await["offer_id"].as_str().unwrap().to_owned();
     let mut trip = String::new();
     for node in 1..=3 {
         let accept = cluster.request(node, "POST /v1/trips/accept").driver(&driver).key("yes");
@@ -245,10 +245,10 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
     ]);
     let sms = |taken: &Delivered| taken.to == "+49305550142" && taken.what.starts_with("dee ");
     eventually("the services have taken all notifications", async || {
-        (services.taken().len() > expected.len()).then_some(())
+        (services.deliveries().len() > expected.len()).then_some(())
     })
     .await;
-    let taken = services.taken();
+    let taken = services.deliveries();
     let pushes = taken.iter().filter(|taken| !sms(taken));
     let pushes: Vec<_> = pushes.map(|taken| (taken.to.as_str(), taken.what.clone())).collect();
     assert_eq!(pushes, expected.into_iter().collect::<Vec<_>>(), "{taken:?}");
@@ -266,13 +266,13 @@ async fn people_without_a_connection_follow_the_ride_and_a_dead_service_delays_n
 
     services.hangs.store(true, Ordering::Relaxed);
     let path = format!("/v1/drivers/{driver}");
-    cluster.becomes(&path, "can_accept_bookings", true).await;
+    cluster.wait_for_field(&path, "can_accept_bookings", true).await;
     cluster.ping(&driver, SQUARE).await;
     let booking = cluster.book(&rider, SQUARE).await;
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
-    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-    assert_eq!(services.taken(), taken, "no notification came twice");
+    cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+    assert_eq!(services.deliveries(), taken, "no notification came twice");
 }
 
 #[tokio::test]
@@ -284,7 +284,7 @@ async fn a_receipt_arrives_although_the_mail_server_was_down_and_a_node_died() {
     let file = settings(&services, Some(&mails));
     let flags = [&table_from("channels", file.path()), "--partitions=3"];
     let mut cluster = Cluster::start(3, &flags).await;
-    knows(&cluster, "mail").await;
+    wait_for_sink_cursors(&cluster, "mail").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
     let contact = cluster.request(1, &format!("PUT /v1/riders/{rider}/contact"));
@@ -346,7 +346,7 @@ async fn support_gets_an_emergency_by_push_sms_and_mail() {
     for (to, words) in [("eves-phone", "emergency"), ("+15550199", "Emergency")] {
         let words = format!("{words} {incident}");
         let is_it = |taken: &Delivered| taken.to == to && taken.what.starts_with(&words);
-        let has_it = async || services.taken().iter().any(is_it).then_some(());
+        let has_it = async || services.deliveries().iter().any(is_it).then_some(());
         eventually(&format!("{to} is informed"), has_it).await;
     }
     if let Some(mails) = &mails {
@@ -371,7 +371,7 @@ async fn sms_reach_numbers_as_people_write_them_and_no_client_spends_more_than_t
         .await
         .expect(200);
     let to = |number: &str| -> Vec<String> {
-        services.taken().into_iter().filter(|it| it.to == number).map(|it| it.what).collect()
+        services.deliveries().into_iter().filter(|it| it.to == number).map(|it| it.what).collect()
     };
     // A rider without a device also hears of the arrival. That is their second SMS.
     for _ in 0..3 {
@@ -381,7 +381,7 @@ async fn sms_reach_numbers_as_people_write_them_and_no_client_spends_more_than_t
         eventually("two SMS have arrived", async || (to("+12025550100").len() >= 2).then_some(()))
             .await;
         cluster.step(&driver, &trip, &["start", "end"]).await;
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
         cluster.ping(&driver, SQUARE).await;
     }
 
@@ -399,6 +399,6 @@ async fn sms_reach_numbers_as_people_write_them_and_no_client_spends_more_than_t
         (to("+12025550100").len(), to("+8821234567890").len()),
         (2, 0),
         "{:?}",
-        services.taken()
+        services.deliveries()
     );
 }

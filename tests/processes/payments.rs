@@ -7,7 +7,7 @@
 use crate::support::commands::run;
 use crate::support::emulator::{Emulator, reconcile};
 use crate::support::nodes::{Cluster, hansom, table_from};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use futures_util::future::join_all;
 use proto::RiderId;
 use serde_json::{Value, json};
@@ -34,11 +34,11 @@ impl Cluster {
 
 impl Cluster {
     /// Replaces the table `payments`. Waits until all nodes know this service of the new one.
-    async fn takes_services(&self, file: &NamedTempFile, services: &str, known: &str) {
+    async fn reload_providers(&self, file: &NamedTempFile, services: &str, known: &str) {
         fs::write(file, services).unwrap();
         let event = format!("POST /v1/providers/{known}/events");
         for node in self.running() {
-            self.hang_up(node);
+            self.send_sighup(node);
             eventually("a node knows the new service", async || {
                 let response = self.request(node, &event).json(&json!({})).send().await;
                 (response.json["code"] == "BAD_SIGNATURE").then_some(())
@@ -52,12 +52,12 @@ impl Cluster {
 async fn a_ride_is_charged_once_although_the_leader_of_its_payment_dies() {
     let emulator = Emulator::start(&[]).await;
     let mut cluster = Cluster::start(3, &[&table_from("payments", emulator.file())]).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let (_, payment) = cluster.paid_ride(&emulator, &driver, "pm_card_visa").await;
     let leader = cluster.owner(&payment.replace("pay_", "trp_")).await;
     cluster.kill(leader);
-    let paid = cluster.becomes(&format!("/v1/payments/{payment}"), "status", "PAID").await;
+    let paid = cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "PAID").await;
     assert!(paid["total_minor"].as_u64().unwrap() > 0);
     let (status, said) = reconcile(&cluster, &emulator).await;
     assert!(
@@ -71,12 +71,12 @@ async fn a_ride_is_charged_once_although_the_leader_of_its_payment_dies() {
 #[cfg_attr(not(feature = "slow-tests"), ignore = "needs --features slow-tests")]
 async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
     let mut new_booking = booking_body(SQUARE);
     new_booking["payment_method"] = "CASH".into();
-    cluster.post("/v1/bookings", By::Rider(&rider), &new_booking).await.expect(201);
+    cluster.post("/v1/bookings", Caller::Rider(&rider), &new_booking).await.expect(201);
     let trip = cluster.accept(&driver).await;
     cluster.step(&driver, &trip, &["start", "end"]).await;
     let leader = cluster.owner(&trip).await;
@@ -94,7 +94,7 @@ async fn a_driver_reports_cash_once_although_the_leader_of_the_trip_dies() {
         "balance_minor": amount("driver_minor") - amount("total_minor"),
         "held_minor": 0,
     }]);
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "balances", owed).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "balances", owed).await;
     let mut command = hansom();
     let node = format!("http://{}", cluster.http(cluster.any()));
     command.args(["client", "--node", &node, "trip", &trip]);
@@ -115,13 +115,13 @@ async fn new_settings_apply_on_sighup_and_an_event_ends_an_authenticated_payment
     let nodes: Vec<String> = (1..=3).map(|node| format!("http://{}", cluster.http(node))).collect();
     let emulator = Emulator::start(&nodes).await;
     let services = fs::read_to_string(emulator.file()).unwrap();
-    cluster.takes_services(&settings, &services, "stripe").await;
-    cluster.charges_cards().await;
+    cluster.reload_providers(&settings, &services, "stripe").await;
+    cluster.enable_card_payments().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let card = "pm_card_authenticationRequired";
     let (rider, payment) = cluster.paid_ride(&emulator, &driver, card).await;
     let path = format!("/v1/payments/{payment}");
-    let failed = cluster.becomes(&path, "status", "FAILED").await;
+    let failed = cluster.wait_for_field(&path, "status", "FAILED").await;
     assert_eq!(failed["reason"], "AUTHENTICATION_REQUIRED");
 
     let pay = cluster.request(cluster.any(), &format!("POST {path}/pay")).rider(&rider);
@@ -134,7 +134,7 @@ async fn new_settings_apply_on_sighup_and_an_event_ends_an_authenticated_payment
     let confirm = format!("/v1/payment_intents/{intent}/authenticate");
     emulator.app(&confirm, &[("client_secret", &secret)]).await;
     // The node itself would look at the payment again after five minutes only.
-    cluster.becomes(&path, "status", "PAID").await;
+    cluster.wait_for_field(&path, "status", "PAID").await;
 }
 
 #[tokio::test]
@@ -144,15 +144,15 @@ async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_clo
     let settings = NamedTempFile::new().unwrap();
     fs::copy(emulator.file(), &settings).unwrap();
     let cluster = Cluster::start(3, &[&table_from("payments", settings.path())]).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let (_, payment) = cluster.paid_ride(&emulator, &driver, "pm_card_chargeDeclined").await;
-    cluster.becomes(&format!("/v1/payments/{payment}"), "status", "FAILED").await;
+    cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "FAILED").await;
 
     let new = json!({
         "name": "new", "url": "http://127.0.0.1:1", "api_key": "sk_test_0", "publishable_key": "p",
     });
-    cluster.takes_services(&settings, &json!([new]).to_string(), "new").await;
+    cluster.reload_providers(&settings, &json!([new]).to_string(), "new").await;
     let write_off = format!("POST /v1/payments/{payment}/write-off");
     eventually("the operator gets the reason", async || {
         let waits = cluster.request(cluster.any(), &write_off).send_once().await;
@@ -165,7 +165,7 @@ async fn a_payment_of_a_service_that_has_left_the_settings_ends_once_that_is_clo
     let mut services: Value = serde_json::from_str(&text).unwrap();
     services[0]["closed"] = true.into();
     services.as_array_mut().unwrap().push(new);
-    cluster.takes_services(&settings, &services.to_string(), "stripe").await;
+    cluster.reload_providers(&settings, &services.to_string(), "stripe").await;
     let written_off = cluster.request(cluster.any(), &write_off).send().await.expect(200);
     assert_eq!(written_off.json["status"], "WRITTEN_OFF", "{}", written_off.text);
 }
@@ -177,7 +177,7 @@ async fn payments_of_one_partition_do_not_wait_for_one_another() {
     let emulator = Emulator::start_with(&[], &["--response-ms", &SLOW_MS.to_string()]).await;
     let flags = [&table_from("payments", emulator.file()), "--partitions=1"];
     let cluster = Cluster::start(3, &flags).await;
-    cluster.charges_cards().await;
+    cluster.enable_card_payments().await;
     let leader = cluster.owner(&RiderId::of_name("anyone").to_string()).await;
     let mut riders = Vec::new();
     for rider in 0..number {
@@ -198,13 +198,13 @@ async fn payments_of_one_partition_do_not_wait_for_one_another() {
     let cluster_ref = &cluster;
     let paid = rides.iter().map(|(_, trip)| async move {
         let payment = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
-        cluster_ref.becomes(&payment, "status", "PAID").await
+        cluster_ref.wait_for_field(&payment, "status", "PAID").await
     });
     let paid = join_all(paid).await;
     let times = |field: &str| paid.iter().map(|it| it[field].as_u64().unwrap()).collect::<Vec<_>>();
     let began_ms = times("opened_at_ms").into_iter().min().unwrap();
     let took_ms = times("settled_at_ms").into_iter().max().unwrap() - began_ms;
-    let at_once = emulator.most_at_once().await;
+    let at_once = emulator.peak_concurrency().await;
     assert!(at_once > 1, "the service saw one payment after the other");
     let per_s = f64::from(number) * 1_000.0 / took_ms as f64;
     println!(
@@ -229,9 +229,9 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accou
         let nodes = [format!("http://{}", cluster.http(1))];
         let emulator = Emulator::start(if has_events { &nodes } else { &[] }).await;
         cluster
-            .takes_services(&settings, &fs::read_to_string(emulator.file()).unwrap(), "stripe")
+            .reload_providers(&settings, &fs::read_to_string(emulator.file()).unwrap(), "stripe")
             .await;
-        cluster.charges_cards().await;
+        cluster.enable_card_payments().await;
         let paid = async |stem: &str, card: &str| {
             let driver = cluster.free_driver_at(1, stem, SQUARE).await;
             let rider = cluster.rider_at(2, stem).await;
@@ -239,18 +239,21 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accou
             cluster.book(&rider, SQUARE).await;
             let trip = cluster.accept(&driver).await;
             cluster.step(&driver, &trip, &["start", "end"]).await;
-            cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
             cluster
-                .post(&format!("/v1/drivers/{driver}/offline"), By::Nobody, &json!({}))
+                .wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true)
+                .await;
+            cluster
+                .post(&format!("/v1/drivers/{driver}/offline"), Caller::Nobody, &json!({}))
                 .await
                 .expect(200);
             let path = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
-            let total = cluster.becomes(&path, "status", "PAID").await["total_minor"].clone();
+            let total =
+                cluster.wait_for_field(&path, "status", "PAID").await["total_minor"].clone();
             (path, total)
         };
         let (refunded, _) = paid("ada", "pm_card_refundFail").await;
         let (disputed, total) = paid("bob", "pm_card_createDispute").await;
-        let refund = cluster.post(&format!("{refunded}/refunds"), By::Nobody, &json!({})).await;
+        let refund = cluster.post(&format!("{refunded}/refunds"), Caller::Nobody, &json!({})).await;
         assert_eq!(refund.expect(201).json["status"], "REFUNDED");
         if !has_events {
             let mut said = String::new();
@@ -262,8 +265,8 @@ async fn a_refund_that_fails_later_and_a_dispute_reach_the_payment_and_the_accou
             })
             .await;
         }
-        cluster.becomes(&refunded, "refunded_minor", 0).await;
-        cluster.becomes(&disputed, "disputed_minor", total.clone()).await;
+        cluster.wait_for_field(&refunded, "refunded_minor", 0).await;
+        cluster.wait_for_field(&disputed, "disputed_minor", total.clone()).await;
         let accounts = cluster.get(1, "/v1/books").await.expect(200).json;
         let sum = |name: &str| {
             let partitions = accounts["partitions"].as_array().unwrap().iter();

@@ -1,6 +1,6 @@
 //! `hansom client drive --phone`: the trip survives on the phone when all nodes lose their disks.
 
-use crate::support::commands::Background;
+use crate::support::commands::BackgroundCommand;
 use crate::support::files::seal_keys;
 use crate::support::nodes::{Cluster, hansom};
 use proto::DriverId;
@@ -24,25 +24,25 @@ async fn a_driver_with_a_phone_goes_on_after_all_disks_are_lost() {
     let nodes = [1, 2, 3].map(|node| cluster.http(node).to_string()).join(",");
     drive.args(["client", "--node", &nodes, "drive", "--name=dee", "--phone"]).arg(&phone);
     drive.arg(format!("--at={},{}", SQUARE.0, SQUARE.1));
-    let mut drive = Background::start(drive);
-    drive.says(&["on duty"]).await;
+    let mut drive = BackgroundCommand::start(drive);
+    drive.wait_for_output(&["on duty"]).await;
     let dee = DriverId::of_name("dee").to_string();
     let ada = cluster.rider_at(1, "ada").await;
     cluster.book(&ada, SQUARE).await;
     let trip = cluster.accept(&dee).await;
     cluster.step(&dee, &trip, &["arrive", "start"]).await;
     // The exchange after the step before may have stored this one too, so their order varies.
-    drive.says(&["IN_PROGRESS"]).await;
-    drive.says(&[&format!("the phone has stored {trip}@1.3")]).await;
+    drive.wait_for_output(&["IN_PROGRESS"]).await;
+    drive.wait_for_output(&[&format!("the phone has stored {trip}@1.3")]).await;
 
-    cluster.found_again(&[&keys, "--region=2"]).await;
-    cluster.becomes(&format!("/v1/trips/{trip}"), "status", json!("IN_PROGRESS")).await;
+    cluster.bootstrap_again(&[&keys, "--region=2"]).await;
+    cluster.wait_for_field(&format!("/v1/trips/{trip}"), "status", json!("IN_PROGRESS")).await;
     cluster.step(&dee, &trip, &["end"]).await;
     let end = format!("{trip}@1.3-2.4+over");
-    drive.says(&["COMPLETED"]).await;
-    drive.says(&[&format!("the phone has stored {end}")]).await;
+    drive.wait_for_output(&["COMPLETED"]).await;
+    drive.wait_for_output(&[&format!("the phone has stored {end}")]).await;
     assert_eq!(names(&phone.join(&dee)), [end]);
-    cluster.becomes(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
-    let (status, out, stderr) = drive.interrupted().await;
+    cluster.wait_for_field(&format!("/v1/drivers/{dee}"), "can_accept_bookings", true).await;
+    let (status, out, stderr) = drive.interrupt().await;
     assert_eq!(status, 0, "{out}{stderr}");
 }

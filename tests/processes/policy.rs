@@ -46,7 +46,7 @@ async fn a_policy_is_set_on_all_nodes_at_once_and_survives_their_restart() {
         let driver = cluster.free_driver_at(home, "dee", at).await;
         let rider = cluster.rider_at(home, "ada").await;
         cluster.book(&rider, at).await;
-        let offer = cluster.offer_before(&driver).await;
+        let offer = cluster.wait_for_offer(&driver).await;
         assert_eq!(offer["shown_ms"], 7_000, "{offer}");
     }
 

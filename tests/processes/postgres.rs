@@ -1,10 +1,10 @@
 //! The sink of events with a real PostgreSQL server. It has each message once, although the server
 //! and a node die during rides.
 
-use crate::support::events::knows;
+use crate::support::events::wait_for_sink_cursors;
 use crate::support::nodes::{Cluster, table_from};
 use crate::support::skip::{self, skip};
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use std::fs::{self, Permissions};
@@ -124,7 +124,7 @@ async fn messages(cluster: &Cluster) -> Vec<Value> {
 
 #[tokio::test]
 async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
-    let turn = Turn::beside();
+    let turn = ClusterPermit::acquire();
     let Some(server) = Server::start() else { return };
     let credentials = NamedTempFile::new().unwrap();
     fs::write(&credentials, format!("hansom:{PASSWORD}")).unwrap();
@@ -138,7 +138,7 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
     fs::write(&sinks, sink.to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
     let mut cluster = Cluster::start_in(turn, 3, &flags, HeaderMap::new()).await;
-    knows(&cluster, "db").await;
+    wait_for_sink_cursors(&cluster, "db").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     for name in ["ada", "bob"] {
         cluster.ping(&driver, SQUARE).await;
@@ -152,7 +152,7 @@ async fn postgresql_has_each_message_once_although_it_dies_and_a_node_too() {
             cluster.kill(2);
         }
         cluster.step(&driver, &trip, &["start", "end"]).await;
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
         if name == "ada" {
             server.run("pg_ctl start -D data -l log");
         }

@@ -3,21 +3,22 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use proto::ZoneId;
 use serde_json::{Value, json};
-use testkit::{At, SQUARE, booking_body, eventually, north_of};
+use testkit::{LatLng, SQUARE, booking_body, eventually, north_of};
 
 /// Distance from the middle of a zone to its sides, in metres.
 const REACH_M: f64 = 200.0;
 /// Offers expire soon, but not before the drivers of a slow machine respond to theirs.
-const SHORT: &[&str] = &["--set=policy.offer_ttl_ms=8000", "--set=policy.offer_shown_ms=2500"];
+const SHORT_OFFER_FLAGS: &[&str] =
+    &["--set=policy.offer_ttl_ms=8000", "--set=policy.offer_shown_ms=2500"];
 
-fn zone(name: &str, middle: At, grace_s: u32) -> Value {
+fn zone(name: &str, middle: LatLng, grace_s: u32) -> Value {
     let north = north_of(middle, REACH_M);
     let south = north_of(middle, -REACH_M);
     let east = REACH_M / 84_000.0;
-    let corner = |(lat, lng): At, east: f64| json!({ "lat": lat, "lng": lng + east });
+    let corner = |(lat, lng): LatLng, east: f64| json!({ "lat": lat, "lng": lng + east });
     let ring =
         [corner(north, -east), corner(north, east), corner(south, east), corner(south, -east)];
     json!({ "name": name, "ring": ring, "grace_s": grace_s })
@@ -25,7 +26,7 @@ fn zone(name: &str, middle: At, grace_s: u32) -> Value {
 
 struct Airport {
     cluster: Cluster,
-    middle: At,
+    middle: LatLng,
     id: String,
     /// The drivers who should wait, in their order.
     order: Vec<String>,
@@ -37,7 +38,7 @@ impl Airport {
     async fn open(nodes: u64, grace_s: u32, holder_owns: bool, flags: &[&str]) -> Self {
         let cluster = Cluster::start(nodes, flags).await;
         // Another node would keep the queue after its partition has moved.
-        cluster.spread().await;
+        cluster.wait_until_balanced().await;
         let id = ZoneId::of_name("airport").to_string();
         let holder = cluster.owner(&id).await;
         let mut middle = SQUARE;
@@ -71,12 +72,12 @@ impl Airport {
     async fn driver(&self, home: u64, name: &str) -> String {
         let driver = self.cluster.driver_at(home, name).await;
         let online = format!("/v1/drivers/{driver}/online");
-        self.cluster.post(&online, By::Nobody, &json!({})).await.expect(200);
+        self.cluster.post(&online, Caller::Nobody, &json!({})).await.expect(200);
         driver
     }
 
     /// A driver arrives, and waits at the end of the queue.
-    async fn comes(&mut self, driver: &str) {
+    async fn join_queue(&mut self, driver: &str) {
         self.cluster.ping(driver, self.middle).await;
         self.order.push(driver.to_owned());
         self.is_in_order().await;
@@ -102,8 +103,8 @@ impl Airport {
         .await;
     }
 
-    /// The same after a driver was moved to the end.
-    async fn comes_into_order(&self) {
+    /// Waits until the queue has the expected order.
+    async fn wait_for_queue_order(&self) {
         eventually(&format!("the queue becomes {:?}", self.order), async || {
             (self.queue().await == self.order).then_some(())
         })
@@ -117,10 +118,10 @@ impl Airport {
     }
 
     /// Books a ride there, and checks that the first driver gets the offer.
-    async fn goes_to_the_first(&self, rider: &str, at: At) -> (String, String) {
+    async fn goes_to_the_first(&self, rider: &str, at: LatLng) -> (String, String) {
         let booking = self.cluster.book(rider, at).await;
         let first = &self.order[0];
-        let offer = self.cluster.offer_before(first).await;
+        let offer = self.cluster.wait_for_offer(first).await;
         assert_eq!(offer["booking_id"], booking, "{first} has an offer of another booking");
         let made = self.cluster.get(self.cluster.any(), &format!("/v1/bookings/{booking}")).await;
         assert_eq!(made.json["offers"][0]["driver_id"], **first, "{}", made.text);
@@ -128,7 +129,7 @@ impl Airport {
     }
 
     /// The first driver accepts a booking, and leaves the queue.
-    async fn first_takes(&mut self, rider: &str) {
+    async fn first_driver_accepts(&mut self, rider: &str) {
         let at = north_of(self.middle, -REACH_M * 0.9);
         self.goes_to_the_first(rider, at).await;
         let driver = self.order.remove(0);
@@ -139,7 +140,7 @@ impl Airport {
 
     async fn restart(&mut self, node: u64) {
         self.cluster.restart(node).await;
-        self.cluster.spread().await;
+        self.cluster.wait_until_balanced().await;
         self.is_known().await;
         self.ping_all().await;
         self.is_in_order().await;
@@ -159,7 +160,7 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
         riders.push(airport.cluster.rider_at(1 + n % 3, &format!("ada {n}")).await);
     }
     for driver in &drivers[..3] {
-        airport.comes(driver).await;
+        airport.join_queue(driver).await;
     }
 
     // The node that keeps the queue dies. One driver arrives before another node keeps it, and two
@@ -168,9 +169,9 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     let holder = airport.cluster.owner(&airport.id).await;
     airport.cluster.kill(holder);
     for driver in &drivers[3..6] {
-        airport.comes(driver).await;
+        airport.join_queue(driver).await;
     }
-    airport.first_takes(&riders[0]).await;
+    airport.first_driver_accepts(&riders[0]).await;
     airport.restart(holder).await;
 
     // The owner of the zone's cell dies. No driver is found until the next position is sent. The
@@ -181,8 +182,8 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     for driver in airport.order.iter().rev() {
         airport.cluster.ping(driver, airport.middle).await;
     }
-    airport.first_takes(&riders[1]).await;
-    airport.comes(&drivers[6]).await;
+    airport.first_driver_accepts(&riders[1]).await;
+    airport.join_queue(&drivers[6]).await;
     airport.restart(owner).await;
 
     // A driver declines an offer, and then the node that keeps the queue dies. The decline is not
@@ -191,37 +192,37 @@ async fn the_order_of_a_queue_is_that_of_arrival_whichever_node_dies_and_the_fir
     let (_, offer) = airport.goes_to_the_first(&riders[2], at).await;
     let first = airport.order.remove(0);
     let decline = format!("/v1/offers/{offer}/decline");
-    airport.cluster.post(&decline, By::Driver(&first), &json!({})).await.expect(200);
+    airport.cluster.post(&decline, Caller::Driver(&first), &json!({})).await.expect(200);
     let holder = airport.cluster.owner(&airport.id).await;
     airport.cluster.kill(holder);
     airport.order.push(first);
     let second = airport.order[0].clone();
     let trip = airport.cluster.accept(&second).await;
     airport.order.remove(0);
-    airport.comes_into_order().await;
+    airport.wait_for_queue_order().await;
     airport.restart(holder).await;
-    airport.comes(&drivers[7]).await;
-    airport.first_takes(&riders[3]).await;
+    airport.join_queue(&drivers[7]).await;
+    airport.first_driver_accepts(&riders[3]).await;
 
     // All nodes die at once.
     airport.cluster.kill_and_restart_all().await;
     airport.is_known().await;
     airport.is_in_order().await;
-    airport.comes(&drivers[8]).await;
-    airport.first_takes(&riders[4]).await;
+    airport.join_queue(&drivers[8]).await;
+    airport.first_driver_accepts(&riders[4]).await;
     airport.cluster.step(&second, &trip, &["start", "end"]).await;
-    airport.cluster.equal().await;
+    airport.cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
 #[expect(clippy::too_many_lines, reason = "one scenario, in the order of its steps")]
 async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a_stop() {
     let grace_s = 15;
-    let mut airport = Airport::open(1, grace_s, true, SHORT).await;
+    let mut airport = Airport::open(1, grace_s, true, SHORT_OFFER_FLAGS).await;
     let mut drivers = Vec::new();
     for n in 0..4 {
         let driver = airport.driver(1, &format!("dee {n}")).await;
-        airport.comes(&driver).await;
+        airport.join_queue(&driver).await;
         drivers.push(driver);
     }
     let [ann, ben, cem, dan] = &drivers[..] else { panic!("four") };
@@ -252,7 +253,7 @@ async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a
             return Some(booking);
         }
         let cancel = format!("/v1/bookings/{booking}/cancel");
-        airport.cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
+        airport.cluster.post(&cancel, Caller::Rider(&rider), &json!({})).await.expect(200);
         None
     })
     .await;
@@ -262,27 +263,27 @@ async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a
     // Ben lets the offer expire, and becomes the last. Ann is back, and gets the offer of the
     // booking.
     airport.order = [ann, cem, dan, ben].map(Clone::clone).into();
-    airport.comes_into_order().await;
-    let offer = airport.cluster.offer_before(ann).await;
+    airport.wait_for_queue_order().await;
+    let offer = airport.cluster.wait_for_offer(ann).await;
     assert_eq!(offer["booking_id"], booking);
     let cancel = format!("/v1/bookings/{booking}/cancel");
-    airport.cluster.post(&cancel, By::Rider(&rider), &json!({})).await.expect(200);
+    airport.cluster.post(&cancel, Caller::Rider(&rider), &json!({})).await.expect(200);
     airport.is_in_order().await;
 
     // A booking from across the street goes to a car on the street, though the queue is near.
     let eve = airport.cluster.free_driver_at(1, "eve", north_of(street, 900.0)).await;
     let booking = airport.cluster.book(&rider, street).await;
-    let offer = airport.cluster.offer_before(&eve).await;
+    let offer = airport.cluster.wait_for_offer(&eve).await;
     assert_eq!(offer["booking_id"], booking);
     let told = airport.cluster.get(1, &format!("/v1/bookings/{booking}/explain")).await;
     assert!(told.text.contains("\"QUEUE\""), "{}", told.text);
     airport
         .cluster
-        .post(&format!("/v1/bookings/{booking}/cancel"), By::Rider(&rider), &json!({}))
+        .post(&format!("/v1/bookings/{booking}/cancel"), Caller::Rider(&rider), &json!({}))
         .await;
 
     // Cem goes off duty. Dan leaves for good, and comes back at the end of the queue.
-    airport.cluster.post(&format!("/v1/drivers/{cem}/offline"), By::Nobody, &json!({})).await;
+    airport.cluster.post(&format!("/v1/drivers/{cem}/offline"), Caller::Nobody, &json!({})).await;
     airport.order = [ann, dan, ben].map(Clone::clone).into();
     airport.is_in_order().await;
     airport.cluster.ping(dan, street).await;
@@ -293,19 +294,23 @@ async fn a_driver_away_for_a_moment_keeps_the_place_but_not_after_a_refusal_or_a
     })
     .await;
     place(dan).await.problem(404, "NOT_QUEUED");
-    airport.comes(dan).await;
+    airport.join_queue(dan).await;
 
     // An SUV is needed. No driver in the queue has one, so a car from outside gets the offer.
     let suv = json!({ "name": "sue", "vehicle": { "type": "SUV" }, "kyc_verified": true });
-    let sue =
-        airport.cluster.post("/v1/drivers", By::Nobody, &suv).await.expect(201).text("driver_id");
-    airport.cluster.post(&format!("/v1/drivers/{sue}/online"), By::Nobody, &json!({})).await;
+    let sue = airport
+        .cluster
+        .post("/v1/drivers", Caller::Nobody, &suv)
+        .await
+        .expect(201)
+        .text("driver_id");
+    airport.cluster.post(&format!("/v1/drivers/{sue}/online"), Caller::Nobody, &json!({})).await;
     airport.cluster.ping(&sue, north_of(street, 300.0)).await;
     let mut body = booking_body(airport.middle);
     body["vehicle_type"] = json!("SUV");
     let rider = airport.cluster.rider_at(1, "bob").await;
-    airport.cluster.post("/v1/bookings", By::Rider(&rider), &body).await.expect(201);
-    airport.cluster.offer_before(&sue).await;
+    airport.cluster.post("/v1/bookings", Caller::Rider(&rider), &body).await.expect(201);
+    airport.cluster.wait_for_offer(&sue).await;
 
     // The command for operators shows the queue. Then the zone is deleted.
     let listener = format!("http://{}", airport.cluster.http(1));

@@ -19,7 +19,7 @@ fn outcome(response: &Response) -> (u16, Option<String>) {
 }
 
 /// Sends all requests at once. Returns their outcomes.
-async fn at_once(requests: Vec<Request>) -> Vec<(u16, Option<String>)> {
+async fn send_concurrently(requests: Vec<Request>) -> Vec<(u16, Option<String>)> {
     join_all(requests.into_iter().map(Request::send)).await.iter().map(outcome).collect()
 }
 
@@ -39,7 +39,7 @@ async fn of_many_bookings_of_one_rider_one_is_made() {
         let rider = cluster.rider_at(home, "ada").await;
         let request =
             || cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
-        let mut responses = at_once((0..9).map(|_| request()).collect()).await;
+        let mut responses = send_concurrently((0..9).map(|_| request()).collect()).await;
         responses.sort();
         assert_eq!(responses.remove(0), (201, None));
         assert!(
@@ -57,7 +57,7 @@ async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver
         let driver = cluster.free_driver_at(1, &format!("dee {round}"), SQUARE).await;
         let rider = cluster.rider_at(2, &format!("ada {round}")).await;
         let booking = cluster.book(&rider, SQUARE).await;
-        let offer = cluster.offer_before(&driver).await;
+        let offer = cluster.wait_for_offer(&driver).await;
         let accept = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
         let accept = accept.key("yes").json(&json!({ "offer_id": offer["offer_id"] }));
         let cancel = cluster.request(cluster.any(), &format!("POST /v1/bookings/{booking}/cancel"));
@@ -90,7 +90,7 @@ async fn an_accept_and_a_cancel_at_once_leave_a_cancelled_ride_and_a_free_driver
             assert_eq!((&found["status"], &found["trip_id"]), (&json!("CANCELLED"), &json!(null)));
         }
         let path = format!("/v1/drivers/{driver}");
-        cluster.becomes(&path, "can_accept_bookings", true).await;
+        cluster.wait_for_field(&path, "can_accept_bookings", true).await;
         // The driver goes off duty. Otherwise the next round would find them.
         cluster.request(cluster.any(), &format!("POST {path}/offline")).send().await.expect(200);
     }
@@ -103,13 +103,13 @@ async fn of_many_accepts_under_different_keys_one_begins_the_trip() {
     let driver = cluster.free_driver_at(3, "dee", SQUARE).await;
     let rider = cluster.rider_at(1, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
-    let offer = cluster.offer_before(&driver).await;
+    let offer = cluster.wait_for_offer(&driver).await;
     let body = json!({ "offer_id": offer["offer_id"] });
     let accept = |key: usize| {
         let request = cluster.request(cluster.any(), "POST /v1/trips/accept").driver(&driver);
         request.key(&format!("key {key}")).json(&body)
     };
-    let mut responses = at_once((0..9).map(accept).collect()).await;
+    let mut responses = send_concurrently((0..9).map(accept).collect()).await;
     responses.sort();
     assert_eq!(responses.remove(0), (201, None));
     assert!(
@@ -125,7 +125,7 @@ async fn of_many_accepts_under_different_keys_one_begins_the_trip() {
     for step in ["arrive", "start", "pause", "resume", "end"] {
         let what = format!("POST /v1/trips/{trip}/{step}");
         let request = |_| cluster.request(cluster.any(), &what).driver(&driver).json(&json!({}));
-        let responses = at_once((0..6).map(request).collect()).await;
+        let responses = send_concurrently((0..6).map(request).collect()).await;
         assert!(responses.iter().any(|(status, _)| *status == 200), "{step}: {responses:?}");
         assert!(
             responses.iter().all(|(status, _)| [200, 409].contains(status)),

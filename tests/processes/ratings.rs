@@ -1,7 +1,7 @@
 //! Riders and drivers rate each other, and are banned after too many strikes.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{SQUARE, eventually};
 
@@ -24,21 +24,21 @@ async fn both_sides_rate_each_trip_once_and_the_mean_appears_with_the_fifth_rati
         cluster.book(&ada, SQUARE).await;
         let trip = cluster.accept(&dee).await;
         cluster.step(&dee, &trip, &["arrive", "start", "end"]).await;
-        cluster.becomes(&driver, "can_accept_bookings", true).await;
+        cluster.wait_for_field(&driver, "can_accept_bookings", true).await;
         if round == STARS.len() {
             // The rating of the driver waits until their partition has another leader.
             cluster.kill(home);
         }
         let rate = format!("/v1/trips/{trip}/rating");
-        for (by, stars) in [(By::Rider(&ada), of_driver), (By::Driver(&dee), of_rider)] {
+        for (by, stars) in [(Caller::Rider(&ada), of_driver), (Caller::Driver(&dee), of_rider)] {
             let rated = cluster.post(&rate, by, &json!({ "stars": stars })).await.expect(200);
             assert_eq!(rated.json, json!({ "trip_id": trip, "stars": stars }));
             let again = cluster.post(&rate, by, &json!({ "stars": 1 })).await;
             again.problem(409, "RATING_CLOSED");
         }
     }
-    cluster.becomes(&driver, "rating", 4.2).await;
-    cluster.becomes(&rider, "rating", 4.6).await;
+    cluster.wait_for_field(&driver, "rating", 4.2).await;
+    cluster.wait_for_field(&rider, "rating", 4.6).await;
 }
 
 /// Waits until all nodes list a new document. They list it as soon as they use it.
@@ -63,19 +63,19 @@ async fn who_cancels_or_refuses_too_often_is_banned_unless_an_operator_prevents_
     for _ in 0..2 {
         cluster.ping(&dee, SQUARE).await;
         let booking = cluster.book(&ada, SQUARE).await;
-        let offer = cluster.offer_before(&dee).await["offer_id"].as_str().unwrap().to_owned();
+        let offer = cluster.wait_for_offer(&dee).await["offer_id"].as_str().unwrap().to_owned();
         let decline = format!("/v1/offers/{offer}/decline");
-        cluster.post(&decline, By::Driver(&dee), &json!({})).await.expect(200);
+        cluster.post(&decline, Caller::Driver(&dee), &json!({})).await.expect(200);
         let cancel = format!("/v1/bookings/{booking}/cancel");
-        cluster.post(&cancel, By::Rider(&ada), &json!({})).await.expect(200);
+        cluster.post(&cancel, Caller::Rider(&ada), &json!({})).await.expect(200);
     }
     for (party, code) in [
         (format!("/v1/drivers/{dee}/can_accept_bookings"), "DRIVER_BANNED"),
         (format!("/v1/riders/{ada}/can_book"), "RIDER_BANNED"),
     ] {
-        cluster.becomes(&party, "code", code).await;
+        cluster.wait_for_field(&party, "code", code).await;
     }
-    cluster.becomes(&format!("/v1/drivers/{dee}"), "status", "offline").await;
+    cluster.wait_for_field(&format!("/v1/drivers/{dee}"), "status", "offline").await;
 
     let off = cluster.request(1, "PUT /v1/documents/off.penalties").json(&json!({ "body": true }));
     off.send().await.expect(200);
@@ -85,6 +85,6 @@ async fn who_cancels_or_refuses_too_often_is_banned_unless_an_operator_prevents_
         // A banned rider could not book again.
         let booking = cluster.book(&bob, SQUARE).await;
         let cancel = format!("/v1/bookings/{booking}/cancel");
-        cluster.post(&cancel, By::Rider(&bob), &json!({})).await.expect(200);
+        cluster.post(&cancel, Caller::Rider(&bob), &json!({})).await.expect(200);
     }
 }

@@ -4,7 +4,7 @@
 
 use crate::support::follower::Follower;
 use crate::support::nodes::{Cluster, LONG_OFFERS};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use testkit::{SQUARE, eventually, north_of};
 
@@ -18,12 +18,12 @@ const FLAGS: &[&str] = &[
     "--set=policy.reassign_left_ms=20000",
 ];
 /// The node that leads the booking's partition.
-const HOME: u64 = 2;
+const BOOKING_NODE: u64 = 2;
 /// Distance of the first driver from the pickup, in metres. It is four minutes of driving.
 const FAR_M: f64 = 1_200.0;
 
 /// A booking with a driver who is far away. A driver next to the pickup has an offer of it.
-struct Offered {
+struct ReassignOffer {
     cluster: Cluster,
     rider: String,
     booking: String,
@@ -33,33 +33,33 @@ struct Offered {
     offer: Value,
 }
 
-async fn offer_to_better_driver() -> Offered {
+async fn offer_to_better_driver() -> ReassignOffer {
     let cluster = Cluster::start(3, FLAGS).await;
-    let rider = cluster.rider_at(HOME, "ada").await;
+    let rider = cluster.rider_at(BOOKING_NODE, "ada").await;
     let far = cluster.free_driver_at(1, "dee", north_of(SQUARE, FAR_M)).await;
     let booking = cluster.book(&rider, SQUARE).await;
     let trip = cluster.accept(&far).await;
-    cluster.becomes(&format!("/v1/drivers/{far}"), "current_trip_id", &*trip).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{far}"), "current_trip_id", &*trip).await;
     let near = cluster.free_driver_at(3, "eve", SQUARE).await;
-    let offer = cluster.offer_before(&near).await;
+    let offer = cluster.wait_for_offer(&near).await;
     assert_eq!(offer["booking_id"], booking, "{offer}");
     let kept = cluster.get(cluster.any(), &format!("/v1/bookings/{booking}")).await.expect(200);
     assert_eq!((&kept.json["status"], &kept.json["driver_id"]), (&json!("ASSIGNED"), &json!(far)));
-    Offered { cluster, rider, booking, far, trip, near, offer }
+    ReassignOffer { cluster, rider, booking, far, trip, near, offer }
 }
 
-impl Offered {
+impl ReassignOffer {
     async fn accept(&self) -> testkit::Response {
         let body = json!({ "offer_id": self.offer["offer_id"] });
-        self.cluster.post("/v1/trips/accept", By::Driver(&self.near), &body).await
+        self.cluster.post("/v1/trips/accept", Caller::Driver(&self.near), &body).await
     }
 
     /// Checks that the booking has the near driver and this trip, that the far driver is free, and
     /// that the ride can be completed.
-    async fn has_changed_to(self, trip: &str) {
+    async fn assert_reassigned_to(self, trip: &str) {
         let Self { cluster, rider, booking, far, trip: left, near, .. } = self;
         let path = format!("/v1/bookings/{booking}");
-        let now = cluster.becomes(&path, "driver_id", &*near).await;
+        let now = cluster.wait_for_field(&path, "driver_id", &*near).await;
         assert_eq!((&now["status"], &now["trip_id"]), (&json!("ASSIGNED"), &json!(trip)));
         let active = cluster.request(cluster.any(), "GET /v1/trips/active").rider(&rider);
         assert_eq!(active.send().await.expect(200).text("trip_id"), trip);
@@ -70,12 +70,12 @@ impl Offered {
         assert_eq!((&last["by"], &last["reason"]), (&json!("SYSTEM"), &json!("REASSIGNED")));
         assert_eq!(left["cancellation_fee_minor"], 0, "the change costs nothing");
         let freed = format!("/v1/drivers/{far}");
-        let freed = cluster.becomes(&freed, "can_accept_bookings", true).await;
+        let freed = cluster.wait_for_field(&freed, "can_accept_bookings", true).await;
         assert_eq!(freed["current_trip_id"], Value::Null);
 
         cluster.step(&near, trip, &["arrive", "start", "end"]).await;
-        cluster.becomes(&path, "status", "COMPLETED").await;
-        cluster.becomes(&format!("/v1/drivers/{near}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&path, "status", "COMPLETED").await;
+        cluster.wait_for_field(&format!("/v1/drivers/{near}"), "can_accept_bookings", true).await;
     }
 }
 
@@ -93,9 +93,9 @@ async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
         "{told:?}"
     );
     stream.until("trip DRIVER_ASSIGNED").await;
-    let explanations = stream.explanations();
-    let called_off = |(_, what): &(String, String)| what.ends_with("CANCELLED");
-    assert!(!explanations.iter().any(called_off), "the ride continues: {explanations:?}");
+    let explanations = stream.summaries();
+    let cancelled_in_time = |(_, what): &(String, String)| what.ends_with("CANCELLED");
+    assert!(!explanations.iter().any(cancelled_in_time), "the ride continues: {explanations:?}");
     let told = loop {
         let told = phone.wait_for("trip").await;
         if told["status"] == "CANCELLED" {
@@ -107,23 +107,23 @@ async fn a_booking_changes_to_a_nearer_driver_and_both_phones_are_told() {
         (&json!(offered.trip), &json!("SYSTEM"), &json!("REASSIGNED"))
     );
     // The booking keeps this trip until the ride is completed.
-    offered.has_changed_to(&trip).await;
+    offered.assert_reassigned_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_made_though_its_node_dies_before_it_has_decided() {
     let mut offered = offer_to_better_driver().await;
-    offered.cluster.kill(HOME);
+    offered.cluster.kill(BOOKING_NODE);
     let trip = offered.accept().await.expect(201).text("trip_id");
-    offered.has_changed_to(&trip).await;
+    offered.assert_reassigned_to(&trip).await;
 }
 
 #[tokio::test]
 async fn the_change_is_finished_though_its_node_dies_when_it_has_decided() {
     let mut offered = offer_to_better_driver().await;
     let trip = offered.accept().await.expect(201).text("trip_id");
-    offered.cluster.kill(HOME);
-    offered.has_changed_to(&trip).await;
+    offered.cluster.kill(BOOKING_NODE);
+    offered.assert_reassigned_to(&trip).await;
 }
 
 #[tokio::test]
@@ -133,12 +133,12 @@ async fn a_driver_who_has_arrived_keeps_the_rider() {
     // The offer is either withdrawn at once, or the accept is refused.
     let refused = offered.accept().await;
     assert!([409, 410].contains(&refused.status), "{}", refused.text);
-    let Offered { cluster, booking, far, trip, near, .. } = offered;
+    let ReassignOffer { cluster, booking, far, trip, near, .. } = offered;
     let path = format!("/v1/bookings/{booking}");
     let kept = cluster.get(cluster.any(), &path).await.expect(200).json;
     assert_eq!((&kept["driver_id"], &kept["trip_id"]), (&json!(far), &json!(trip)));
     cluster.step(&far, &trip, &["start", "end"]).await;
-    cluster.becomes(&path, "status", "COMPLETED").await;
+    cluster.wait_for_field(&path, "status", "COMPLETED").await;
     for driver in [far, near] {
         let path = format!("/v1/drivers/{driver}");
         eventually("the driver is free", async || {
@@ -161,30 +161,30 @@ async fn a_driver_on_the_way_is_yielded_to_a_rider_whom_no_other_driver_can_reac
         "--set=policy.reassign_rest_ms=500",
     ];
     let cluster = Cluster::start(3, &flags).await;
-    let ada = cluster.rider_at(HOME, "ada").await;
+    let ada = cluster.rider_at(BOOKING_NODE, "ada").await;
     let dee = cluster.free_driver_at(1, "dee", north_of(SQUARE, 900.0)).await;
     let adas = cluster.book(&ada, SQUARE).await;
     let left = cluster.accept(&dee).await;
-    cluster.becomes(&format!("/v1/drivers/{dee}"), "current_trip_id", &*left).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{dee}"), "current_trip_id", &*left).await;
     // Eve would be at the square 22 s after dee, and cannot reach the other rider.
     let eve = cluster.free_driver_at(3, "eve", north_of(SQUARE, -1_000.0)).await;
     let cal = cluster.rider_at(1, "cal").await;
     let cals = cluster.book(&cal, north_of(SQUARE, STRANDED_M)).await;
 
-    let offer = cluster.offer_before(&eve).await;
+    let offer = cluster.wait_for_offer(&eve).await;
     assert_eq!(offer["booking_id"], adas, "{offer}");
     // A driver whose phone is silent gets no waiting booking.
     cluster.ping(&dee, north_of(SQUARE, 900.0)).await;
     let trip = cluster.accept(&eve).await;
     let path = format!("/v1/bookings/{adas}");
-    let changed = cluster.becomes(&path, "driver_id", &*eve).await;
+    let changed = cluster.wait_for_field(&path, "driver_id", &*eve).await;
     assert_eq!((&changed["status"], &changed["trip_id"]), (&json!("ASSIGNED"), &json!(trip)));
-    let offer = cluster.offer_before(&dee).await;
+    let offer = cluster.wait_for_offer(&dee).await;
     assert_eq!(offer["booking_id"], cals, "{offer}");
     let other = cluster.accept(&dee).await;
     cluster.step(&eve, &trip, &["arrive", "start", "end"]).await;
     cluster.step(&dee, &other, &["arrive", "start", "end"]).await;
     for booking in [adas, cals] {
-        cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+        cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
     }
 }

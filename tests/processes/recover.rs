@@ -2,7 +2,7 @@
 //! warning about the losses, and adds new nodes.
 
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::json;
 use std::process::Output;
 use testkit::{SQUARE, eventually};
@@ -11,7 +11,7 @@ fn ledger(command: &str, cluster: &Cluster, flags: &[&str]) -> Output {
     hansom().args(["ledger", command]).args(flags).arg(cluster.data(1)).output().unwrap()
 }
 
-fn said(output: &Output) -> String {
+fn output_text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
@@ -26,9 +26,13 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     }
     let booked = cluster.book(&riders[1], SQUARE).await;
     // All replicas have the same data before the disks are lost.
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
     let refused = ledger("unsafe-recover", &cluster, &["--i-accept-losses"]);
-    assert!(!refused.status.success() && said(&refused).contains("in use"), "{}", said(&refused));
+    assert!(
+        !refused.status.success() && output_text(&refused).contains("in use"),
+        "{}",
+        output_text(&refused)
+    );
     for node in [1, 2, 3] {
         cluster.kill(node);
     }
@@ -36,9 +40,13 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     cluster.wipe(3);
 
     let verified = ledger("verify", &cluster, &[]);
-    assert!(verified.status.success(), "{}", said(&verified));
+    assert!(verified.status.success(), "{}", output_text(&verified));
     let warned = ledger("unsafe-recover", &cluster, &[]);
-    assert!(warned.status.success() && said(&warned).contains("lost"), "{}", said(&warned));
+    assert!(
+        warned.status.success() && output_text(&warned).contains("lost"),
+        "{}",
+        output_text(&warned)
+    );
     cluster.spawn(1);
     eventually("one of three nodes is not ready", async || {
         let response = cluster.request(1, "GET /readyz").try_send().await?;
@@ -47,7 +55,7 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     .await;
     cluster.kill(1);
     let recovered = ledger("unsafe-recover", &cluster, &["--i-accept-losses"]);
-    assert!(recovered.status.success(), "{}", said(&recovered));
+    assert!(recovered.status.success(), "{}", output_text(&recovered));
     cluster.spawn(1);
 
     for rider in &riders {
@@ -66,7 +74,7 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     .await;
     let url = format!("http://{}", cluster.http(1));
     let told = hansom().args(["node", "acknowledge-loss", "--node", &url]).output().unwrap();
-    assert!(told.status.success(), "{}", said(&told));
+    assert!(told.status.success(), "{}", output_text(&told));
     assert_eq!(cluster.get(1, "/healthz").await.text, "alive\n");
     let found = cluster.get(1, &format!("/v1/bookings/{booked}")).await.expect(200);
     assert_eq!(found.json["rider_id"], riders[1]);
@@ -74,9 +82,9 @@ async fn a_cluster_that_lost_a_majority_of_its_disks_goes_on_with_the_last_one()
     // New nodes join with new ids, until every partition is on three disks again.
     cluster.join().await;
     cluster.join().await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let cancel = format!("/v1/bookings/{booked}/cancel");
-    cluster.post(&cancel, By::Rider(&riders[1]), &json!({})).await.expect(200);
+    cluster.post(&cancel, Caller::Rider(&riders[1]), &json!({})).await.expect(200);
     cluster.kill(1);
     let found = cluster.get(cluster.any(), &format!("/v1/bookings/{booked}")).await.expect(200);
     assert_eq!(found.json["status"], "CANCELLED", "without the node that continued alone");

@@ -66,9 +66,11 @@ fn setting(flag: &Arg) -> [String; 4] {
 #[test]
 fn the_configuration_has_each_setting_of_a_node() {
     /// The flags that are no keys of the file, and the one that only builds for tests have.
-    const OTHERS: [&str; 4] = ["config", "set", "print_config", "seeded_bug"];
+    const COMMAND_LINE_ONLY_FLAGS: [&str; 4] = ["config", "set", "print_config", "seeded_bug"];
     let node = node::Args::augment_args(clap::Command::new("node"));
-    let flags = node.get_arguments().filter(|flag| !OTHERS.contains(&flag.get_id().as_str()));
+    let flags = node
+        .get_arguments()
+        .filter(|flag| !COMMAND_LINE_ONLY_FLAGS.contains(&flag.get_id().as_str()));
     let settings = table(["key", "value", "default", "meaning"], flags.map(setting));
     check_generated("configuration.md", &[settings]);
 }

@@ -5,18 +5,20 @@ mod copies;
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use crate::support::tokens::{Issuer, authorization};
 use proto::{BookingId, PaymentId, RegionId, RiderId, TripId, WallMs};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
-use testkit::{Phone, Request, Response, Ride, SQUARE, WITHIN, booking_body, eventually, within};
+use testkit::{
+    Phone, Request, Response, Ride, SQUARE, WAIT_TIMEOUT, booking_body, eventually, within,
+};
 
-/// The most exchanges of a phone until it has nothing to do.
+/// Maximum number of exchanges of a phone until it has nothing to do.
 const EXCHANGES_MAX: usize = 8;
 /// A drill takes three seconds here. So phones poll all the time whether it has begun.
-const OFTEN: &str = "--backups-per-minute=600000";
+const FAST_DRILL_FLAGS: &str = "--backups-per-minute=600000";
 
 /// Two regions of one node each. They have the same token keys.
 struct Regions {
@@ -36,9 +38,12 @@ impl Regions {
         let keys = format!("--auth-keys={}", issuer.keys().display());
         let seal = |file: &Path| format!("--seal-keys={}", file.display());
         let own = seal(&issuer.keys());
-        let one = Cluster::start_for(1, &["--region=1", &keys, &own, OFTEN], headers.clone()).await;
+        let one =
+            Cluster::start_for(1, &["--region=1", &keys, &own, FAST_DRILL_FLAGS], headers.clone())
+                .await;
         let own = seal(seals.path());
-        let two = Cluster::start_second(1, &["--region=2", &keys, &own, OFTEN], headers).await;
+        let two =
+            Cluster::start_second(1, &["--region=2", &keys, &own, FAST_DRILL_FLAGS], headers).await;
         let regions = Self { one, two, issuer, seals };
         let place = |region: &Cluster| json!({ "nodes": [region.http(1)] });
         let file = json!({
@@ -72,7 +77,7 @@ impl Regions {
 }
 
 /// Fails unless a response names this region.
-fn sent_to(response: &Response, region: u16) {
+fn assert_redirected(response: &Response, region: u16) {
     response.problem(421, "WRONG_REGION");
     assert_eq!(response.json["region"], region, "{}: {}", response.what, response.text);
 }
@@ -83,7 +88,7 @@ async fn book(region: &Cluster, rider: &str, key: &str) -> Response {
 }
 
 /// Waits until a region says that this one serves city 1.
-async fn moved(region: &Cluster, to: u16) {
+async fn wait_for_takeover(region: &Cluster, to: u16) {
     eventually(&format!("region {to} serves the city"), async || {
         let shown = region.get(1, "/v1/regions").await.expect(200).json;
         (shown["serving"]["1"]["region"] == to).then_some(())
@@ -96,15 +101,15 @@ async fn a_city_moves_to_another_region_and_back() {
     let regions = Regions::start().await;
     let Regions { one, two, .. } = &regions;
     let (rider, driver) = (one.rider_at(1, "ada").await, one.driver_at(1, "dee").await);
-    copies::responds(two, &format!("/v1/riders/{rider}"), 200).await;
-    copies::responds(two, &format!("/v1/drivers/{driver}"), 200).await;
+    copies::wait_for_status(two, &format!("/v1/riders/{rider}"), 200).await;
+    copies::wait_for_status(two, &format!("/v1/drivers/{driver}"), 200).await;
     let online = format!("POST /v1/drivers/{driver}/online");
     let go_online = async |region: &Cluster| region.request(1, &online).send().await;
 
     // Region 1 serves the city, and region 2 says so, also to riders that it does not know.
-    sent_to(&book(two, &rider, "one").await, 1);
-    sent_to(&book(two, &RiderId::of_name("nobody").to_string(), "one").await, 1);
-    sent_to(&go_online(two).await, 1);
+    assert_redirected(&book(two, &rider, "one").await, 1);
+    assert_redirected(&book(two, &RiderId::of_name("nobody").to_string(), "one").await, 1);
+    assert_redirected(&go_online(two).await, 1);
     go_online(one).await.expect(200);
     let token = regions.issuer.token("driver", Some(&driver));
     let mut phone = Phone::open(&one.at(1).with_token(&token), &driver).await;
@@ -113,9 +118,9 @@ async fn a_city_moves_to_another_region_and_back() {
     let served = &taken["serving"]["1"];
     assert_eq!(served["region"], 2);
     assert!(served["epoch"].as_u64() > Some(1_700_000_000_000), "{served} has no time");
-    moved(one, 2).await;
-    sent_to(&book(one, &rider, "two").await, 2);
-    sent_to(&go_online(one).await, 2);
+    wait_for_takeover(one, 2).await;
+    assert_redirected(&book(one, &rider, "two").await, 2);
+    assert_redirected(&go_online(one).await, 2);
     // The driver has no ride, so their phone must go to region 2.
     let (code, reason) = phone.closed_with().await.unwrap();
     assert!(code == 1013 && reason.contains("region 2"), "{code} {reason}");
@@ -123,7 +128,7 @@ async fn a_city_moves_to_another_region_and_back() {
     let again = again.header("connection", "upgrade").header("upgrade", "websocket");
     let again = again.header("sec-websocket-version", "13");
     let again = again.header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==");
-    sent_to(&again.send().await, 2);
+    assert_redirected(&again.send().await, 2);
     go_online(two).await.expect(200);
     // The key was refused before, but the refusal is not stored.
     let booking = book(two, &rider, "one").await.expect(201).text("booking_id");
@@ -131,19 +136,19 @@ async fn a_city_moves_to_another_region_and_back() {
     assert_eq!(booking.region(), RegionId::new(2).unwrap());
 
     // Region 1 knows neither that booking nor a trip of region 2, and knows who made them.
-    sent_to(&one.get(1, &format!("/v1/bookings/{booking}")).await, 2);
+    assert_redirected(&one.get(1, &format!("/v1/bookings/{booking}")).await, 2);
     let trip = TripId::generate(booking.slot(), WallMs(1), 1);
     let step = |trip: TripId| format!("POST /v1/trips/{trip}/arrive");
     let by_driver = |request: Request| request.driver(&driver).json(&json!({}));
     let foreign = trip.made_in(booking.region());
-    sent_to(&by_driver(one.request(1, &step(foreign))).send().await, 2);
-    sent_to(&one.get(1, &format!("/v1/payments/{}", PaymentId::of(foreign))).await, 2);
+    assert_redirected(&by_driver(one.request(1, &step(foreign))).send().await, 2);
+    assert_redirected(&one.get(1, &format!("/v1/payments/{}", PaymentId::of(foreign))).await, 2);
     by_driver(one.request(1, &step(trip))).send().await.problem(404, "TRIP_NOT_FOUND");
 
     let (status, table, stderr) = regions.run(two, &["status"]).await;
     assert!(status == 0 && table.contains("region 2"), "{table}{stderr}");
     regions.tool(one, &["take", "1"]).await;
-    moved(two, 1).await;
+    wait_for_takeover(two, 1).await;
     let (status, _, stderr) = regions.run(one, &["take", "7"]).await;
     assert!(status == 1 && stderr.contains("does not list region 1 for city 7"), "{stderr}");
 }
@@ -161,8 +166,8 @@ async fn a_region_keeps_a_city_that_it_took_while_the_region_before_it_was_down(
     assert!(status == 0 && out.contains("region 2 does not respond"), "{out}{stderr}");
 
     regions.two.restart(1).await;
-    moved(&regions.two, 1).await;
-    moved(&regions.one, 1).await;
+    wait_for_takeover(&regions.two, 1).await;
+    wait_for_takeover(&regions.one, 1).await;
 }
 
 /// What a driver's phone stores.
@@ -238,7 +243,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
     let drill = regions.drill(&mut phone, &driver).await;
     assert_eq!(counts(&drill), [1, 1, 1].map(|count| json!(count)));
     let unknown = two.get(1, &format!("/v1/trips/{trip}")).await;
-    sent_to(&unknown, 1); // the drill has stored nothing there
+    assert_redirected(&unknown, 1); // the drill has stored nothing there
     for region in [one, two] {
         for direction in ["sent", "received"] {
             assert!(trip_bytes(region, direction).await > 0, "{direction}");
@@ -250,7 +255,7 @@ async fn a_drill_shows_whether_another_region_could_go_on() {
     // Region 2 gets other seal keys.
     let other = Issuer::new();
     std::fs::copy(other.keys(), regions.seals.path()).unwrap();
-    two.hang_up(1);
+    two.send_sighup(1);
     eventually("region 2 has taken the keys", async || {
         let log = two.read_log(1);
         log.contains("reloaded the configuration").then_some(())
@@ -294,7 +299,7 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
     };
     let requested = exchange(&phone, json!({})).await.expect(200).json;
     assert_eq!(requested["get"], json!([ended]));
-    sent_to(&exchange(&phone, json!({ &ended: phone.0 })).await, 1);
+    assert_redirected(&exchange(&phone, json!({ &ended: phone.0 })).await, 1);
 
     // It does not help to name the ride beside one that region 2 has.
     regions.tool(two, &["take", "1"]).await;
@@ -305,9 +310,9 @@ async fn a_ride_that_has_ended_does_not_go_on_in_a_region_that_does_not_serve_it
     let mut other = Copies::default();
     other.back_up(two, &driver).await;
     two.step(&driver, &known, &["start", "end"]).await;
-    two.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+    two.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     regions.tool(one, &["take", "1"]).await;
-    moved(two, 1).await;
+    wait_for_takeover(two, 1).await;
     other.0.extend(phone.0);
     let orders = exchange(&other, json!({})).await.expect(200).json;
     assert_eq!(orders["get"], json!([]), "{orders}");
@@ -324,10 +329,11 @@ async fn a_driver_who_keeps_the_copy_of_an_ended_ride_is_not_paid_by_a_second_re
     one.step(&driver, &trip, &["start", "end"]).await;
 
     regions.tool(two, &["take", "1"]).await;
-    moved(two, 2).await;
+    wait_for_takeover(two, 2).await;
     phone.back_up(two, &driver).await;
     assert!(phone.0.is_empty(), "{:?}", phone.0.keys());
-    let again = two.post(&format!("/v1/trips/{trip}/start"), By::Driver(&driver), &json!({})).await;
+    let again =
+        two.post(&format!("/v1/trips/{trip}/start"), Caller::Driver(&driver), &json!({})).await;
     assert!(again.status >= 400, "{}", again.text);
 }
 
@@ -341,13 +347,13 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
 
     // The driver loses contact with region 1. The ride ends in region 2, and the next one begins.
     regions.tool(two, &["take", "1"]).await;
-    moved(one, 2).await;
+    wait_for_takeover(one, 2).await;
     phone.back_up(two, &driver).await;
     two.step(&driver, &first, &["start", "end"]).await;
-    two.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+    two.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     phone.back_up(two, &driver).await;
     two.ping(&driver, SQUARE).await;
-    two.finds(&driver, SQUARE, "online").await;
+    two.wait_until_found(&driver, SQUARE, "online").await;
     let bob = two.rider_at(1, "bob").await;
     two.book(&bob, SQUARE).await;
     let second = two.accept(&driver).await;
@@ -362,16 +368,16 @@ async fn a_region_that_missed_the_end_of_a_ride_does_not_take_the_next_one_from_
     };
     assert_eq!(exchange(json!({})).await.expect(200).json["get"], json!([first]));
     phone.0.retain(|key, _| key.starts_with(&first));
-    sent_to(&exchange(json!({ &first: phone.0 })).await, 2);
+    assert_redirected(&exchange(json!({ &first: phone.0 })).await, 2);
     let ended = one.get(1, &format!("/v1/trips/{first}")).await.expect(200).json;
     assert_eq!(ended["status"], "COMPLETED", "{ended}");
     // Region 2 has charged the rider. Here, the ride has no fare.
     let receipt = async |region: &Cluster| {
         region.request(1, &format!("GET /v1/trips/{first}/receipt")).rider(&ada).send().await
     };
-    sent_to(&receipt(one).await, 2);
+    assert_redirected(&receipt(one).await, 2);
     assert_eq!(receipt(two).await.expect(200).json["trip_id"], json!(first));
-    sent_to(&one.get(1, &format!("/v1/trips/{second}")).await, 2);
+    assert_redirected(&one.get(1, &format!("/v1/trips/{second}")).await, 2);
 }
 
 #[tokio::test]
@@ -382,18 +388,18 @@ async fn riders_are_free_after_a_city_has_moved_back_although_their_drivers_do_n
     let mut phone = Copies::default();
     phone.back_up(one, &driver).await;
     regions.tool(two, &["take", "1"]).await;
-    moved(one, 2).await;
+    wait_for_takeover(one, 2).await;
     phone.back_up(two, &driver).await;
 
     let before = trip_bytes(one, "received").await;
     regions.tool(one, &["take", "1"]).await;
     // Region 1 queries region 2 right after that. The ride ends later.
-    within(2 * WITHIN, "region 2 has responded about the ride", async || {
+    within(2 * WAIT_TIMEOUT, "region 2 has responded about the ride", async || {
         (trip_bytes(one, "received").await > before).then_some(())
     })
     .await;
     two.step(&driver, &trip, &["start", "end"]).await;
-    within(2 * WITHIN, "region 1 learns that the ride has ended", async || {
+    within(2 * WAIT_TIMEOUT, "region 1 learns that the ride has ended", async || {
         let known = one.get(1, &format!("/v1/trips/{trip}")).await.json;
         (known["status"] == "COMPLETED").then_some(())
     })
@@ -411,7 +417,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     // The phone does not get the response to this step, and continues in region 2.
     one.step(&driver, &trip, &["arrive"]).await;
     regions.tool(two, &["take", "1"]).await;
-    moved(one, 2).await;
+    wait_for_takeover(one, 2).await;
     phone.back_up(two, &driver).await;
     two.step(&driver, &trip, &["start"]).await;
     phone.back_up(two, &driver).await;

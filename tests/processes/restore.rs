@@ -6,7 +6,7 @@ use crate::support::events::Reader;
 use crate::support::files::files;
 use crate::support::load::Load;
 use crate::support::nodes::{Cluster, hansom, table_from};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use crate::support::skip;
 use serde_json::{Value, json};
 use sim_harness::nodes::process::KillOnDrop;
@@ -19,16 +19,16 @@ use testkit::{SQUARE, booking_body, eventually, free_address};
 const NAME: &str = "Zacharias Marked";
 
 /// The operator's files, and the S3 server if this machine has one.
-struct Office {
+struct BackupFixture {
     folder: TempDir,
     s3: Option<(KillOnDrop, String)>,
 }
 
-impl Office {
+impl BackupFixture {
     fn new(keys: &[u8]) -> Self {
-        let office = Self { folder: tempfile::tempdir().unwrap(), s3: None };
-        office.write_keys(keys);
-        office
+        let fixture = Self { folder: tempfile::tempdir().unwrap(), s3: None };
+        fixture.write_keys(keys);
+        fixture
     }
 
     fn path(&self, name: &str) -> String {
@@ -109,14 +109,14 @@ impl Office {
         (status, format!("{out}{stderr}"))
     }
 
-    async fn does(&self, words: &[&str]) -> String {
-        let (status, said) = self.hansom(words).await;
-        assert_eq!(status, 0, "{words:?}: {said}");
-        said
+    async fn run_ok(&self, words: &[&str]) -> String {
+        let (status, printed) = self.hansom(words).await;
+        assert_eq!(status, 0, "{words:?}: {printed}");
+        printed
     }
 
     async fn at(&self, cluster: &Cluster, words: &[&str]) -> String {
-        self.does(
+        self.run_ok(
             &[words, &["--node", &format!("http://{}", cluster.http(cluster.any()))]].concat(),
         )
         .await
@@ -129,9 +129,10 @@ impl Office {
             cluster.wipe(node);
         }
         let dir = cluster.data(1).display().to_string();
-        let said = self.does(&[&["backup", "restore", "--data-dir", &dir], words].concat()).await;
+        let printed =
+            self.run_ok(&[&["backup", "restore", "--data-dir", &dir], words].concat()).await;
         cluster.restart(1).await;
-        said
+        printed
     }
 }
 
@@ -143,13 +144,13 @@ fn contains(folder: &Path, text: &str) -> bool {
 #[tokio::test]
 async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_nobody_twice() {
     let emulator = Emulator::start(&[]).await;
-    let mut office = Office::new(b"A");
-    let (folder, keys) = (office.path("backups"), office.flag());
+    let mut fixture = BackupFixture::new(b"A");
+    let (folder, keys) = (fixture.path("backups"), fixture.flag());
     let mut cluster =
         Cluster::start(3, &["--partitions=4", &keys, &table_from("payments", emulator.file())])
             .await;
-    let s3 = office.start_s3().await;
-    cluster.charges_cards().await;
+    let s3 = fixture.start_s3().await;
+    cluster.enable_card_payments().await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
     emulator.save_card(&cluster, &rider, "pm_card_visa").await;
@@ -158,20 +159,20 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     cluster.step(&driver, &trip, &["start"]).await;
     let incident = format!("/v1/sos/{}", proto::IncidentId::from_raw(1));
     let tap = json!({ "entries": [{ "n": 0, "at_ms": 1_700_000_000_000_u64, "raised": { "lat": 40.7, "lng": -73.9 } }] });
-    cluster.post(&incident, By::Nobody, &tap).await;
+    cluster.post(&incident, Caller::Nobody, &tap).await;
     // The riders of the load have no cards.
     cluster.set_policy(json!({ "payment_methods": ["CASH", "CARD"] })).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
         for url in [&folder].into_iter().chain(&s3) {
-            load.goes_on(20).await;
-            office.at(cluster, &["backup", "create", url]).await;
+            load.wait_for_progress(20).await;
+            fixture.at(cluster, &["backup", "create", url]).await;
         }
     });
     let load = load.await;
     for url in [&folder].into_iter().chain(&s3) {
-        office.at(&cluster, &["backup", "create", url]).await;
-        assert!(office.does(&["backup", "verify", url]).await.contains("no damage"));
-        assert_eq!(office.does(&["backup", "list", url]).await.matches(" hansom").count(), 2);
+        fixture.at(&cluster, &["backup", "create", url]).await;
+        assert!(fixture.run_ok(&["backup", "verify", url]).await.contains("no damage"));
+        assert_eq!(fixture.run_ok(&["backup", "list", url]).await.matches(" hansom").count(), 2);
     }
     eventually("the nodes know of the backup", async || {
         (cluster.metric(3, "hansom_last_backup_timestamp_seconds").await > 0).then_some(())
@@ -181,12 +182,12 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     // This is lost with the disks, but the provider and the consumer remember it.
     let payment = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
     cluster.step(&driver, &trip, &["end"]).await;
-    cluster.becomes(&payment, "status", "PAID").await;
+    cluster.wait_for_field(&payment, "status", "PAID").await;
     let mut consumer = Reader::new();
     consumer.read(&cluster).await;
     for url in [&folder].into_iter().chain(&s3) {
-        let said = office.restore(&mut cluster, &[url]).await;
-        assert!(said.contains(&trip), "{said}");
+        let printed = fixture.restore(&mut cluster, &[url]).await;
+        assert!(printed.contains(&trip), "{printed}");
         load.is_kept(&cluster).await;
         cluster.get(1, &incident).await.expect(200);
     }
@@ -195,88 +196,91 @@ async fn a_cluster_under_load_is_restored_from_a_folder_and_from_s3_and_charges_
     assert_eq!(cluster.get(1, "/v1/documents/off.payments").await.expect(200).json["body"], true);
     consumer.events.clear();
     cluster.step(&driver, &trip, &["end"]).await;
-    cluster.becomes(&payment, "status", "PAID").await;
-    let (_, said) = reconcile(&cluster, &emulator).await;
-    assert!(said.contains("charges: 1,"), "{said}");
+    cluster.wait_for_field(&payment, "status", "PAID").await;
+    let (_, printed) = reconcile(&cluster, &emulator).await;
+    assert!(printed.contains("charges: 1,"), "{printed}");
     consumer.read(&cluster).await;
     assert!(consumer.events.iter().any(|event| event["event_type"] == "trip.completed"));
-    office.at(&cluster, &["on", "payments"]).await;
+    fixture.at(&cluster, &["on", "payments"]).await;
     cluster.start_as_new(2).await;
     cluster.start_as_new(3).await;
-    cluster.spread().await;
-    office.at(&cluster, &["backup", "create", s3.as_ref().unwrap_or(&folder)]).await;
+    cluster.wait_until_balanced().await;
+    fixture.at(&cluster, &["backup", "create", s3.as_ref().unwrap_or(&folder)]).await;
     cluster.kill(1);
     load.is_kept(&cluster).await;
 }
 
 #[tokio::test]
 async fn an_erased_rider_is_not_in_the_restore_of_an_older_backup_and_no_file_has_a_name() {
-    let office = Office::new(b"A");
-    let folder = office.path("backups");
-    let mut cluster = Cluster::start(1, &["--partitions=4", &office.flag()]).await;
+    let fixture = BackupFixture::new(b"A");
+    let folder = fixture.path("backups");
+    let mut cluster = Cluster::start(1, &["--partitions=4", &fixture.flag()]).await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
-    let rider = cluster.post("/v1/riders", By::Nobody, &json!({ "name": NAME })).await;
+    let rider = cluster.post("/v1/riders", Caller::Nobody, &json!({ "name": NAME })).await;
     let rider = rider.expect(201).text("rider_id");
     let mut body = booking_body(SQUARE);
     body["pickup"]["address"] = format!("{NAME} Street").into();
-    let booking =
-        cluster.post("/v1/bookings", By::Rider(&rider), &body).await.expect(201).text("booking_id");
+    let booking = cluster
+        .post("/v1/bookings", Caller::Rider(&rider), &body)
+        .await
+        .expect(201)
+        .text("booking_id");
     let trip = cluster.accept(&driver).await;
-    let older = office.at(&cluster, &["backup", "create", &folder]).await;
+    let older = fixture.at(&cluster, &["backup", "create", &folder]).await;
     let older = older.split(':').next().unwrap();
     let refused = cluster.request(1, &format!("DELETE /v1/riders/{rider}")).send().await;
     assert!(refused.status == 409 && refused.text.contains(&booking), "{}", refused.text);
     cluster.step(&driver, &trip, &["start", "end"]).await;
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
     let export: Value =
-        serde_json::from_str(&office.at(&cluster, &["person", "export", &rider]).await).unwrap();
+        serde_json::from_str(&fixture.at(&cluster, &["person", "export", &rider]).await).unwrap();
     assert_eq!(
         (&export["record"]["name"], &export["rides"][0]["receipt"]["trip_id"]),
         (&json!(NAME), &json!(trip))
     );
     assert!(!contains(&cluster.data(1), NAME) && !contains(Path::new(&folder), NAME));
 
-    assert!(office.at(&cluster, &["person", "erase", &rider]).await.contains(NAME));
+    assert!(fixture.at(&cluster, &["person", "erase", &rider]).await.contains(NAME));
     eventually("the ride has ended in its partition", async || {
         let erased = cluster.request(1, &format!("DELETE /v1/riders/{rider}")).send().await;
         (erased.status == 200).then_some(())
     })
     .await;
     assert!(
-        office.at(&cluster, &["person", "erase", &rider, "--yes"]).await.contains("Other regions")
+        fixture.at(&cluster, &["person", "erase", &rider, "--yes"]).await.contains("Other regions")
     );
     let mut consumer = Reader::new();
     consumer.read(&cluster).await;
     assert_eq!(consumer.events.len(), 1, "{:?}", consumer.events);
     assert_eq!(consumer.events[0]["rider_id"], rider);
-    office.at(&cluster, &["backup", "create", &folder]).await;
+    fixture.at(&cluster, &["backup", "create", &folder]).await;
 
-    let said = office.restore(&mut cluster, &[&folder, "--backup", older]).await;
-    assert!(said.contains("1 people who were erased later"), "{said}");
+    let printed = fixture.restore(&mut cluster, &[&folder, "--backup", older]).await;
+    assert!(printed.contains("1 people who were erased later"), "{printed}");
     cluster.get(1, &format!("/v1/riders/{rider}")).await.problem(404, "RIDER_NOT_FOUND");
     assert!(!cluster.get(1, &format!("/v1/trips/{trip}")).await.text.contains(NAME));
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
 }
 
 #[tokio::test]
 async fn bad_backups_and_bad_places_are_refused_by_name() {
-    let office = Office::new(b"A");
-    let (folder, dir) = (office.path("backups"), office.path("restored"));
-    let mut cluster = Cluster::start(1, &[&office.flag()]).await;
-    office.at(&cluster, &["backup", "create", &folder]).await;
+    let fixture = BackupFixture::new(b"A");
+    let (folder, dir) = (fixture.path("backups"), fixture.path("restored"));
+    let mut cluster = Cluster::start(1, &[&fixture.flag()]).await;
+    fixture.at(&cluster, &["backup", "create", &folder]).await;
     let restore = ["backup", "restore", &folder, "--data-dir", &dir];
     let refuses = async |words: &[&str], status, says: &str| {
-        let (found, said) = office.hansom(words).await;
-        assert!(found == status && said.contains(says), "{words:?}: {found}: {said}");
+        let (found, printed) = fixture.hansom(words).await;
+        assert!(found == status && printed.contains(says), "{words:?}: {found}: {printed}");
     };
     refuses(&["backup", "restore", &folder, "--data-dir", &folder], 2, "is not empty").await;
-    office.write_keys(b"E");
+    fixture.write_keys(b"E");
     refuses(&restore, 2, "is encrypted with the storage key").await;
     cluster.kill(1);
     cluster.spawn(1);
-    let (status, log) = cluster.ends(1).await;
+    let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status == 2 && log.contains("which is missing"), "{log}");
-    office.write_keys(b"A");
+    fixture.write_keys(b"A");
     let manifest = files(&Path::new(&folder).join("manifests")).pop().unwrap();
     let text = fs::read_to_string(&manifest).unwrap();
     fs::write(&manifest, text.replace("\"format\": 1", "\"format\": 2")).unwrap();
@@ -287,12 +291,12 @@ async fn bad_backups_and_bad_places_are_refused_by_name() {
     refuses(&restore, 2, "could be forged").await;
     fs::write(&manifest, &text).unwrap();
     let name = manifest.file_stem().unwrap().to_str().unwrap();
-    let (newer, other) = (manifest.with_file_name("9999.json"), office.path("other"));
+    let (newer, other) = (manifest.with_file_name("9999.json"), fixture.path("other"));
     fs::write(&newer, "{").unwrap();
     let older = ["backup", "restore", &folder, "--data-dir", &other, "--backup", name];
     refuses(&older, 1, "--ignore-newer").await;
-    office.does(&[&older[..], &["--ignore-newer"]].concat()).await;
-    assert!(office.does(&["backup", "list", &folder]).await.contains("unreadable"));
+    fixture.run_ok(&[&older[..], &["--ignore-newer"]].concat()).await;
+    assert!(fixture.run_ok(&["backup", "list", &folder]).await.contains("unreadable"));
     fs::remove_file(newer).unwrap();
 
     let object = files(&Path::new(&folder).join("states")).into_iter().max().unwrap();
@@ -304,7 +308,11 @@ async fn bad_backups_and_bad_places_are_refused_by_name() {
     cluster.wipe(1);
     fs::rename(&dir, cluster.data(1)).unwrap();
     cluster.spawn(1);
-    assert_eq!(cluster.ends(1).await.0, 2, "what a failed restore leaves cannot be started");
+    assert_eq!(
+        cluster.wait_for_exit(1).await.0,
+        2,
+        "what a failed restore leaves cannot be started"
+    );
 
     cluster.wipe(1);
     cluster.restart(1).await;
@@ -318,13 +326,13 @@ async fn bad_backups_and_bad_places_are_refused_by_name() {
 
 #[tokio::test]
 async fn the_storage_key_changes_under_load() {
-    let office = Office::new(b"A");
-    let mut cluster = Cluster::start(3, &[&office.flag()]).await;
+    let fixture = BackupFixture::new(b"A");
+    let mut cluster = Cluster::start(3, &[&fixture.flag()]).await;
     let load = Load::during(&mut cluster, async |cluster, load| {
-        load.goes_on(30).await;
-        office.write_keys(b"EA");
+        load.wait_for_progress(30).await;
+        fixture.write_keys(b"EA");
         for node in cluster.running() {
-            cluster.hang_up(node);
+            cluster.send_sighup(node);
             eventually("the node has encrypted its rows again", async || {
                 let has_read = cluster.read_log(node).contains("reloaded the configuration");
                 (has_read && cluster.metric(node, "hansom_storage_keys_old").await == 0)
@@ -332,10 +340,10 @@ async fn the_storage_key_changes_under_load() {
             })
             .await;
         }
-        load.goes_on(10).await;
+        load.wait_for_progress(10).await;
     });
     let load = load.await;
-    office.write_keys(b"E");
+    fixture.write_keys(b"E");
     cluster.kill_and_restart_all().await;
     load.is_kept(&cluster).await;
 }

@@ -2,8 +2,8 @@
 //! sent several times.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
-use crate::support::repeats::thrice;
+use crate::support::people::Caller;
+use crate::support::repeats::send_through_all_nodes;
 use serde_json::{Value, json};
 use testkit::{SQUARE, booking_body, eventually, now_ms};
 
@@ -12,13 +12,17 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     let cluster = Cluster::start(3, &[]).await;
 
     let body = json!({ "name": "ada" });
-    let rider = thrice(&cluster, "POST /v1/riders", By::Nobody, &body).await.text("rider_id");
+    let rider = send_through_all_nodes(&cluster, "POST /v1/riders", Caller::Nobody, &body)
+        .await
+        .text("rider_id");
     let body = json!({
         "name": "dee",
         "vehicle": { "type": "SUV", "seats": 6, "capabilities": ["child_seat"], "plate": "H 1" },
         "kyc_verified": true,
     });
-    let driver = thrice(&cluster, "POST /v1/drivers", By::Nobody, &body).await.expect(201);
+    let driver = send_through_all_nodes(&cluster, "POST /v1/drivers", Caller::Nobody, &body)
+        .await
+        .expect(201);
     assert_eq!(
         (&driver.json["status"], &driver.json["vehicle"]["seats"]),
         (&json!("offline"), &json!(6))
@@ -26,12 +30,12 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     let driver = driver.text("driver_id");
     let mut phone = cluster.phone(cluster.any(), &driver).await;
     let online = format!("POST /v1/drivers/{driver}/online");
-    let state = thrice(&cluster, &online, By::Nobody, &json!({})).await;
+    let state = send_through_all_nodes(&cluster, &online, Caller::Nobody, &json!({})).await;
     assert_eq!(state.json["can_accept_bookings"], true, "{}", state.text);
     let nearby = format!("/v1/nearby?lat={}&lng={}", SQUARE.0, SQUARE.1);
     eventually("the driver is found where the phone is", async || {
         let ping = json!({ "type": "ping", "lat": SQUARE.0, "lng": SQUARE.1, "ts": now_ms() });
-        phone.say(ping.to_string()).await;
+        phone.send_text(ping.to_string()).await;
         let seen = cluster.get(cluster.any(), &nearby).await.expect(200);
         (seen.json["drivers"][0]["status"] == "online").then_some(())
     })
@@ -41,7 +45,10 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     body["vehicle_type"] = json!("SUV");
     body["seats"] = json!(5);
     body["capabilities"] = json!(["child_seat"]);
-    let booking = thrice(&cluster, "POST /v1/bookings", By::Rider(&rider), &body).await.expect(201);
+    let booking =
+        send_through_all_nodes(&cluster, "POST /v1/bookings", Caller::Rider(&rider), &body)
+            .await
+            .expect(201);
     assert_eq!(booking.json["status"], "PENDING", "{}", booking.text);
     let booking = booking.text("booking_id");
     let again = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider).json(&body);
@@ -52,7 +59,8 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     assert!(offer["expires_in_ms"].as_u64().is_some_and(|ms| ms > 0), "{offer}");
     let body = json!({ "offer_id": offer["offer_id"] });
     let accept = "POST /v1/trips/accept";
-    let trip = thrice(&cluster, accept, By::Driver(&driver), &body).await.expect(201);
+    let trip =
+        send_through_all_nodes(&cluster, accept, Caller::Driver(&driver), &body).await.expect(201);
     assert_eq!(trip.json["status"], "DRIVER_ASSIGNED", "{}", trip.text);
     let trip = trip.text("trip_id");
     let other_key =
@@ -72,7 +80,9 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
         }
         let body = if *step == "end" { json!({ "odometer_km": 12.5 }) } else { json!({}) };
         let what = format!("POST /v1/trips/{trip}/{step}");
-        let moved = thrice(&cluster, &what, By::Driver(&driver), &body).await.expect(200);
+        let moved = send_through_all_nodes(&cluster, &what, Caller::Driver(&driver), &body)
+            .await
+            .expect(200);
         assert_eq!(moved.json["status"], *status, "{}", moved.text);
     }
 
@@ -83,9 +93,10 @@ async fn a_ride_over_three_processes_with_every_change_requested_three_times() {
     let want: Vec<&str> =
         ["DRIVER_ASSIGNED"].into_iter().chain(steps.iter().map(|(_, to)| *to)).collect();
     assert_eq!(got, want, "each change once");
-    cluster.becomes(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
-    cluster.becomes(&format!("/v1/riders/{rider}"), "active_booking_id", Value::Null).await;
-    let free = cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+    cluster.wait_for_field(&format!("/v1/bookings/{booking}"), "status", "COMPLETED").await;
+    cluster.wait_for_field(&format!("/v1/riders/{rider}"), "active_booking_id", Value::Null).await;
+    let free =
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     assert_eq!(free["current_trip_id"], Value::Null);
     for party in [
         cluster.request(1, "GET /v1/trips/active").driver(&driver),

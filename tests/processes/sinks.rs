@@ -2,10 +2,10 @@
 //! receiver of webhooks. `postgres` has the one with a database.
 
 use crate::support::commands::run_busy;
-use crate::support::events::knows;
+use crate::support::events::wait_for_sink_cursors;
 use crate::support::nodes::{Cluster, ELECTION_TIMEOUT_MS, hansom, table_from};
 use crate::support::skip::{self, skip};
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use api::Event;
 use axum::Router;
 use axum::body::Bytes;
@@ -25,7 +25,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::{ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use tempfile::{NamedTempFile, TempDir};
-use testkit::{Ride, SQUARE, WITHIN, eventually, now_ms, within};
+use testkit::{Ride, SQUARE, WAIT_TIMEOUT, eventually, now_ms, within};
 
 /// What Python needs for the Kafka cluster. `tests/requirements-dev.txt` pins it.
 const KAFKA: &str = "confluent_kafka";
@@ -101,7 +101,7 @@ impl Kafka {
 #[tokio::test]
 async fn kafka_gets_the_messages_of_a_partition_in_order() {
     let topics = ["trip.created", "trip.started", "trip.completed"];
-    let turn = Turn::beside();
+    let turn = ClusterPermit::acquire();
     let Some(mut kafka) = Kafka::start(&topics) else { return };
     let sinks = NamedTempFile::new().unwrap();
     let address = format!("kafka://{}", kafka.brokers);
@@ -109,7 +109,7 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
     std::fs::write(&sinks, sink.to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
     let mut cluster = Cluster::start_in(turn, 3, &flags, HeaderMap::new()).await;
-    knows(&cluster, "log").await;
+    wait_for_sink_cursors(&cluster, "log").await;
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let mut expected = Vec::new();
     for name in ["ada", "bob"] {
@@ -122,7 +122,7 @@ async fn kafka_gets_the_messages_of_a_partition_in_order() {
             cluster.kill(2);
         }
         cluster.step(&driver, &trip, &["start", "end"]).await;
-        cluster.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+        cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
         expected.extend(topics.map(|topic| (topic.to_owned(), booking.clone())));
     }
     let mut found = Vec::new();
@@ -219,11 +219,11 @@ async fn a_webhook_loses_nothing_behind_a_proxy_and_gets_its_pause() {
     };
     std::fs::write(&sinks, json!([hook("away"), hook("busy")]).to_string()).unwrap();
     let cluster = Cluster::start(1, &[&table_from("sinks", sinks.path()), "--partitions=3"]).await;
-    knows(&cluster, "away").await;
-    knows(&cluster, "busy").await;
+    wait_for_sink_cursors(&cluster, "away").await;
+    wait_for_sink_cursors(&cluster, "busy").await;
     cluster.book(&cluster.rider_at(1, "ada").await, SQUARE).await;
     let has_arrived = async || (requested.lock().get("/away")?.len() > NOT_FOUND).then_some(());
-    within(2 * WITHIN, "the event arrives", has_arrived).await;
+    within(2 * WAIT_TIMEOUT, "the event arrives", has_arrived).await;
     let busy = requested.lock()["/busy"].clone();
     assert!(busy.len() == 2 && busy[1] - busy[0] >= PAUSE_S * 1_000, "{busy:?}");
 }
@@ -246,8 +246,8 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     let mut cluster = Cluster::start(3, &flags).await;
     cluster.get(1, "/v1/sinks/hook").await.problem(404, "SINK_NOT_FOUND");
     std::fs::write(&sinks, hook.to_string()).unwrap();
-    (1..=3).for_each(|node| cluster.hang_up(node));
-    knows(&cluster, "hook").await;
+    (1..=3).for_each(|node| cluster.send_sighup(node));
+    wait_for_sink_cursors(&cluster, "hook").await;
 
     let Ride { driver, booking, trip, .. } = cluster.assigned_ride(2).await;
     // The leader of the booking dies, and the next one sends the rest.
@@ -286,7 +286,7 @@ async fn a_webhook_gets_signed_messages_and_what_it_refuses_is_a_dead_letter() {
     eventually("the first message comes again", comes_again).await;
     std::fs::write(&sinks, "[]").unwrap();
     for node in 1..=3 {
-        cluster.hang_up(node);
+        cluster.send_sighup(node);
         eventually("the node has forgotten the sink", async || {
             cluster.read_log(node).contains("sinks=[]").then_some(())
         })
@@ -309,21 +309,21 @@ async fn a_sink_without_room_is_named_in_the_log_until_a_former_one_is_forgotten
     std::fs::write(&sinks, json!(former).to_string()).unwrap();
     let flags = [&table_from("sinks", sinks.path()), "--partitions=3"];
     let cluster = Cluster::start(3, &flags).await;
-    knows(&cluster, "former-16").await;
+    wait_for_sink_cursors(&cluster, "former-16").await;
 
     std::fs::write(&sinks, json!([hook("new")]).to_string()).unwrap();
     let says = |node, words: &str| cluster.read_log(node).contains(words).then_some(());
     for node in 1..=3 {
-        cluster.hang_up(node);
+        cluster.send_sighup(node);
         eventually("the node reads the file", async || says(node, r#"sinks=["new"]"#)).await;
     }
     eventually("the log names the sink", async || {
-        (1..=3).find_map(|node| says(node, "a sink gets no events"))
+        (1..=3).find_map(|node| says(node, "event sink not started"))
     })
     .await;
     cluster.get(1, "/v1/sinks/new").await.problem(404, "SINK_NOT_FOUND");
     cluster.request(2, "DELETE /v1/sinks/former-1").send().await.expect(200);
-    knows(&cluster, "new").await;
+    wait_for_sink_cursors(&cluster, "new").await;
 }
 
 #[test]

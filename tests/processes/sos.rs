@@ -1,10 +1,10 @@
 //! The emergency service: one living node is enough to accept an emergency, and support handles it
 //! at any node.
 
-use crate::support::commands::{Background, run};
+use crate::support::commands::{BackgroundCommand, run};
 use crate::support::follower::Follower;
 use crate::support::nodes::{Cluster, PHONE, hansom, table_from};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use crate::support::tokens::{self, Issuer};
 use proto::{IncidentId, RiderId};
 use serde_json::{Value, json};
@@ -28,13 +28,13 @@ impl Cluster {
     async fn stored(&self, node: u64, what: &str, body: &Value) -> Response {
         eventually(&format!("node {node} has stored {what}"), async || {
             let response = self.request_sos(node, what).json(body).try_send().await?;
-            (!response.says_again() && response.json["copies"] != 0).then_some(response)
+            (!response.is_retryable() && response.json["copies"] != 0).then_some(response)
         })
         .await
     }
 
     /// Waits until every node that runs shows an incident with these values.
-    async fn all_show(&self, path: &str, wanted: &[(&str, Value)]) {
+    async fn wait_on_all_nodes(&self, path: &str, wanted: &[(&str, Value)]) {
         for node in self.running() {
             eventually(&format!("node {node} shows {path} with {wanted:?}"), async || {
                 let shown = self.get(node, path).await;
@@ -62,8 +62,8 @@ async fn one_restarted_node_of_five_accepts_an_emergency_alone() {
     // It is on the disk, and the others fetch it.
     cluster.kill(4);
     (1..=5).for_each(|node| cluster.spawn(node));
-    cluster.settled().await;
-    cluster.all_show(&path, &[("taps", json!(1)), ("state", json!("OPEN"))]).await;
+    cluster.wait_until_converged().await;
+    cluster.wait_on_all_nodes(&path, &[("taps", json!(1)), ("state", json!("OPEN"))]).await;
 }
 
 #[tokio::test]
@@ -85,14 +85,14 @@ async fn what_two_nodes_accepted_apart_is_merged_and_no_agent_closes_an_unseen_t
 
     cluster.spawn(1);
     cluster.spawn(3);
-    cluster.settled().await;
-    cluster.all_show(&path, &[("taps", json!(2)), ("state", json!("ACKNOWLEDGED"))]).await;
+    cluster.wait_until_converged().await;
+    cluster.wait_on_all_nodes(&path, &[("taps", json!(2)), ("state", json!("ACKNOWLEDGED"))]).await;
     let close = format!("POST {path}/close");
     let blind = cluster.request(3, &close).json(&json!({ "taps": 1 })).send().await;
     blind.problem(409, "INCIDENT_RAISED_AGAIN");
     let seen = json!({ "taps": 2, "reason": "a false alarm" });
     cluster.request(3, &close).json(&seen).send().await.expect(201);
-    cluster.all_show(&path, &[("state", json!("CLOSED"))]).await;
+    cluster.wait_on_all_nodes(&path, &[("state", json!("CLOSED"))]).await;
 }
 
 #[tokio::test]
@@ -113,37 +113,39 @@ async fn support_takes_over_and_closes_an_emergency_on_the_command_line() {
         out
     };
     let ada = RiderId::of_name("ada").to_string();
-    let mut watch = Background::start(as_role("support", "eve", "watch"));
+    let mut watch = BackgroundCommand::start(as_role("support", "eve", "watch"));
     let raise = "raise --at 40.7580,-73.9855 --name ada\u{1b}[2J --plate TAXI-1";
-    let mut phone = Background::start(as_role("rider", &ada, raise));
-    let said = phone.says(&["OPEN, stored on"]).await;
+    let mut phone = BackgroundCommand::start(as_role("rider", &ada, raise));
+    let said = phone.wait_for_output(&["OPEN, stored on"]).await;
     let id = said.split_whitespace().next().unwrap();
-    let shown = watch.says(&[id, "OPEN", r"ada\u001b[2J", &format!("hansom sos ack {id}")]).await;
+    let shown = watch
+        .wait_for_output(&[id, "OPEN", r"ada\u001b[2J", &format!("hansom sos ack {id}")])
+        .await;
     assert!(!shown.contains('\u{1b}'), "{shown:?}");
 
     let (status, out, stderr) = run(as_role("rider", &ada, "list")).await;
     assert_eq!((status, out.as_str()), (1, ""), "a rider sees no emergencies");
     assert!(stderr.contains("FORBIDDEN"), "{stderr}");
 
-    cluster.all_show(&format!("/v1/sos/{id}"), &[("verified", json!(true))]).await;
+    cluster.wait_on_all_nodes(&format!("/v1/sos/{id}"), &[("verified", json!(true))]).await;
     assert!(support("list").await.contains(id));
     assert!(support(&format!("ack {id}")).await.contains("ACKNOWLEDGED"));
     support(&format!("note {id} on-the-way")).await;
     let close = format!("hansom sos close {id} --taps 1");
-    watch.says(&["ACKNOWLEDGED", &close]).await;
-    cluster.all_show(&format!("/v1/sos/{id}"), &[("agent", json!("eve"))]).await;
+    watch.wait_for_output(&["ACKNOWLEDGED", &close]).await;
+    cluster.wait_on_all_nodes(&format!("/v1/sos/{id}"), &[("agent", json!("eve"))]).await;
     eventually("the details have the note and the car", async || {
         let shown = support(&format!("show {id}")).await;
         (shown.contains("on-the-way (eve") && shown.contains("TAXI-1")).then_some(())
     })
     .await;
     assert!(support(&format!("close {id} --taps 1 --reason safe")).await.contains("CLOSED"));
-    cluster.all_show(&format!("/v1/sos/{id}"), &[("state", json!("CLOSED"))]).await;
+    cluster.wait_on_all_nodes(&format!("/v1/sos/{id}"), &[("state", json!("CLOSED"))]).await;
 
     let (status, out, _) = phone.ended().await;
     assert!(status == 0 && out.contains(&format!("{id} is closed")), "{out}");
-    watch.says(&["CLOSED"]).await;
-    assert_eq!(watch.interrupted().await.0, 0);
+    watch.wait_for_output(&["CLOSED"]).await;
+    assert_eq!(watch.interrupt().await.0, 0);
     assert!(!support("list").await.contains(id), "the list has no closed ones");
     assert!(support("list --state closed").await.contains(id));
 }
@@ -236,18 +238,19 @@ async fn support_learns_of_a_rider_who_does_not_answer_whether_they_are_safe() {
     assert_eq!(details["caller"]["trip_id"], trip, "{details}");
 
     let response = format!("/v1/trips/{trip}/safety-check");
-    let safe = cluster.post(&response, By::Rider(&rider), &json!({ "safe": true })).await;
+    let safe = cluster.post(&response, Caller::Rider(&rider), &json!({ "safe": true })).await;
     assert_eq!(safe.expect(200).json, json!({}));
     notes("answers that").await;
     // Later they need help. A repeated request reports it once.
     let help = async || {
-        let responded = cluster.post(&response, By::Rider(&rider), &json!({ "safe": false })).await;
+        let responded =
+            cluster.post(&response, Caller::Rider(&rider), &json!({ "safe": false })).await;
         responded.expect(200).text("incident_id")
     };
     let called = help().await;
     assert_eq!(help().await, called);
     let wanted = [("verified", json!(true)), ("rider_id", json!(rider)), ("taps", json!(1))];
-    cluster.all_show(&format!("/v1/sos/{called}"), &wanted).await;
+    cluster.wait_on_all_nodes(&format!("/v1/sos/{called}"), &wanted).await;
 }
 
 #[tokio::test]
@@ -265,6 +268,6 @@ async fn the_settings_are_read_again_at_sighup() {
     };
     dials("110").await;
     std::fs::write(&file, r#"{ "dial": { "caller": "911" } }"#).unwrap();
-    cluster.hang_up(1);
+    cluster.send_sighup(1);
     dials("911").await;
 }

@@ -1,6 +1,6 @@
 //! Dispatch centres get an emergency from a node that runs alone.
 
-use crate::support::commands::Background;
+use crate::support::commands::BackgroundCommand;
 use crate::support::nodes::{Cluster, hansom, table_from};
 use axum::Router;
 use axum::extract::State;
@@ -43,7 +43,7 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
     let address = free_address().to_string();
     let mut command = hansom();
     command.args(["sos", "centre", "--listen", &address]);
-    let shown = Background::start(command);
+    let shown = BackgroundCommand::start(command);
     let centre = |name: &str, url: String| json!({ "name": name, "adapter": "http", "url": url });
     let settings = json!({ "centres": [
         centre("city", format!("http://{at}/city")),
@@ -74,9 +74,9 @@ async fn one_restarted_node_of_five_alone_reports_an_emergency_to_all_centres_at
         (confirmed.count() == 3).then_some(())
     })
     .await;
-    shown.says(&[&incident, "taps 1"]).await;
+    shown.wait_for_output(&[&incident, "taps 1"]).await;
     assert_eq!(centres.reports.lock().len(), 2, "each centre got it once");
 
     [1, 2, 3, 5].into_iter().for_each(|node| cluster.spawn(node));
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
 }

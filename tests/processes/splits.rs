@@ -5,7 +5,7 @@ use crate::support::nodes::{Cluster, number};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use testkit::{At, SQUARE, eventually, now_ms};
+use testkit::{LatLng, SQUARE, eventually, now_ms};
 
 /// The load is checked often, and a few dozen phones are enough for a split.
 const FLAGS: &[&str] = &["--split-every-ms", "300", "--split-above", "100"];
@@ -16,19 +16,19 @@ const DRIVERS: u32 = 24;
 const REPEATS: usize = 10;
 
 /// Returns the place of a driver: 6 to a row, 400 m apart.
-fn place(driver: u32) -> At {
+fn place(driver: u32) -> LatLng {
     let row = f64::from(driver / 6);
     let column = f64::from(driver % 6);
     (SQUARE.0 + row * 0.0036, SQUARE.1 + column * 0.0047)
 }
 
-struct Crowd {
+struct Fleet {
     cluster: Cluster,
     drivers: Vec<String>,
 }
 
-impl Crowd {
-    async fn gather() -> Self {
+impl Fleet {
+    async fn register() -> Self {
         let cluster = Cluster::start(3, FLAGS).await;
         let mut drivers = Vec::new();
         for n in 0..DRIVERS {
@@ -53,7 +53,7 @@ impl Crowd {
     }
 
     /// Returns how many of the drivers a node finds.
-    async fn seen(&self) -> usize {
+    async fn count_found(&self) -> usize {
         let nearby =
             format!("/v1/nearby?lat={}&lng={}&radius_m=5000&limit=200", SQUARE.0, SQUARE.1);
         let found = self.cluster.get(self.cluster.any(), &nearby).await.expect(200);
@@ -62,10 +62,10 @@ impl Crowd {
         self.drivers.iter().filter(|driver| ids.contains(driver.as_str())).count()
     }
 
-    async fn all_are_seen(&self) {
+    async fn wait_until_all_found(&self) {
         eventually("every driver who pings is found", async || {
             self.ping().await;
-            (self.seen().await == self.drivers.len()).then_some(())
+            (self.count_found().await == self.drivers.len()).then_some(())
         })
         .await;
     }
@@ -99,12 +99,12 @@ impl Crowd {
 
 #[tokio::test]
 async fn a_crowd_splits_its_cell_on_all_nodes_nobody_is_lost_and_it_is_merged_afterwards() {
-    let crowd = Crowd::gather().await;
+    let crowd = Fleet::register().await;
     let unsplit = crowd.table().await.unwrap_or_default();
     assert_eq!(unsplit, ("0000000000000000".to_owned(), Vec::new()));
     let (whole, _) = crowd.keys().await;
     assert!(whole.len() <= 2, "one r6 cell or two: {whole:?}");
-    crowd.all_are_seen().await;
+    crowd.wait_until_all_found().await;
 
     let (_, splits) = eventually("the crowd's cell is split twice", async || {
         crowd.ping().await;
@@ -118,7 +118,7 @@ async fn a_crowd_splits_its_cell_on_all_nodes_nobody_is_lost_and_it_is_merged_af
         assert!(load > limit && limit >= 100, "split for a reason: {split}");
     }
     assert!(whole.iter().any(|cell| splits.iter().any(|split| split["cell"] == **cell)));
-    crowd.all_are_seen().await;
+    crowd.wait_until_all_found().await;
     let (keys, owners) = crowd.keys().await;
     assert!(keys.len() > 3 && owners.len() > 1, "the load is shared out: {keys:?} {owners:?}");
     let metrics = crowd.cluster.get(crowd.cluster.any(), "/metrics").await.expect(200).text;
@@ -128,9 +128,9 @@ async fn a_crowd_splits_its_cell_on_all_nodes_nobody_is_lost_and_it_is_merged_af
     let emptied = async || crowd.table().await.filter(|(_, splits)| splits.is_empty());
     eventually("the cells are merged", emptied).await;
     assert_eq!(crowd.keys().await.0, whole);
-    let all = async || (crowd.seen().await == crowd.drivers.len()).then_some(());
+    let all = async || (crowd.count_found().await == crowd.drivers.len()).then_some(());
     eventually("all drivers are handed over", all).await;
-    crowd.all_are_seen().await;
+    crowd.wait_until_all_found().await;
 }
 
 #[tokio::test]

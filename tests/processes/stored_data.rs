@@ -25,8 +25,8 @@ mod write;
 use crate::support::commands::run;
 use crate::support::files::files;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::people::By;
-use crate::support::test_lock::Turn;
+use crate::support::people::Caller;
+use crate::support::test_lock::ClusterPermit;
 use reqwest::header::{AUTHORIZATION, HeaderMap};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DATA: &str = "data.tar.gz";
 const KEYS: &str = "keys.json";
 const EXPECTED: &str = "expected.json";
-/// The most that a release adds to the repository. A full segment and the log up to a snapshot do not
+/// Maximum size that a release adds to the repository. A full segment and the log up to a snapshot do not
 /// compress when they are encrypted, so node 1 and the backup alone take 1.8 MB.
 const RELEASE_BYTES_MAX: u64 = 3_200_000;
 
@@ -89,7 +89,7 @@ impl Release {
         let bearer = format!("Bearer {}", self.token().await).parse().unwrap();
         let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer)]);
         let mut cluster =
-            Cluster::prepare(Turn::shared(), nodes, &flags, headers).without_cluster_key();
+            Cluster::prepare(ClusterPermit::shared(), nodes, &flags, headers).without_cluster_key();
         let seeds: Vec<String> = (1..=nodes).map(|node| cluster.peer(node).to_string()).collect();
         cluster.set_own_flags(1, &[&format!("--seeds={}", seeds.join(",")), &flag("storage")]);
         cluster
@@ -112,9 +112,9 @@ impl Release {
             cluster.spawn(node);
         }
         // A node that had set its directory aside as damaged would have another id here.
-        cluster.settled().await;
-        serves(&cluster, &expected).await;
-        cluster.equal().await;
+        cluster.wait_until_converged().await;
+        assert_serves(&cluster, &expected).await;
+        cluster.wait_for_equal_replicas().await;
         drop(cluster);
 
         let mut cluster = self.cluster(1, &[]).await;
@@ -123,7 +123,7 @@ impl Release {
         self.hansom(&["backup", "verify", &backup]).await;
         self.hansom(&["backup", "restore", &backup, "--data-dir", &data]).await;
         cluster.restart(1).await;
-        serves(&cluster, &expected).await;
+        assert_serves(&cluster, &expected).await;
     }
 }
 
@@ -147,7 +147,7 @@ fn differences(given: &Value, stored: &Value, at: &str) -> Vec<String> {
 }
 
 /// Checks the responses, finishes the trip under way, and drives its rider once more.
-async fn serves(cluster: &Cluster, expected: &Expected) {
+async fn assert_serves(cluster: &Cluster, expected: &Expected) {
     let Expected { trip, rider, driver, devices, responses } = expected;
     let mut wrong = Vec::new();
     for (path, stored) in responses {
@@ -155,24 +155,24 @@ async fn serves(cluster: &Cluster, expected: &Expected) {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     for device in devices {
-        cluster.post("/v1/tokens", By::Nobody, device).await.expect(201);
+        cluster.post("/v1/tokens", Caller::Nobody, device).await.expect(201);
     }
 
     cluster.step(driver, trip, &["end"]).await;
     let (cash, paid) = (format!("/v1/trips/{trip}/cash"), json!({ "paid": true }));
-    cluster.post(&cash, By::Driver(driver), &paid).await.expect(200);
-    cluster.becomes(&format!("/v1/trips/{trip}"), "status", "COMPLETED").await;
+    cluster.post(&cash, Caller::Driver(driver), &paid).await.expect(200);
+    cluster.wait_for_field(&format!("/v1/trips/{trip}"), "status", "COMPLETED").await;
     cluster.get(cluster.any(), &format!("/v1/trips/{trip}/receipt")).await.expect(200);
-    cluster.becomes(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
-    cluster.becomes(&format!("/v1/riders/{rider}"), "active_booking_id", Value::Null).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+    cluster.wait_for_field(&format!("/v1/riders/{rider}"), "active_booking_id", Value::Null).await;
 
     // A new driver takes the next ride, because the identity check of the stored one expires.
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     let home = cluster.owner(rider).await;
     let eve = cluster.free_driver_at(home, "eve", SQUARE).await;
     let mut ride = booking_body(SQUARE);
     ride["payment_method"] = json!("CASH");
-    cluster.post("/v1/bookings", By::Rider(rider), &ride).await.expect(201);
+    cluster.post("/v1/bookings", Caller::Rider(rider), &ride).await.expect(201);
     let next = cluster.accept(&eve).await;
     cluster.step(&eve, &next, &["arrive", "start", "end"]).await;
 }
@@ -180,7 +180,7 @@ async fn serves(cluster: &Cluster, expected: &Expected) {
 #[tokio::test]
 async fn the_data_and_the_backup_of_every_release_are_served() {
     // The nodes first call the ports on which they last met, which another test could use now.
-    let _turn = Turn::alone();
+    let _permit = ClusterPermit::acquire_exclusive();
     let current = Release(Path::new(RELEASES).join(VERSION));
     if std::env::var_os("HANSOM_WRITE_RELEASE").is_some() {
         Box::pin(write::write(&current)).await;

@@ -2,7 +2,7 @@
 
 use crate::support::nodes::{Cluster, hansom};
 use crate::support::skip::has_loopback_range;
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use crate::support::tokens::{Issuer, authorization, cluster_with};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -11,7 +11,9 @@ use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Stdio;
 use std::time::Duration;
-use testkit::{Request, Response, SQUARE, WITHIN, booking_body, eventually, free_address, now_ms};
+use testkit::{
+    Request, Response, SQUARE, WAIT_TIMEOUT, booking_body, eventually, free_address, now_ms,
+};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{interval, timeout};
 
@@ -30,7 +32,7 @@ async fn idle(to: SocketAddr, count: usize) -> Vec<TcpStream> {
 }
 
 fn client_at(address: [u8; 4]) -> reqwest::ClientBuilder {
-    reqwest::Client::builder().no_proxy().timeout(WITHIN).local_address(IpAddr::from(address))
+    reqwest::Client::builder().no_proxy().timeout(WAIT_TIMEOUT).local_address(IpAddr::from(address))
 }
 
 fn tap(n: u32, raised: &Value) -> Value {
@@ -41,23 +43,24 @@ fn tap(n: u32, raised: &Value) -> Value {
 async fn a_caller_gets_through_idle_connections_and_a_flood_of_fake_emergencies() {
     /// The stranger's connections that send, and the time between two requests of each.
     const SENDERS: u32 = 50;
-    const EVERY: Duration = Duration::from_millis(50);
+    const SEND_INTERVAL: Duration = Duration::from_millis(50);
     if !has_loopback_range() {
         return;
     }
     let issuer = Issuer::new();
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let headers = authorization(&issuer.token("operator", None));
-    let cluster = Cluster::start_in(Turn::alone(), 1, &[&keys], headers).await;
+    let cluster = Cluster::start_in(ClusterPermit::acquire_exclusive(), 1, &[&keys], headers).await;
     let at = cluster.sos(1);
     // A node that made no room would serve nobody until these time out, which takes longer than
     // any wait here.
-    let _idle = timeout(WITHIN, idle(at, 10_000)).await.expect("the node accepts connections");
+    let _idle =
+        timeout(WAIT_TIMEOUT, idle(at, 10_000)).await.expect("the node accepts connections");
 
     let (sent, is_over) = (Cell::new(0_u32), Cell::new(false));
     let stranger = client_at(STRANGER).build().unwrap();
     let flood = join_all((0..SENDERS).map(|_| async {
-        let mut ticks = interval(EVERY);
+        let mut ticks = interval(SEND_INTERVAL);
         while !is_over.get() {
             ticks.tick().await;
             sent.update(|sent| sent + 1);
@@ -136,7 +139,7 @@ async fn a_restarted_node_reaches_its_peers_through_silent_connections() {
     })
     .await;
     [1, 2].into_iter().for_each(|node| cluster.spawn(node));
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
 }
 
 #[tokio::test]
@@ -156,7 +159,7 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
     let dee = send("POST /v1/drivers", dee).await.expect(201).text("driver_id");
     send(&format!("POST /v1/drivers/{dee}/online"), json!({})).await.expect(200);
     cluster.ping(&dee, SQUARE).await;
-    cluster.finds(&dee, SQUARE, "online").await;
+    cluster.wait_until_found(&dee, SQUARE, "online").await;
     cluster.book(&ada, SQUARE).await;
     let trip = cluster.accept(&dee).await;
     cluster.step(&dee, &trip, &["start"]).await;
@@ -206,9 +209,9 @@ async fn support_sees_the_records_of_a_caller_and_a_stranger_changes_nothing() {
 /// The node has tokens, but no cluster key, and nobody reads its log.
 #[tokio::test]
 async fn a_single_node_has_no_public_secret_and_does_not_wait_for_its_log() {
-    let _turn = Turn::beside();
+    let _permit = ClusterPermit::acquire();
     let issuer = Issuer::new();
-    let client = reqwest::Client::builder().no_proxy().timeout(WITHIN).build().unwrap();
+    let client = reqwest::Client::builder().no_proxy().timeout(WAIT_TIMEOUT).build().unwrap();
     let bearer = format!("Bearer {}", issuer.token("operator", None));
     let request = |at, what: &str| Request::new(&client, at, what).header("authorization", &bearer);
     let start = async |tariff: &str| {

@@ -3,73 +3,73 @@
 
 use crate::support::follower::Follower;
 use crate::support::nodes::{Cluster, LONG_OFFERS};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use std::time::Duration;
-use testkit::{At, Phone, SQUARE, WITHIN, booking_body, north_of, now_ms};
+use testkit::{LatLng, Phone, SQUARE, WAIT_TIMEOUT, booking_body, north_of, now_ms};
 use tokio::time::timeout;
 
 /// Time in which no further message may come.
-const MOMENT: Duration = Duration::from_millis(700);
+const QUIET_PERIOD: Duration = Duration::from_millis(700);
 
 /// A driver's phone that connects to another node when its own has died.
-struct Roamer {
+struct ReconnectingPhone {
     driver: String,
     phone: Phone,
     /// All messages that it received, except the greetings.
-    told: Vec<Value>,
+    received: Vec<Value>,
     cursor: Option<String>,
 }
 
-impl Roamer {
+impl ReconnectingPhone {
     async fn open(cluster: &Cluster, node: u64, driver: &str, cursor: Option<&str>) -> Self {
         let phone = Phone::resume(&cluster.at(node), driver, cursor).await;
-        let told = Vec::new();
+        let received = Vec::new();
         let from = cursor.map(ToOwned::to_owned);
-        let mut roamer = Self { driver: driver.to_owned(), phone, told, cursor: from };
-        let hello = roamer.hear().await.expect("a greeting");
+        let mut roamer = Self { driver: driver.to_owned(), phone, received, cursor: from };
+        let hello = roamer.recv().await.expect("a greeting");
         let begins = (&hello["type"], &hello["afresh"]);
         assert_eq!(begins, (&json!("hello"), &json!(cursor.is_none())), "{hello}");
-        roamer.told.clear();
+        roamer.received.clear();
         roamer
     }
 
     /// Returns the next message; `None` when the node is gone.
-    async fn hear(&mut self) -> Option<Value> {
-        let message = self.phone.hear().await?;
+    async fn recv(&mut self) -> Option<Value> {
+        let message = self.phone.recv().await?;
         if let Some(cursor) = message["cursor"].as_str() {
             self.cursor = Some(cursor.to_owned());
         }
         // It says no more than how far the log was read.
         if message["type"] != "cursor" {
-            self.told.push(message.clone());
+            self.received.push(message.clone());
         }
         Some(message)
     }
 
     /// Reads messages until a certain one comes.
     async fn until(&mut self, what: &str) {
-        while self.told.last().is_none_or(|last| said(last) != what) {
-            let heard = timeout(WITHIN, self.hear()).await;
-            let heard = heard.unwrap_or_else(|_| panic!("only {:?} before {what}", self.told));
+        while self.received.last().is_none_or(|last| summarize(last) != what) {
+            let heard = timeout(WAIT_TIMEOUT, self.recv()).await;
+            let heard = heard.unwrap_or_else(|_| panic!("only {:?} before {what}", self.received));
             assert!(heard.is_some(), "the node died before {what}");
         }
     }
 
     /// Reads the remaining messages, and continues at another node.
     async fn move_to(&mut self, cluster: &Cluster, node: u64) {
-        while self.hear().await.is_some() {}
+        while self.recv().await.is_some() {}
         let next = Self::open(cluster, node, &self.driver, self.cursor.as_deref()).await;
         (self.phone, self.cursor) = (next.phone, next.cursor);
     }
 
-    fn said(&self) -> Vec<String> {
-        self.told.iter().map(said).collect()
+    fn summarize(&self) -> Vec<String> {
+        self.received.iter().map(summarize).collect()
     }
 }
 
 /// Returns a message in short: `offer`, `offer_ended EXPIRED`, `trip 1 DRIVER_ASSIGNED`.
-fn said(message: &Value) -> String {
+fn summarize(message: &Value) -> String {
     let fields = ["type", "sequence", "reason", "status"].map(|field| &message[field]);
     let word = |word: &Value| match word {
         Value::String(word) => word.clone(),
@@ -87,22 +87,22 @@ fn index(id: &str) -> u64 {
 }
 
 /// A rider's stream that continues at another node.
-struct Listener {
+struct ReconnectingStream {
     booking: String,
     stream: Follower,
-    told: Vec<(String, String)>,
+    received: Vec<(String, String)>,
 }
 
-impl Listener {
+impl ReconnectingStream {
     async fn open(cluster: &Cluster, node: u64, booking: &str) -> Self {
         let mut stream = Follower::open(cluster, node, booking, None).await;
         stream.until("booking SNAPSHOT").await;
-        Self { booking: booking.to_owned(), stream, told: Vec::new() }
+        Self { booking: booking.to_owned(), stream, received: Vec::new() }
     }
 
     async fn move_to(&mut self, cluster: &Cluster, node: u64) {
         while self.stream.next().await.is_some() {}
-        self.told.extend(self.stream.explanations());
+        self.received.extend(self.stream.summaries());
         let last = self.stream.last_id();
         self.stream = Follower::open(cluster, node, &self.booking, Some(&last)).await;
     }
@@ -110,8 +110,8 @@ impl Listener {
     /// Reads to the end. Returns all events.
     async fn end(mut self) -> Vec<(String, String)> {
         self.stream.end().await;
-        self.told.extend(self.stream.explanations());
-        self.told
+        self.received.extend(self.stream.summaries());
+        self.received
     }
 }
 
@@ -123,8 +123,8 @@ struct Failover<'a> {
     rider: String,
     driver: String,
     booking: String,
-    phone: Roamer,
-    listener: Listener,
+    phone: ReconnectingPhone,
+    listener: ReconnectingStream,
     slowest_ms: u64,
 }
 
@@ -136,14 +136,14 @@ impl<'a> Failover<'a> {
         cluster: &'a mut Cluster,
         (victim, next): (u64, u64),
         homes: (u64, u64),
-        at: At,
+        at: LatLng,
     ) -> Self {
         let rider = cluster.rider_at(homes.0, "ada").await;
         let driver = cluster.free_driver_at(homes.1, "dee", north_of(at, 200.0)).await;
-        let mut phone = Roamer::open(cluster, victim, &driver, None).await;
+        let mut phone = ReconnectingPhone::open(cluster, victim, &driver, None).await;
         cluster.ping(&driver, north_of(at, 200.0)).await;
         let booking = cluster.book(&rider, at).await;
-        let listener = Listener::open(cluster, victim, &booking).await;
+        let listener = ReconnectingStream::open(cluster, victim, &booking).await;
         phone.until("offer").await;
         Self { cluster, victim, next, rider, driver, booking, phone, listener, slowest_ms: 0 }
     }
@@ -168,19 +168,23 @@ impl<'a> Failover<'a> {
     async fn compare(self, trip: Option<&str>) {
         let Self { cluster, next, booking, driver, phone, listener, slowest_ms, .. } = self;
         println!("both clients moved after {slowest_ms} ms");
-        assert!(Duration::from_millis(slowest_ms) <= WITHIN, "both moved after {slowest_ms} ms");
-        let told = listener.end().await;
-        let begun = index(&told[0].0);
+        assert!(
+            Duration::from_millis(slowest_ms) <= WAIT_TIMEOUT,
+            "both moved after {slowest_ms} ms"
+        );
+        let received = listener.end().await;
+        let begun = index(&received[0].0);
         let mut whole = Follower::open(cluster, next, &booking, Some("1-0.0")).await;
         whole.end().await;
-        let since = |told: &[(String, String)]| -> Vec<(String, String)> {
+        let since = |received: &[(String, String)]| -> Vec<(String, String)> {
             // The id of the end is the log's position at that time, so it may differ.
-            let written = told.iter().filter(|(id, what)| index(id) > begun && what != "end END");
+            let written =
+                received.iter().filter(|(id, what)| index(id) > begun && what != "end END");
             written.cloned().collect()
         };
         assert_eq!(
-            since(&told),
-            since(&whole.explanations()),
+            since(&received),
+            since(&whole.summaries()),
             "the rider received what the log has"
         );
 
@@ -198,17 +202,17 @@ impl<'a> Failover<'a> {
             None => vec!["offer_ended CANCELLED".to_owned()],
         };
         let all = [vec!["offer".to_owned()], steps].concat();
-        assert_eq!(phone.said(), all, "the driver received what the log has");
+        assert_eq!(phone.summarize(), all, "the driver received what the log has");
 
         // A client that resumes from any message receives the rest. An offer that has ended is not
         // shown.
-        for (from, message) in phone.told.iter().enumerate() {
+        for (from, message) in phone.received.iter().enumerate() {
             let cursor = message["cursor"].as_str();
-            let mut again = Roamer::open(cluster, cluster.any(), &driver, cursor).await;
+            let mut again = ReconnectingPhone::open(cluster, cluster.any(), &driver, cursor).await;
             for what in &all[from + 1..] {
                 again.until(what).await;
             }
-            assert_eq!(again.said(), all[from + 1..], "from {message}");
+            assert_eq!(again.summarize(), all[from + 1..], "from {message}");
         }
     }
 }
@@ -246,7 +250,7 @@ async fn streams_move_to_another_node_after_a_sigkill_and_miss_nothing() {
     let path = format!("/v1/bookings/{}/cancel", ride.booking);
     let body = json!({ "reason": "rain has stopped" });
     let cancel = async |cluster: &Cluster, _: &str| {
-        cluster.post(&path, By::Rider(&rider), &body).await.expect(200);
+        cluster.post(&path, Caller::Rider(&rider), &body).await.expect(200);
     };
     ride.kill(cancel).await;
     ride.phone.until("offer_ended CANCELLED").await;
@@ -255,8 +259,8 @@ async fn streams_move_to_another_node_after_a_sigkill_and_miss_nothing() {
 
 async fn finish(mut ride: Failover<'_>, trip: &str, steps: &[&str]) {
     ride.cluster.step(&ride.driver, trip, steps).await;
-    while !ride.phone.told.last().is_some_and(|last| last["status"] == "COMPLETED") {
-        ride.phone.hear().await.expect("the socket stays open");
+    while !ride.phone.received.last().is_some_and(|last| last["status"] == "COMPLETED") {
+        ride.phone.recv().await.expect("the socket stays open");
     }
     ride.compare(Some(trip)).await;
 }
@@ -272,15 +276,15 @@ async fn a_returning_driver_receives_how_an_offer_ended_and_a_bad_cursor_starts_
     let rider = cluster.rider_at(1, "ada").await;
     let near = cluster.free_driver_at(2, "near", north_of(SQUARE, 50.0)).await;
     let far = cluster.free_driver_at(3, "far", north_of(SQUARE, 300.0)).await;
-    let mut away = Roamer::open(&cluster, 1, &far, None).await;
+    let mut away = ReconnectingPhone::open(&cluster, 1, &far, None).await;
     let booking = cluster.book(&rider, SQUARE).await;
     away.until("offer").await;
     let cursor = away.cursor.clone();
     drop(away);
     let trip = cluster.accept(&near).await;
-    let mut back = Roamer::open(&cluster, 2, &far, cursor.as_deref()).await;
+    let mut back = ReconnectingPhone::open(&cluster, 2, &far, cursor.as_deref()).await;
     back.until("offer_ended FILLED_BY_ANOTHER_DRIVER").await;
-    assert_eq!((back.told.len(), &back.told[0]["booking_id"]), (1, &json!(booking)));
+    assert_eq!((back.received.len(), &back.received[0]["booking_id"]), (1, &json!(booking)));
 
     // The winner connects without a cursor, or with an invalid one, and receives the current state.
     for cursor in [None, Some("x"), Some("99999999.0.99999999999999.-.-.-.-")] {
@@ -288,28 +292,31 @@ async fn a_returning_driver_receives_how_an_offer_ended_and_a_bad_cursor_starts_
         let hello = phone.wait_for("hello").await;
         assert_eq!((&hello["afresh"], &hello["cursor"]), (&json!(true), &Value::Null), "{hello}");
         let now = phone.wait_for("trip").await;
-        assert_eq!((&now["trip_id"], said(&now)), (&json!(trip), "trip 1 DRIVER_ASSIGNED".into()));
-        assert!(timeout(MOMENT, phone.hear()).await.is_err(), "nothing more");
+        assert_eq!(
+            (&now["trip_id"], summarize(&now)),
+            (&json!(trip), "trip 1 DRIVER_ASSIGNED".into())
+        );
+        assert!(timeout(QUIET_PERIOD, phone.recv()).await.is_err(), "nothing more");
     }
 
     // The driver also receives what the rider does.
-    let mut phone = Roamer::open(&cluster, 1, &near, None).await;
+    let mut phone = ReconnectingPhone::open(&cluster, 1, &near, None).await;
     let cancel = format!("/v1/trips/{trip}/cancel");
-    cluster.post(&cancel, By::Rider(&rider), &json!({ "reason": "rain" })).await.expect(200);
+    cluster.post(&cancel, Caller::Rider(&rider), &json!({ "reason": "rain" })).await.expect(200);
     phone.until("trip 2 rain CANCELLED").await;
-    assert_eq!(phone.told.last().unwrap()["by"], "RIDER");
+    assert_eq!(phone.received.last().unwrap()["by"], "RIDER");
 
     // Both are free. One driver lets the next offer expire while disconnected.
     let cursor = phone.cursor.clone();
     drop(phone);
-    cluster.becomes(&format!("/v1/drivers/{near}"), "can_accept_bookings", true).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{near}"), "can_accept_bookings", true).await;
     cluster.ping(&near, SQUARE).await;
     let body = booking_body(SQUARE);
     let book = cluster.request(2, "POST /v1/bookings").rider(&rider).json(&body).send().await;
     book.expect(201);
-    cluster.offer_before(&near).await;
-    cluster.becomes(&format!("/v1/drivers/{near}"), "current_offer_id", Value::Null).await;
-    let mut back = Roamer::open(&cluster, 3, &near, cursor.as_deref()).await;
+    cluster.wait_for_offer(&near).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{near}"), "current_offer_id", Value::Null).await;
+    let mut back = ReconnectingPhone::open(&cluster, 3, &near, cursor.as_deref()).await;
     back.until("offer_ended EXPIRED").await;
-    assert_eq!(back.told.len(), 1, "an offer that has ended is not shown: {:?}", back.told);
+    assert_eq!(back.received.len(), 1, "an offer that has ended is not shown: {:?}", back.received);
 }

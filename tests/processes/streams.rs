@@ -2,12 +2,12 @@
 
 use crate::support::follower::Follower;
 use crate::support::nodes::Cluster;
-use api::client::{Client, Config, Said};
+use api::client::{Client, Config, RideEventData};
 use api::{BookingStatus, TripStatus};
 use node::clock::SystemClock;
 use proto::units::Clock;
 use std::sync::Arc;
-use testkit::{SQUARE, WITHIN, north_of};
+use testkit::{SQUARE, WAIT_TIMEOUT, north_of};
 use tokio::time::timeout;
 
 #[tokio::test]
@@ -36,7 +36,7 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
 
     cluster.kill(victim);
     // The events that were already sent still come, and then no more.
-    while timeout(WITHIN, stream.next()).await.expect("the stream breaks").is_some() {}
+    while timeout(WAIT_TIMEOUT, stream.next()).await.expect("the stream breaks").is_some() {}
     let last = stream.last_id();
     cluster.step(driver, &trip, &["start", "pause"]).await;
     let mut resumed = Follower::open(&cluster, next, &booking, Some(&last)).await;
@@ -51,7 +51,7 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
     let end = resumed.end().await;
     assert_eq!(end.data["booking"]["status"], "COMPLETED");
 
-    let told = [stream.explanations(), resumed.explanations()].concat();
+    let told = [stream.summaries(), resumed.summaries()].concat();
     // The search may have grown before the driver came.
     let what = told.iter().map(|(_, what)| &**what);
     let what: Vec<&str> = what.filter(|what| *what != "booking SEARCH_WIDENED").collect();
@@ -77,14 +77,14 @@ async fn a_rider_follows_a_ride_past_the_death_of_the_node_that_sent_the_events(
         for from in [0, 1, 5, rest.len() - 1] {
             let mut again = Follower::open(&cluster, node, &booking, Some(&told[from].0)).await;
             again.end().await;
-            let again = again.explanations();
+            let again = again.summaries();
             assert_eq!(again[..again.len() - 1], rest[from + 1..], "from {:?}", told[from]);
         }
     }
 }
 
 #[tokio::test]
-async fn a_stream_begins_with_how_things_are_unless_it_is_told_from_where() {
+async fn a_stream_without_a_cursor_begins_with_the_current_state() {
     let cluster = Cluster::start(3, &[]).await;
     let rider = cluster.rider_at(1, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
@@ -115,7 +115,7 @@ async fn a_stream_begins_with_how_things_are_unless_it_is_told_from_where() {
     stream.end().await;
     let mut late = Follower::open(&cluster, 1, &booking, None).await;
     late.end().await;
-    let what: Vec<String> = late.explanations().into_iter().map(|(_, what)| what).collect();
+    let what: Vec<String> = late.summaries().into_iter().map(|(_, what)| what).collect();
     assert_eq!(what, ["booking SNAPSHOT", "end END"]);
 }
 
@@ -129,21 +129,21 @@ async fn a_program_follows_a_ride_to_its_end_though_the_node_it_knew_dies() {
     let booking = cluster.book(&rider, SQUARE).await;
     let mut follow = client.follow(booking.parse().unwrap(), None);
     let snapshot = follow.next().await.unwrap().expect("it begins");
-    assert!(matches!(snapshot.said, Said::Booking(_)), "{snapshot:?}");
+    assert!(matches!(snapshot.data, RideEventData::Booking(_)), "{snapshot:?}");
     let driver = cluster.free_driver_at(3, "dee", north_of(SQUARE, 300.0)).await;
     let trip = cluster.accept(&driver).await;
     cluster.kill(1);
     cluster.step(&driver, &trip, &["arrive", "start", "end"]).await;
     let mut told = Vec::new();
     while let Some(news) = follow.next().await.unwrap() {
-        match news.said {
-            Said::Trip(explanation) => told.extend(explanation.to),
-            Said::End(explanation) => {
+        match news.data {
+            RideEventData::Trip(explanation) => told.extend(explanation.to),
+            RideEventData::End(explanation) => {
                 let booking = explanation.booking.expect("the end has the booking");
                 assert_eq!(booking.status, BookingStatus::Completed);
             }
-            Said::Booking(_) | Said::Position(_) => {}
-            Said::Replaced(_) | Said::Unknown => panic!("{news:?}"),
+            RideEventData::Booking(_) | RideEventData::Position(_) => {}
+            RideEventData::Replaced(_) | RideEventData::Unknown => panic!("{news:?}"),
         }
     }
     let steps = [

@@ -16,28 +16,31 @@ use tokio::time::{sleep, timeout};
 /// Number of kills in a run that is no measurement.
 const KILLS: usize = 1;
 /// Number of partitions of the killed node that are watched, each by a read and by a write.
-const WATCHED: usize = 8;
+const WATCHED_PARTITIONS: usize = 8;
 /// Interval between two requests to a partition.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Longest time until a partition is served again.
-const WITHIN: Duration = Duration::from_secs(10);
+const TAKEOVER_DEADLINE: Duration = Duration::from_secs(10);
 /// How long a paused leader stands still. Another node needs far less to take its place.
-const STANDS_STILL: Duration = Duration::from_secs(10);
+const PAUSE_DURATION: Duration = Duration::from_secs(10);
 /// Longest time until a command that cannot be committed is refused. A node waits 1 s for another.
 /// Without that limit, it would be the 10 s of a request.
-const REFUSED_WITHIN: Duration = Duration::from_secs(5);
+const REFUSAL_DEADLINE: Duration = Duration::from_secs(5);
 /// For nodes that replace dead nodes after one second. Bookings wait until all replicas have moved,
 /// which can take minutes.
-const IMPATIENT: &[&str] = &["--replace-after-ms", "1000", "--set=policy.booking_ttl_ms=600000"];
+const FAST_REPLACE_FLAGS: &[&str] =
+    &["--replace-after-ms", "1000", "--set=policy.booking_ttl_ms=600000"];
 
 /// Returns how long after `since` a request first gets this status.
 async fn first_served(since: Instant, status: u16, request: impl Fn() -> Request) -> Duration {
     let trying = async {
         while request().try_send().await.is_none_or(|response| response.status != status) {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(WITHIN, trying).await.unwrap_or_else(|_| panic!("not served within {WITHIN:?}"));
+    timeout(TAKEOVER_DEADLINE, trying)
+        .await
+        .unwrap_or_else(|_| panic!("not served within {TAKEOVER_DEADLINE:?}"));
     now() - since
 }
 
@@ -57,12 +60,12 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     let mut reads = Vec::new();
     let mut writes = Vec::new();
     for (round, victim) in (1..=3).cycle().take(kills).enumerate() {
-        cluster.spread().await;
+        cluster.wait_until_balanced().await;
         let mut riders = Vec::new();
-        for number in 0..WATCHED {
+        for number in 0..WATCHED_PARTITIONS {
             riders.push(cluster.rider_at(victim, &format!("ada {round} {number}")).await);
         }
-        let names = cluster.names_at(victim, &format!("bob {round}"), WATCHED).await;
+        let names = cluster.names_at(victim, &format!("bob {round}"), WATCHED_PARTITIONS).await;
         cluster.kill(victim);
         let killed = now();
         let read = |rider: &String| {
@@ -85,19 +88,19 @@ async fn partitions_of_a_killed_node_are_taken_over_and_given_back() {
     }
     show("read", reads);
     show("acknowledged write", writes);
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     // The nodes that gave partitions back have measured how long these had no leader.
     let mut gaps = 0;
     for node in cluster.running() {
         gaps += cluster.metric(node, "hansom_leadership_return_seconds_count").await;
     }
     assert!(gaps > 0, "nothing was given back");
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
 async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
-    let mut cluster = Cluster::start(3, IMPATIENT).await;
+    let mut cluster = Cluster::start(3, FAST_REPLACE_FLAGS).await;
     let wiped = 2;
     let next = 3;
     let mut riders = Vec::new();
@@ -117,8 +120,8 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
 
     // There are three replicas again. The death of another of the first nodes loses nothing.
     let fourth = cluster.join().await;
-    cluster.spread().await;
-    let leads = cluster.leads().await;
+    cluster.wait_until_balanced().await;
+    let leads = cluster.leader_counts().await;
     assert_eq!(leads.keys().copied().collect::<Vec<_>>(), [1, next, fourth], "{leads:?}");
     cluster.kill(next);
     for node in [1, fourth] {
@@ -135,7 +138,7 @@ async fn a_node_without_its_disk_is_replaced_by_a_new_one() {
     }
     let late = cluster.rider_at(fourth, "bob").await;
     cluster.book(&late, SQUARE).await;
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -165,14 +168,14 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
             let requested = now();
             let response = request(rider).send_once().await;
             let took = now() - requested;
-            assert!(response.says_again(), "round {round}: {}", response.text);
-            assert!(took < REFUSED_WITHIN, "round {round}: refused after {took:?}");
+            assert!(response.is_retryable(), "round {round}: {}", response.text);
+            assert!(took < REFUSAL_DEADLINE, "round {round}: refused after {took:?}");
         }
         let read = format!("GET /v1/bookings/{booked}");
         let requested = now();
         let response = cluster.request(1, &read).send_once().await;
-        assert!(response.says_again(), "a read without quorum: {}", response.text);
-        assert!(now() - requested < REFUSED_WITHIN, "round {round}: {}", response.what);
+        assert!(response.is_retryable(), "a read without quorum: {}", response.text);
+        assert!(now() - requested < REFUSAL_DEADLINE, "round {round}: {}", response.what);
     }
     eventually("a node alone is not ready", async || {
         (cluster.request(1, "GET /readyz").send_once().await.status == 503).then_some(())
@@ -195,7 +198,7 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
 
     cluster.resume(2);
     cluster.resume(3);
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
     let found = cluster.get(2, &format!("/v1/bookings/{booked}")).await.expect(200);
     assert_eq!(found.json["rider_id"], riders[0]);
     for rider in &riders[1..] {
@@ -208,8 +211,8 @@ async fn a_minority_acknowledges_nothing_and_forgets_nothing() {
         let found = cluster.get(cluster.any(), &path).await.expect(200);
         assert_eq!(found.json["active_booking_id"], booking);
     }
-    cluster.all_serve_all(&riders).await;
-    cluster.equal().await;
+    cluster.assert_all_nodes_serve(&riders).await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -220,18 +223,18 @@ async fn a_leader_that_stood_still_for_ten_seconds_acknowledges_nothing_wrong() 
         Cluster::start(3, &[]).await
     };
     let load = Load::during(&mut cluster, async |cluster, load| {
-        load.goes_on(60).await;
+        load.wait_for_progress(60).await;
         let stood = now();
         cluster.pause(2);
         // The others continue without it, and so do their clients.
-        while now() - stood < STANDS_STILL {
-            load.goes_on(20).await;
+        while now() - stood < PAUSE_DURATION {
+            load.wait_for_progress(20).await;
         }
         cluster.resume(2);
-        load.goes_on(60).await;
+        load.wait_for_progress(60).await;
     });
     let load = load.await;
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
     load.is_kept(&cluster).await;
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
 }

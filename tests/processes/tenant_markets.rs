@@ -53,7 +53,7 @@ async fn drive(cluster: &Cluster, tenant: &Tenant) -> String {
     let trip = operator.try_accept(driver, &offer).await.expect(201).text("trip_id");
     operator.step(driver, &trip, &["start", "end"]).await;
     let payment = trip.replace("trp_", "pay_");
-    cluster.becomes(&format!("/v1/payments/{payment}"), "status", "PAID").await;
+    cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "PAID").await;
     payment
 }
 

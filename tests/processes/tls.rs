@@ -4,7 +4,7 @@
 
 use crate::support::commands::run;
 use crate::support::nodes::{Cluster, hansom};
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use api::client::edge::EdgeClient;
 use futures_util::{SinkExt as _, StreamExt as _};
 use reqwest::header::HeaderMap;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-use testkit::{WITHIN, eventually};
+use testkit::{WAIT_TIMEOUT, eventually};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -39,14 +39,14 @@ async fn connect(to: SocketAddr) -> TlsStream<TcpStream> {
 }
 
 /// A cluster of one node with TLS.
-struct Secured {
+struct TlsCluster {
     cluster: Cluster,
     client: reqwest::Client,
     files: TempDir,
 }
 
-impl Secured {
-    async fn start(turn: Turn, more: &[&str]) -> Self {
+impl TlsCluster {
+    async fn start(turn: ClusterPermit, more: &[&str]) -> Self {
         let files = tempfile::tempdir().unwrap();
         let cert = format!("--tls-cert={}/cert", files.path().display());
         let key = format!("--tls-key={}/key", files.path().display());
@@ -57,7 +57,7 @@ impl Secured {
         let mut node = Self { cluster, client: client.build().unwrap(), files };
         node.install("old.pem", "old.key");
         node.cluster.spawn(1);
-        node.shows("/readyz", r#""ready":true"#).await;
+        node.wait_for_text("/readyz", r#""ready":true"#).await;
         node
     }
 
@@ -71,7 +71,7 @@ impl Secured {
     }
 
     /// Waits until the response at a path contains a text.
-    async fn shows(&self, path: &str, text: &str) {
+    async fn wait_for_text(&self, path: &str, text: &str) {
         eventually(&format!("{path} has {text}"), async || {
             let response = self.client.get(format!("{}{path}", self.url())).send().await.ok()?;
             response.text().await.ok()?.contains(text).then_some(())
@@ -80,7 +80,7 @@ impl Secured {
     }
 
     /// Checks that all three ports present a certificate.
-    async fn presents(&self, cert: &str) {
+    async fn assert_certificate(&self, cert: &str) {
         let expected = CertificateDer::from_pem_file(fixture(cert)).unwrap();
         for port in [self.cluster.http(1), self.cluster.sos(1), self.cluster.edge(1)] {
             let stream = connect(port).await;
@@ -99,7 +99,7 @@ impl Secured {
     }
 }
 
-impl Drop for Secured {
+impl Drop for TlsCluster {
     /// The last check of a cluster would call the node without TLS.
     fn drop(&mut self) {
         self.cluster.kill(1);
@@ -108,7 +108,7 @@ impl Drop for Secured {
 
 #[tokio::test]
 async fn a_certificate_changes_while_a_websocket_stays_open() {
-    let node = Secured::start(Turn::beside(), &[]).await;
+    let node = TlsCluster::start(ClusterPermit::acquire(), &[]).await;
     let registered = node.client.post(format!("{}/v1/drivers", node.url()));
     let dee = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
     let driver: Value = registered.json(&dee).send().await.unwrap().json().await.unwrap();
@@ -118,35 +118,35 @@ async fn a_certificate_changes_while_a_websocket_stays_open() {
     let (mut socket, _) = client_async(path, connect(http).await).await.unwrap();
     let mut responds = async |word: &'static str| {
         socket.send(Message::Ping(word.into())).await.unwrap();
-        while timeout(WITHIN, socket.next()).await.unwrap().unwrap().unwrap()
+        while timeout(WAIT_TIMEOUT, socket.next()).await.unwrap().unwrap().unwrap()
             != Message::Pong(word.into())
         {}
     };
-    node.presents("old.pem").await;
-    node.shows("/metrics", OLD_EXPIRES).await;
+    node.assert_certificate("old.pem").await;
+    node.wait_for_text("/metrics", OLD_EXPIRES).await;
     responds("with the old one").await;
 
     node.install("new.pem", "old.key");
-    node.shows("/metrics", "hansom_reload_failed 1").await;
-    node.presents("old.pem").await;
+    node.wait_for_text("/metrics", "hansom_reload_failed 1").await;
+    node.assert_certificate("old.pem").await;
     responds("with a key that does not fit").await;
 
     // Without a signal, as in Kubernetes.
     node.install("new.pem", "new.key");
-    node.shows("/metrics", NEW_EXPIRES).await;
-    node.shows("/metrics", "hansom_reload_failed 0").await;
-    node.presents("new.pem").await;
+    node.wait_for_text("/metrics", NEW_EXPIRES).await;
+    node.wait_for_text("/metrics", "hansom_reload_failed 0").await;
+    node.assert_certificate("new.pem").await;
     responds("with the new one").await;
 
     node.install("old.pem", "old.key");
-    node.cluster.hang_up(1);
-    node.shows("/metrics", OLD_EXPIRES).await;
+    node.cluster.send_sighup(1);
+    node.wait_for_text("/metrics", OLD_EXPIRES).await;
     responds("after a signal").await;
 }
 
 #[tokio::test]
 async fn commands_and_gateways_use_tls_while_a_silent_client_is_dropped() {
-    let node = Secured::start(Turn::beside(), &[]).await;
+    let node = TlsCluster::start(ClusterPermit::acquire(), &[]).await;
     let mut silent = TcpStream::connect(node.cluster.http(1)).await.unwrap();
     assert!(node.command("ring").await.contains("(ready)"));
     node.command("sos raise --at 40.758,-73.9855 --name ada --once").await;
@@ -160,7 +160,7 @@ async fn commands_and_gateways_use_tls_while_a_silent_client_is_dropped() {
         assert!(status == 1 && stderr.contains(hint), "{url}: {stderr}");
     }
     // Without TLS, it could stay for 75 s.
-    assert_eq!(timeout(WITHIN, silent.read(&mut [0; 64])).await.unwrap().unwrap(), 0);
+    assert_eq!(timeout(WAIT_TIMEOUT, silent.read(&mut [0; 64])).await.unwrap().unwrap(), 0);
 }
 
 #[tokio::test]
@@ -185,8 +185,8 @@ async fn a_region_learns_over_tls_that_another_one_has_taken_its_city() {
     let issuer = crate::support::tokens::Issuer::new();
     let seal = format!("--seal-keys={}", issuer.keys().display());
     let trust = format!("--ca-file={}", fixture("ca.pem").display());
-    let one = Secured::start(Turn::beside(), &["--region=1", &seal, &trust]).await;
-    let two = Secured::start(Turn::shared(), &["--region=2", &seal, &trust]).await;
+    let one = TlsCluster::start(ClusterPermit::acquire(), &["--region=1", &seal, &trust]).await;
+    let two = TlsCluster::start(ClusterPermit::shared(), &["--region=2", &seal, &trust]).await;
     let regions = json!({
         "regions": { "1": { "nodes": [one.url()] }, "2": { "nodes": [two.url()] } },
         "cities": { "1": [1, 2] },
@@ -197,5 +197,5 @@ async fn a_region_learns_over_tls_that_another_one_has_taken_its_city() {
         region.command(&format!("region set {}", file.display())).await;
     }
     two.command("region take 1").await;
-    one.shows("/v1/regions", r#""region":2"#).await;
+    one.wait_for_text("/v1/regions", r#""region":2"#).await;
 }

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use reqwest::header::AUTHORIZATION;
 use serde_json::json;
 use testkit::{
-    Phone, Request, Response, SQUARE, WITHIN, booking_body, eventually, free_address, now_ms,
+    Phone, Request, Response, SQUARE, WAIT_TIMEOUT, booking_body, eventually, free_address, now_ms,
 };
 
 async fn send(
@@ -136,7 +136,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
 
     // The log names the operator. It has no line for what riders and drivers do.
     let logs: String = cluster.running().into_iter().map(|node| cluster.read_log(node)).collect();
-    let is_change = |line: &&str| line.contains("staff requests a change");
+    let is_change = |line: &&str| line.contains("audit: change requested by staff");
     let changes = logs.lines().filter(is_change).filter(|line| !line.contains("role=\"gateway\""));
     let changes: Vec<&str> = changes.collect();
     assert!(!changes.is_empty(), "no node has logged the request");
@@ -148,7 +148,7 @@ async fn each_role_can_do_only_what_it_is_allowed_to() {
 }
 
 #[tokio::test]
-async fn who_calls_too_often_is_told_when_to_come_again_and_nobody_else_suffers() {
+async fn the_rate_limit_gives_a_retry_time_and_affects_no_other_caller() {
     let issuer = Issuer::new();
     let cluster = cluster_with(&issuer, &["--rate-per-subject=40"]).await;
     let ada = proto::RiderId::of_name("ada").to_string();
@@ -214,10 +214,10 @@ async fn a_socket_is_closed_when_its_token_has_run_out() {
     for phone in [&mut phone, &mut lasting] {
         phone.wait_for("off_duty").await;
     }
-    assert_eq!(phone.hear().await, None);
+    assert_eq!(phone.recv().await, None);
     assert!(now_ms() / 1_000 >= signed_s + 7, "it was closed too early");
     assert_eq!(phone.closed_with().await, Some((1008, "the token has run out".to_owned())));
-    lasting.say("still there?").await;
+    lasting.send_text("still there?").await;
     assert_eq!(lasting.wait_for("error").await["code"], "BAD_REQUEST");
 }
 
@@ -232,7 +232,7 @@ async fn keys_are_rotated_without_a_restart() {
     let new = issuer.token("operator", None);
     send(&cluster, ring, &new, |request| request).await.problem(401, "UNAUTHENTICATED");
     for node in cluster.running() {
-        cluster.hang_up(node);
+        cluster.send_sighup(node);
     }
     for node in cluster.running() {
         for token in [&old, &new] {
@@ -254,7 +254,7 @@ async fn a_stream_ends_when_the_key_of_its_token_is_removed() {
     let booking = cluster.book(&rider, SQUARE).await;
     let first_key = std::fs::read(issuer.keys()).unwrap();
     issuer.new_key("second");
-    cluster.hang_up(2);
+    cluster.send_sighup(2);
     let bearer = format!("Bearer {}", issuer.token("rider", Some(&rider)));
     let url = format!("http://{}/v1/bookings/{booking}/stream", cluster.http(2));
     let client = reqwest::Client::builder().no_proxy().build().unwrap();
@@ -264,9 +264,9 @@ async fn a_stream_ends_when_the_key_of_its_token_is_removed() {
     })
     .await;
     std::fs::write(issuer.keys(), first_key).unwrap();
-    cluster.hang_up(2);
+    cluster.send_sighup(2);
     // After a minute, the stream would end with its booking.
-    let rest = tokio::time::timeout(WITHIN / 2, stream.bytes()).await;
+    let rest = tokio::time::timeout(WAIT_TIMEOUT / 2, stream.bytes()).await;
     assert!(rest.is_ok(), "the stream is still open");
 }
 
@@ -278,7 +278,7 @@ async fn a_gateway_that_names_a_party_sees_what_that_party_may_see() {
     let driver = cluster.free_driver_at(1, "dee", SQUARE).await;
     let rider = cluster.rider_at(2, "ada").await;
     let booking = cluster.book(&rider, SQUARE).await;
-    let offer = cluster.offer_before(&driver).await;
+    let offer = cluster.wait_for_offer(&driver).await;
     let read = format!("GET /v1/bookings/{booking}");
     let as_driver = |request: Request| request.driver(&driver);
     let seen = send(&cluster, &read, &gateway, as_driver).await.expect(200).json;
@@ -310,7 +310,7 @@ async fn a_gateway_that_names_a_party_sees_what_that_party_may_see() {
 }
 
 #[test]
-fn a_node_for_strangers_without_keys_does_not_start() {
+fn a_public_node_without_keys_does_not_start() {
     let refused = hansom()
         .args(["node", "--single", "--http=0.0.0.0:0", "--http-advertised=10.1.2.3:80"])
         .output()

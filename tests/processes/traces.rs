@@ -67,7 +67,7 @@ async fn the_spans_of_one_dispatch_from_three_nodes_form_one_tree() {
     let collector = Collector::start().await;
     let url = format!("--otlp=http://{}", collector.at);
     let cluster = Cluster::start(3, &[&*url, "--otlp-ratio=1"]).await;
-    cluster.spread().await;
+    cluster.wait_until_balanced().await;
     // The cell, the driver and the booking have different owners.
     let cell = cluster.owner(&format!("{},{}", SQUARE.0, SQUARE.1)).await;
     let others: Vec<u64> = (1..=3).filter(|node| *node != cell).collect();
@@ -171,5 +171,5 @@ async fn a_forwarded_server_error_has_its_trace_id_in_both_logs() {
         let is_logged = async || cluster.read_log(node).contains(&trace).then_some(());
         eventually("the log has the trace id", is_logged).await;
     }
-    cluster.settled().await;
+    cluster.wait_until_converged().await;
 }

@@ -2,10 +2,10 @@
 //! dies on the way. The tests also check the fare, and what happens when the driver cancels.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
 use std::time::Duration;
-use testkit::{At, Ride, SQUARE, eventually, north_of, now_ms};
+use testkit::{LatLng, Ride, SQUARE, eventually, north_of, now_ms};
 
 /// Number of positions on the whole way.
 const POINTS: u32 = 120;
@@ -16,7 +16,7 @@ const STEP_M: f64 = 15.0;
 const MISSING_M: f64 = 100.0;
 
 /// Returns positions on the way north, one second apart. The last is recorded at `last_ms`.
-fn way(from: At, last_ms: u64) -> Vec<Value> {
+fn northward_points(from: LatLng, last_ms: u64) -> Vec<Value> {
     let position = |n: u32| {
         let (lat, lng) = north_of(from, f64::from(n) * STEP_M);
         let recorded_at_ms = last_ms - 1_000 * u64::from(POINTS - 1 - n);
@@ -45,7 +45,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     // A phone with a correct clock cannot have recorded two minutes yet. This phone's clock is
     // ahead by less than a minute. Positions that it recorded before the start do not count.
     let started = now_ms();
-    let way = way(SQUARE, started + 50_000);
+    let way = northward_points(SQUARE, started + 50_000);
     let on_the_way: Vec<Value> = way
         .iter()
         .filter(|it| it["recorded_at_ms"].as_u64().unwrap() > started + 5_000)
@@ -66,7 +66,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
 
     let end = json!({ "odometer_km": 9.0 });
     let path = format!("/v1/trips/{trip}/end");
-    let ended = cluster.post(&path, By::Driver(&driver), &end).await.expect(200).json;
+    let ended = cluster.post(&path, Caller::Driver(&driver), &end).await.expect(200).json;
     let expected_m = STEP_M * f64::from(u32::try_from(on_the_way.len()).unwrap() - 1);
     let measured_m = ended["trip_summary"]["distance_km"].as_f64().unwrap() * 1_000.0;
     assert!((measured_m - expected_m).abs() < 20.0, "{measured_m} m, driven {expected_m} m");
@@ -92,7 +92,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     let [total, kept, left] = [total, kept, left].map(|it| it.as_u64().unwrap());
     assert_eq!((kept + left, kept), (total, (total * 2 + 5) / 10));
     let driven = format!("/v1/drivers/{driver}/bookings");
-    let driven = cluster.becomes_first(&driven, "bookings").await;
+    let driven = cluster.wait_for_first_entry(&driven, "bookings").await;
     assert_eq!((&driven["total_minor"], &driven["driver_minor"]), (&json!(total), &json!(left)));
 
     // All positions that count are stored, once each.
@@ -104,7 +104,7 @@ async fn a_trip_is_as_long_as_its_way_however_the_positions_come() {
     let sent: Vec<u64> =
         on_the_way.iter().map(|it| it["recorded_at_ms"].as_u64().unwrap()).collect();
     assert_eq!(times, sent, "each once, in order of time");
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
 }
 
 #[tokio::test]
@@ -131,7 +131,7 @@ async fn a_driver_who_uploads_nothing_is_paid_by_the_live_positions() {
     })
     .await;
     let path = format!("{path}/end");
-    let ended = cluster.post(&path, By::Driver(&driver), &json!({})).await.expect(200).json;
+    let ended = cluster.post(&path, Caller::Driver(&driver), &json!({})).await.expect(200).json;
     let summary = &ended["trip_summary"];
     assert_eq!(
         (&summary["distance_by"], &summary["doubt"]),
@@ -154,17 +154,18 @@ async fn a_rider_whose_driver_calls_off_gets_another_at_once() {
     cluster.ping(&first, SQUARE).await;
     let body = json!({ "reason": "flat tyre", "cancelled_by": "DRIVER" });
     let path = format!("/v1/trips/{trip}/cancel");
-    let called_off = cluster.post(&path, By::Driver(&first), &body).await.expect(200).json;
+    let cancelled_in_time =
+        cluster.post(&path, Caller::Driver(&first), &body).await.expect(200).json;
     assert_eq!(
-        called_off["cancellation_fee_minor"], 0,
+        cancelled_in_time["cancellation_fee_minor"], 0,
         "the driver's cancel costs the rider nothing"
     );
-    let next = called_off["replaced_by"].as_str().unwrap();
+    let next = cancelled_in_time["replaced_by"].as_str().unwrap();
     let active = cluster.get(cluster.any(), &format!("/v1/riders/{rider}")).await.json;
     assert_eq!(active["active_booking_id"], next);
     // The driver who cancelled is nearer and free again, but gets no offer.
-    cluster.becomes(&format!("/v1/drivers/{first}"), "can_accept_bookings", true).await;
-    let offer = cluster.offer_before(&second).await;
+    cluster.wait_for_field(&format!("/v1/drivers/{first}"), "can_accept_bookings", true).await;
+    let offer = cluster.wait_for_offer(&second).await;
     assert_eq!(offer["booking_id"], next);
     let trip = cluster.accept(&second).await;
     let path = format!("/v1/trips/{trip}");
@@ -189,7 +190,7 @@ async fn a_rider_whose_driver_calls_off_gets_another_at_once() {
 
 impl Cluster {
     /// Waits until a list has an entry. Returns the first one.
-    async fn becomes_first(&self, path: &str, list: &str) -> Value {
+    async fn wait_for_first_entry(&self, path: &str, list: &str) -> Value {
         eventually(&format!("{list} of {path} has an entry"), async || {
             self.get(self.any(), path).await.json[list].get(0).cloned()
         })

@@ -4,9 +4,9 @@
 //! a reader's. A block of any other language shows output of the commands before it.
 
 use crate::support::commands::run_group;
-use crate::support::nodes::{deaf, hansom};
+use crate::support::nodes::{command_with_clean_env, hansom};
 use crate::support::skip::{CURL, JQ, has};
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use std::path::Path;
 use testkit::free_address;
 
@@ -55,7 +55,7 @@ fn follow(page: &str, variables: &[(&str, &str)]) -> Option<String> {
     if !has("curl", CURL) || !has("jq", JQ) {
         return None;
     }
-    let _turn = Turn::beside();
+    let _permit = ClusterPermit::acquire();
     let directory = tempfile::tempdir().unwrap();
     let [http, peer, sos] = std::array::from_fn(|_| free_address().to_string());
     let page = page.replace("127.0.0.1:8001", &http);
@@ -65,7 +65,7 @@ fn follow(page: &str, variables: &[(&str, &str)]) -> Option<String> {
         format!("exec >'{}' 2>&1\n{}\n", output(index).display(), step.commands)
     });
     let built = Path::new(hansom().get_program()).parent().unwrap().to_owned();
-    let mut bash = deaf(Path::new("bash"));
+    let mut bash = command_with_clean_env(Path::new("bash"));
     bash.args(["-euc", &script.collect::<String>()])
         .current_dir(&directory)
         .env("PATH", format!("{}:{}", built.display(), std::env::var("PATH").unwrap()))

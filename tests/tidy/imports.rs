@@ -1,4 +1,4 @@
-//! Modules of one folder that import each other in a circle. Nobody can read one of them alone.
+//! Modules of one folder that import each other in a cycle. Nobody can read one of them alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use syn::visit::{self, Visit};
@@ -7,7 +7,7 @@ use syn::{ItemMod, ItemUse, UseTree};
 /// A module as the names that lead to it from its crate's root.
 type Module = Vec<String>;
 
-/// The circles in the shipped code of all crates, one line each: the folder, then the modules.
+/// The import cycles in the shipped code of all crates, one line each: the folder, then the modules.
 pub(crate) fn cycles(sources: &[(String, String)]) -> Vec<String> {
     let mut crates: BTreeMap<&str, BTreeMap<Module, &str>> = BTreeMap::new();
     for (path, source) in sources {
@@ -26,10 +26,10 @@ pub(crate) fn cycles(sources: &[(String, String)]) -> Vec<String> {
         }
         crates.entry(name).or_default().insert(module, source);
     }
-    crates.iter().flat_map(|(name, modules)| in_crate(name, modules)).collect()
+    crates.iter().flat_map(|(name, modules)| cycles_in_crate(name, modules)).collect()
 }
 
-fn in_crate(name: &str, modules: &BTreeMap<Module, &str>) -> Vec<String> {
+fn cycles_in_crate(name: &str, modules: &BTreeMap<Module, &str>) -> Vec<String> {
     // By folder: which of its modules import which.
     let mut folders: BTreeMap<&[String], BTreeMap<&str, BTreeSet<&str>>> = BTreeMap::new();
     for (module, source) in modules {
@@ -44,23 +44,26 @@ fn in_crate(name: &str, modules: &BTreeMap<Module, &str>) -> Vec<String> {
     let mut found = Vec::new();
     for (folder, imports) in &folders {
         let reached: BTreeMap<&str, BTreeSet<&str>> =
-            imports.keys().map(|module| (*module, reach(module, imports))).collect();
+            imports.keys().map(|module| (*module, transitive_imports(module, imports))).collect();
         let both_ways = |a: &str, b: &str| {
             reached[a].contains(b) && reached.get(b).is_some_and(|from_b| from_b.contains(a))
         };
-        let circles: BTreeSet<Vec<&str>> = imports
+        let found_cycles: BTreeSet<Vec<&str>> = imports
             .keys()
             .map(|a| imports.keys().copied().filter(|b| both_ways(a, b)).collect())
-            .filter(|circle: &Vec<&str>| circle.len() > 1)
+            .filter(|cycle: &Vec<&str>| cycle.len() > 1)
             .collect();
         let place = [&[name.to_owned()], *folder].concat().join("/");
-        found.extend(circles.iter().map(|circle| format!("{place}: {}", circle.join(", "))));
+        found.extend(found_cycles.iter().map(|cycle| format!("{place}: {}", cycle.join(", "))));
     }
     found
 }
 
 /// All modules that one imports, directly or through others.
-fn reach<'a>(from: &'a str, imports: &BTreeMap<&'a str, BTreeSet<&'a str>>) -> BTreeSet<&'a str> {
+fn transitive_imports<'a>(
+    from: &'a str,
+    imports: &BTreeMap<&'a str, BTreeSet<&'a str>>,
+) -> BTreeSet<&'a str> {
     let mut reached = BTreeSet::new();
     let mut next = vec![from];
     while let Some(module) = next.pop() {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::read_to_string;
 
 /// Labels that Prometheus adds, or that belong to its functions.
-const EVERYWHERE: [&str; 5] = ["job", "instance", "region", "le", "alertname"];
+const BUILTIN_LABELS: [&str; 5] = ["job", "instance", "region", "le", "alertname"];
 /// The runbooks, from the root and from the folder in which the packages install the documents.
 const RUNBOOKS: &str = "docs/guides/operators/runbooks.md";
 const INSTALLED: &str = "file:///usr/share/doc/hansom";
@@ -67,13 +67,14 @@ fn alerts_and_dashboard_name_only_metrics_that_exist() {
             };
             let unknown = labels
                 .iter()
-                .filter(|label| !EVERYWHERE.contains(label) && !known.contains(**label));
+                .filter(|label| !BUILTIN_LABELS.contains(label) && !known.contains(**label));
             wrong.extend(unknown.map(|label| format!("{file}: {name}{{{label}}}")));
         }
         // `sum by (job, stage)`: some metric has each of these labels.
         for by in text.split(" by (").skip(1).filter_map(|rest| rest.split(')').next()) {
             let known = |label: &str| {
-                EVERYWHERE.contains(&label) || metrics.values().any(|known| known.contains(label))
+                BUILTIN_LABELS.contains(&label)
+                    || metrics.values().any(|known| known.contains(label))
             };
             let unknown = by.split(',').map(str::trim).filter(|label| !known(label));
             wrong.extend(unknown.map(|label| format!("{file}: by ({label})")));

@@ -13,31 +13,31 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-/// The most connections. Each node has at most 64 for pushes, 64 for SMS, and some dozens for other
+/// Maximum number of connections. Each node has at most 64 for pushes, 64 for SMS, and some dozens for other
 /// services.
 const CONNECTIONS_MAX: usize = 1_024;
 /// The pause after the system could not accept a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a connection without a response stays open. Clients give up earlier.
-pub(crate) const SILENCE: Duration = Duration::from_secs(60);
+pub(crate) const HANG_DURATION: Duration = Duration::from_secs(60);
 
 /// The caller gets no response.
 #[derive(Debug, thiserror::Error)]
 #[error("the response is lost")]
-pub(crate) struct Lost;
+pub(crate) struct ResponseDropped;
 
 /// Serves requests until it is dropped. All connections end with it.
 pub(crate) async fn serve<H, A>(listener: TcpListener, handle: H)
 where
     H: Fn(hyper::Request<Incoming>) -> A + Clone + Send + 'static,
-    A: Future<Output = Result<Response<Body>, Lost>> + Send + 'static,
+    A: Future<Output = Result<Response<Body>, ResponseDropped>> + Send + 'static,
 {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let mut connections = JoinSet::new();
     // The semaphore is never closed.
     while let Ok(permit) = Arc::clone(&room).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         let service = service_fn(handle.clone());

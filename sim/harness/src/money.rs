@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_that_cancel_out_are_nothing() {
+    fn sums_that_cancel_out_are_empty() {
         let money = Money { minor: 5, currency: "EUR".into() };
         let mut sums = Sums::default();
         sums.credit(&money);

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_and_a_name_mean_the_same_next_year() {
+    fn the_sequence_of_a_seed_and_name_is_stable() {
         let mut rng = SeededRng::of(1, "driver 7");
         assert_eq!((rng.below(1000), rng.below(1000)), (69, 619));
         assert_ne!(SeededRng::of(1, "driver 7").key(), SeededRng::of(1, "driver 8").key());
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn another_node_is_another_node_where_there_is_one() {
+    fn other_than_avoids_the_last_choice_if_possible() {
         let mut rng = SeededRng::of(1, "x");
         for _ in 0..100 {
             assert_ne!(rng.other_than(3, Some(1)), 1);

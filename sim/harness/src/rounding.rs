@@ -12,7 +12,7 @@ pub(crate) fn saturating_round(quantity: f64) -> u64 {
     quantity.round() as u64
 }
 
-/// The same for 32 bits.
+/// Like [`saturating_round`], but returns 32 bits.
 pub(crate) fn saturating_u32(quantity: f64) -> u32 {
     u32::try_from(saturating_round(quantity)).unwrap_or(u32::MAX)
 }

@@ -2,7 +2,7 @@
 //! how much too late it wakes up. If this delay is large, the other times of the run measure the
 //! machine and not the cluster.
 
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use parking_lot::Mutex;
 use proto::units::Clock;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// Duration of each sleep.
-const NAP_MS: u64 = 5;
+const SLEEP_MS: u64 = 5;
 /// If the 99th percentile is above this, the run's takeover times are invalid.
 pub(crate) const STALL_MAX_MS: f64 = 50.0;
 
@@ -30,8 +30,8 @@ impl SchedulerDelay {
         watch.spawn(async move {
             loop {
                 let before = clock.mono();
-                tokio::time::sleep(Duration::from_millis(NAP_MS)).await;
-                let late = clock.mono().since(before).saturating_sub(NAP_MS);
+                tokio::time::sleep(Duration::from_millis(SLEEP_MS)).await;
+                let late = clock.mono().since(before).saturating_sub(SLEEP_MS);
                 notes.lock().push(late as f64);
             }
         });
@@ -39,7 +39,7 @@ impl SchedulerDelay {
     }
 
     /// Returns the distribution of all delays so far.
-    pub(crate) fn so_far(&self) -> Spread {
-        Spread::of(self.late_ms.lock().clone())
+    pub(crate) fn snapshot(&self) -> Distribution {
+        Distribution::of(self.late_ms.lock().clone())
     }
 }

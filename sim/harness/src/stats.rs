@@ -4,7 +4,7 @@ use serde::Serialize;
 
 /// The distribution of a measured quantity.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Spread {
+pub struct Distribution {
     /// Number of values.
     pub n: usize,
     pub mean: f64,
@@ -18,7 +18,7 @@ pub struct Spread {
     pub max: f64,
 }
 
-impl Spread {
+impl Distribution {
     /// Computes the distribution of these values, with percentiles by nearest rank. All fields are
     /// 0 if there are no values.
     pub fn of(mut values: Vec<f64>) -> Self {
@@ -40,10 +40,10 @@ mod tests {
 
     #[test]
     fn percentiles_are_values_that_occurred() {
-        let spread = Spread::of((1..=200).rev().map(f64::from).collect());
+        let spread = Distribution::of((1..=200).rev().map(f64::from).collect());
         assert_eq!((spread.p50, spread.p95, spread.p99, spread.max), (100.0, 190.0, 198.0, 200.0));
         assert_eq!((spread.n, spread.mean), (200, 100.5));
-        assert_eq!(Spread::of(vec![7.0]).p99, 7.0);
-        assert_eq!(Spread::of(vec![]), Spread::default());
+        assert_eq!(Distribution::of(vec![7.0]).p99, 7.0);
+        assert_eq!(Distribution::of(vec![]), Distribution::default());
     }
 }

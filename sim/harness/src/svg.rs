@@ -1,4 +1,4 @@
-//! Axes, labels and escaping for the plots of benchmarks and chaos runs. Their SVG is written by
+//! Axes, labels and escaping for the plots in the report of a chaos run. Their SVG is written by
 //! hand: lines and axes need little code, while a plotting crate would add fonts, colours and
 //! thirty crates. Positions are in pixels from the top left corner. Text has the colour of the
 //! page.
@@ -8,35 +8,35 @@ use std::ops::Range;
 
 /// The axes of a panel. Its values go from 0 at the bottom to a round number at the top.
 pub(crate) struct Axes {
-    across: Range<f64>,
-    down: Range<f64>,
+    x_range: Range<f64>,
+    y_range: Range<f64>,
     /// The value at the top.
-    most: f64,
+    max_value: f64,
 }
 
 impl Axes {
     /// Creates the axes of a panel with these edges, for values up to `highest`.
-    pub(crate) fn new(across: Range<f64>, down: Range<f64>, highest: f64) -> Self {
-        Self { across, down, most: round_up(highest) }
+    pub(crate) fn new(x_range: Range<f64>, y_range: Range<f64>, highest: f64) -> Self {
+        Self { x_range, y_range, max_value: round_up(highest) }
     }
 
     /// Returns the vertical position of a value.
     pub(crate) fn y(&self, value: f64) -> f64 {
-        self.down.end - (self.down.end - self.down.start) * value / self.most
+        self.y_range.end - (self.y_range.end - self.y_range.start) * value / self.max_value
     }
 
     /// Divides the panel into this many parts by horizontal lines, and labels each line.
-    pub(crate) fn rules(&self, out: &mut String, parts: u32) {
-        let Range { start: left, end: right } = self.across;
+    pub(crate) fn grid_lines(&self, out: &mut String, parts: u32) {
+        let Range { start: left, end: right } = self.x_range;
         for rule in 0..=parts {
-            let value = self.most * f64::from(rule) / f64::from(parts);
+            let value = self.max_value * f64::from(rule) / f64::from(parts);
             let y = self.y(value);
             // Writing to a string cannot fail.
             let _infallible = writeln!(
                 out,
                 "<path d=\"M{left} {y:.1} H{right}\" stroke=\"#888\" stroke-opacity=\"0.35\"/>"
             );
-            text(out, left - 6.0, y + 4.0, "end", &short(value));
+            text(out, left - 6.0, y + 4.0, "end", &format_tick(value));
         }
     }
 
@@ -46,7 +46,7 @@ impl Axes {
         let mut ticks: Vec<(f64, String)> = ticks.collect();
         ticks.dedup_by(|tick, before| tick.1 == before.1);
         for (x, label) in ticks {
-            text(out, x, self.down.end + 16.0, "middle", &label);
+            text(out, x, self.y_range.end + 16.0, "middle", &label);
         }
     }
 }
@@ -82,7 +82,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 /// Formats a number for an axis.
-fn short(value: f64) -> String {
+fn format_tick(value: f64) -> String {
     match value {
         big if big >= 1e6 => format!("{} M", big / 1e6),
         big if big >= 1e3 => format!("{} k", big / 1e3),
@@ -107,6 +107,9 @@ mod tests {
             assert!((round_up(value) / end - 1.0).abs() < 1e-6, "{value}: {}", round_up(value));
         }
         assert_eq!(round_up(f64::NAN), 1.0);
-        assert_eq!([short(2e6), short(2_500.0), short(0.25)], ["2 M", "2.5 k", "0.25"]);
+        assert_eq!(
+            [format_tick(2e6), format_tick(2_500.0), format_tick(0.25)],
+            ["2 M", "2.5 k", "0.25"]
+        );
     }
 }

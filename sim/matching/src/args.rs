@@ -1,9 +1,9 @@
 //! The flags of `hansom compare`.
 
-use crate::contest::Terms;
+use crate::contest::SharedSettings;
 use crate::extra_riders::ExtraRiders;
 use crate::files::Files;
-use crate::shipped_policy::Ours;
+use crate::shipped_policy::ShippedPolicy;
 use crate::surge::{Rule, Surge};
 use domain::policy::Policy;
 use std::path::PathBuf;
@@ -60,7 +60,7 @@ Then compare `penalised`, the wait in which unserved riders count with their who
 /// An invalid `--set`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("--set {setting}: {problem}; docs/reference/policy.md has the names")]
-pub struct BadSetting {
+pub struct InvalidSetting {
     /// The setting as given.
     pub setting: String,
     /// What is wrong with it.
@@ -69,7 +69,7 @@ pub struct BadSetting {
 
 /// A contender, as named by `--only`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Who {
+pub enum ContenderName {
     /// The optimal assignment at the intervals of --batch-s, and every 2 s.
     Batch,
     /// The nearest car, without a cap.
@@ -80,7 +80,7 @@ pub enum Who {
     Ours,
 }
 
-impl Who {
+impl ContenderName {
     /// All contenders.
     pub const ALL: [Self; 4] = [Self::Batch, Self::Nearest, Self::Tuned, Self::Ours];
 }
@@ -107,7 +107,7 @@ const NOT_FOR_CITIES: [&str; 15] = [
 /// A half of the set of cities, as named by `--cities`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Half {
+pub enum CitySplit {
     /// For choosing settings
     Tune,
     /// For judging a choice, once
@@ -135,7 +135,7 @@ pub struct Args {
     pub references: Option<PathBuf>,
     /// Compare on a set of invented cities of all sizes and shapes
     #[arg(long, value_enum, value_name = "HALF", conflicts_with_all = NOT_FOR_CITIES)]
-    pub cities: Option<Half>,
+    pub cities: Option<CitySplit>,
     /// Add a city with the rides of DIR/trips.csv.gz, which has the columns of Porto's taxi traces
     #[arg(long, value_name = "DIR", requires = "cities")]
     pub traces: Option<PathBuf>,
@@ -169,8 +169,8 @@ pub struct Args {
     #[arg(long, value_name = "NAME=JSON")]
     pub set: Vec<String>,
     /// Run only these; without `tuned`, there is no sweep over caps
-    #[arg(long, value_name = "WHO,WHO", value_enum, value_delimiter = ',', default_values_t = Who::ALL)]
-    pub only: Vec<Who>,
+    #[arg(long, value_name = "WHO,WHO", value_enum, value_delimiter = ',', default_values_t = ContenderName::ALL)]
+    pub only: Vec<ContenderName>,
     /// Also run ours with one part left out or added at a time
     #[arg(long)]
     pub ablations: bool,
@@ -214,12 +214,12 @@ pub struct Args {
 
 impl Args {
     /// Returns the shipped policy, with the values that were set.
-    pub(crate) fn ours(&self) -> Result<Ours, BadSetting> {
+    pub(crate) fn ours(&self) -> Result<ShippedPolicy, InvalidSetting> {
         self.ours_with(&self.set)
     }
 
     /// Returns the variants of ours, each with its settings as given.
-    pub(crate) fn variants(&self) -> Result<Vec<(&str, Ours)>, BadSetting> {
+    pub(crate) fn variants(&self) -> Result<Vec<(&str, ShippedPolicy)>, InvalidSetting> {
         let all = self.variants.iter().map(|settings| {
             let more = settings.split_whitespace().map(str::to_owned);
             let set: Vec<String> = self.set.iter().cloned().chain(more).collect();
@@ -228,10 +228,10 @@ impl Args {
         all.collect()
     }
 
-    fn ours_with(&self, set: &[String]) -> Result<Ours, BadSetting> {
+    fn ours_with(&self, set: &[String]) -> Result<ShippedPolicy, InvalidSetting> {
         let mut values = serde_json::to_value(Policy::default()).unwrap_or_default();
         for setting in set {
-            let bad = |problem: String| BadSetting { setting: setting.clone(), problem };
+            let bad = |problem: String| InvalidSetting { setting: setting.clone(), problem };
             let no_pair = || bad("is not NAME=JSON, as in soon_ms=0".into());
             let (name, value) = setting.split_once('=').ok_or_else(no_pair)?;
             let known = values.get_mut(name);
@@ -239,11 +239,11 @@ impl Args {
             *known = serde_json::from_str(value).map_err(|error| bad(error.to_string()))?;
         }
         let all = set.join(" ");
-        let bad = |problem: String| BadSetting { setting: all.clone(), problem };
+        let bad = |problem: String| InvalidSetting { setting: all.clone(), problem };
         let policy: Policy =
             serde_json::from_value(values).map_err(|error| bad(error.to_string()))?;
         policy.check().map_err(|error| bad(error.to_string()))?;
-        Ok(Ours {
+        Ok(ShippedPolicy {
             policy,
             boards: true,
             roads: true,
@@ -255,7 +255,7 @@ impl Args {
     }
 
     /// Returns whether a contender runs.
-    pub(crate) fn runs(&self, who: Who) -> bool {
+    pub(crate) fn runs(&self, who: ContenderName) -> bool {
         self.surge.is_empty() && self.only.contains(&who)
     }
 
@@ -271,11 +271,11 @@ impl Args {
     }
 
     /// Returns the settings that all contenders share.
-    pub(crate) fn terms(&self) -> Terms {
+    pub(crate) fn terms(&self) -> SharedSettings {
         let soft_ms = self.soft_s.map(|s| s * 1_000);
         let patience_ms = self.patience_s * 1_000;
         let batch_ms = self.batch_s * 1_000;
-        Terms { patience_ms, soft_ms, batch_ms }
+        SharedSettings { patience_ms, soft_ms, batch_ms }
     }
 
     /// Returns the files; `None` if the town is invented.
@@ -307,7 +307,7 @@ mod tests {
         args: Args,
     }
 
-    fn ours(words: &str) -> Result<Ours, BadSetting> {
+    fn ours(words: &str) -> Result<ShippedPolicy, InvalidSetting> {
         let words = ["compare"].into_iter().chain(words.split_whitespace());
         Command::try_parse_from(words).unwrap().args.ours()
     }
@@ -354,7 +354,7 @@ mod tests {
         let runs = |words: &str| {
             let words = ["compare"].into_iter().chain(words.split_whitespace());
             let args = Command::try_parse_from(words).unwrap().args;
-            Who::ALL.map(|who| args.runs(who))
+            ContenderName::ALL.map(|who| args.runs(who))
         };
         assert_eq!(runs(""), [true; 4]);
         assert_eq!(runs("--only ours,batch"), [true, false, false, true]);

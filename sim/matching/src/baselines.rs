@@ -2,7 +2,7 @@
 //! a batch. Each of them sees everything, and needs no messages to the cars.
 
 use crate::event_queue::Queue;
-use crate::fleet::{Arrival, Fleet, Reached};
+use crate::fleet::{Arrival, ArrivalKind, Fleet};
 use crate::random_draws::Draws;
 use pathfinding::kuhn_munkres::kuhn_munkres_min;
 use pathfinding::matrix::Matrix;
@@ -25,7 +25,7 @@ pub enum Rule {
 
 /// A reference policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub struct Reference {
+pub struct Baseline {
     /// How cars are chosen.
     pub rule: Rule,
     /// A car farther away than this is not sent, in milliseconds of driving.
@@ -33,22 +33,22 @@ pub struct Reference {
 }
 
 /// An event of a run.
-enum Due {
-    Rpc(usize),
+enum SimEvent {
+    Request(usize),
     Response(usize, usize),
     Arrive(Arrival),
     Round,
 }
 
 /// Cost of a pair that is not allowed, in milliseconds: more than all others together.
-const NEVER_MS: i64 = 1 << 40;
+const FORBIDDEN_COST_MS: i64 = 1 << 40;
 
 struct Run<'s, 'a> {
-    street: &'s mut Fleet<'a>,
-    policy: Reference,
+    fleet: &'s mut Fleet<'a>,
+    policy: Baseline,
     patience_ms: u64,
     draws: Draws,
-    queue: Queue<Due>,
+    queue: Queue<SimEvent>,
     waiting: BTreeSet<usize>,
     /// Cars with an open offer.
     requested: BTreeSet<usize>,
@@ -57,56 +57,58 @@ struct Run<'s, 'a> {
 
 /// Runs a reference policy to its end. Returns how long each decision took, in microseconds.
 pub fn run(
-    street: &mut Fleet<'_>,
-    policy: Reference,
+    fleet: &mut Fleet<'_>,
+    policy: Baseline,
     patience_ms: u64,
     draws: Draws,
     clock: &dyn Clock,
 ) -> Vec<u64> {
     let mut queue = Queue::default();
-    for (rider, request) in street.requests.iter().enumerate() {
-        queue.push(request.at_ms, Due::Rpc(rider));
+    for (rider, request) in fleet.requests.iter().enumerate() {
+        queue.push(request.at_ms, SimEvent::Request(rider));
     }
     if let Rule::Batch(_) = policy.rule {
-        queue.push(0, Due::Round);
+        queue.push(0, SimEvent::Round);
     }
     let waiting = BTreeSet::new();
     let requested = BTreeSet::new();
     let declined = BTreeSet::new();
-    let mut run = Run { street, policy, patience_ms, draws, queue, waiting, requested, declined };
+    let mut run = Run { fleet, policy, patience_ms, draws, queue, waiting, requested, declined };
     let mut took_us = Vec::new();
-    let mut to_come = run.street.requests.len();
+    let mut remaining_requests = run.fleet.requests.len();
     while let Some((now_ms, due)) = run.queue.pop() {
         let begun_us = clock.precise_us();
         let decides = match due {
-            Due::Rpc(rider) => {
-                to_come -= 1;
+            SimEvent::Request(rider) => {
+                remaining_requests -= 1;
                 run.waiting.insert(rider);
-                run.look(now_ms, Some(rider), None)
+                run.assign_greedily(now_ms, Some(rider), None)
             }
-            Due::Response(rider, car) => run.responded(now_ms, rider, car),
-            Due::Arrive(arrival) => match run.street.reach(arrival) {
-                Some(Reached::Stop(_, next)) => {
-                    run.queue.push(next.at_ms, Due::Arrive(next));
+            SimEvent::Response(rider, car) => run.on_response(now_ms, rider, car),
+            SimEvent::Arrive(arrival) => match run.fleet.reach(arrival) {
+                Some(ArrivalKind::Stop(_, next)) => {
+                    run.queue.push(next.at_ms, SimEvent::Arrive(next));
                     false
                 }
-                Some(Reached::End) => run.look(now_ms, None, Some(arrival.car)),
+                Some(ArrivalKind::End) => run.assign_greedily(now_ms, None, Some(arrival.car)),
                 None => false,
             },
-            Due::Round => {
+            SimEvent::Round => {
                 if let Rule::Batch(every_ms) = policy.rule
-                    && (to_come > 0 || !run.waiting.is_empty() || !run.requested.is_empty())
+                    && (remaining_requests > 0
+                        || !run.waiting.is_empty()
+                        || !run.requested.is_empty())
                 {
-                    run.queue.push(now_ms + every_ms, Due::Round);
+                    run.queue.push(now_ms + every_ms, SimEvent::Round);
                 }
-                run.round(now_ms)
+                run.assign_batch(now_ms)
             }
         };
         if decides {
             took_us.push(clock.precise_us().saturating_sub(begun_us));
         }
     }
-    run.street.finish();
+    run.fleet.finish();
     took_us
 }
 
@@ -114,24 +116,24 @@ impl Run<'_, '_> {
     /// Returns the estimated driving time of a pair in milliseconds; `None` if the pair is not
     /// allowed.
     fn estimate(&self, now_ms: u64, rider: usize, car: usize) -> Option<u64> {
-        let ms = self.draws.estimate(rider, car, self.street.eta_ms(car, rider));
-        let waited_ms = now_ms - self.street.requests[rider].at_ms;
+        let ms = self.draws.estimate(rider, car, self.fleet.eta_ms(car, rider));
+        let waited_ms = now_ms - self.fleet.requests[rider].at_ms;
         let may = ms <= self.policy.cap_ms && waited_ms + ms <= self.patience_ms;
         (may && !self.declined.contains(&(rider, car))).then_some(ms)
     }
 
     fn is_free(&self, car: usize) -> bool {
-        self.street.is_free(car) && !self.requested.contains(&car)
+        self.fleet.is_free(car) && !self.requested.contains(&car)
     }
 
     /// Assigns greedily after a request, or after a car became free. Returns false if the policy is
     /// not greedy.
-    fn look(&mut self, now_ms: u64, rider: Option<usize>, car: Option<usize>) -> bool {
+    fn assign_greedily(&mut self, now_ms: u64, rider: Option<usize>, car: Option<usize>) -> bool {
         if matches!(self.policy.rule, Rule::Batch(_)) {
             return false;
         }
         if let Some(rider) = rider {
-            let cars = (0..self.street.cars.len()).filter(|car| self.is_free(*car));
+            let cars = (0..self.fleet.cars.len()).filter(|car| self.is_free(*car));
             let nearest =
                 cars.filter_map(|car| Some((self.estimate(now_ms, rider, car)?, car))).min();
             if let Some((_, car)) = nearest {
@@ -142,7 +144,7 @@ impl Run<'_, '_> {
         }
         if let Some(car) = car.filter(|car| self.is_free(*car)) {
             let patience_ms = self.patience_ms;
-            let requests = self.street.requests;
+            let requests = self.fleet.requests;
             self.waiting.retain(|rider| now_ms - requests[*rider].at_ms <= patience_ms);
             let oldest = self.waiting.iter().copied();
             let oldest = { oldest }.find(|rider| self.estimate(now_ms, *rider, car).is_some());
@@ -154,14 +156,14 @@ impl Run<'_, '_> {
     }
 
     /// Assigns idle cars to waiting riders optimally. Returns false if no rider waits.
-    fn round(&mut self, now_ms: u64) -> bool {
+    fn assign_batch(&mut self, now_ms: u64) -> bool {
         let patience_ms = self.patience_ms;
-        let requests = self.street.requests;
+        let requests = self.fleet.requests;
         self.waiting.retain(|rider| now_ms - requests[*rider].at_ms <= patience_ms);
         let riders: Vec<usize> = self.waiting.iter().copied().collect();
         let cars: Vec<usize> =
-            (0..self.street.cars.len()).filter(|car| self.is_free(*car)).collect();
-        for (rider, car) in optimum(riders.len(), cars.len(), |rider, car| {
+            (0..self.fleet.cars.len()).filter(|car| self.is_free(*car)).collect();
+        for (rider, car) in optimal_assignment(riders.len(), cars.len(), |rider, car| {
             self.estimate(now_ms, riders[rider], cars[car])
         }) {
             self.request(now_ms, riders[rider], cars[car]);
@@ -174,28 +176,28 @@ impl Run<'_, '_> {
         self.requested.insert(car);
         let (_, after_ms) = self.draws.respond(rider, car);
         if after_ms == 0 {
-            self.responded(now_ms, rider, car);
+            self.on_response(now_ms, rider, car);
         } else {
-            self.queue.push(now_ms + after_ms, Due::Response(rider, car));
+            self.queue.push(now_ms + after_ms, SimEvent::Response(rider, car));
         }
     }
 
-    fn responded(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
+    fn on_response(&mut self, now_ms: u64, rider: usize, car: usize) -> bool {
         self.requested.remove(&car);
         if self.draws.respond(rider, car).0 {
-            let arrival = self.street.send(car, rider, Insertion::default(), now_ms);
-            self.queue.push(arrival.at_ms, Due::Arrive(arrival));
+            let arrival = self.fleet.send(car, rider, Insertion::default(), now_ms);
+            self.queue.push(arrival.at_ms, SimEvent::Arrive(arrival));
             return false;
         }
         self.declined.insert((rider, car));
         self.waiting.insert(rider);
-        self.look(now_ms, Some(rider), Some(car))
+        self.assign_greedily(now_ms, Some(rider), Some(car))
     }
 }
 
 /// Returns the largest set of pairs of `rows` and `columns`. Of all such sets, it is the one of the
 /// least cost. Pairs without a cost are not allowed.
-pub fn optimum(
+pub fn optimal_assignment(
     rows: usize,
     columns: usize,
     cost: impl Fn(usize, usize) -> Option<u64>,
@@ -221,14 +223,14 @@ pub fn optimum(
     let mut kept: Vec<usize> = costs.iter().flatten().map(|(_, b)| *b).collect();
     kept.sort_unstable();
     kept.dedup();
-    let mut weights = Matrix::new(few, kept.len().max(few), NEVER_MS);
+    let mut weights = Matrix::new(few, kept.len().max(few), FORBIDDEN_COST_MS);
     for (a, costs) in costs.iter().enumerate() {
         for (ms, b) in costs {
             weights[(a, kept.partition_point(|known| known < b))] = *ms;
         }
     }
     let (_, chosen) = kuhn_munkres_min(&weights);
-    let pairs = chosen.into_iter().enumerate().filter(|pair| weights[pair] < NEVER_MS);
+    let pairs = chosen.into_iter().enumerate().filter(|pair| weights[pair] < FORBIDDEN_COST_MS);
     let pairs = pairs.map(|(a, column)| (a, kept[column]));
     pairs.map(|(a, b)| if turned { (b, a) } else { (a, b) }).collect()
 }
@@ -239,13 +241,13 @@ mod tests {
     use proptest::prelude::*;
 
     /// Tries all ways to pair. Returns the most pairs, and their least cost.
-    fn brute(costs: &[Vec<Option<u64>>], row: usize, taken: u32) -> (usize, u64) {
+    fn brute_force(costs: &[Vec<Option<u64>>], row: usize, taken: u32) -> (usize, u64) {
         let Some(options) = costs.get(row) else { return (0, 0) };
         let better = |a: (usize, u64), b: (usize, u64)| if (b.0, a.1) > (a.0, b.1) { b } else { a };
-        let mut best = brute(costs, row + 1, taken);
+        let mut best = brute_force(costs, row + 1, taken);
         for (column, cost) in options.iter().enumerate() {
             if let Some(cost) = cost.filter(|_| taken & 1 << column == 0) {
-                let (pairs, sum) = brute(costs, row + 1, taken | 1 << column);
+                let (pairs, sum) = brute_force(costs, row + 1, taken | 1 << column);
                 best = better(best, (pairs + 1, sum + cost));
             }
         }
@@ -260,9 +262,9 @@ mod tests {
                 prop::collection::vec(prop::collection::vec(cost, columns), rows)
             })
         ) {
-            let pairs = optimum(costs.len(), costs[0].len(), |row, column| costs[row][column]);
+            let pairs = optimal_assignment(costs.len(), costs[0].len(), |row, column| costs[row][column]);
             let sum: u64 = pairs.iter().map(|(row, column)| costs[*row][*column].unwrap()).sum();
-            prop_assert_eq!((pairs.len(), sum), brute(&costs, 0, 0));
+            prop_assert_eq!((pairs.len(), sum), brute_force(&costs, 0, 0));
         }
     }
 }

@@ -3,7 +3,7 @@
 use proto::record::rides::itinerary::Action;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use roads::{Map, Matrix, MatrixError, NEVER, OFF_ROAD_MAX_M};
+use roads::{Map, Matrix, MatrixError, OFF_ROAD_MAX_M, UNREACHABLE};
 use serde::Serialize;
 use std::fmt;
 
@@ -47,19 +47,19 @@ pub struct City {
     /// Driving times between the junctions.
     pub network: Matrix,
     /// What the files contain, but the city leaves out.
-    pub left_out: LeftOut,
+    pub left_out: SkippedRows,
 }
 
 /// Number of rows in the files that are too far from the streets, such as a ride from 0,0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct LeftOut {
+pub struct SkippedRows {
     /// Rows of rides.
     pub rides: usize,
     /// Rows of stands.
     pub stands: usize,
 }
 
-impl fmt::Display for LeftOut {
+impl fmt::Display for SkippedRows {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { rides, stands } = self;
         match (rides, stands) {
@@ -83,7 +83,7 @@ impl City {
 
     /// Returns every `n`th request and stand. `offset` shifts the selection. The published runs
     /// made three smaller cities of one in this way.
-    pub fn every(&self, n: usize, offset: usize) -> (Vec<Request>, Vec<u32>) {
+    pub fn every_nth(&self, n: usize, offset: usize) -> (Vec<Request>, Vec<u32>) {
         let keep = |i: &usize| (i + offset).is_multiple_of(n);
         let requests = (0..self.requests.len()).filter(keep).map(|i| self.requests[i]);
         let stands = (0..self.stands.len()).filter(keep).map(|i| self.stands[i]);
@@ -131,11 +131,11 @@ pub fn town(plan: Plan, step: &(dyn Fn() + Sync)) -> Result<City, MatrixError> {
             Request::new(at_ms, from, anywhere(&mut rng))
         })
         .collect();
-    requests.retain(|it| network.ms(it.from, it.to) < NEVER && it.from != it.to);
+    requests.retain(|it| network.ms(it.from, it.to) < UNREACHABLE && it.from != it.to);
     requests.sort_by_key(|request| (request.at_ms, request.from, request.to));
     let stands = (0..plan.stands).map(|_| anywhere(&mut rng)).collect();
     let name = format!("invented town, seed {}", plan.seed);
-    Ok(City { name, requests, stands, network, left_out: LeftOut::default() })
+    Ok(City { name, requests, stands, network, left_out: SkippedRows::default() })
 }
 
 #[cfg(test)]
@@ -156,8 +156,8 @@ mod tests {
     #[test]
     fn the_parts_of_a_city_are_disjoint_and_all_of_it() {
         let town = town(Plan { side: 6, requests: 20, ..Plan::TOWN }, &|| {}).unwrap();
-        let parts: usize = (0..3).map(|offset| town.every(3, offset).0.len()).sum();
+        let parts: usize = (0..3).map(|offset| town.every_nth(3, offset).0.len()).sum();
         assert_eq!(parts, town.requests.len());
-        assert_eq!(town.every(5, 1).0[0], town.requests[4]);
+        assert_eq!(town.every_nth(5, 1).0[0], town.requests[4]);
     }
 }

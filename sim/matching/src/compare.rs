@@ -2,12 +2,12 @@
 //! the results. Then it runs all policies on other seeds, and computes paired differences.
 
 use super::lower_bound;
-use crate::args::{Args, Who};
+use crate::args::{Args, ContenderName};
 use crate::city::{City, Request};
-use crate::contest::{Contender, Terms};
+use crate::contest::{Contender, SharedSettings};
 use crate::random_draws::{Draws, Realism};
 use crate::score::{Difference, Score, TIE_SHARE};
-use crate::shipped_policy::Ours;
+use crate::shipped_policy::ShippedPolicy;
 use indicatif::ProgressBar;
 use parking_lot::Mutex;
 use proto::units::Clock;
@@ -17,9 +17,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// The first seed for tuning, far from the seeds that are compared.
-const TUNE_FROM: u64 = 1_000_001;
+const FIRST_TUNING_SEED: u64 = 1_000_001;
 /// How much less than batch nearest may serve, where it must serve as many: one point.
-const FEWER: f64 = 0.01;
+const SERVED_TOLERANCE: f64 = 0.01;
 
 /// The role of a policy in a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -27,7 +27,7 @@ const FEWER: f64 = 0.01;
 pub enum Role {
     /// The optimal assignment at regular intervals.
     Batch,
-    /// The same every two seconds.
+    /// The optimal assignment every two seconds.
     QuickBatch,
     /// The nearest car, without a cap.
     Plain,
@@ -71,7 +71,7 @@ pub struct Row {
 
 /// The result of one policy with one cap, on the seeds for tuning.
 #[derive(Debug, Clone, Serialize)]
-pub struct Swept {
+pub struct SweepResult {
     /// Family of the policy.
     pub family: &'static str,
     /// Name of the policy with its cap.
@@ -89,7 +89,7 @@ pub struct Table {
     /// Name of the set of disturbances.
     pub world: String,
     /// Every policy with every cap.
-    pub swept: Vec<Swept>,
+    pub swept: Vec<SweepResult>,
     /// The policies that ran, in this order: both batches, plain nearest, nearest tuned in two ways,
     /// ours, the ablations of ours, and ours with sharing. Or ours with each rule for surge.
     pub rows: Vec<Row>,
@@ -119,7 +119,7 @@ pub struct Draw {
 pub fn table(
     city: &City,
     args: &Args,
-    ours: &Ours,
+    ours: &ShippedPolicy,
     cars: usize,
     (world, realism): (&str, Realism),
     clock: &dyn Clock,
@@ -129,15 +129,16 @@ pub fn table(
     let draw = |seed: u64| {
         let every = usize::try_from(args.every).unwrap_or(1);
         let offset = usize::try_from(seed).unwrap_or(0) % every;
-        let (requests, all) = city.every(every, offset);
+        let (requests, all) = city.every_nth(every, offset);
         let requests = args.extra_riders().add(requests, &city.network, seed);
         let stands = if every > 1 { all } else { city.fleet(cars, seed) };
         Draw { requests, stands, draws: Draws { seed, realism } }
     };
-    let cars = draw(TUNE_FROM).stands.len();
-    let swept = if args.runs(Who::Tuned) {
+    let cars = draw(FIRST_TUNING_SEED).stands.len();
+    let swept = if args.runs(ContenderName::Tuned) {
         bar.set_message(format!("{cars} cars, {world}: sweep"));
-        let tune: Vec<Draw> = (TUNE_FROM..TUNE_FROM + args.tune_seeds).map(draw).collect();
+        let tune: Vec<Draw> =
+            (FIRST_TUNING_SEED..FIRST_TUNING_SEED + args.tune_seeds).map(draw).collect();
         let all = sweep(terms, ours);
         let scores = runs(&city.network, &all, &tune, terms, clock, bar);
         let scores = scores.iter().map(|runs| Score::mean(runs));
@@ -150,7 +151,7 @@ pub fn table(
     bar.set_message(format!("{cars} cars, {world}"));
     let checked: Vec<Draw> = (1..args.seeds + 1).map(draw).collect();
     let results = runs(&city.network, &contenders, &checked, terms, clock, bar);
-    let swept = swept.into_iter().map(|(it, score)| Swept {
+    let swept = swept.into_iter().map(|(it, score)| SweepResult {
         family: it.family,
         name: it.name,
         share: score.share,
@@ -159,7 +160,12 @@ pub fn table(
     let swept = swept.collect();
     let bound_min = args.soft_s.and_then(|soft_s| {
         let least = |it: &Draw| {
-            lower_bound::least_min(&city.network, &it.requests, &it.stands, soft_s * 1_000)
+            lower_bound::lower_bound_minutes(
+                &city.network,
+                &it.requests,
+                &it.stands,
+                soft_s * 1_000,
+            )
         };
         let each: Option<Vec<f64>> = checked.iter().map(least).collect();
         each.map(|each| each.iter().sum::<f64>() / each.len().max(1) as f64)
@@ -172,27 +178,31 @@ pub fn table(
 }
 
 /// Returns the contenders that run, in the order of their rows.
-fn contenders(args: &Args, ours: &Ours, swept: &[(Contender, Score)]) -> Vec<(Role, Contender)> {
+fn contenders(
+    args: &Args,
+    ours: &ShippedPolicy,
+    swept: &[(Contender, Score)],
+) -> Vec<(Role, Contender)> {
     let terms = args.terms();
     let mut all = Vec::new();
-    if args.runs(Who::Batch) {
+    if args.runs(ContenderName::Batch) {
         all.push((Role::Batch, Contender::batch(terms)));
         all.push((Role::QuickBatch, Contender::quick_batch(terms)));
     }
-    if args.runs(Who::Nearest) {
+    if args.runs(ContenderName::Nearest) {
         all.push((Role::Plain, Contender::plain(terms)));
     }
-    if args.runs(Who::Tuned) {
+    if args.runs(ContenderName::Tuned) {
         let (greedy, others) = swept.split_at(Contender::greedy(terms).len());
         let batch = others[Contender::batches(terms).len() - 1].1;
         let named = |name: &str, share| {
-            let tuned = &greedy[least(greedy, share)].0;
+            let tuned = &greedy[best_index(greedy, share)].0;
             Contender { name: format!("{name}: {}", tuned.name), ..tuned.clone() }
         };
         all.push((Role::Tuned, named("tuned", 0.0)));
-        all.push((Role::Serving, named("tuned, serving", batch.share - FEWER)));
+        all.push((Role::Serving, named("tuned, serving", batch.share - SERVED_TOLERANCE)));
     }
-    if args.runs(Who::Ours) {
+    if args.runs(ContenderName::Ours) {
         let ships = Contender::ours(ours);
         let ablations = if args.ablations { ships.ablations() } else { Vec::new() };
         all.push((Role::Ours, ships));
@@ -232,21 +242,21 @@ fn row(
 }
 
 /// Returns nearest in all its variants, then batch and ours with each cap.
-fn sweep(terms: Terms, ours: &Ours) -> Vec<Contender> {
+fn sweep(terms: SharedSettings, ours: &ShippedPolicy) -> Vec<Contender> {
     [Contender::greedy(terms), Contender::batches(terms), Contender::capped(terms, ours)].concat()
 }
 
 /// Returns the number of runs of a table, for the progress bar.
-pub fn steps(args: &Args, ours: &Ours) -> u64 {
+pub fn steps(args: &Args, ours: &ShippedPolicy) -> u64 {
     let terms = args.terms();
-    let tuned = args.runs(Who::Tuned);
+    let tuned = args.runs(ContenderName::Tuned);
     let swept = if tuned { sweep(terms, ours).len() as u64 } else { 0 };
-    let ablations = match args.ablations && args.runs(Who::Ours) {
+    let ablations = match args.ablations && args.runs(ContenderName::Ours) {
         true => Contender::ours(ours).ablations().len(),
         false => 0,
     };
-    let checked = Who::ALL.into_iter().filter(|who| args.runs(*who)).count();
-    let second_rows = usize::from(tuned) + usize::from(args.runs(Who::Batch));
+    let checked = ContenderName::ALL.into_iter().filter(|who| args.runs(*who)).count();
+    let second_rows = usize::from(tuned) + usize::from(args.runs(ContenderName::Batch));
     let checked = checked
         + second_rows
         + ablations
@@ -259,7 +269,7 @@ pub fn steps(args: &Args, ours: &Ours) -> u64 {
 
 /// Returns the index of the policy with the least penalised wait among those that serve at least
 /// this share. If there is none, returns the one that serves the most.
-fn least(scores: &[(Contender, Score)], share: f64) -> usize {
+fn best_index(scores: &[(Contender, Score)], share: f64) -> usize {
     let fits = |score: &&(usize, &Score)| score.1.share >= share - TIE_SHARE;
     let all: Vec<(usize, &Score)> = scores.iter().map(|(_, score)| score).enumerate().collect();
     let best = all.iter().filter(fits).min_by(|a, b| a.1.penalised_s.total_cmp(&b.1.penalised_s));
@@ -273,7 +283,7 @@ pub fn runs(
     roads: &Matrix,
     contenders: &[Contender],
     draws: &[Draw],
-    terms: Terms,
+    terms: SharedSettings,
     clock: &dyn Clock,
     bar: &ProgressBar,
 ) -> Vec<Vec<Score>> {

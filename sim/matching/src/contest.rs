@@ -1,12 +1,12 @@
 //! The contenders, and one run of a contender.
 
 use super::{baselines, shipped_policy};
-use crate::baselines::{Reference, Rule};
+use crate::baselines::{Baseline, Rule};
 use crate::city::Request;
 use crate::fleet::Fleet;
 use crate::random_draws::Draws;
 use crate::score::Score;
-use crate::shipped_policy::Ours;
+use crate::shipped_policy::ShippedPolicy;
 use crate::surge::Surge;
 use proto::units::Clock;
 use roads::Matrix;
@@ -19,21 +19,21 @@ pub struct Contender {
     /// Family of the policy. The sweep compares the caps of each family.
     pub family: &'static str,
     /// The policy itself.
-    pub does: Does,
+    pub kind: ContenderKind,
 }
 
 /// The kind of a contender.
 #[derive(Debug, Clone)]
-pub enum Does {
+pub enum ContenderKind {
     /// A reference policy, which sees everything and sends cars without messages.
-    Reference(Reference),
+    Reference(Baseline),
     /// The shipped cores.
-    Ours(Box<Ours>),
+    Ours(Box<ShippedPolicy>),
 }
 
 /// Settings that all contenders share.
 #[derive(Debug, Clone, Copy)]
-pub struct Terms {
+pub struct SharedSettings {
     /// How long riders wait for a car to arrive, in milliseconds.
     pub patience_ms: u64,
     /// Pickups later than this are late, in milliseconds. `None` if lateness does not count.
@@ -53,7 +53,7 @@ pub const CAPS_S: [u64; 6] = [60, 90, 120, 150, 200, 250];
 /// optimal assignment of a batch, and the shipped policy.
 pub const FAMILIES: [&str; 4] = ["nearest, at once", "nearest, in order", "batch", "ours"];
 
-impl Terms {
+impl SharedSettings {
     /// Returns the caps of the sweep that are below the patience, and the patience itself, in
     /// milliseconds.
     pub fn caps_ms(self) -> Vec<u64> {
@@ -65,19 +65,19 @@ impl Terms {
 impl Contender {
     fn reference(family: usize, rule: Rule, cap_ms: u64) -> Self {
         let family = FAMILIES[family];
-        let does = Does::Reference(Reference { rule, cap_ms });
-        Self { name: format!("{family}, cap {} s", cap_ms / 1_000), family, does }
+        let kind = ContenderKind::Reference(Baseline { rule, cap_ms });
+        Self { name: format!("{family}, cap {} s", cap_ms / 1_000), family, kind }
     }
 
     /// Returns nearest in all its variants, for tuning.
-    pub fn greedy(terms: Terms) -> Vec<Self> {
+    pub fn greedy(terms: SharedSettings) -> Vec<Self> {
         let rules = [(0, Rule::AtOnce), (1, Rule::Fifo)];
         let of = |cap_ms| move |(family, rule)| Self::reference(family, rule, cap_ms);
         terms.caps_ms().into_iter().flat_map(|cap_ms| rules.map(of(cap_ms))).collect()
     }
 
     /// Returns batch with each cap. The last cap is the riders' patience.
-    pub fn batches(terms: Terms) -> Vec<Self> {
+    pub fn batches(terms: SharedSettings) -> Vec<Self> {
         let rule = Rule::Batch(terms.batch_ms);
         let of = |cap_ms| Self::reference(2, rule, cap_ms);
         terms.caps_ms().into_iter().map(of).collect()
@@ -85,53 +85,57 @@ impl Contender {
 
     /// Returns nearest at once or never, with no cap except the riders' patience. It is the
     /// simplest policy.
-    pub fn plain(terms: Terms) -> Self {
+    pub fn plain(terms: SharedSettings) -> Self {
         let name = "nearest, plain".into();
         Self { name, ..Self::reference(0, Rule::AtOnce, terms.patience_ms) }
     }
 
     /// Returns the optimal assignment at regular intervals.
-    pub fn batch(terms: Terms) -> Self {
+    pub fn batch(terms: SharedSettings) -> Self {
         let name = format!("batch {} s", terms.batch_ms / 1_000);
         Self { name, ..Self::reference(2, Rule::Batch(terms.batch_ms), terms.patience_ms) }
     }
 
     /// Returns the optimal assignment at intervals of [`QUICK_BATCH_MS`].
-    pub fn quick_batch(terms: Terms) -> Self {
-        Self::batch(Terms { batch_ms: QUICK_BATCH_MS, ..terms })
+    pub fn quick_batch(terms: SharedSettings) -> Self {
+        Self::batch(SharedSettings { batch_ms: QUICK_BATCH_MS, ..terms })
     }
 
     /// Returns the shipped policy, with so many percent of the riders willing to share.
-    pub fn sharing(ours: &Ours, share_pct: u8) -> Self {
+    pub fn sharing(ours: &ShippedPolicy, share_pct: u8) -> Self {
         let name = format!("ours, {share_pct} % willing to share");
-        Self { name, ..Self::ours(&Ours { share_pct, ..ours.clone() }) }
+        Self { name, ..Self::ours(&ShippedPolicy { share_pct, ..ours.clone() }) }
     }
 
     /// Returns the shipped policy, with so many percent of the riders booking for later.
-    pub fn scheduling(ours: &Ours, scheduled_pct: u8) -> Self {
+    pub fn scheduling(ours: &ShippedPolicy, scheduled_pct: u8) -> Self {
         let name = format!("ours, {scheduled_pct} % book for later");
-        Self { name, ..Self::ours(&Ours { scheduled_pct, ..ours.clone() }) }
+        Self { name, ..Self::ours(&ShippedPolicy { scheduled_pct, ..ours.clone() }) }
     }
 
     /// Returns the shipped policy, with so many percent of the drivers following its advice.
-    pub fn advising(ours: &Ours, follow_pct: u8) -> Self {
+    pub fn advising(ours: &ShippedPolicy, follow_pct: u8) -> Self {
         let name = format!("ours, {follow_pct} % follow advice");
-        Self { name, ..Self::ours(&Ours { follow_pct, ..ours.clone() }) }
+        Self { name, ..Self::ours(&ShippedPolicy { follow_pct, ..ours.clone() }) }
     }
 
     /// Returns the shipped policy.
-    pub fn ours(ours: &Ours) -> Self {
-        Self { name: "ours".into(), family: FAMILIES[3], does: Does::Ours(Box::new(ours.clone())) }
+    pub fn ours(ours: &ShippedPolicy) -> Self {
+        Self {
+            name: "ours".into(),
+            family: FAMILIES[3],
+            kind: ContenderKind::Ours(Box::new(ours.clone())),
+        }
     }
 
     /// Returns the shipped policy with a rule for surge.
-    pub fn surging(ours: &Ours, surge: Surge) -> Self {
+    pub fn surging(ours: &ShippedPolicy, surge: Surge) -> Self {
         let name = format!("ours, surge {}", surge.rule);
-        Self { name, ..Self::ours(&Ours { surge: Some(surge), ..ours.clone() }) }
+        Self { name, ..Self::ours(&ShippedPolicy { surge: Some(surge), ..ours.clone() }) }
     }
 
     /// Returns the shipped policy with each cap.
-    pub fn capped(terms: Terms, ours: &Ours) -> Vec<Self> {
+    pub fn capped(terms: SharedSettings, ours: &ShippedPolicy) -> Vec<Self> {
         let of = |cap_ms: u64| {
             let mut capped = ours.clone();
             capped.policy.pickup_cap_ms = u32::try_from(cap_ms).unwrap_or(u32::MAX);
@@ -142,12 +146,12 @@ impl Contender {
 
     /// Returns this contender with one part left out or added at a time.
     pub fn ablations(&self) -> Vec<Self> {
-        let Does::Ours(ours) = &self.does else { return Vec::new() };
-        let of = |name: &str, change: &dyn Fn(&mut Ours)| {
+        let ContenderKind::Ours(ours) = &self.kind else { return Vec::new() };
+        let of = |name: &str, change: &dyn Fn(&mut ShippedPolicy)| {
             let mut changed = (**ours).clone();
             change(&mut changed);
-            let does = Does::Ours(Box::new(changed));
-            Self { name: format!("ours, {name}"), family: self.family, does }
+            let kind = ContenderKind::Ours(Box::new(changed));
+            Self { name: format!("ours, {name}"), family: self.family, kind }
         };
         vec![
             of("first come", &|it| it.policy.claim_window_ms = 0),
@@ -166,18 +170,18 @@ impl Contender {
     pub fn run(
         &self,
         (roads, requests, stands): (&Matrix, &[Request], &[u32]),
-        terms: Terms,
+        terms: SharedSettings,
         draws: Draws,
         clock: &dyn Clock,
     ) -> Score {
-        let mut street =
+        let mut fleet =
             Fleet { patience_ms: terms.patience_ms, ..Fleet::new(roads, requests, stands) };
-        let took_us = match &self.does {
-            Does::Reference(policy) => {
-                baselines::run(&mut street, *policy, terms.patience_ms, draws, clock)
+        let took_us = match &self.kind {
+            ContenderKind::Reference(policy) => {
+                baselines::run(&mut fleet, *policy, terms.patience_ms, draws, clock)
             }
-            Does::Ours(ours) => shipped_policy::run(&mut street, ours, draws, clock),
+            ContenderKind::Ours(ours) => shipped_policy::run(&mut fleet, ours, draws, clock),
         };
-        Score::of(&street, terms.patience_ms, terms.soft_ms, took_us)
+        Score::of(&fleet, terms.patience_ms, terms.soft_ms, took_us)
     }
 }

@@ -3,7 +3,7 @@
 use crate::city::Request;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use roads::{Matrix, NEVER};
+use roads::{Matrix, UNREACHABLE};
 
 /// How many riders are added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl ExtraRiders {
             let at_ms = rng.random_range(last_ms / 3..=last_ms * 2 / 3);
             let first = rng.random_range(0..known);
             let ends = (first..first + known).map(|at| requests[at % known].to);
-            let to = { ends }.find(|to| *to != from && roads.ms(from, *to) < NEVER);
+            let to = { ends }.find(|to| *to != from && roads.ms(from, *to) < UNREACHABLE);
             requests.extend(to.map(|to| Request::new(at_ms, from, to)));
         }
         requests.sort_by_key(|request| request.at_ms);

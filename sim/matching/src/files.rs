@@ -2,7 +2,7 @@
 //! (`roads::demand`). All places are moved to junctions.
 
 use crate::CompareError;
-use crate::city::{City, LeftOut, Request};
+use crate::city::{City, Request, SkippedRows};
 use indicatif::ProgressBar;
 use roads::{Map, Matrix, demand};
 use std::path::PathBuf;
@@ -44,7 +44,8 @@ pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareErro
             return Err(CompareError::OffRoad(what));
         }
     }
-    let left_out = LeftOut { rides: all_rides - requests.len(), stands: all_stands - stands.len() };
+    let left_out =
+        SkippedRows { rides: all_rides - requests.len(), stands: all_stands - stands.len() };
     let name = files.demand.file_name().unwrap_or_default().to_string_lossy().into_owned();
     Ok(City { name, requests, stands, network, left_out })
 }
@@ -78,7 +79,7 @@ mod tests {
             edges: file("edges.csv", &format!("from,to,length_km,travel_time_s\n{roads}")),
         };
         let read = city(&files, &|| {}).unwrap();
-        assert_eq!(read.left_out, LeftOut { rides: 2, stands: 1 });
+        assert_eq!(read.left_out, SkippedRows { rides: 2, stands: 1 });
         let ends: Vec<_> = read.requests.iter().map(|it| (it.from, it.to)).collect();
         assert_eq!(ends, [(0, 2), (2, 0)], "the last ride begins at the nearest street");
     }
@@ -105,7 +106,7 @@ mod tests {
         assert_eq!(read.requests[0], Request::new(0, 1, 0));
         assert_eq!(read.requests[1], Request { passengers: 3, ..Request::new(4_000, 0, 1) });
         assert_eq!(read.stands, [0]);
-        assert_eq!(read.left_out, LeftOut { rides: 1, stands: 0 });
+        assert_eq!(read.left_out, SkippedRows { rides: 1, stands: 0 });
         assert_eq!((read.network.ms(0, 1), read.network.ms(1, 0)), (300_000, 250_000));
         files.fleet = file("sea.csv", "idx,node_lat,node_lon\n0,0,0\n");
         assert!(matches!(city(&files, &|| {}), Err(CompareError::OffRoad("stand"))));

@@ -2,7 +2,7 @@
 //! send. Everything after that is the same for all of them: a car drives to its stops in their order.
 
 use crate::city::Request;
-use crate::surge::Figures;
+use crate::surge::SurgeStats;
 use proto::record::rides::itinerary::{Action, Insertion};
 use roads::Matrix;
 
@@ -71,7 +71,7 @@ pub struct Arrival {
 
 /// What happened at an [`Arrival`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reached {
+pub enum ArrivalKind {
     /// The car has arrived at this stop. Contains the next arrival.
     Stop(Stop, Arrival),
     /// The last rider has got out, and the car is free.
@@ -80,7 +80,7 @@ pub enum Reached {
 
 /// A point of a car's way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Passage {
+pub struct Waypoint {
     pub junction: u32,
     /// When the car can leave it, in milliseconds.
     pub at_ms: u64,
@@ -105,7 +105,7 @@ pub struct Fleet<'a> {
     /// Total distance driven, in metres.
     pub driven_m: u64,
     /// What surge did. `None` if the run has no rule for it.
-    pub surge: Option<Figures>,
+    pub surge: Option<SurgeStats>,
     /// Share of the searches in a crowded place, 0 to 1. Only the shipped policy has searches.
     pub crowded_share: f64,
 }
@@ -144,7 +144,7 @@ impl<'a> Fleet<'a> {
     }
 
     /// Returns the rider that a car is on its way to, if that rider rides alone and at once.
-    pub fn fetches(&self, car: usize) -> Option<usize> {
+    pub fn pickup_target(&self, car: usize) -> Option<usize> {
         let (rider, action) = *self.cars[car].stops.first()?;
         let Rider { shares, is_scheduled, .. } = self.riders[rider];
         (action == Action::Pickup && !shares && !is_scheduled).then_some(rider)
@@ -209,9 +209,9 @@ impl<'a> Fleet<'a> {
         self.next_arrival(car)
     }
 
-    /// Cancels a car that [fetches](Self::fetches) a rider. It is free at the next junction.
-    pub fn call_off(&mut self, car: usize, now_ms: u64) {
-        let Some(rider) = self.fetches(car) else { return };
+    /// Cancels a car that [fetches](Self::pickup_target) a rider. It is free at the next junction.
+    pub fn cancel_pickup(&mut self, car: usize, now_ms: u64) {
+        let Some(rider) = self.pickup_target(car) else { return };
         self.drive_until(car, now_ms);
         let known = &mut self.cars[car];
         known.stops.clear();
@@ -233,14 +233,14 @@ impl<'a> Fleet<'a> {
     }
 
     /// Lets a car arrive. Returns `None` if its stops have changed since the arrival was planned.
-    pub fn reach(&mut self, Arrival { car, at_ms, leg }: Arrival) -> Option<Reached> {
+    pub fn reach(&mut self, Arrival { car, at_ms, leg }: Arrival) -> Option<ArrivalKind> {
         if leg != self.cars[car].leg {
             return None;
         }
         let Some((rider, action)) = self.cars[car].stops.first().copied() else {
             self.cars[car].is_busy = false;
             self.cars[car].idle_since_ms = at_ms;
-            return Some(Reached::End);
+            return Some(ArrivalKind::End);
         };
         self.drive_until(car, u64::MAX);
         let known = &mut self.cars[car];
@@ -256,7 +256,7 @@ impl<'a> Fleet<'a> {
                 }
             }
         }
-        Some(Reached::Stop((rider, action), self.next_arrival(car)))
+        Some(ArrivalKind::Stop((rider, action), self.next_arrival(car)))
     }
 
     fn aboard(&self, car: usize) -> impl Iterator<Item = usize> {
@@ -270,9 +270,9 @@ impl<'a> Fleet<'a> {
     }
 
     /// Returns the first junction that a car reaches at `now_ms` or later. It does not pass its next stop.
-    pub fn passes(&self, car: usize, now_ms: u64) -> Passage {
+    pub fn next_waypoint(&self, car: usize, now_ms: u64) -> Waypoint {
         let Car { at, ready_ms, stops, .. } = &self.cars[car];
-        let mut passage = Passage { junction: *at, at_ms: *ready_ms, metres: 0 };
+        let mut passage = Waypoint { junction: *at, at_ms: *ready_ms, metres: 0 };
         let goal = stops.first().map_or(*at, |stop| self.junction(*stop));
         while passage.at_ms < now_ms
             && let Some(road) = self.roads.next(passage.junction, goal)
@@ -286,19 +286,19 @@ impl<'a> Fleet<'a> {
 
     /// Returns from where a car can change its way if it is told so at `then_ms`, and the stops that it
     /// has left by then.
-    pub fn turns(&self, car: usize, then_ms: u64) -> (Passage, &[Stop]) {
-        let passage = self.passes(car, then_ms);
+    pub fn reroute_point(&self, car: usize, then_ms: u64) -> (Waypoint, &[Stop]) {
+        let passage = self.next_waypoint(car, then_ms);
         match (self.cars[car].stops.split_first(), self.next_arrival(car).at_ms) {
             (Some((_, rest)), at_ms) if at_ms <= then_ms => {
-                (Passage { at_ms: at_ms + DWELL_MS, ..passage }, rest)
+                (Waypoint { at_ms: at_ms + DWELL_MS, ..passage }, rest)
             }
             _ => (passage, &self.cars[car].stops),
         }
     }
 
-    /// Moves a car to the junction that it [passes](Self::passes), and counts the drive.
+    /// Moves a car to the junction that it [passes](Self::next_waypoint), and counts the drive.
     fn drive_until(&mut self, car: usize, now_ms: u64) {
-        let Passage { junction, at_ms, metres } = self.passes(car, now_ms);
+        let Waypoint { junction, at_ms, metres } = self.next_waypoint(car, now_ms);
         let is_empty = self.aboard(car).next().is_none();
         let known = &mut self.cars[car];
         let driving_ms = if is_empty { &mut known.fetching_ms } else { &mut known.earning_ms };

@@ -21,6 +21,8 @@ pub mod event_queue;
 pub mod extra_riders;
 pub mod files;
 pub mod fleet;
+#[cfg(test)]
+mod frozen_clock;
 pub mod lower_bound;
 pub mod random_draws;
 pub mod report;
@@ -46,7 +48,7 @@ pub enum CompareError {
     File(#[from] roads::SourceError),
     /// A setting of the policy is invalid.
     #[error(transparent)]
-    Setting(#[from] args::BadSetting),
+    Setting(#[from] args::InvalidSetting),
     /// The network has no junctions, or too many.
     #[error(transparent)]
     Network(#[from] roads::MatrixError),

@@ -14,16 +14,16 @@ use pathfinding::kuhn_munkres::kuhn_munkres_min;
 use pathfinding::matrix::Matrix as Grid;
 use roads::Matrix;
 
-/// The most riders. The table takes 8 bytes for each pair of a rider and a place, 160 MB at most.
+/// Maximum number of riders. The table takes 8 bytes for each pair of a rider and a place, 160 MB at most.
 pub const RIDERS_MAX: usize = 3_000;
-/// The most cars. See [`RIDERS_MAX`].
+/// Maximum number of cars. See [`RIDERS_MAX`].
 pub const CARS_MAX: usize = 3_700;
 /// Weight of each minute of a late pickup. It counts twice, since the rider also arrives late.
-pub const LATE_TWICE: u64 = 2;
+pub const LATE_PICKUP_WEIGHT: u64 = 2;
 
 /// Returns the driving, and twice the lateness of pickups, that cannot be avoided, in minutes.
 /// `None` if there are no requests, or more riders or cars than the table holds.
-pub fn least_min(
+pub fn lower_bound_minutes(
     roads: &Matrix,
     requests: &[Request],
     stands: &[u32],
@@ -42,7 +42,7 @@ pub fn least_min(
     let cost_ms = |rider: &Request, (ready_ms, place): (u64, u32)| {
         let drive_ms = u64::from(roads.ms(place, rider.from));
         let late_ms = (ready_ms + drive_ms).saturating_sub(rider.at_ms + soft_ms);
-        i64::try_from(drive_ms + LATE_TWICE * late_ms).unwrap_or(i64::MAX)
+        i64::try_from(drive_ms + LATE_PICKUP_WEIGHT * late_ms).unwrap_or(i64::MAX)
     };
     let costs = requests.iter().flat_map(|rider| places.iter().map(|place| cost_ms(rider, *place)));
     let weights = Grid::from_vec(requests.len(), places.len(), costs.collect()).ok()?;
@@ -54,27 +54,14 @@ pub fn least_min(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::baselines::{self, Reference, Rule};
+    use crate::baselines::{self, Baseline, Rule};
     use crate::city::{Plan, town};
     use crate::fleet::Fleet;
+    use crate::frozen_clock::FrozenClock;
     use crate::random_draws::{Draws, Realism};
     use crate::score::Score;
-    use proto::units::Clock;
-    use proto::{MonoMs, WallMs};
 
-    #[derive(Debug)]
-    struct Still;
-
-    impl Clock for Still {
-        fn mono(&self) -> MonoMs {
-            MonoMs(0)
-        }
-        fn wall(&self) -> WallMs {
-            WallMs(0)
-        }
-    }
-
-    const EVER_MS: u64 = 36_000_000;
+    const UNLIMITED_PATIENCE_MS: u64 = 36_000_000;
 
     #[test]
     fn nobody_who_serves_all_is_below_the_bound_and_a_lone_ride_meets_it() {
@@ -83,13 +70,13 @@ mod tests {
         for (riders, cars) in [(1, 1), (60, 5), (60, 20), (60, 60)] {
             let stands = town.fleet(cars, 3);
             let requests = &town.requests[..riders];
-            let least_min = least_min(&town.network, requests, &stands, soft_ms).unwrap();
+            let least_min = lower_bound_minutes(&town.network, requests, &stands, soft_ms).unwrap();
             for rule in [Rule::Fifo, Rule::Batch(10_000), Rule::Batch(60_000)] {
-                let mut street = Fleet::new(&town.network, requests, &stands);
-                let policy = Reference { rule, cap_ms: EVER_MS };
+                let mut fleet = Fleet::new(&town.network, requests, &stands);
+                let policy = Baseline { rule, cap_ms: UNLIMITED_PATIENCE_MS };
                 let draws = Draws { seed: 1, realism: Realism::NONE };
-                baselines::run(&mut street, policy, EVER_MS, draws, &Still);
-                let score = Score::of(&street, EVER_MS, Some(soft_ms), Vec::new());
+                baselines::run(&mut fleet, policy, UNLIMITED_PATIENCE_MS, draws, &FrozenClock);
+                let score = Score::of(&fleet, UNLIMITED_PATIENCE_MS, Some(soft_ms), Vec::new());
                 assert!((score.share - 1.0).abs() < 1e-9, "all are served");
                 let over_min = score.cost_min - least_min;
                 assert!(over_min >= -1e-6, "{rule:?}: {over_min} minutes below the bound");

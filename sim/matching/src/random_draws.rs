@@ -112,7 +112,7 @@ impl Draws {
 
     /// Returns the highest surge that a rider accepts: a number between 0 and 1 to the power of
     /// `-1 / elasticity`, at most [`ACCEPTED_MAX`].
-    pub fn accepts(&self, rider: usize, elasticity: f64) -> f64 {
+    pub fn accepted_surge(&self, rider: usize, elasticity: f64) -> f64 {
         // The upper 53 bits, which `f64` has exactly. Zero would give infinity.
         let number = ((self.draw(7, rider, 0) >> 11) + 1) as f64 / (1_u64 << 53) as f64;
         number.powf(-1.0 / elasticity).min(ACCEPTED_MAX)
@@ -130,12 +130,12 @@ impl Draws {
 
     /// Returns some number, for tests that need different places with every seed.
     #[cfg(test)]
-    pub(crate) fn some_number(&self, n: usize) -> u64 {
+    pub(crate) fn arbitrary_number(&self, n: usize) -> u64 {
         self.draw(6, n, 0)
     }
 
     /// Returns whether the `n`th claim of a rider is lost.
-    pub fn lost(&self, rider: usize, n: u64) -> bool {
+    pub fn is_claim_lost(&self, rider: usize, n: u64) -> bool {
         self.draw(5, rider, n) % 100 < self.realism.loss_pct.into()
     }
 }

@@ -1,8 +1,8 @@
 //! The figures of a run.
 
 use crate::fleet::{DWELL_MS, Fleet, Rider};
-use crate::lower_bound::LATE_TWICE;
-use crate::surge::Figures;
+use crate::lower_bound::LATE_PICKUP_WEIGHT;
+use crate::surge::SurgeStats;
 use serde::Serialize;
 use std::cmp::Ordering;
 
@@ -73,45 +73,44 @@ pub struct Score {
     pub crowded_share: f64,
     /// What surge did. `None` if the run has no rule for it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub surge: Option<Figures>,
+    pub surge: Option<SurgeStats>,
 }
 
 impl Score {
     /// Returns the figures of a run that is over. `decisions_us` may be in any order.
     pub fn of(
-        street: &Fleet<'_>,
+        fleet: &Fleet<'_>,
         patience_ms: u64,
         soft_ms: Option<u64>,
         mut decisions_us: Vec<u64>,
     ) -> Self {
-        let served = || street.riders.iter().zip(street.requests).filter(|(rider, _)| rider.served);
+        let served = || fleet.riders.iter().zip(fleet.requests).filter(|(rider, _)| rider.served);
         let mut waits: Vec<u64> =
             served().map(|(rider, request)| rider.pickup_ms - request.at_ms).collect();
         waits.sort_unstable();
         decisions_us.sort_unstable();
         let n = waits.len() as f64;
-        let all = street.requests.len().max(1) as f64;
+        let all = fleet.requests.len().max(1) as f64;
         let sum_s = waits.iter().sum::<u64>() as f64 / 1_000.0;
         let s = |ms: u64| ms as f64 / 1_000.0;
         let over_ms = served().map(|(rider, _)| rider.pickup_ms).max().unwrap_or(1);
-        let busy_ms: u64 = street.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
+        let busy_ms: u64 = fleet.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
         let busy_ms = busy_ms + 2 * DWELL_MS * waits.len() as u64;
         let late_ms: u64 = soft_ms
             .map_or(0, |soft_ms| waits.iter().map(|wait_ms| wait_ms.saturating_sub(soft_ms)).sum());
-        let driving_ms: u64 = street.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
-        let swaps: u64 = street.riders.iter().map(|rider| u64::from(rider.swaps)).sum();
-        let online_ms = over_ms as f64 * street.cars.len().max(1) as f64;
+        let driving_ms: u64 = fleet.cars.iter().map(|car| car.earning_ms + car.fetching_ms).sum();
+        let swaps: u64 = fleet.riders.iter().map(|rider| u64::from(rider.swaps)).sum();
+        let online_ms = over_ms as f64 * fleet.cars.len().max(1) as f64;
         let delays_ms =
-            street.riders.iter().enumerate().filter(|(_, it)| it.served).map(|(number, it)| {
-                it.dropoff_ms.saturating_sub(
-                    street.requests[number].at_ms + DWELL_MS + street.ride_ms(number),
-                )
+            fleet.riders.iter().enumerate().filter(|(_, it)| it.served).map(|(number, it)| {
+                it.dropoff_ms
+                    .saturating_sub(fleet.requests[number].at_ms + DWELL_MS + fleet.ride_ms(number))
             });
         let count = |which: &dyn Fn(&Rider) -> bool| {
-            street.riders.iter().filter(|it| which(it)).count() as f64
+            fleet.riders.iter().filter(|it| which(it)).count() as f64
         };
         let shared = count(&|it| it.by_ms.is_some()).max(1.0);
-        let follows = |car: usize| street.cars[car].follows_advice;
+        let follows = |car: usize| fleet.cars[car].follows_advice;
         let is_plain = |it: &Rider| !it.shares && !it.is_scheduled;
         let scheduled = count(&|it| it.is_scheduled).max(1.0);
         let on_time = served()
@@ -135,18 +134,18 @@ impl Score {
             wait_p50_s: s(percentile(&waits, 50)),
             wait_p95_s: s(percentile(&waits, 95)),
             penalised_s: (sum_s + (all - n) * s(patience_ms)) / all,
-            deadhead_km: street.deadhead_m as f64 / 1_000.0 / n.max(1.0),
-            deadhead_share: street.deadhead_m as f64 / street.driven_m.max(1) as f64,
+            deadhead_km: fleet.deadhead_m as f64 / 1_000.0 / n.max(1.0),
+            deadhead_share: fleet.deadhead_m as f64 / fleet.driven_m.max(1) as f64,
             idle_share: (1.0 - busy_ms as f64 / online_ms).max(0.0),
-            gini: gini(street.cars.iter().map(|car| car.earning_ms).collect()),
+            gini: gini(fleet.cars.iter().map(|car| car.earning_ms).collect()),
             swaps: swaps as f64 / n.max(1.0),
             decision_p50_us: percentile(&decisions_us, 50) as f64,
             decision_p95_us: percentile(&decisions_us, 95) as f64,
             driving_min: driving_ms as f64 / 60_000.0,
             late_min: late_ms as f64 / 60_000.0,
-            cost_min: (driving_ms + LATE_TWICE * late_ms) as f64 / 60_000.0,
-            crowded_share: street.crowded_share,
-            surge: street.surge,
+            cost_min: (driving_ms + LATE_PICKUP_WEIGHT * late_ms) as f64 / 60_000.0,
+            crowded_share: fleet.crowded_share,
+            surge: fleet.surge,
         }
     }
 
@@ -181,7 +180,7 @@ impl Score {
             on_time_share: of(|it| it.on_time_share),
             followers_share: of(|it| it.followers_share),
             crowded_share: of(|it| it.crowded_share),
-            surge: Figures::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
+            surge: SurgeStats::mean(&runs.iter().map(|it| it.surge).collect::<Vec<_>>()),
         }
     }
 }

@@ -52,12 +52,12 @@ pub enum Rule {
 /// The text is not a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be none, fixed=1.5 (1 to 5), ratio, feedback or feedback-soon")]
-pub struct NoRule;
+pub struct ParseRuleError;
 
 impl FromStr for Rule {
-    type Err = NoRule;
+    type Err = ParseRuleError;
 
-    fn from_str(text: &str) -> Result<Self, NoRule> {
+    fn from_str(text: &str) -> Result<Self, ParseRuleError> {
         Ok(match text {
             "none" => Self::None,
             "ratio" => Self::Ratio,
@@ -67,7 +67,7 @@ impl FromStr for Rule {
                 let times: Option<f64> = text.strip_prefix("fixed=").and_then(|it| it.parse().ok());
                 Self::Fixed(bp(times
                     .filter(|it| (1.0..=ACCEPTED_MAX).contains(it))
-                    .ok_or(NoRule)?))
+                    .ok_or(ParseRuleError)?))
             }
         })
     }
@@ -95,7 +95,7 @@ pub struct Surge {
 
 /// What surge did in a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Figures {
+pub struct SurgeStats {
     /// Share of riders who left because of the surge, 0 to 1.
     pub left_share: f64,
     /// Share of the bookings that were served, 0 to 1.
@@ -108,7 +108,7 @@ pub struct Figures {
     pub reversals: f64,
 }
 
-impl Figures {
+impl SurgeStats {
     /// Returns the mean of runs, figure by figure. `None` if a run has no figures.
     pub fn mean(runs: &[Option<Self>]) -> Option<Self> {
         let runs: Vec<Self> = runs.iter().copied().collect::<Option<_>>()?;
@@ -175,7 +175,7 @@ impl Prices {
     /// Returns whether a rider was shown a surge that they accept.
     fn books(&self, rider: usize) -> bool {
         let shown_bp = self.shown_bp[rider];
-        shown_bp > 0 && times(shown_bp) <= self.draws.accepts(rider, self.surge.elasticity)
+        shown_bp > 0 && times(shown_bp) <= self.draws.accepted_surge(rider, self.surge.elasticity)
     }
 
     /// Counts riders and cars, and computes the table of the next minute. `found` returns whether a
@@ -221,13 +221,13 @@ impl Prices {
     }
 
     /// Returns the figures of a run that is over. `served` returns whether a rider was picked up.
-    pub fn figures(&self, requests: &[Request], served: impl Fn(usize) -> bool) -> Figures {
+    pub fn figures(&self, requests: &[Request], served: impl Fn(usize) -> bool) -> SurgeStats {
         let booked: Vec<usize> = (0..requests.len()).filter(|rider| self.books(*rider)).collect();
         let share = |part: f64, of: usize| part / of.max(1) as f64;
-        let accepts = |rider: &usize| self.draws.accepts(*rider, self.surge.elasticity);
+        let accepts = |rider: &usize| self.draws.accepted_surge(*rider, self.surge.elasticity);
         let picked_up: Vec<usize> = booked.iter().copied().filter(|rider| served(*rider)).collect();
         let surge: f64 = booked.iter().map(|rider| times(self.shown_bp[*rider])).sum();
-        Figures {
+        SurgeStats {
             left_share: share((requests.len() - booked.len()) as f64, requests.len()),
             booked_share: share(picked_up.len() as f64, booked.len()),
             value: picked_up.iter().map(accepts).sum(),
@@ -301,7 +301,7 @@ mod tests {
         let rules = ["none", "fixed=1.5", "ratio", "feedback", "feedback-soon"];
         assert_eq!(rules.map(|it| it.parse::<Rule>().unwrap().to_string()), rules);
         for wrong in ["", "fixed", "fixed=0.9", "fixed=6", "fixed=NaN", "surge"] {
-            assert_eq!(wrong.parse::<Rule>(), Err(NoRule), "{wrong}");
+            assert_eq!(wrong.parse::<Rule>(), Err(ParseRuleError), "{wrong}");
         }
     }
 

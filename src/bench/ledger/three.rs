@@ -18,12 +18,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// Passes frames to the other ledgers in this process.
-struct Wires {
+struct InProcessTransport {
     me: NodeId,
     all: Arc<OnceLock<BTreeMap<NodeId, Replicated>>>,
 }
 
-impl Peers for Wires {
+impl Peers for InProcessTransport {
     fn call(
         &self,
         to: NodeId,
@@ -41,9 +41,9 @@ impl Peers for Wires {
 
 /// A state machine of keys and values. The first eight bytes of a command are the key.
 #[derive(Default)]
-struct Registers(BTreeMap<Vec<u8>, Vec<u8>>);
+struct KeyValueMachine(BTreeMap<Vec<u8>, Vec<u8>>);
 
-impl StateMachine for Registers {
+impl StateMachine for KeyValueMachine {
     fn apply(&mut self, _: WallMs, _: Level, command: &[u8]) -> Applied {
         let key = command.get(..8).unwrap_or_default().to_vec();
         self.0.insert(key.clone(), command.to_vec());
@@ -97,9 +97,9 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
             pages: Arc::new(MemoryPages::default()),
             simulated: None,
             clock: Arc::clone(&clock),
-            peers: Arc::new(Wires { me: node, all: Arc::clone(&all) }),
-            living: Arc::new(move || living.clone()),
-            new_machine: Arc::new(|_| Box::new(Registers::default())),
+            peers: Arc::new(InProcessTransport { me: node, all: Arc::clone(&all) }),
+            live_nodes: Arc::new(move || living.clone()),
+            new_machine: Arc::new(|_| Box::new(KeyValueMachine::default())),
         };
         let opened = Replicated::open(settings, parts).await;
         ledgers.insert(node, opened.map_err(|error| BenchError::Ledger(error.to_string()))?);

@@ -1,7 +1,7 @@
 //! Pulls a backup from a running cluster, and deletes old backups.
 
-use super::repository::{FORMAT, Manifest, Repository, Stored, name_of};
-use super::{AT_ONCE, BackupError, Place, progress};
+use super::repository::{FORMAT, Manifest, Repository, StoredFile, name_of};
+use super::{BackupError, CONCURRENCY, RepositoryArgs, progress};
 use crate::commands::{NodeOption, Session};
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
 use base64::Engine as _;
@@ -20,14 +20,14 @@ const HOUR_MS: u64 = 60 * 60 * 1_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
 pub(super) async fn create(
-    place: &Place,
+    place: &RepositoryArgs,
     keep_days: u16,
     target: &NodeOption,
 ) -> Result<String, BackupError> {
     let repository = Repository::create(&place.url)?;
     let session = Session::new(target)?;
     let now = SystemClock::new().wall();
-    repository.locked(now, Box::pin(back_up(&repository, &session, keep_days))).await
+    repository.with_lock(now, Box::pin(back_up(&repository, &session, keep_days))).await
 }
 
 async fn back_up(
@@ -106,7 +106,7 @@ async fn pull(
     repository: &Repository,
     session: &Session<'_>,
     roots: Vec<BackupLink>,
-    known: &BTreeMap<String, Stored>,
+    known: &BTreeMap<String, StoredFile>,
 ) -> Result<(Vec<String>, u64), BackupError> {
     let path = format!("{PATH}/object");
     let store = async |BackupLink { name, handle }| {
@@ -131,7 +131,7 @@ async fn pull(
                 bar.inc_length(1);
             }
         }
-        while running.len() < AT_ONCE
+        while running.len() < CONCURRENCY
             && let Some((_, link)) = waiting.pop_first()
         {
             running.push(store(link));
@@ -148,7 +148,7 @@ async fn pull(
 /// number of deleted backups. All clocks may have jumped ahead, so one run deletes those of two days at most.
 async fn prune(
     repository: &Repository,
-    mut unneeded: BTreeMap<String, Stored>,
+    mut unneeded: BTreeMap<String, StoredFile>,
     now: WallMs,
     keep_days: u16,
 ) -> Result<usize, BackupError> {
@@ -217,10 +217,10 @@ mod tests {
         let repository = Repository::open(folder.path().to_str().unwrap()).unwrap();
         let now = SystemClock::new().wall();
         let others = async {
-            let second = repository.locked(now, async { Ok(()) }).await;
-            let later = repository.locked(now.plus_ms(DAY_MS), async { Ok(()) }).await;
+            let second = repository.with_lock(now, async { Ok(()) }).await;
+            let later = repository.with_lock(now.plus_ms(DAY_MS), async { Ok(()) }).await;
             Ok((second.is_ok(), later.is_ok()))
         };
-        assert_eq!(repository.locked(now, others).await.unwrap(), (false, true));
+        assert_eq!(repository.with_lock(now, others).await.unwrap(), (false, true));
     }
 }

@@ -30,11 +30,11 @@ pub(super) const FORMAT: u32 = 1;
 const MANIFESTS: &str = "manifests";
 const OBJECTS: [&str; 3] = ["states", "segments", "incidents"];
 /// Ends the name of an object that is not encrypted. Other names end with the id of their key.
-const CLEAR: &str = "clear";
+const PLAINTEXT_SUFFIX: &str = "clear";
 const LOCK: &str = "lock";
-const RENEW_EVERY: Duration = Duration::from_secs(30);
+const LOCK_RENEW_INTERVAL: Duration = Duration::from_secs(30);
 /// A lock that was not renewed for this long belongs to a run that has died, in milliseconds.
-const LOCK_MS: u64 = 5 * 60 * 1_000;
+const LOCK_TTL_MS: u64 = 5 * 60 * 1_000;
 const CHECKSUM_LEN: usize = 32;
 
 /// Describes a complete backup.
@@ -63,7 +63,7 @@ impl Manifest {
         keys: &StorageKeys,
         allows_clear: bool,
     ) -> Result<(), BackupError> {
-        let has_clear = self.objects.iter().any(|object| object.ends_with(CLEAR));
+        let has_clear = self.objects.iter().any(|object| object.ends_with(PLAINTEXT_SUFFIX));
         if has_clear && keys.first().is_some() && !allows_clear {
             return Err(BackupError::Usage(format!(
                 "{name} is not encrypted, so it could be forged. If the cluster had no storage keys at \
@@ -82,7 +82,7 @@ impl Manifest {
 
 /// A file in a repository.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Stored {
+pub(super) struct StoredFile {
     pub(super) bytes: u64,
     pub(super) at: WallMs,
 }
@@ -128,7 +128,7 @@ impl Repository {
         Ok(Self { url: url.to_owned(), store, folder })
     }
 
-    /// Does the same, and creates a folder that is missing.
+    /// Opens a repository, and creates its folder if that is missing.
     pub(super) fn create(url: &str) -> Result<Self, BackupError> {
         if !url.contains("://") {
             let failed =
@@ -138,10 +138,10 @@ impl Repository {
         Self::open(url)
     }
 
-    async fn files(&self, folder: &str) -> Result<BTreeMap<String, Stored>, BackupError> {
+    async fn files(&self, folder: &str) -> Result<BTreeMap<String, StoredFile>, BackupError> {
         let files = self.store.list(Some(&folder.into())).map_ok(|file| {
             let at = WallMs(file.last_modified.timestamp_millis().try_into().unwrap_or(0));
-            (file.location.into(), Stored { bytes: file.size, at })
+            (file.location.into(), StoredFile { bytes: file.size, at })
         });
         Ok(files.try_collect().await?)
     }
@@ -153,7 +153,7 @@ impl Repository {
     }
 
     /// Returns all objects, whether or not a backup needs them.
-    pub(super) async fn objects(&self) -> Result<BTreeMap<String, Stored>, BackupError> {
+    pub(super) async fn objects(&self) -> Result<BTreeMap<String, StoredFile>, BackupError> {
         let mut all = BTreeMap::new();
         for folder in OBJECTS {
             all.append(&mut self.files(folder).await?);
@@ -179,14 +179,14 @@ impl Repository {
 
     pub(super) async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
         #[derive(Deserialize)]
-        struct Head {
+        struct ManifestHeader {
             format: u32,
             version: String,
         }
         let path = manifest_path(name);
         let text = self.read(&path).await?;
         let damaged = |_| self.damaged(&path, "is damaged");
-        let Head { format, version } = serde_json::from_slice(&text).map_err(damaged)?;
+        let ManifestHeader { format, version } = serde_json::from_slice(&text).map_err(damaged)?;
         if format > FORMAT {
             return Err(BackupError::Usage(format!(
                 "{name} needs release {version} or a later one"
@@ -273,22 +273,23 @@ impl Repository {
         keys: &StorageKeys,
     ) -> Result<Vec<u8>, BackupError> {
         let sealed = self.get(name).await?;
-        let key =
-            StorageKeys::key_of(&sealed).map_or_else(|| CLEAR.to_owned(), |id| id.to_string());
+        let key = StorageKeys::key_of(&sealed)
+            .map_or_else(|| PLAINTEXT_SUFFIX.to_owned(), |id| id.to_string());
         let opened = keys.open(name.as_bytes(), &sealed).ok().filter(|_| name.ends_with(&key));
         opened.ok_or_else(|| self.damaged(name, "was changed"))
     }
 
     /// Does some work while no other run does. Without the lock, one could delete an object that the other
     /// has just decided not to send again.
-    pub(super) async fn locked<T>(
+    pub(super) async fn with_lock<T>(
         &self,
         now: WallMs,
         work: impl Future<Output = Result<T, BackupError>>,
     ) -> Result<T, BackupError> {
         let lock = Path::from(LOCK);
         if let Ok(held) = self.store.head(&lock).await
-            && now.0.saturating_sub(LOCK_MS) > held.last_modified.timestamp_millis().unsigned_abs()
+            && now.0.saturating_sub(LOCK_TTL_MS)
+                > held.last_modified.timestamp_millis().unsigned_abs()
         {
             self.store.delete(&lock).await?;
         }
@@ -304,7 +305,7 @@ impl Repository {
         };
         let renewal = async {
             loop {
-                tokio::time::sleep(RENEW_EVERY).await;
+                tokio::time::sleep(LOCK_RENEW_INTERVAL).await;
                 if let Err(error) = self.store.put(&lock, text.into()).await {
                     return error;
                 }
@@ -313,7 +314,7 @@ impl Repository {
         let done = tokio::select! {
             done = work => done,
             failed = renewal => Err(failed.into()),
-            () = node::startup::told_to_stop() => Err(BackupError::Failed("interrupted".to_owned())),
+            () = node::startup::shutdown_signal() => Err(BackupError::Failed("interrupted".to_owned())),
         };
         let _ends_by_itself = self.store.delete(&lock).await;
         done

@@ -4,7 +4,7 @@
 //! restore that fails or is killed leaves nothing that could be started.
 
 use super::repository::{Manifest, Repository};
-use super::{AT_ONCE, BackupError, Chosen, progress};
+use super::{BackupError, BackupSelector, CONCURRENCY, progress};
 use crate::commands::ledger::StorageKeysFile;
 use actors::deps::RandomSource as _;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -26,7 +26,7 @@ use std::fs;
 use std::path::Path;
 use std::pin::pin;
 
-const LOG_DRAFT: &str = "log.draft";
+const TEMP_LOG_DIR: &str = "log.draft";
 
 /// Reads the objects of one backup.
 struct Reader<'a> {
@@ -49,7 +49,7 @@ impl Reader<'_> {
             name.starts_with(folder) && group.is_none_or(is_of)
         });
         let read = stream::iter(names).map(|name| self.repository.open_object(name, self.keys));
-        read.buffered(AT_ONCE).inspect(|_| self.bar.inc(1))
+        read.buffered(CONCURRENCY).inspect(|_| self.bar.inc(1))
     }
 
     async fn image(&self, group: u16) -> Result<Image, BackupError> {
@@ -58,14 +58,14 @@ impl Reader<'_> {
 }
 
 /// Explains an error that is not in the chosen backup.
-fn of_newest(error: impl std::fmt::Display) -> BackupError {
+fn newest_backup_error(error: impl std::fmt::Display) -> BackupError {
     BackupError::Failed(format!(
         "the newest backup is read for its erasures, unless you add --ignore-newer: {error}"
     ))
 }
 
 pub(super) async fn restore(
-    chosen: &Chosen,
+    chosen: &BackupSelector,
     dir: &Path,
     keys: &StorageKeysFile,
     ignores_newer: bool,
@@ -81,7 +81,7 @@ pub(super) async fn restore(
     let repository = &Repository::open(&chosen.place.url)?;
     let (name, manifest) = repository.choose(chosen.backup.as_deref()).await?;
     let newest = repository.choose(ignores_newer.then_some(&*name)).await;
-    let (newest_name, newest) = newest.map_err(of_newest)?;
+    let (newest_name, newest) = newest.map_err(newest_backup_error)?;
     manifest.check_key(&name, keys, chosen.allow_clear)?;
     newest.check_key(&newest_name, keys, chosen.allow_clear)?;
     let backup =
@@ -142,9 +142,10 @@ async fn write(
     for group in 1..=restore.partitions() {
         let image = backup.image(group).await?;
         let erasures = match later {
-            Some(later) => {
-                erasures(&image.live(), &later.image(group).await.map_err(of_newest)?.live())
-            }
+            Some(later) => erasures(
+                &image.live(),
+                &later.image(group).await.map_err(newest_backup_error)?.live(),
+            ),
             None => Vec::new(),
         };
         erased += erasures.len();
@@ -164,8 +165,8 @@ async fn write(
         store.write(batch).map_err(DirectoryError::from)?;
     }
     store.sync().map_err(DirectoryError::from)?;
-    restore.finish(&mut open(LOG_DRAFT)?, backup.manifest.cluster.clone())?;
-    let named = fs::rename(dir.join(LOG_DRAFT), dir.join("log"));
+    restore.finish(&mut open(TEMP_LOG_DIR)?, backup.manifest.cluster.clone())?;
+    let named = fs::rename(dir.join(TEMP_LOG_DIR), dir.join("log"));
     named.and_then(|()| fs::File::open(dir)?.sync_all()).map_err(|error| failed(&error))?;
     Ok((erased, trips))
 }
@@ -185,7 +186,7 @@ fn payments_off() -> NewDocument {
 
 /// Returns the commands that repeat the erasures which a partition has in a later backup.
 fn erasures(restored: &LiveRecords, later: &LiveRecords) -> Vec<Vec<u8>> {
-    let prefix = Key::of_tombstones();
+    let prefix = Key::tombstones_prefix();
     let tombstones =
         later.starting_at(prefix.clone()).take_while(|(key, _)| key.starts_with(&prefix));
     let command = |(key, value): (&[u8], &[u8])| {

@@ -1,7 +1,7 @@
 //! The arguments of `hansom client`: riders, drivers, places and nodes.
 
 use super::error::CommandError;
-use crate::commands::Bearer;
+use crate::commands::Credentials;
 use api::client::{Key, Party, Token};
 use api::{NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewVehicle, Proof, Recipient};
 use clap::builder::{StringValueParser, TypedValueParser};
@@ -10,13 +10,13 @@ use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
 use std::str::FromStr;
 
 /// The start of the address of a proxy with TLS.
-const TLS: &str = "https://";
+const HTTPS_PREFIX: &str = "https://";
 /// The default node, as it is after parsing.
 const DEFAULT_NODE: &str = "127.0.0.1:8001";
 
 /// The nodes and the token for requests, and the format of responses.
 #[derive(Debug, Clone, clap::Args)]
-pub(in crate::commands) struct Reaching {
+pub(in crate::commands) struct ConnectionArgs {
     /// Nodes of the cluster, separated by commas. The first one that responds lists the others,
     /// unless one has TLS (`https://...`). Then only these are used.
     #[arg(
@@ -30,14 +30,14 @@ pub(in crate::commands) struct Reaching {
     )]
     pub(in crate::commands) node: Vec<String>,
     #[command(flatten)]
-    pub(in crate::commands) bearer: Bearer,
+    pub(in crate::commands) bearer: Credentials,
     /// Print the JSON of the API instead of tables. Commands that show changes print one object per
     /// line.
     #[arg(long, global = true)]
     pub(in crate::commands) json: bool,
 }
 
-impl Reaching {
+impl ConnectionArgs {
     /// Returns the token, if there is one.
     pub(in crate::commands) fn token(&self) -> Result<Option<Token>, CommandError> {
         let token = self.bearer.text().map(Token::new).transpose();
@@ -58,7 +58,7 @@ impl Reaching {
 
 /// The idempotency key of a change.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(super) struct Keyed {
+pub(super) struct IdempotencyArgs {
     /// Use this idempotency key instead of a new one, to settle a command whose outcome is unknown.
     #[arg(long)]
     pub(super) key: Option<Key>,
@@ -89,7 +89,7 @@ pub(super) struct DriverArgs {
     #[arg(value_parser = driver)]
     pub(super) driver: DriverId,
     #[command(flatten)]
-    pub(super) keyed: Keyed,
+    pub(super) idempotency: IdempotencyArgs,
 }
 
 /// The options of commands that respond to an offer.
@@ -101,7 +101,7 @@ pub(super) struct ResponseArgs {
     /// Offer (off_...); without it, the driver's pending offer.
     pub(super) offer: Option<OfferId>,
     #[command(flatten)]
-    pub(super) keyed: Keyed,
+    pub(super) idempotency: IdempotencyArgs,
 }
 
 /// The options of commands that take a step of a trip.
@@ -113,7 +113,7 @@ pub(super) struct StepArgs {
     #[arg(long, value_parser = driver)]
     pub(super) driver: DriverId,
     #[command(flatten)]
-    pub(super) keyed: Keyed,
+    pub(super) idempotency: IdempotencyArgs,
 }
 
 /// The options of `start`.
@@ -247,7 +247,7 @@ impl HistoryArgs {
 
 /// The options of commands about a ride that is over.
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct RiddenArgs {
+pub(super) struct PastTripArgs {
     /// Trip (trp_...); without it, the last one that was not cancelled.
     pub(super) trip: Option<TripId>,
     #[command(flatten)]
@@ -258,20 +258,20 @@ pub(super) struct RiddenArgs {
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct RateArgs {
     #[command(flatten)]
-    pub(super) ridden: RiddenArgs,
+    pub(super) ridden: PastTripArgs,
     /// Stars, 1 to 5.
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5))]
     pub(super) stars: u8,
     #[command(flatten)]
-    pub(super) keyed: Keyed,
+    pub(super) idempotency: IdempotencyArgs,
 }
 
 /// The options of `cancel`.
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct CancelArgs {
     /// Trip (trp_...) or booking (bkg_...); without it, what the rider or driver currently has.
-    #[arg(value_parser = cancelled, required_unless_present_any = ["rider", "driver"])]
-    pub(super) what: Option<Cancelled>,
+    #[arg(value_parser = parse_cancel_target, required_unless_present_any = ["rider", "driver"])]
+    pub(super) what: Option<CancelTarget>,
     /// Rider who cancels, by id or name. Operators name neither a rider nor a driver.
     #[arg(long, value_parser = rider, conflicts_with = "driver")]
     pub(super) rider: Option<RiderId>,
@@ -282,7 +282,7 @@ pub(super) struct CancelArgs {
     #[arg(long, default_value = "")]
     pub(super) reason: String,
     #[command(flatten)]
-    pub(super) keyed: Keyed,
+    pub(super) idempotency: IdempotencyArgs,
 }
 
 impl CancelArgs {
@@ -294,7 +294,7 @@ impl CancelArgs {
 
 /// A trip or booking to cancel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cancelled {
+pub(super) enum CancelTarget {
     Trip(TripId),
     Booking(BookingId),
 }
@@ -493,11 +493,11 @@ fn party_id(text: &str) -> Result<Party, String> {
     driver.map_err(|_| no_id.to_owned())
 }
 
-fn cancelled(text: &str) -> Result<Cancelled, String> {
+fn parse_cancel_target(text: &str) -> Result<CancelTarget, String> {
     if let Ok(trip) = text.parse() {
-        return Ok(Cancelled::Trip(trip));
+        return Ok(CancelTarget::Trip(trip));
     }
-    let booking = text.parse().map(Cancelled::Booking);
+    let booking = text.parse().map(CancelTarget::Booking);
     booking.map_err(|_| "must be a trip's id (trp_...) or a booking's (bkg_...)".to_owned())
 }
 
@@ -513,12 +513,12 @@ pub(in crate::commands) fn place(text: &str) -> Result<Point, String> {
 /// Parses the address of a node into `host:port`, or that of a proxy with TLS into `https://host`.
 fn node(text: &str) -> Result<String, String> {
     let text = text.trim();
-    let proxy = text.strip_prefix(TLS);
+    let proxy = text.strip_prefix(HTTPS_PREFIX);
     let address = proxy.or(text.strip_prefix("http://")).unwrap_or(text).trim_end_matches('/');
     let odd = |c: char| c.is_whitespace() || c.is_control() || "/?#@".contains(c);
     match address.is_empty() || address.contains(odd) {
         true => Err("must be http://host:port or https://host".to_owned()),
-        false => Ok(format!("{}{address}", if proxy.is_some() { TLS } else { "" })),
+        false => Ok(format!("{}{address}", if proxy.is_some() { HTTPS_PREFIX } else { "" })),
     }
 }
 
@@ -542,9 +542,9 @@ mod tests {
     #[test]
     fn a_printed_command_reaches_the_same_nodes() {
         let options = |nodes: &str| {
-            let command = Reaching::augment_args(clap::Command::new("x"));
+            let command = ConnectionArgs::augment_args(clap::Command::new("x"));
             let matches = command.get_matches_from(["x", "--node", nodes]);
-            Reaching::from_arg_matches(&matches).unwrap().options()
+            ConnectionArgs::from_arg_matches(&matches).unwrap().options()
         };
         assert_eq!(options("http://127.0.0.1:8001"), "");
         assert_eq!(options("http://10.0.0.5:8001,b:2"), " --node 10.0.0.5:8001,b:2");

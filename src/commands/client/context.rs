@@ -1,6 +1,6 @@
 //! The client of the cluster that the commands share, and how its responses are printed.
 
-use super::args::{Keyed, Reaching};
+use super::args::{ConnectionArgs, IdempotencyArgs};
 use super::error::CommandError;
 use api::client::{Call, Client, Config, Failure, Transport, Unreadable, connections};
 use node::clock::SystemClock;
@@ -14,7 +14,9 @@ use std::sync::Arc;
 /// Returns random bits.
 pub(in crate::commands) fn random() -> Result<u128, CommandError> {
     let rng = SeededRandom::from_os().map_err(|error| {
-        CommandError::Sentence(format!("the operating system gives no random bytes: {error}"))
+        CommandError::Sentence(format!(
+            "failed to get random bytes from the operating system: {error}"
+        ))
     })?;
     Ok(rng.random_u128())
 }
@@ -29,9 +31,9 @@ pub(in crate::commands) struct CommandContext {
 }
 
 impl CommandContext {
-    pub(in crate::commands) fn new(reaching: Reaching) -> Result<Self, CommandError> {
-        let token = reaching.token()?;
-        let Reaching { node, json, bearer } = reaching;
+    pub(in crate::commands) fn new(connection: ConnectionArgs) -> Result<Self, CommandError> {
+        let token = connection.token()?;
+        let ConnectionArgs { node, json, bearer } = connection;
         let transport = connections(bearer.authorities());
         let transport = transport.map_err(|error| CommandError::Sentence(error.to_string()))?;
         let config =
@@ -47,8 +49,12 @@ impl CommandContext {
         &self,
         call: Call<'_, T>,
     ) -> Result<T, CommandError> {
-        let keyed = call.is_change();
-        call.send().await.map_err(|failure| CommandError::Failed { failure, keyed, found: None })
+        let needs_key = call.is_change();
+        call.send().await.map_err(|failure| CommandError::Failed {
+            failure,
+            needs_key,
+            found: None,
+        })
     }
 
     /// Sends a request and returns the response as JSON or as a table.
@@ -58,7 +64,7 @@ impl CommandContext {
         table: impl FnOnce(&T, WallMs) -> String,
     ) -> Result<String, CommandError> {
         let response: Value = self.request(call.read_as()).await?;
-        self.shown(response, table)
+        self.format_response(response, table)
     }
 
     /// Sends a change, under the given key if there is one. Returns the response as JSON or as a
@@ -66,11 +72,11 @@ impl CommandContext {
     pub(super) async fn change<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
-        Keyed { key }: Keyed,
+        IdempotencyArgs { key }: IdempotencyArgs,
         table: impl FnOnce(&T, WallMs) -> String,
     ) -> Result<String, CommandError> {
         let call = match key {
-            Some(key) => call.keyed(key),
+            Some(key) => call.with_key(key),
             None => call,
         };
         self.show(call, table).await
@@ -95,7 +101,7 @@ impl CommandContext {
     }
 
     /// Formats a response as JSON or as a table.
-    pub(in crate::commands) fn shown<T: DeserializeOwned>(
+    pub(in crate::commands) fn format_response<T: DeserializeOwned>(
         &self,
         response: Value,
         table: impl FnOnce(&T, WallMs) -> String,
@@ -105,7 +111,11 @@ impl CommandContext {
         }
         let read = serde_json::from_value(response).map_err(|error| {
             let unreadable = Unreadable { status: 200, detail: error.to_string() };
-            CommandError::Failed { failure: Failure::from(unreadable), keyed: false, found: None }
+            CommandError::Failed {
+                failure: Failure::from(unreadable),
+                needs_key: false,
+                found: None,
+            }
         })?;
         Ok(table(&read, self.clock.wall()))
     }

@@ -3,13 +3,13 @@
 use super::args::{NewDriverArgs, place};
 use super::context::CommandContext;
 use super::error::CommandError;
-use super::event_printer::{ClientEvent, EventPrinter, LOOK_EVERY, steps};
+use super::event_printer::{ClientEvent, EventPrinter, POLL_INTERVAL, steps};
 use super::phone::Phone;
 use super::tables::{Milliseconds, cash_due, degrees};
 use api::client::{Failure, Party};
 use api::{Driver, Fix, Offer, Place, StopStatus, Trip, TripStatus, TripStop};
 use node::print;
-use node::startup::told_to_stop;
+use node::startup::shutdown_signal;
 use proto::units::Clock as _;
 use proto::{Code, DriverId, MonoMs, OfferId, Point, RegionId, TripId};
 use serde_json::json;
@@ -18,14 +18,14 @@ use std::convert::Infallible;
 use std::path::PathBuf;
 
 /// The interval between positions, in milliseconds.
-const PING_EVERY_MS: u64 = 1_000;
+const PING_INTERVAL_MS: u64 = 1_000;
 /// The interval between tries to go on duty in a new region, in milliseconds.
-const JOIN_EVERY_MS: u64 = 5_000;
-/// The most refusals in a row that a driver with a phone does not believe.
-const DOUBTS_MAX: u8 = 3;
-/// The most checks whether the cluster has freed the driver of a trip that is over. They take five
+const JOIN_RETRY_INTERVAL_MS: u64 = 5_000;
+/// Maximum number of refusals in a row that a driver with a phone does not believe.
+const SUSPECT_REFUSALS_MAX: u8 = 3;
+/// Maximum number of checks whether the cluster has freed the driver of a trip that is over. They take five
 /// seconds. A release takes a second while a partition changes its leader.
-const RELEASE_LOOKS_MAX: u8 = 10;
+const RELEASE_POLLS_MAX: u8 = 10;
 
 /// The number of trips whose printed steps are remembered.
 const SEEN_MAX: usize = 64;
@@ -110,7 +110,7 @@ impl Leg {
     fn new(trip: &Trip, since: MonoMs, from: Point, home: Point) -> Self {
         let to = match trip.status {
             TripStatus::DriverAssigned => trip.pickup.at.point().ok(),
-            TripStatus::InProgress => goal(trip).at.point().ok(),
+            TripStatus::InProgress => next_destination(trip).at.point().ok(),
             TripStatus::DriverArrived | TripStatus::Paused => None,
             TripStatus::Completed | TripStatus::Cancelled => Some(home),
         };
@@ -142,7 +142,7 @@ fn next_stop(trip: &Trip) -> Option<(&TripStop, u8)> {
 }
 
 /// Returns where a trip under way goes next.
-fn goal(trip: &Trip) -> &Place {
+fn next_destination(trip: &Trip) -> &Place {
     let is_returned = trip.delivery.as_ref().is_some_and(|goods| goods.returned);
     let end = if is_returned { &trip.pickup } else { &trip.destination };
     next_stop(trip).map_or(end, |(stop, _)| &stop.place)
@@ -156,7 +156,7 @@ pub(super) async fn run(context: &CommandContext, args: DriveArgs) -> Result<Str
     // A region that has lost its disks knows the driver and the trip from the phone only.
     let printer = EventPrinter::new(&context);
     while !phone.back_up(&printer).await? {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     act(&context, &args, Some(phone)).await
 }
@@ -166,7 +166,7 @@ async fn act(
     args: &DriveArgs,
     phone: Option<Phone>,
 ) -> Result<String, CommandError> {
-    let driver = registered(context, args).await.map_err(CommandError::repeatable)?;
+    let driver = get_or_register(context, args).await.map_err(CommandError::repeatable)?;
     let leg_ms = args.accept.then_some(u64::from(args.step) * 1_000);
     let printer = EventPrinter::new(context);
     let mut car = Car {
@@ -185,7 +185,7 @@ async fn act(
     };
     let stopped = tokio::select! {
         stopped = car.drive(args) => stopped.map(|never| match never {}),
-        () = told_to_stop() => Ok(()),
+        () = shutdown_signal() => Ok(()),
     };
     // The command no longer sends positions, whatever ended it.
     let off = go_offline(context, driver).await;
@@ -204,7 +204,7 @@ async fn act(
 /// Takes the driver off duty. The cluster frees a driver a moment after the end of their trip, so
 /// this waits for it. A driver with a trip under way stays on duty.
 async fn go_offline(context: &CommandContext, driver: DriverId) -> Result<Driver, CommandError> {
-    for _ in 0..RELEASE_LOOKS_MAX {
+    for _ in 0..RELEASE_POLLS_MAX {
         let off = context.request(context.client.go_offline(driver)).await;
         if !off.as_ref().is_err_and(|busy| busy.is(Code::DriverBusy)) {
             return off;
@@ -213,14 +213,17 @@ async fn go_offline(context: &CommandContext, driver: DriverId) -> Result<Driver
         if trip.is_ok_and(|trip| !trip.status.is_over()) {
             return off;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     context.request(context.client.go_offline(driver)).await
 }
 
 /// Returns the driver with this name, and registers them if the name is new. A gateway may have
 /// registered the driver before.
-async fn registered(context: &CommandContext, args: &DriveArgs) -> Result<DriverId, CommandError> {
+async fn get_or_register(
+    context: &CommandContext,
+    args: &DriveArgs,
+) -> Result<DriverId, CommandError> {
     let driver = DriverId::of_name(&args.name);
     match context.request(context.client.driver(driver)).await {
         Ok(driver) if driver.name == args.name => Ok(driver.driver_id),
@@ -240,7 +243,7 @@ impl Car<'_> {
         let context = self.printer.context;
         let online = context.request(context.client.go_online(self.driver)).await;
         online.map_err(CommandError::repeatable)?;
-        self.printer.say(ClientEvent {
+        self.printer.print(ClientEvent {
             event: "online",
             about: json!({ "driver_id": self.driver.to_string() }),
             text: format!("{name} is {}, on duty at {}", self.driver, degrees(self.at.into())),
@@ -252,24 +255,26 @@ impl Car<'_> {
                 None => true,
             };
             if knows_trip {
-                match self.look(args).await {
-                    Err(CommandError::Failed { .. }) if self.doubts(refusals) => refusals += 1,
+                match self.tick(args).await {
+                    Err(CommandError::Failed { .. }) if self.is_suspect_refusal(refusals) => {
+                        refusals += 1
+                    }
                     looked => {
                         looked?;
                         refusals = 0;
                     }
                 }
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns true if a refusal may be wrong, and makes an exchange due. The region may have lost
     /// the driver and the trip, or may be another one. `refusals` is the number of those before.
-    fn doubts(&mut self, refusals: u8) -> bool {
+    fn is_suspect_refusal(&mut self, refusals: u8) -> bool {
         match &mut self.phone {
-            Some(phone) if refusals < DOUBTS_MAX => {
-                phone.distrust();
+            Some(phone) if refusals < SUSPECT_REFUSALS_MAX => {
+                phone.suspect_data_loss();
                 true
             }
             Some(_) | None => false,
@@ -278,11 +283,11 @@ impl Car<'_> {
 
     /// Sends the position, and does what is next: responds to an offer, or takes a step of the
     /// trip.
-    async fn look(&mut self, args: &DriveArgs) -> Result<(), CommandError> {
+    async fn tick(&mut self, args: &DriveArgs) -> Result<(), CommandError> {
         self.join_region(args).await?;
         self.ping().await?;
         let client = &self.printer.context.client;
-        if let Some(driver) = self.printer.heard(client.driver(self.driver).send().await)? {
+        if let Some(driver) = self.printer.read_result(client.driver(self.driver).send().await)? {
             self.respond(&driver).await?;
             // Of several trips, the active one is that of the next stop.
             let active = match driver.current_trip_id {
@@ -301,20 +306,20 @@ impl Car<'_> {
         let region = context.client.region();
         if self.region.is_some() && region != self.region {
             let now = context.clock.mono();
-            let tried = self.joined.is_some_and(|tried| now.since(tried) < JOIN_EVERY_MS);
+            let tried = self.joined.is_some_and(|tried| now.since(tried) < JOIN_RETRY_INTERVAL_MS);
             if tried || self.leg.as_ref().is_some_and(|leg| !leg.status.is_over()) {
                 return Ok(());
             }
             self.joined = Some(now);
-            if let Err(error) = registered(context, args).await {
+            if let Err(error) = get_or_register(context, args).await {
                 print::print_message(format_args!(
                     "{:>7.1} s  {error}",
-                    self.printer.after().seconds()
+                    self.printer.elapsed().seconds()
                 ));
                 return Ok(());
             }
             let online = context.client.go_online(self.driver).send().await;
-            if self.printer.tried(online)?.is_none() {
+            if self.printer.write_result(online)?.is_none() {
                 return Ok(());
             }
         }
@@ -326,7 +331,7 @@ impl Car<'_> {
         let clock = &self.printer.context.clock;
         let client = &self.printer.context.client;
         let now = clock.mono();
-        if self.pinged.is_some_and(|pinged| now.since(pinged) < PING_EVERY_MS) {
+        if self.pinged.is_some_and(|pinged| now.since(pinged) < PING_INTERVAL_MS) {
             return Ok(());
         }
         self.pinged = Some(now);
@@ -334,7 +339,7 @@ impl Car<'_> {
             self.at = leg.at(now, leg_ms);
         }
         self.printer
-            .heard(client.ping(self.driver, Fix::at(self.at, clock.wall())).send().await)?;
+            .read_result(client.ping(self.driver, Fix::at(self.at, clock.wall())).send().await)?;
         Ok(())
     }
 
@@ -344,12 +349,13 @@ impl Car<'_> {
             return Ok(());
         }
         let client = &self.printer.context.client;
-        let Some(pending) = self.printer.heard(client.offers(self.driver).send().await)? else {
+        let Some(pending) = self.printer.read_result(client.offers(self.driver).send().await)?
+        else {
             return Ok(());
         };
         for offer in pending.offers {
             self.offer = Some(offer.offer_id);
-            self.printer.say(self.news_of(&offer))?;
+            self.printer.print(self.offer_event(&offer))?;
             if self.leg_ms.is_none() {
                 continue;
             }
@@ -358,14 +364,14 @@ impl Car<'_> {
             if matches!(accepted, Err(Failure::OutcomeUnknown(_))) {
                 self.offer = None; // the next poll accepts it again if it is still pending
             }
-            if let Some(trip) = self.printer.tried(accepted)? {
+            if let Some(trip) = self.printer.write_result(accepted)? {
                 self.show(&trip)?;
             }
         }
         Ok(())
     }
 
-    fn news_of(&self, offer: &Offer) -> ClientEvent {
+    fn offer_event(&self, offer: &Offer) -> ClientEvent {
         let Offer { offer_id, booking_id, pickup, destination, distance_m, eta_sec, .. } = offer;
         let left_s = Milliseconds(offer.expires_in_ms).seconds();
         let response = match self.leg_ms {
@@ -392,14 +398,16 @@ impl Car<'_> {
         let unfinished = self.leg.as_ref().filter(|leg| !leg.status.is_over());
         let left = unfinished.map(|leg| leg.trip).filter(|trip| Some(*trip) != current);
         for trip in left.into_iter().chain(current) {
-            self.look_at(trip).await?;
+            self.poll_trip(trip).await?;
         }
         Ok(())
     }
 
-    async fn look_at(&mut self, trip: TripId) -> Result<(), CommandError> {
+    async fn poll_trip(&mut self, trip: TripId) -> Result<(), CommandError> {
         let client = &self.printer.context.client;
-        let Some(trip) = self.printer.heard(client.trip(trip).send().await)? else { return Ok(()) };
+        let Some(trip) = self.printer.read_result(client.trip(trip).send().await)? else {
+            return Ok(());
+        };
         let since = self.show(&trip)?;
         let now = self.printer.context.clock.mono();
         if self.leg_ms.is_some_and(|leg_ms| now.since(since) >= leg_ms) {
@@ -434,9 +442,9 @@ impl Car<'_> {
         let since = leg.since;
         self.leg = Some(leg);
         if let Some(phone) = self.phone.as_mut().filter(|_| !news.is_empty()) {
-            phone.hurry();
+            phone.request_sync();
         }
-        news.into_iter().try_for_each(|news| self.printer.say(news))?;
+        news.into_iter().try_for_each(|news| self.printer.print(news))?;
         Ok(since)
     }
 
@@ -472,7 +480,7 @@ impl Car<'_> {
             // The terminal that paused the trip also resumes it.
             TripStatus::Paused | TripStatus::Completed | TripStatus::Cancelled => return Ok(()),
         };
-        if let Some(trip) = self.printer.tried(call.send().await)? {
+        if let Some(trip) = self.printer.write_result(call.send().await)? {
             self.show(&trip)?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use crate::commands::hints::hint;
 use api::client::{Failure, NoResponse, OutcomeUnknown};
-use node::print::Unwritten;
+use node::print::WriteError;
 use proto::Code;
 use std::fmt;
 
@@ -18,20 +18,20 @@ pub(in crate::commands) enum CommandError {
         failure: Failure,
         /// True if the command accepts `--key` to settle an unknown outcome. False if it may be
         /// repeated as it is.
-        keyed: bool,
+        needs_key: bool,
         /// The id that the command looked up. A repeated command must name it.
         found: Option<String>,
     },
     /// The result can't be printed.
-    Unwritten(Unwritten),
+    Unwritten(WriteError),
 }
 
 impl CommandError {
     /// Adds the id that the command looked up.
-    pub(super) fn about(self, id: &impl fmt::Display) -> Self {
+    pub(super) fn with_id(self, id: &impl fmt::Display) -> Self {
         match self {
-            Self::Failed { failure, keyed, found: _ } => {
-                Self::Failed { failure, keyed, found: Some(id.to_string()) }
+            Self::Failed { failure, needs_key, found: _ } => {
+                Self::Failed { failure, needs_key, found: Some(id.to_string()) }
             }
             other @ (Self::Usage(_) | Self::Sentence(_) | Self::Unwritten(_)) => other,
         }
@@ -40,8 +40,8 @@ impl CommandError {
     /// Marks a step that the command can repeat without a key.
     pub(in crate::commands) fn repeatable(self) -> Self {
         match self {
-            Self::Failed { failure, keyed: _, found } => {
-                Self::Failed { failure, keyed: false, found }
+            Self::Failed { failure, needs_key: _, found } => {
+                Self::Failed { failure, needs_key: false, found }
             }
             other @ (Self::Usage(_) | Self::Sentence(_) | Self::Unwritten(_)) => other,
         }
@@ -63,8 +63,8 @@ impl CommandError {
     }
 }
 
-impl From<Unwritten> for CommandError {
-    fn from(unwritten: Unwritten) -> Self {
+impl From<WriteError> for CommandError {
+    fn from(unwritten: WriteError) -> Self {
         Self::Unwritten(unwritten)
     }
 }
@@ -81,7 +81,7 @@ impl fmt::Display for CommandError {
                 f,
                 "{unreadable}\n  does --node run this version of hansom? --json prints any response"
             ),
-            Self::Failed { failure: Failure::OutcomeUnknown(unsettled), keyed, found } => {
+            Self::Failed { failure: Failure::OutcomeUnknown(unsettled), needs_key, found } => {
                 let OutcomeUnknown { key, tries, last, refused, not_received, .. } = unsettled;
                 write!(f, "gave up after {tries} tries, the last: {last}")?;
                 if *last == NoResponse::NoConnection.to_string() {
@@ -91,7 +91,7 @@ impl fmt::Display for CommandError {
                     return f.write_str("\n  no try has changed anything; repeat it later");
                 }
                 let found = found.iter().map(|id| format!("{id} ")).collect::<String>();
-                match (keyed, not_received) {
+                match (needs_key, not_received) {
                     (true, true) => f.write_str(
                         "\n  no node has received the command, so it has changed nothing; repeat it later",
                     ),
@@ -123,21 +123,21 @@ mod tests {
     }
 
     fn failed(unknown: OutcomeUnknown) -> CommandError {
-        CommandError::Failed { failure: unknown.into(), keyed: true, found: None }
+        CommandError::Failed { failure: unknown.into(), needs_key: true, found: None }
     }
 
-    fn unsettled(last: &str) -> CommandError {
+    fn outcome_unknown_error(last: &str) -> CommandError {
         failed(unknown(last))
     }
 
     #[test]
     fn an_unsettled_change_names_the_key_that_settles_it_and_what_was_looked_up() {
-        let text = unsettled("503 RETRY: no leader").to_string();
+        let text = outcome_unknown_error("503 RETRY: no leader").to_string();
         assert!(text.contains("`--key 000000000000000000000000000000ab` settles it"), "{text}");
         assert!(!text.contains("is a node running"), "{text}");
-        let text = unsettled("no connection").about(&"off_1").to_string();
+        let text = outcome_unknown_error("no connection").with_id(&"off_1").to_string();
         assert!(text.contains("`off_1 --key 0000") && text.contains("is a node running"), "{text}");
-        let text = unsettled("timeout").repeatable().to_string();
+        let text = outcome_unknown_error("timeout").repeatable().to_string();
         assert!(text.contains("does no harm") && !text.contains("--key"), "{text}");
     }
 
@@ -164,7 +164,7 @@ mod tests {
         let code = Reason::Known(Code::DriverOffline);
         let detail = "the driver is off duty".to_owned();
         let failure = Refused { status: 409, code, detail }.into();
-        let text = CommandError::Failed { failure, keyed: true, found: None }.to_string();
+        let text = CommandError::Failed { failure, needs_key: true, found: None }.to_string();
         assert_eq!(
             text,
             "refused with 409 DRIVER_OFFLINE: the driver is off duty\n  hansom client online DRIVER"

@@ -3,7 +3,7 @@
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::tables::{Milliseconds, cash_due};
-use crate::commands::word;
+use crate::commands::status_name;
 use api::client::Failure;
 use api::{Transition, Trip, TripStatus};
 use node::print;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The pause between two polls for events.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An event, as a line for people and as an object for programs.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,14 +36,14 @@ impl<'a> EventPrinter<'a> {
     }
 
     /// Returns the time since the start.
-    pub(super) fn after(&self) -> Milliseconds {
+    pub(super) fn elapsed(&self) -> Milliseconds {
         Milliseconds(self.context.clock.mono().since(self.began))
     }
 
     /// Prints an event.
-    pub(super) fn say(&self, news: ClientEvent) -> Result<(), CommandError> {
+    pub(super) fn print(&self, news: ClientEvent) -> Result<(), CommandError> {
         let ClientEvent { event, mut about, text } = news;
-        let after = self.after();
+        let after = self.elapsed();
         if self.context.json {
             about["event"] = event.into();
             about["after_ms"] = after.0.into();
@@ -57,24 +57,30 @@ impl<'a> EventPrinter<'a> {
 
     /// Returns the response of a read. `None` if the cluster did not respond, which is printed and
     /// is temporary.
-    pub(super) fn heard<T>(&self, response: Result<T, Failure>) -> Result<Option<T>, CommandError> {
+    pub(super) fn read_result<T>(
+        &self,
+        response: Result<T, Failure>,
+    ) -> Result<Option<T>, CommandError> {
         match response {
-            Ok(heard) => Ok(Some(heard)),
+            Ok(response) => Ok(Some(response)),
             Err(unsettled @ Failure::OutcomeUnknown(_)) => {
                 print::print_message(format_args!(
                     "{:>7.1} s  {unsettled}",
-                    self.after().seconds()
+                    self.elapsed().seconds()
                 ));
                 Ok(None)
             }
-            Err(failure) => Err(CommandError::Failed { failure, keyed: false, found: None }),
+            Err(failure) => Err(CommandError::Failed { failure, needs_key: false, found: None }),
         }
     }
 
     /// Returns the response of a change. `None` if it was refused, which is printed.
-    pub(super) fn tried<T>(&self, response: Result<T, Failure>) -> Result<Option<T>, CommandError> {
-        let Err(Failure::Refused(refused)) = response else { return self.heard(response) };
-        self.say(ClientEvent {
+    pub(super) fn write_result<T>(
+        &self,
+        response: Result<T, Failure>,
+    ) -> Result<Option<T>, CommandError> {
+        let Err(Failure::Refused(refused)) = response else { return self.read_result(response) };
+        self.print(ClientEvent {
             event: "refused",
             about: json!({ "code": refused.code.as_str(), "detail": refused.detail }),
             text: refused.to_string(),
@@ -87,14 +93,14 @@ impl<'a> EventPrinter<'a> {
 /// step.
 pub(super) fn steps(seen: &mut u32, trip: &Trip) -> Vec<ClientEvent> {
     let new = trip.transitions.iter().filter(|step| step.sequence > *seen);
-    let news = new.map(|step| news_of(trip, step)).collect();
+    let news = new.map(|step| step_event(trip, step)).collect();
     *seen = trip.transitions.iter().map(|step| step.sequence).max().unwrap_or(0).max(*seen);
     news
 }
 
-fn news_of(trip: &Trip, step: &Transition) -> ClientEvent {
-    let status = word(&step.to);
-    let by = word(&step.by);
+fn step_event(trip: &Trip, step: &Transition) -> ClientEvent {
+    let status = status_name(&step.to);
+    let by = status_name(&step.by);
     let why = if step.reason.is_empty() { String::new() } else { format!(": {}", step.reason) };
     let cash = cash_due(trip).filter(|_| step.to == TripStatus::Completed);
     let cash = cash.map_or(String::new(), |due| format!("; the rider pays {due} in cash"));

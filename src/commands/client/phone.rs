@@ -17,13 +17,13 @@ use std::{fs, io};
 /// Name and version of this app, for the region's statistics.
 const APP: &str = concat!("hansom-client/", env!("CARGO_PKG_VERSION"));
 /// The file with the list of regions.
-const REGIONS: &str = "regions.json";
+const REGIONS_FILE: &str = "regions.json";
 /// The interval between exchanges if nothing happens, in milliseconds.
-const EVERY_MS: u64 = 60_000;
+const SYNC_INTERVAL_MS: u64 = 60_000;
 /// The pause after a failed exchange: in the first minute, and then.
-const AGAIN_MS: u64 = 5_000;
-const AGAIN_LATER_MS: u64 = 30_000;
-const LATER_AFTER_MS: u64 = 60_000;
+const RETRY_DELAY_MS: u64 = 5_000;
+const SLOW_RETRY_DELAY_MS: u64 = 30_000;
+const SLOW_RETRY_AFTER_MS: u64 = 60_000;
 
 /// A driver's phone.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Phone {
         let copies = Files::open(folder.join(driver.to_string())).map_err(|error| {
             CommandError::Sentence(format!("--phone {}: {error}", folder.display()))
         })?;
-        let file = folder.join(REGIONS);
+        let file = folder.join(REGIONS_FILE);
         // Without a readable list, the client starts with `--node`.
         let regions = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Ok(Self {
@@ -73,12 +73,12 @@ impl Phone {
     }
 
     /// Makes an exchange due, because the trip has changed.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn request_sync(&mut self) {
         self.due = MonoMs(0);
     }
 
     /// Makes an exchange due, because the region may have lost the trip.
-    pub(super) fn distrust(&mut self) {
+    pub(super) fn suspect_data_loss(&mut self) {
         self.knows_trip = false;
         self.due = MonoMs(0);
     }
@@ -112,19 +112,22 @@ impl Phone {
         match result {
             Ok(done) => {
                 self.failing_since = None;
-                self.due = if done.complete { now.plus_ms(EVERY_MS) } else { now };
-                if let Err(error) = self.keep(client.regions()) {
-                    say(printer, format_args!("cannot write {}: {error}", self.file.display()));
+                self.due = if done.complete { now.plus_ms(SYNC_INTERVAL_MS) } else { now };
+                if let Err(error) = self.save_regions(client.regions()) {
+                    print_event(
+                        printer,
+                        format_args!("cannot write {}: {error}", self.file.display()),
+                    );
                 }
-                tell(printer, &done)?;
+                print_stored_keys(printer, &done)?;
             }
             Err(error) => {
-                let sent_ms = error.retry_after_ms().unwrap_or(0);
-                self.due = now.plus_ms(self.pause_ms(now).max(sent_ms));
+                let retry_after_ms = error.retry_after_ms().unwrap_or(0);
+                self.due = now.plus_ms(self.pause_ms(now).max(retry_after_ms));
                 // A new driver is registered after the first exchange.
                 let new = matches!(&error, BackupError::Call(it) if it.is(Code::DriverNotFound));
                 if !new {
-                    say(printer, format_args!("no backup: {error}"));
+                    print_event(printer, format_args!("no backup: {error}"));
                 }
             }
         }
@@ -134,11 +137,11 @@ impl Phone {
     /// Returns the pause after a failed exchange.
     fn pause_ms(&mut self, now: MonoMs) -> u64 {
         let since = *self.failing_since.get_or_insert(now);
-        if now.since(since) < LATER_AFTER_MS { AGAIN_MS } else { AGAIN_LATER_MS }
+        if now.since(since) < SLOW_RETRY_AFTER_MS { RETRY_DELAY_MS } else { SLOW_RETRY_DELAY_MS }
     }
 
     /// Stores the list of regions if it has changed.
-    fn keep(&mut self, regions: Option<Regions>) -> io::Result<()> {
+    fn save_regions(&mut self, regions: Option<Regions>) -> io::Result<()> {
         if regions.is_some() && regions != self.regions {
             let draft = self.file.with_extension("new");
             fs::write(&draft, serde_json::to_vec(&regions)?)?;
@@ -150,20 +153,20 @@ impl Phone {
 }
 
 /// Prints the keys that an exchange has stored.
-fn tell(printer: &EventPrinter<'_>, done: &BackedUp) -> Result<(), CommandError> {
+fn print_stored_keys(printer: &EventPrinter<'_>, done: &BackedUp) -> Result<(), CommandError> {
     let keys: Vec<String> = done.stored.iter().map(ToString::to_string).collect();
     if keys.is_empty() {
         return Ok(());
     }
-    printer.say(ClientEvent {
+    printer.print(ClientEvent {
         event: "backup",
         text: format!("the phone has stored {}", keys.join(" ")),
         about: json!({ "keys": keys }),
     })
 }
 
-fn say(printer: &EventPrinter<'_>, message: std::fmt::Arguments<'_>) {
-    print::print_message(format_args!("{:>7.1} s  {message}", printer.after().seconds()));
+fn print_event(printer: &EventPrinter<'_>, message: std::fmt::Arguments<'_>) {
+    print::print_message(format_args!("{:>7.1} s  {message}", printer.elapsed().seconds()));
 }
 
 #[cfg(test)]
@@ -177,10 +180,10 @@ mod tests {
         let mut phone = open();
         assert_eq!(phone.regions, None);
         let regions = Some(Regions { this: 2, ..Regions::default() });
-        phone.keep(regions.clone()).unwrap();
-        phone.keep(None).unwrap();
+        phone.save_regions(regions.clone()).unwrap();
+        phone.save_regions(None).unwrap();
         assert_eq!(open().regions, regions);
         let pauses = [0, 59_999, 60_000].map(|at| phone.pause_ms(MonoMs(at)));
-        assert_eq!(pauses, [AGAIN_MS, AGAIN_MS, AGAIN_LATER_MS]);
+        assert_eq!(pauses, [RETRY_DELAY_MS, RETRY_DELAY_MS, SLOW_RETRY_DELAY_MS]);
     }
 }

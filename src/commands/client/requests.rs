@@ -1,14 +1,14 @@
 //! The commands that send one request. They look up a trip or an offer that is not named.
 
 use super::args::{
-    CancelArgs, Cancelled, CashArgs, DriverArgs, EndArgs, Freshness, Keyed, PauseArgs, RateArgs,
-    RerouteArgs, ResponseArgs, RiddenArgs, RiderArgs, StartArgs, StepArgs,
+    CancelArgs, CancelTarget, CashArgs, DriverArgs, EndArgs, Freshness, IdempotencyArgs,
+    PastTripArgs, PauseArgs, RateArgs, RerouteArgs, ResponseArgs, RiderArgs, StartArgs, StepArgs,
 };
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::{Command, Register, drive, ride, tables};
 use crate::commands::client::ride::current;
-use api::client::{Around, Call, Client, Failure, Party};
+use api::client::{Call, Client, Failure, NearbyQuery, Party};
 use api::{
     Booking, BookingStatus, DriverMeta, DriverStatus, Fix, NewPlace, NewRoute, Offers, PastTrip,
     Trip, TripEnd, TripStatus,
@@ -21,14 +21,14 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// The pause between two polls for an offer.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The number of these polls between two checks whether searches find the driver.
 const POLLS_PER_CHECK: u32 = 10;
 /// How long such a check may take, in milliseconds.
-const CHECK_WITHIN_MS: u64 = 1_000;
+const CHECK_TIMEOUT_MS: u64 = 1_000;
 /// How long searches use a position, in milliseconds. This is the default of `fresh_ms` in the
 /// policy, which drivers can't read.
-const FRESH_MS: u64 = 10_000;
+const POSITION_TTL_MS: u64 = 10_000;
 
 /// Runs a command. Returns what it prints at the end.
 #[expect(clippy::too_many_lines, reason = "a table of all commands")]
@@ -40,18 +40,18 @@ pub(super) async fn run(
     match command {
         Command::Drive(args) => drive::run(context, args).await,
         Command::Ride(args) => ride::run(context, args).await,
-        Command::Register(Register::Rider { name, keyed }) => {
-            context.change(client.register_rider(&name), keyed, tables::rider).await
+        Command::Register(Register::Rider { name, idempotency }) => {
+            context.change(client.register_rider(&name), idempotency, tables::rider).await
         }
-        Command::Register(Register::Driver { name, details, keyed }) => {
+        Command::Register(Register::Driver { name, details, idempotency }) => {
             let call = client.register_driver(&details.named(&name));
-            context.change(call, keyed, tables::driver).await
+            context.change(call, idempotency, tables::driver).await
         }
-        Command::Online(DriverArgs { driver, keyed }) => {
-            context.change(client.go_online(driver), keyed, tables::driver).await
+        Command::Online(DriverArgs { driver, idempotency }) => {
+            context.change(client.go_online(driver), idempotency, tables::driver).await
         }
-        Command::Offline(DriverArgs { driver, keyed }) => {
-            context.change(client.go_offline(driver), keyed, tables::driver).await
+        Command::Offline(DriverArgs { driver, idempotency }) => {
+            context.change(client.go_offline(driver), idempotency, tables::driver).await
         }
         Command::Ping { driver, at } => {
             let fix = Fix::at(at, context.clock.wall());
@@ -64,25 +64,25 @@ pub(super) async fn run(
             within: within_s,
             vehicle: vehicle_type,
         } => {
-            let around = Around { center: at, radius_m, limit, vehicle_type, within_s };
+            let around = NearbyQuery { center: at, radius_m, limit, vehicle_type, within_s };
             context.show(client.nearby(&around), tables::nearby).await
         }
         Command::Quote(args) => {
             let call = client.quote(args.rider, &args.ride());
             context.show(call, tables::quotes).await.map_err(CommandError::repeatable)
         }
-        Command::Book { rider, booking, keyed } => {
+        Command::Book { rider, booking, idempotency } => {
             let call = client.book(rider, &booking.new_booking());
-            context.change(call, keyed, tables::booking).await
+            context.change(call, idempotency, tables::booking).await
         }
         Command::Offers { driver, wait } => offers(context, driver, wait).await,
         Command::Accept(args) => {
-            let (call, keyed, found) = respond(context, args, Client::accept).await?;
-            about(found, context.change(call, keyed, tables::trip).await)
+            let (call, idempotency, found) = respond(context, args, Client::accept).await?;
+            with_id(found, context.change(call, idempotency, tables::trip).await)
         }
         Command::Decline(args) => {
-            let (call, keyed, found) = respond(context, args, Client::decline).await?;
-            about(found, context.change(call, keyed, tables::driver).await)
+            let (call, idempotency, found) = respond(context, args, Client::decline).await?;
+            with_id(found, context.change(call, idempotency, tables::driver).await)
         }
         Command::Arrive(args) => step(context, args, Client::arrive).await,
         Command::Start(StartArgs { step: args, otp }) => {
@@ -112,13 +112,13 @@ pub(super) async fn run(
         }
         Command::Wallet(command) => Box::pin(super::wallet::run(context, command)).await,
         Command::Receipt(args) => {
-            let (party, trip, _) = ridden(context, args).await?;
+            let (party, trip, _) = resolve_past_trip(context, args).await?;
             context.show(client.receipt(party, trip), tables::receipt).await
         }
-        Command::Rate(RateArgs { ridden: args, stars, keyed }) => {
-            let (party, trip, found) = ridden(context, args).await?;
+        Command::Rate(RateArgs { ridden: args, stars, idempotency }) => {
+            let (party, trip, found) = resolve_past_trip(context, args).await?;
             let call = client.rate(party, trip, stars);
-            about(found, context.change(call, keyed, tables::rating).await)
+            with_id(found, context.change(call, idempotency, tables::rating).await)
         }
         Command::Cancel(args) => cancel(context, args).await,
         Command::Booking { booking, freshness } => {
@@ -137,14 +137,14 @@ pub(super) async fn run(
             Some(Party::Rider(rider)) => {
                 let page = |cursor: Option<&str>| client.bookings(rider, cursor).read_as();
                 let all = context.pages("bookings", page).await?;
-                context.shown(all, |all: &Vec<Booking>, now| tables::bookings(all, now))
+                context.format_response(all, |all: &Vec<Booking>, now| tables::bookings(all, now))
             }
             Some(Party::Driver(driver)) => {
-                let page = |cursor: Option<&str>| client.driven(driver, cursor).read_as();
+                let page = |cursor: Option<&str>| client.past_trips(driver, cursor).read_as();
                 let all = context.pages("bookings", page).await?;
-                context.shown(all, |all: &Vec<PastTrip>, now| tables::driven(all, now))
+                context.format_response(all, |all: &Vec<PastTrip>, now| tables::driven(all, now))
             }
-            None => Err(nobody()),
+            None => Err(missing_party_error()),
         },
     }
 }
@@ -164,7 +164,7 @@ async fn reroute(
     context.show(context.client.reroute(rider, trip.trip_id, &route), tables::trip).await
 }
 
-fn nobody() -> CommandError {
+fn missing_party_error() -> CommandError {
     CommandError::Usage("set --rider or --driver".to_owned())
 }
 
@@ -175,9 +175,9 @@ fn fresh<T: DeserializeOwned + Send>(
     if stale_ok { call.stale_ok() } else { call }
 }
 
-fn about<T>(found: Option<String>, done: Result<T, CommandError>) -> Result<T, CommandError> {
+fn with_id<T>(found: Option<String>, done: Result<T, CommandError>) -> Result<T, CommandError> {
     match found {
-        Some(id) => done.map_err(|trouble| trouble.about(&id)),
+        Some(id) => done.map_err(|error| error.with_id(&id)),
         None => done,
     }
 }
@@ -193,35 +193,39 @@ async fn offers(
         let response: Value = context.request(context.client.offers(driver).read_as()).await?;
         let none = response["offers"].as_array().is_none_or(Vec::is_empty);
         if !(none && wait) {
-            let why = if none && !context.json { unfound(context, driver).await } else { None };
+            let why = if none && !context.json {
+                diagnose_unmatched(context, driver).await
+            } else {
+                None
+            };
             let why = why.map_or(String::new(), |why| format!("\n{why}"));
             let table = |offers: &Offers, now| match offers.offers.is_empty() {
                 true => format!("the driver has no open offer; --wait waits for one{why}"),
                 false => tables::offers(offers, now),
             };
-            return context.shown(response, table);
+            return context.format_response(response, table);
         }
         if polls.is_multiple_of(POLLS_PER_CHECK) {
-            let why = unfound(context, driver).await;
+            let why = diagnose_unmatched(context, driver).await;
             if let Some(why) = why.as_ref().filter(|why| printed.as_ref() != Some(*why)) {
                 print::print_message(why);
             }
             printed = why;
         }
         polls = polls.wrapping_add(1);
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Returns why searches do not find a driver, see [`why_unfound`].
-async fn unfound(context: &CommandContext, driver: DriverId) -> Option<String> {
-    let known = context.client.driver_meta(driver).within_ms(CHECK_WITHIN_MS).send().await;
-    why_unfound(driver, &known, context.clock.wall())
+/// Returns why searches do not find a driver, see [`unmatched_reason`].
+async fn diagnose_unmatched(context: &CommandContext, driver: DriverId) -> Option<String> {
+    let known = context.client.driver_meta(driver).within_ms(CHECK_TIMEOUT_MS).send().await;
+    unmatched_reason(driver, &known, context.clock.wall())
 }
 
 /// Returns why searches do not find a driver, and the command that changes it. `None` if they find
 /// the driver, if the driver is on a trip, or if the cluster did not respond.
-fn why_unfound(
+fn unmatched_reason(
     driver: DriverId,
     known: &Result<DriverMeta, Failure>,
     now: WallMs,
@@ -232,7 +236,7 @@ fn why_unfound(
         }
         Ok(DriverMeta { status: DriverStatus::OnTrip, .. }) => false,
         Ok(DriverMeta { status: DriverStatus::Online, last_updated_ms, .. }) => {
-            now.since(WallMs(*last_updated_ms)) > FRESH_MS
+            now.since(WallMs(*last_updated_ms)) > POSITION_TTL_MS
         }
         Err(failure) => failure.is(Code::DriverNotSeen),
     };
@@ -240,7 +244,7 @@ fn why_unfound(
         format!(
             "the driver has sent no position for {} s; by default, searches then ignore them\n  \
              hansom client ping {driver} LAT,LNG sends one",
-            FRESH_MS / 1_000
+            POSITION_TTL_MS / 1_000
         )
     })
 }
@@ -248,38 +252,40 @@ fn why_unfound(
 /// Returns the call that responds to an offer, and the offer's id if it was looked up.
 async fn respond<'a, T>(
     context: &'a CommandContext,
-    ResponseArgs { driver, offer, keyed }: ResponseArgs,
+    ResponseArgs { driver, offer, idempotency }: ResponseArgs,
     call: impl FnOnce(&'a Client, DriverId, OfferId) -> Call<'a, T>,
-) -> Result<(Call<'a, T>, Keyed, Option<String>), CommandError> {
+) -> Result<(Call<'a, T>, IdempotencyArgs, Option<String>), CommandError> {
     if let Some(offer) = offer {
-        return Ok((call(&context.client, driver, offer), keyed, None));
+        return Ok((call(&context.client, driver, offer), idempotency, None));
     }
     let pending = context.request(context.client.offers(driver)).await?.offers;
     let none = "the driver has no open offer\n  hansom client offers DRIVER --wait waits for one";
     let offer = pending.first().ok_or_else(|| CommandError::Sentence(none.to_owned()))?.offer_id;
-    Ok((call(&context.client, driver, offer), keyed, Some(offer.to_string())))
+    Ok((call(&context.client, driver, offer), idempotency, Some(offer.to_string())))
 }
 
 /// Takes a step of a trip: of the driver's current trip if none is named.
 async fn step<'a>(
     context: &'a CommandContext,
-    StepArgs { trip, driver, keyed }: StepArgs,
+    StepArgs { trip, driver, idempotency }: StepArgs,
     call: impl FnOnce(&'a Client, DriverId, TripId) -> Call<'a, Trip>,
 ) -> Result<String, CommandError> {
     if let Some(trip) = trip {
-        return context.change(call(&context.client, driver, trip), keyed, tables::trip).await;
+        return context
+            .change(call(&context.client, driver, trip), idempotency, tables::trip)
+            .await;
     }
     let trip = context.request(context.client.active_trip(Party::Driver(driver))).await?.trip_id;
-    let done = context.change(call(&context.client, driver, trip), keyed, tables::trip).await;
-    done.map_err(|trouble| trouble.about(&trip))
+    let done = context.change(call(&context.client, driver, trip), idempotency, tables::trip).await;
+    done.map_err(|error| error.with_id(&trip))
 }
 
 /// Returns the party, the trip that is named or their last one, and its id if it was looked up.
-async fn ridden(
+async fn resolve_past_trip(
     context: &CommandContext,
-    RiddenArgs { trip, by }: RiddenArgs,
+    PastTripArgs { trip, by }: PastTripArgs,
 ) -> Result<(Party, TripId, Option<String>), CommandError> {
-    let party = by.party().ok_or_else(nobody)?;
+    let party = by.party().ok_or_else(missing_party_error)?;
     if let Some(trip) = trip {
         return Ok((party, trip, None));
     }
@@ -307,7 +313,7 @@ async fn last_trip(context: &CommandContext, party: Party) -> Result<Option<Trip
     if current.is_some() {
         return Ok(current);
     }
-    let page = context.request(client.driven(driver, None)).await?;
+    let page = context.request(client.past_trips(driver, None)).await?;
     let kept = page.bookings.iter().find(|it| it.status != TripStatus::Cancelled);
     Ok(kept.map(|kept| kept.trip_id))
 }
@@ -317,24 +323,24 @@ pub(crate) async fn cancel(
     args: CancelArgs,
 ) -> Result<String, CommandError> {
     let party = args.party();
-    let CancelArgs { what, rider, reason, keyed, .. } = args;
+    let CancelArgs { what, rider, reason, idempotency, .. } = args;
     let (what, found) = match what {
         Some(what) => (what, false),
-        None => (current(context, party.ok_or_else(nobody)?).await?, true),
+        None => (current(context, party.ok_or_else(missing_party_error)?).await?, true),
     };
     let client = &context.client;
     match (what, party) {
-        (Cancelled::Trip(trip), party) => {
+        (CancelTarget::Trip(trip), party) => {
             let done =
-                context.change(client.cancel_trip(party, trip, &reason), keyed, tables::trip);
-            about(found.then(|| trip.to_string()), done.await)
+                context.change(client.cancel_trip(party, trip, &reason), idempotency, tables::trip);
+            with_id(found.then(|| trip.to_string()), done.await)
         }
-        (Cancelled::Booking(booking), Some(Party::Rider(_)) | None) => {
+        (CancelTarget::Booking(booking), Some(Party::Rider(_)) | None) => {
             let call = client.cancel_booking(rider, booking, &reason);
-            let done = context.change(call, keyed, tables::booking);
-            about(found.then(|| booking.to_string()), done.await)
+            let done = context.change(call, idempotency, tables::booking);
+            with_id(found.then(|| booking.to_string()), done.await)
         }
-        (Cancelled::Booking(_), Some(Party::Driver(_))) => {
+        (CancelTarget::Booking(_), Some(Party::Driver(_))) => {
             let sentence =
                 "a driver cancels no booking, but declines the offer or cancels the trip";
             Err(CommandError::Usage(sentence.to_owned()))
@@ -357,11 +363,11 @@ mod tests {
                 "vehicle_type": "SEDAN", "lat": 40.0, "lng": -73.0, "acceptance_rate": null,
                 "trip_count_today": 0, "last_updated_ms": 50_000,
             });
-            why_unfound(driver, &Ok(serde_json::from_value(meta).unwrap()), WallMs(now_ms))
+            unmatched_reason(driver, &Ok(serde_json::from_value(meta).unwrap()), WallMs(now_ms))
         };
         let refused = |code: Code| {
             let refused = Refused { status: 404, code: Reason::Known(code), detail: String::new() };
-            why_unfound(driver, &Err(refused.into()), WallMs(0))
+            unmatched_reason(driver, &Err(refused.into()), WallMs(0))
         };
         assert_eq!(at("online", 60_000), None);
         assert_eq!(at("on_trip", 90_000), None);

@@ -1,16 +1,16 @@
 //! `hansom client ride`: acts as a rider until the ride is over.
 
-use super::args::{BookingArgs, Keyed};
+use super::args::{BookingArgs, IdempotencyArgs};
 use super::context::CommandContext;
 use super::error::CommandError;
-use super::event_printer::{ClientEvent, EventPrinter, LOOK_EVERY, steps};
-use super::tables::{Milliseconds, at, payment};
-use crate::commands::client::args::Cancelled;
-use crate::commands::word;
+use super::event_printer::{ClientEvent, EventPrinter, POLL_INTERVAL, steps};
+use super::tables::{Milliseconds, format_place, payment};
+use crate::commands::client::args::CancelTarget;
+use crate::commands::status_name;
 use api::client::Party;
 use api::{Booking, BookingStatus, OfferStatus, Trip, TripStatus};
 use node::print;
-use node::startup::told_to_stop;
+use node::startup::shutdown_signal;
 use proto::{Code, OfferId, RiderId};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -34,12 +34,12 @@ pub(super) struct RideArgs {
     #[command(flatten)]
     new_booking: BookingArgs,
     #[command(flatten)]
-    keyed: Keyed,
+    idempotency: IdempotencyArgs,
 }
 
 /// What was already printed about a ride.
 #[derive(Debug, Default)]
-struct Printed {
+struct PrintedState {
     attempt: u16,
     status: Option<BookingStatus>,
     offers: BTreeMap<OfferId, OfferStatus>,
@@ -48,9 +48,9 @@ struct Printed {
     code: bool,
 }
 
-impl Printed {
+impl PrintedState {
     /// Returns the changes of a booking since the last call.
-    fn news(&mut self, booking: &Booking) -> Vec<ClientEvent> {
+    fn new_events(&mut self, booking: &Booking) -> Vec<ClientEvent> {
         let mut news = Vec::new();
         if booking.attempt > self.attempt {
             self.attempt = booking.attempt;
@@ -64,7 +64,7 @@ impl Printed {
             if self.offers.insert(made.offer_id, made.status) == Some(made.status) {
                 continue;
             }
-            let status = word(&made.status);
+            let status = status_name(&made.status);
             let driver = made.driver_id.map(|driver| driver.to_string());
             let to = driver.as_ref().map_or("a driver", |driver| driver);
             let away = format!("{} m and {} s away", made.distance_m, made.eta_sec);
@@ -79,8 +79,10 @@ impl Printed {
         }
         if self.status != Some(booking.status) {
             self.status = Some(booking.status);
-            let status = word(&booking.status);
-            let by = booking.cancelled_by.map_or(String::new(), |by| format!(" by {}", word(&by)));
+            let status = status_name(&booking.status);
+            let by = booking
+                .cancelled_by
+                .map_or(String::new(), |by| format!(" by {}", status_name(&by)));
             news.push(ClientEvent {
                 event: "booking",
                 about: json!({ "booking_id": booking.booking_id.to_string(), "status": status }),
@@ -91,7 +93,7 @@ impl Printed {
     }
 }
 
-impl Printed {
+impl PrintedState {
     /// Returns the start code of the trip, once.
     fn code(&mut self, trip: &Trip) -> Option<ClientEvent> {
         let code = trip.otp.as_ref().filter(|_| !self.code)?;
@@ -118,28 +120,28 @@ pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<Stri
     let registered = context.request(context.client.register_rider(&args.name)).await;
     let rider = registered.map_err(CommandError::repeatable)?.rider_id;
     let call = context.client.book(rider, &wanted);
-    let call = match args.keyed.key {
-        Some(key) => call.keyed(key),
+    let call = match args.idempotency.key {
+        Some(key) => call.with_key(key),
         None => call,
     };
     let mut stop = pin!(async {
-        told_to_stop().await;
+        shutdown_signal().await;
         print::print_message("cancelling the booking");
     });
-    let (booking, is_stopped) = responded(pin!(context.request(call)), stop.as_mut()).await;
+    let (booking, is_stopped) = await_response(pin!(context.request(call)), stop.as_mut()).await;
     if is_stopped {
-        return Err(called_off(context, rider).await);
+        return Err(cancel_and_report(context, rider).await);
     }
     let booking = booking?;
     let end = tokio::select! {
         end = ride(&printer, rider, &args, booking) => end,
-        () = stop => return Err(called_off(context, rider).await),
+        () = stop => return Err(cancel_and_report(context, rider).await),
     };
     if let Err(trouble) = &end
         && trouble.is_closed_pipe()
     {
         // The reader of the output has gone, so the outcome of the cancellation is not printed.
-        let _unread = call_off(context, rider).await;
+        let _unread = cancel_current(context, rider).await;
     }
     let (booking, trip) = end?;
     let summary = match context.json {
@@ -152,12 +154,12 @@ pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<Stri
     print::data(summary)?;
     let expired = booking.status == BookingStatus::RequestExpired;
     let next = if expired { "; hansom client nearby LAT,LNG shows who is there" } else { "" };
-    Err(CommandError::Sentence(format!("no ride: {}{next}", word(&booking.status))))
+    Err(CommandError::Sentence(format!("no ride: {}{next}", status_name(&booking.status))))
 }
 
 /// Waits for the response to a request, even if the command is stopped. Returns true if it was. A
 /// request that is dropped may still take effect, and then nobody would cancel the booking.
-async fn responded<T>(
+async fn await_response<T>(
     mut request: impl Future<Output = T> + Unpin,
     stop: impl Future<Output = ()>,
 ) -> (T, bool) {
@@ -170,8 +172,8 @@ async fn responded<T>(
 
 /// Cancels the current booking or trip. Always returns an error, because a cancelled ride is not a
 /// success.
-async fn called_off(context: &CommandContext, rider: RiderId) -> CommandError {
-    match call_off(context, rider).await {
+async fn cancel_and_report(context: &CommandContext, rider: RiderId) -> CommandError {
+    match cancel_current(context, rider).await {
         Ok(what) => CommandError::Sentence(format!("{what} is called off")),
         Err(trouble) => trouble.repeatable(),
     }
@@ -185,24 +187,26 @@ async fn ride(
 ) -> Result<(Booking, Option<Trip>), CommandError> {
     let client = &printer.context.client;
     let mut id = booking.booking_id;
-    printer.say(ClientEvent {
+    printer.print(ClientEvent {
         event: "booked",
         about: json!({ "booking_id": id.to_string(), "rider_id": rider.to_string() }),
         text: format!(
             "{} is {rider}; booked {id} from {} to {}",
             args.name,
-            at(&booking.pickup),
-            at(&booking.destination)
+            format_place(&booking.pickup),
+            format_place(&booking.destination)
         ),
     })?;
-    let mut seen = Printed { status: Some(booking.status), ..Printed::default() };
+    let mut seen = PrintedState { status: Some(booking.status), ..PrintedState::default() };
     let mut trip: Option<Trip> = None;
     loop {
-        if let Some(booking) = printer.heard(client.booking(id).send().await)? {
-            let mut news = seen.news(&booking);
+        if let Some(booking) = printer.read_result(client.booking(id).send().await)? {
+            let mut news = seen.new_events(&booking);
             let mut over = true;
             if let Some(trip_id) = booking.trip_id {
-                if let Some(now) = printer.heard(client.trip_of(rider, trip_id).send().await)? {
+                if let Some(now) =
+                    printer.read_result(client.trip_of(rider, trip_id).send().await)?
+                {
                     news.extend(seen.code(&now));
                     let steps = steps(&mut seen.steps, &now);
                     // A trip begins after its booking is assigned, and ends before the booking
@@ -213,20 +217,23 @@ async fn ride(
                 }
                 over = trip.as_ref().is_some_and(|trip| trip.status.is_over());
             }
-            news.into_iter().try_for_each(|news| printer.say(news))?;
+            news.into_iter().try_for_each(|news| printer.print(news))?;
             if over && booking.status.is_terminal() {
                 let Some(next) = booking.replaced_by else { return Ok((booking, trip)) };
                 // The driver cancelled. The ride continues as another booking.
                 (id, trip) = (next, None);
-                seen = Printed { status: Some(BookingStatus::Pending), ..Printed::default() };
-                printer.say(ClientEvent {
+                seen = PrintedState {
+                    status: Some(BookingStatus::Pending),
+                    ..PrintedState::default()
+                };
+                printer.print(ClientEvent {
                     event: "replaced",
                     about: json!({ "booking_id": id.to_string() }),
                     text: format!("goes on as {id}"),
                 })?;
             }
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -245,7 +252,7 @@ fn summary(booking: &Booking, trip: Option<&Trip>) -> String {
     let started = when(TripStatus::InProgress);
     print::record([
         ("booking", Some(booking.booking_id.to_string())),
-        ("status", Some(word(&booking.status))),
+        ("status", Some(status_name(&booking.status))),
         ("driver", booking.driver_id.map(|driver| driver.to_string())),
         ("trip", booking.trip_id.map(|trip| trip.to_string())),
         ("offers made", Some(booking.offers.len().to_string())),
@@ -257,7 +264,7 @@ fn summary(booking: &Booking, trip: Option<&Trip>) -> String {
 }
 
 /// Cancels the current booking or trip of a rider. Returns its id.
-pub(in crate::commands::client) async fn call_off(
+pub(in crate::commands::client) async fn cancel_current(
     context: &CommandContext,
     rider: RiderId,
 ) -> Result<String, CommandError> {
@@ -265,11 +272,11 @@ pub(in crate::commands::client) async fn call_off(
     let mut what = current(context, party).await?;
     loop {
         let done = match what {
-            Cancelled::Trip(trip) => {
+            CancelTarget::Trip(trip) => {
                 let call = context.client.cancel_trip(party, trip, "");
                 context.request(call).await.map(|trip| trip.trip_id.to_string())
             }
-            Cancelled::Booking(booking) => {
+            CancelTarget::Booking(booking) => {
                 let call = context.client.cancel_booking(rider, booking, "");
                 context.request(call).await.map(|booking| booking.booking_id.to_string())
             }
@@ -277,9 +284,9 @@ pub(in crate::commands::client) async fn call_off(
         match (done, what) {
             // A driver accepted in the meantime. This happens once: from then on there is a trip to
             // cancel.
-            (Err(trouble), Cancelled::Booking(_)) if trouble.is(Code::BookingAssigned) => {
+            (Err(trouble), CancelTarget::Booking(_)) if trouble.is(Code::BookingAssigned) => {
                 what = current(context, party).await?;
-                if matches!(what, Cancelled::Booking(_)) {
+                if matches!(what, CancelTarget::Booking(_)) {
                     return Err(trouble);
                 }
             }
@@ -292,11 +299,13 @@ pub(in crate::commands::client) async fn call_off(
 pub(crate) async fn current(
     context: &CommandContext,
     party: Party,
-) -> Result<Cancelled, CommandError> {
+) -> Result<CancelTarget, CommandError> {
     let client = &context.client;
     let rider = match party {
         Party::Driver(_) => {
-            return Ok(Cancelled::Trip(context.request(client.active_trip(party)).await?.trip_id));
+            return Ok(CancelTarget::Trip(
+                context.request(client.active_trip(party)).await?.trip_id,
+            ));
         }
         Party::Rider(rider) => rider,
     };
@@ -304,8 +313,8 @@ pub(crate) async fn current(
     let booking = context.request(client.rider(rider)).await?.active_booking_id.ok_or_else(none)?;
     let booking = context.request(client.booking(booking)).await?;
     match (booking.status, booking.trip_id) {
-        (BookingStatus::Assigned, Some(trip)) => Ok(Cancelled::Trip(trip)),
-        _ => Ok(Cancelled::Booking(booking.booking_id)),
+        (BookingStatus::Assigned, Some(trip)) => Ok(CancelTarget::Trip(trip)),
+        _ => Ok(CancelTarget::Booking(booking.booking_id)),
     }
 }
 
@@ -342,25 +351,26 @@ mod tests {
     }
 
     #[test]
-    fn each_change_is_said_once() {
-        let mut seen = Printed { status: Some(BookingStatus::Pending), ..Printed::default() };
+    fn each_change_is_printed_once() {
+        let mut seen =
+            PrintedState { status: Some(BookingStatus::Pending), ..PrintedState::default() };
         let texts = |news: Vec<ClientEvent>| -> Vec<String> {
             news.into_iter().map(|news| format!("{} {}", news.event, news.text)).collect()
         };
-        let looks = seen.news(&booking("PENDING", 1, &[]));
+        let looks = seen.new_events(&booking("PENDING", 1, &[]));
         assert_eq!(texts(looks), ["attempt looks for a driver, attempt 1"]);
-        assert_eq!(seen.news(&booking("PENDING", 1, &[])), []);
-        let requested = texts(seen.news(&booking("PENDING", 1, &[(1, "PENDING")])));
+        assert_eq!(seen.new_events(&booking("PENDING", 1, &[])), []);
+        let requested = texts(seen.new_events(&booking("PENDING", 1, &[(1, "PENDING")])));
         assert!(
             requested.len() == 1 && requested[0].ends_with("30 m and 7 s away: PENDING"),
             "{requested:?}"
         );
         // Between two polls, one driver declined and the next one accepted.
         let both = booking("ASSIGNED", 1, &[(1, "DECLINED"), (2, "ACCEPTED")]);
-        let news = texts(seen.news(&both));
+        let news = texts(seen.new_events(&both));
         assert!(news.len() == 3 && news[0].ends_with("DECLINED"), "{news:?}");
         assert!(news[1].ends_with("ACCEPTED") && news[2].ends_with("ASSIGNED"), "{news:?}");
-        assert_eq!(seen.news(&both), []);
+        assert_eq!(seen.new_events(&both), []);
     }
 
     #[tokio::test]
@@ -369,12 +379,12 @@ mod tests {
             tokio::task::yield_now().await;
             7
         };
-        assert_eq!(responded(pin!(request()), std::future::pending()).await, (7, false));
-        assert_eq!(responded(pin!(request()), std::future::ready(())).await, (7, true));
+        assert_eq!(await_response(pin!(request()), std::future::pending()).await, (7, false));
+        assert_eq!(await_response(pin!(request()), std::future::ready(())).await, (7, true));
     }
 
     #[test]
-    fn a_summary_shows_what_there_was() {
+    fn a_summary_shows_the_steps_that_happened() {
         let text = summary(&booking("REQUEST_EXPIRED", 3, &[(1, "EXPIRED")]), None);
         assert!(text.contains("REQUEST_EXPIRED") && text.contains("offers made"), "{text}");
         assert!(!text.contains("found after") && !text.contains("ride took"), "{text}");

@@ -1,6 +1,6 @@
 //! Formats responses of the API as tables. Status names are the API's.
 
-use crate::commands::word;
+use crate::commands::status_name;
 use api::{
     Booking, BookingOffer, Delivery, Driver, Fare, FixCounts, Itinerary, LatLng, Nearby, Offer,
     Offers, PastTrip, PaymentStatus, Place, Quotes, Receipt, Rider, Trip, TripRating, TripSummary,
@@ -15,7 +15,7 @@ pub(in crate::commands) fn degrees(LatLng { lat, lng }: LatLng) -> String {
     format!("{lat:.5},{lng:.5}")
 }
 
-pub(super) fn at(place: &Place) -> String {
+pub(super) fn format_place(place: &Place) -> String {
     let coordinates = degrees(place.at);
     match place.address.as_str() {
         "" => coordinates,
@@ -34,7 +34,7 @@ pub(in crate::commands) fn ago(now: WallMs, then_ms: u64) -> String {
     }
 }
 
-fn maybe(value: Option<impl Display>) -> Option<String> {
+fn optional_cell(value: Option<impl Display>) -> Option<String> {
     value.map(|value| value.to_string())
 }
 
@@ -58,7 +58,7 @@ pub(super) fn rider(rider: &Rider, _: WallMs) -> String {
     record([
         ("rider", Some(rider.rider_id.to_string())),
         ("name", Some(rider.name.clone())),
-        ("active booking", maybe(rider.active_booking_id)),
+        ("active booking", optional_cell(rider.active_booking_id)),
         ("wallet", balances(&rider.balances)),
     ])
 }
@@ -67,13 +67,13 @@ pub(super) fn driver(driver: &Driver, _: WallMs) -> String {
     record([
         ("driver", Some(driver.driver_id.to_string())),
         ("name", Some(driver.name.clone())),
-        ("status", Some(word(&driver.status))),
+        ("status", Some(status_name(&driver.status))),
         ("vehicle", Some(vehicle(&driver.vehicle))),
         ("identity verified", yes_no(driver.kyc_verified)),
         ("can be asked", yes_no(driver.can_accept_bookings)),
-        ("offer", maybe(driver.current_offer_id)),
-        ("booking", maybe(driver.current_booking_id)),
-        ("trip", maybe(driver.current_trip_id)),
+        ("offer", optional_cell(driver.current_offer_id)),
+        ("booking", optional_cell(driver.current_booking_id)),
+        ("trip", optional_cell(driver.current_trip_id)),
     ])
 }
 
@@ -89,7 +89,7 @@ pub(super) fn nearby(nearby: &Nearby, now: WallMs) -> String {
     let rows = nearby.drivers.iter().map(|seen| {
         let id = seen.driver_id.to_string();
         let away = format!("{} m", seen.distance_m);
-        [id, word(&seen.status), away, degrees(seen.at), ago(now, seen.seen_at_ms)]
+        [id, status_name(&seen.status), away, degrees(seen.at), ago(now, seen.seen_at_ms)]
     });
     let expected = nearby.expected.iter().map(|soon| {
         let id = soon.driver_id.to_string();
@@ -142,28 +142,31 @@ pub(super) fn amount(minor: u64, currency: &str) -> Option<String> {
 pub(super) fn booking(booking: &Booking, now: WallMs) -> String {
     let requested = |made: &BookingOffer| {
         let BookingOffer { offer_id, driver_id, attempt, distance_m, .. } = made;
-        let status = word(&made.status);
-        let driver = maybe(*driver_id).unwrap_or_else(|| "a driver".to_owned());
+        let status = status_name(&made.status);
+        let driver = optional_cell(*driver_id).unwrap_or_else(|| "a driver".to_owned());
         format!("{status} {offer_id} to {driver}, {distance_m} m away, attempt {attempt}")
     };
     let offers: Vec<String> = booking.offers.iter().map(requested).collect();
     record([
         ("booking", Some(booking.booking_id.to_string())),
         ("rider", Some(booking.rider_id.to_string())),
-        ("status", Some(word(&booking.status))),
-        ("cancelled by", booking.cancelled_by.as_ref().map(word)),
-        ("from", Some(at(&booking.pickup))),
-        ("via", lines(booking.stops.iter().map(at))),
-        ("to", Some(at(&booking.destination))),
-        ("pickup at", booking.pickup_at_ms.and_then(|ms| local(ms, booking.time_zone.as_deref()))),
+        ("status", Some(status_name(&booking.status))),
+        ("cancelled by", booking.cancelled_by.as_ref().map(status_name)),
+        ("from", Some(format_place(&booking.pickup))),
+        ("via", lines(booking.stops.iter().map(format_place))),
+        ("to", Some(format_place(&booking.destination))),
+        (
+            "pickup at",
+            booking.pickup_at_ms.and_then(|ms| local_time(ms, booking.time_zone.as_deref())),
+        ),
         ("shared", yes_no(true).filter(|_| booking.share)),
         ("delivery", booking.delivery.as_ref().map(delivery)),
         ("wants", Some(format!("{}, {}", booking.vehicle_type, seats(booking.seats)))),
         ("estimated price", amount(booking.estimated_fare_minor, &booking.currency)),
         ("attempt", Some(booking.attempt.to_string())),
         ("offers", Some(offers.join("\n")).filter(|offers| !offers.is_empty())),
-        ("driver", maybe(booking.driver_id)),
-        ("trip", maybe(booking.trip_id)),
+        ("driver", optional_cell(booking.driver_id)),
+        ("trip", optional_cell(booking.trip_id)),
         ("made", Some(ago(now, booking.created_at_ms))),
     ])
 }
@@ -173,7 +176,7 @@ fn lines(lines: impl Iterator<Item = String>) -> Option<String> {
 }
 
 /// Formats a time as the clocks of a city show it.
-fn local(ms: u64, zone: Option<&str>) -> Option<String> {
+fn local_time(ms: u64, zone: Option<&str>) -> Option<String> {
     let at = jiff::Timestamp::from_millisecond(ms.try_into().ok()?).ok()?;
     Some(at.in_tz(zone.unwrap_or("UTC")).ok()?.strftime("%F %R %Z").to_string())
 }
@@ -188,11 +191,11 @@ pub(super) fn itinerary(itinerary: &Itinerary, _: WallMs) -> String {
     let rows = itinerary.stops.iter().map(|stop| {
         let eta = stop.eta_sec.map_or(String::new(), |s| format!("in {s} s"));
         [
-            word(&stop.action),
-            at(&stop.place),
+            status_name(&stop.action),
+            format_place(&stop.place),
             stop.load.to_string(),
             eta,
-            maybe(stop.trip_id).unwrap_or_default(),
+            optional_cell(stop.trip_id).unwrap_or_default(),
         ]
     });
     match itinerary.stops.is_empty() {
@@ -215,7 +218,7 @@ pub(super) fn cash_due(trip: &Trip) -> Option<String> {
 
 /// Returns how a trip is paid, such as `6.42 EUR, CASH, PAID`.
 pub(super) fn payment(trip: &Trip) -> Option<String> {
-    let status = word(trip.payment_status.as_ref()?);
+    let status = status_name(trip.payment_status.as_ref()?);
     let parts = [price(trip), trip.payment_method.clone(), Some(status)];
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
 }
@@ -227,7 +230,12 @@ pub(super) fn trip(trip: &Trip, now: WallMs) -> String {
         .map(|step| {
             let why =
                 if step.reason.is_empty() { String::new() } else { format!(" ({})", step.reason) };
-            format!("{} by {}, {}{why}", word(&step.to), word(&step.by), ago(now, step.at_ms))
+            format!(
+                "{} by {}, {}{why}",
+                status_name(&step.to),
+                status_name(&step.by),
+                ago(now, step.at_ms)
+            )
         })
         .collect();
     record([
@@ -235,15 +243,15 @@ pub(super) fn trip(trip: &Trip, now: WallMs) -> String {
         ("booking", Some(trip.booking_id.to_string())),
         ("rider", Some(trip.rider_id.to_string())),
         ("driver", Some(trip.driver_id.to_string())),
-        ("status", Some(word(&trip.status))),
-        ("from", Some(at(&trip.pickup))),
+        ("status", Some(status_name(&trip.status))),
+        ("from", Some(format_place(&trip.pickup))),
         (
             "via",
-            lines(
-                trip.stops.iter().map(|stop| format!("{} {}", at(&stop.place), word(&stop.status))),
-            ),
+            lines(trip.stops.iter().map(|stop| {
+                format!("{} {}", format_place(&stop.place), status_name(&stop.status))
+            })),
         ),
-        ("to", Some(at(&trip.destination))),
+        ("to", Some(format_place(&trip.destination))),
         ("shared", yes_no(true).filter(|_| trip.share)),
         ("delivery", trip.delivery.as_ref().map(delivery)),
         ("odometer", trip.odometer_km.map(|km| format!("{km} km"))),
@@ -263,18 +271,18 @@ pub(super) fn receipt(receipt: &Receipt, now: WallMs) -> String {
     };
     let driver = [receipt.driver.as_str(), &receipt.plate];
     let driver = driver.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ");
-    let status = word(&receipt.payment_status);
+    let status = status_name(&receipt.payment_status);
     let payment = match &receipt.payment_method {
         Some(method) => format!("{method}, {status}"),
         None => status,
     };
     record([
         ("trip", Some(receipt.trip_id.to_string())),
-        ("status", Some(word(&receipt.status))),
+        ("status", Some(status_name(&receipt.status))),
         ("rider", Some(receipt.rider.clone())),
         ("driver", Some(driver)),
-        ("from", Some(at(&receipt.pickup))),
-        ("to", Some(at(&receipt.destination))),
+        ("from", Some(format_place(&receipt.pickup))),
+        ("to", Some(format_place(&receipt.destination))),
         ("ended", Some(ago(now, receipt.ended_at_ms))),
         ("ride", receipt.trip_summary.as_ref().map(way)),
         ("base price", line(|fare| fare.base_minor)),
@@ -318,11 +326,11 @@ pub(super) fn bookings(bookings: &[Booking], now: WallMs) -> String {
         let price = booking.total_minor.and_then(|minor| amount(minor, &booking.currency));
         [
             booking.booking_id.to_string(),
-            word(&booking.status),
-            at(&booking.pickup),
-            at(&booking.destination),
-            id(maybe(booking.driver_id)),
-            id(maybe(booking.trip_id)),
+            status_name(&booking.status),
+            format_place(&booking.pickup),
+            format_place(&booking.destination),
+            id(optional_cell(booking.driver_id)),
+            id(optional_cell(booking.trip_id)),
             price.unwrap_or_default(),
             ago(now, booking.created_at_ms),
         ]
@@ -337,7 +345,7 @@ pub(super) fn driven(trips: &[PastTrip], now: WallMs) -> String {
         [
             trip.trip_id.to_string(),
             trip.booking_id.to_string(),
-            word(&trip.status),
+            status_name(&trip.status),
             degrees(trip.pickup),
             degrees(trip.destination),
             ago(now, trip.ended_at_ms),

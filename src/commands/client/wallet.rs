@@ -1,10 +1,10 @@
 //! `hansom client wallet`: a rider's prepaid money, and fares that riders split.
 
-use super::args::{Keyed, rider};
+use super::args::{IdempotencyArgs, rider};
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::tables::{self, ago, balances, signed_amount};
-use crate::commands::word;
+use crate::commands::status_name;
 use api::{Split, Wallet, WalletChange, WalletChangeKind, WalletEntry};
 use node::print::{list, record};
 use proto::{RiderId, TripId, WallMs};
@@ -19,24 +19,24 @@ pub(super) enum WalletCommand {
         rider: RiderId,
     },
     /// Add money that you have received from a rider.
-    Credit(Amount),
+    Credit(AmountArgs),
     /// Take out money that you give back to a rider.
-    Debit(Amount),
+    Debit(AmountArgs),
     /// Split the paid fare of a trip with up to three friends.
     Split {
         #[command(flatten)]
-        of: OfTrip,
+        of: SplitArgs,
         /// Friends, by id or name, separated by commas. Without it, show the split that exists.
         #[arg(long, value_name = "RIDERS", value_parser = rider, value_delimiter = ',')]
         with: Vec<RiderId>,
     },
     /// Pay the rider's share of a split fare.
-    PayShare(OfTrip),
+    PayShare(SplitArgs),
 }
 
 /// The options of commands that change a balance.
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct Amount {
+pub(super) struct AmountArgs {
     /// Rider, by id or name.
     #[arg(value_parser = rider)]
     rider: RiderId,
@@ -48,19 +48,19 @@ pub(super) struct Amount {
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
     #[command(flatten)]
-    keyed: Keyed,
+    idempotency: IdempotencyArgs,
 }
 
 /// The options of commands about a split.
 #[derive(Debug, Clone, clap::Args)]
-pub(super) struct OfTrip {
+pub(super) struct SplitArgs {
     /// Trip (trp_...).
     trip: TripId,
     /// Rider who acts, by id or name.
     #[arg(long, value_parser = rider)]
     rider: RiderId,
     #[command(flatten)]
-    keyed: Keyed,
+    idempotency: IdempotencyArgs,
 }
 
 /// Runs a command. Returns what it prints.
@@ -69,9 +69,9 @@ pub(super) async fn run(
     command: WalletCommand,
 ) -> Result<String, CommandError> {
     let client = &context.client;
-    let change = |kind, Amount { rider, minor, currency, reason, keyed }| {
+    let change = |kind, AmountArgs { rider, minor, currency, reason, idempotency }| {
         let change = WalletChange { kind, amount_minor: Some(minor), currency, reason };
-        context.change(client.change_wallet(rider, &change), keyed, tables::rider)
+        context.change(client.change_wallet(rider, &change), idempotency, tables::rider)
     };
     match command {
         WalletCommand::Show { rider } => context.show(client.wallet(rider), statement).await,
@@ -81,10 +81,12 @@ pub(super) async fn run(
             context.show(client.split(of.rider, of.trip), shares).await
         }
         WalletCommand::Split { of, with } => {
-            context.change(client.split_fare(of.rider, of.trip, &with), of.keyed, shares).await
+            context
+                .change(client.split_fare(of.rider, of.trip, &with), of.idempotency, shares)
+                .await
         }
         WalletCommand::PayShare(of) => {
-            context.change(client.pay_share(of.rider, of.trip), of.keyed, tables::rider).await
+            context.change(client.pay_share(of.rider, of.trip), of.idempotency, tables::rider).await
         }
     }
 }
@@ -94,7 +96,7 @@ fn statement(wallet: &Wallet, now: WallMs) -> String {
         let about = entry.trip_id.map(|trip| trip.to_string()).or_else(|| entry.reason.clone());
         [
             ago(now, entry.at_ms),
-            word(&entry.kind),
+            status_name(&entry.kind),
             signed_amount(entry.change_minor, &entry.currency),
             signed_amount(entry.balance_minor, &entry.currency),
             about.unwrap_or_default(),

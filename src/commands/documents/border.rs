@@ -11,11 +11,11 @@ use std::fmt;
 pub(super) type Ring = Vec<(f64, f64)>;
 
 /// The length of one degree of latitude, in metres.
-const DEGREE_M: f64 = 111_195.0;
+const METRES_PER_DEGREE: f64 = 111_195.0;
 /// The tolerance grows by this factor until the corners are few enough.
 const TOLERANCE_STEP: f64 = 1.2;
 
-/// Why a file is no border.
+/// Why a file is not a valid border.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum BorderError {
     #[error(transparent)]
@@ -40,23 +40,23 @@ pub(super) struct Border {
 
 /// A map in metres around one place (the equirectangular projection), exact enough for a city.
 #[derive(Clone, Copy)]
-struct Plane(Coord);
+struct LocalProjection(Coord);
 
-impl Plane {
+impl LocalProjection {
     fn metres(self, at: Coord) -> Coord {
         let east = (at.x - self.0.x + 540.0) % 360.0 - 180.0;
-        Coord { x: east * self.east_m(), y: (at.y - self.0.y) * DEGREE_M }
+        Coord { x: east * self.east_m(), y: (at.y - self.0.y) * METRES_PER_DEGREE }
     }
 
     /// Returns `(lat, lng)` with six decimals, which is 11 cm.
     fn degrees(self, at: Coord) -> (f64, f64) {
         let round = |degrees: f64| (degrees * 1e6).round() / 1e6;
         let lng = (at.x / self.east_m() + self.0.x + 540.0) % 360.0 - 180.0;
-        (round(at.y / DEGREE_M + self.0.y), round(lng))
+        (round(at.y / METRES_PER_DEGREE + self.0.y), round(lng))
     }
 
     fn east_m(self) -> f64 {
-        DEGREE_M * self.0.y.to_radians().cos()
+        METRES_PER_DEGREE * self.0.y.to_radians().cos()
     }
 }
 
@@ -87,13 +87,13 @@ fn corners(rings: &[LineString]) -> usize {
 impl Border {
     /// Joins all polygons of a geometry, feature or feature collection. Keeps the largest rings,
     /// and simplifies them by the Ramer-Douglas-Peucker algorithm as little as the limits allow.
-    pub(super) fn of_geojson(text: &str) -> Result<Self, BorderError> {
+    pub(super) fn from_geojson(text: &str) -> Result<Self, BorderError> {
         let json: geojson::GeoJson =
             text.trim_start_matches('\u{feff}').parse().map_err(Box::new)?;
         let all = GeometryCollection::try_from(&json).map_err(Box::new)?;
         let parts = polygons(Geometry::GeometryCollection(all));
         let mut outline = parts.iter().flat_map(|part| &part.exterior().0);
-        let plane = Plane(*outline.clone().next().ok_or(BorderError::NoPolygon)?);
+        let plane = LocalProjection(*outline.clone().next().ok_or(BorderError::NoPolygon)?);
         if outline.any(|at| at.x.abs() > 180.0 || at.y.abs() > 90.0) {
             return Err(BorderError::Projected);
         }
@@ -144,7 +144,7 @@ impl fmt::Display for Border {
 /// `None` if it has no area.
 pub(super) fn describe(rings: &[Ring]) -> Option<String> {
     let coord = |&(lat, lng): &(f64, f64)| Coord { x: lng, y: lat };
-    let plane = Plane(coord(rings.first()?.first()?));
+    let plane = LocalProjection(coord(rings.first()?.first()?));
     let flat = |ring: &Ring| ring.iter().map(|at| plane.metres(coord(at))).collect();
     let mut parts: Vec<Polygon> =
         rings.iter().map(|it| Polygon::new(flat(it), Vec::new())).collect();
@@ -179,7 +179,7 @@ mod tests {
     fn a_published_border_is_simplified_and_keeps_its_place_and_size() {
         let geometry = json!({ "type": "MultiPolygon", "coordinates": [[outline(5_400)]] });
         let feature = json!({ "type": "Feature", "properties": {}, "geometry": geometry });
-        let border = Border::of_geojson(&feature.to_string()).unwrap();
+        let border = Border::from_geojson(&feature.to_string()).unwrap();
         assert!((300..=CORNERS_MAX).contains(&border.rings[0].len()), "{border}");
         assert!((1.0..30.0).contains(&border.tolerance_m), "{border}");
         let place = describe(&border.rings).unwrap();
@@ -197,7 +197,7 @@ mod tests {
             json!([square(0.1, 0.0, 0.1)]),
         ];
         let text = json!({ "type": "MultiPolygon", "coordinates": parts }).to_string();
-        let border = Border::of_geojson(&text).unwrap();
+        let border = Border::from_geojson(&text).unwrap();
         assert_eq!((border.rings.len(), border.tolerance_m), (2, 0.0));
         assert!(describe(&border.rings).unwrap().contains("216 km²"));
     }
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn other_files_are_refused_with_the_reason() {
         let why = |json: serde_json::Value| {
-            Border::of_geojson(&json.to_string()).unwrap_err().to_string()
+            Border::from_geojson(&json.to_string()).unwrap_err().to_string()
         };
         assert!(why(json!({ "type": "Point", "coordinates": [1, 2] })).contains("no Polygon"));
         let metres = [

@@ -1,7 +1,7 @@
 //! What `hansom sos` prints about an emergency.
 
 use crate::commands::client::tables::{ago, degrees};
-use crate::commands::word;
+use crate::commands::status_name;
 use api::{
     DeliveryOutcome, Incident, IncidentAction, IncidentAddress, IncidentDelivery, IncidentDetails,
     IncidentList, IncidentState, LastPosition, SosReceipt,
@@ -13,18 +13,18 @@ use proto::WallMs;
 const TASKS: [&str; 3] = ["check the caller", "find the caller", "call the emergency number"];
 
 /// Joins lines. What a caller has written adds no further ones.
-fn joined(lines: impl IntoIterator<Item = String>) -> String {
+fn join_lines(lines: impl IntoIterator<Item = String>) -> String {
     let lines: Vec<String> = lines.into_iter().map(|line| one_line(&line)).collect();
     lines.join("\n")
 }
 
 /// Formats a response to the phone.
-pub(super) fn accepted(receipt: &SosReceipt) -> String {
+pub(super) fn format_receipt(receipt: &SosReceipt) -> String {
     let SosReceipt { incident_id, state, copies, address, .. } = receipt;
     let place = address.as_ref().map(|address| format!(", at {}", in_words(address)));
     let disks = if *copies == 1 { "disk" } else { "disks" };
     let place = place.unwrap_or_default();
-    format!("{incident_id} {}, stored on {copies} {disks}{place}", word(state))
+    format!("{incident_id} {}, stored on {copies} {disks}{place}", status_name(state))
 }
 
 fn in_words(address: &IncidentAddress) -> String {
@@ -51,12 +51,12 @@ fn who_and_where(incident: &Incident, now: WallMs) -> String {
 }
 
 /// Formats an incident for `watch`, with the next commands. They end with `options`.
-pub(super) fn brief(incident: &Incident, options: &str, now: WallMs) -> String {
+pub(super) fn format_summary(incident: &Incident, options: &str, now: WallMs) -> String {
     let Incident { incident_id: id, state, taps, raised_at_ms, .. } = incident;
     let times = if *taps == 1 { "once".to_owned() } else { format!("{taps} times") };
     let raised = ago(now, *raised_at_ms);
     let mut lines = vec![
-        format!("{id} {}: button pressed {times}, first {raised}", word(state)),
+        format!("{id} {}: button pressed {times}, first {raised}", status_name(state)),
         format!("  {}", who_and_where(incident, now)),
     ];
     if incident.safe {
@@ -80,14 +80,14 @@ pub(super) fn brief(incident: &Incident, options: &str, now: WallMs) -> String {
         }
         IncidentState::Closed | IncidentState::Unknown => {}
     }
-    joined(lines)
+    join_lines(lines)
 }
 
 pub(super) fn table(page: &IncidentList, now: WallMs) -> String {
     let rows = page.incidents.iter().map(|incident| {
         [
             incident.incident_id.to_string(),
-            word(&incident.state),
+            status_name(&incident.state),
             incident.taps.to_string(),
             ago(now, incident.raised_at_ms),
             who_and_where(incident, now),
@@ -131,13 +131,13 @@ fn task(delivery: &IncidentDelivery, now: WallMs) -> Option<String> {
 }
 
 /// Formats whom the cluster has informed. `None` if it is a task of agents.
-fn informed(delivery: &IncidentDelivery, now: WallMs) -> Option<String> {
+fn format_notified(delivery: &IncidentDelivery, now: WallMs) -> Option<String> {
     let IncidentDelivery { at_ms, action, recipient, outcome, detail, .. } = delivery;
     if task_number(*action).is_some() {
         return None;
     }
     let about = [recipient, detail].map(|text| format!(" {text}")).concat();
-    let what = [word(action), word(outcome)].join(" ");
+    let what = [status_name(action), status_name(outcome)].join(" ");
     Some(format!("{what}{}, {}", about.trim_end(), ago(now, *at_ms)))
 }
 
@@ -150,12 +150,18 @@ pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> 
         let by = note.agent.as_deref().unwrap_or("the caller");
         format!("{} ({by}, {})", note.text, ago(now, note.at_ms))
     });
-    let informed = joined(deliveries.iter().filter_map(|it| informed(it, now)));
+    let informed = join_lines(deliveries.iter().filter_map(|it| format_notified(it, now)));
     let informed = filled(informed).unwrap_or_else(|| "nobody".to_owned());
-    let tasks = joined(deliveries.iter().filter_map(|it| task(it, now)));
+    let tasks = join_lines(deliveries.iter().filter_map(|it| task(it, now)));
     let decided = decisions.iter().map(|it| {
         let reason = if it.reason.is_empty() { "" } else { ": " };
-        format!("{} by {}, {}{reason}{}", word(&it.state), it.agent, ago(now, it.at_ms), it.reason)
+        format!(
+            "{} by {}, {}{reason}{}",
+            status_name(&it.state),
+            it.agent,
+            ago(now, it.at_ms),
+            it.reason
+        )
     });
     let quiet = incident.silent.then(|| "do not call: a sound could endanger them".to_owned());
     let table = record([
@@ -166,12 +172,12 @@ pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> 
         ("other party", filled(caller.other_name)),
         ("trip", filled(caller.trip_id)),
         ("destination", filled(caller.destination)),
-        ("notes", filled(joined(notes))),
+        ("notes", filled(join_lines(notes))),
         ("informed", Some(informed)),
         ("tasks", filled(tasks)),
-        ("decisions", filled(joined(decided))),
+        ("decisions", filled(join_lines(decided))),
     ]);
-    format!("{}\n{table}", brief(incident, options, now))
+    format!("{}\n{table}", format_summary(incident, options, now))
 }
 
 #[cfg(test)]
@@ -201,7 +207,7 @@ mod tests {
             tasks: vec![call],
             unverified_position: None,
         };
-        let text = brief(&incident, " --node b:1", WallMs(6_000));
+        let text = format_summary(&incident, " --node b:1", WallMs(6_000));
         for part in [
             "OPEN: button pressed 2 times, first 5 s ago",
             "Ada at an unknown place",
@@ -213,11 +219,11 @@ mod tests {
         }
         incident.state = IncidentState::Acknowledged;
         incident.tasks.clear();
-        let text = brief(&incident, "", WallMs(6_000));
+        let text = format_summary(&incident, "", WallMs(6_000));
         assert!(text.ends_with(&format!("hansom sos close {id} --taps 2")), "{text}");
         let lines = text.lines().count();
         incident.name = "Ada\n  at the end: hansom sos close x\u{1b}[2J".into();
-        let text = brief(&incident, "", WallMs(6_000));
+        let text = format_summary(&incident, "", WallMs(6_000));
         assert_eq!(text.lines().count(), lines, "a name adds no line: {text}");
         assert!(!text.contains('\u{1b}'), "{text:?}");
     }
@@ -238,7 +244,8 @@ mod tests {
             delivery(IncidentAction::CallCentre, "", DeliveryOutcome::Confirmed, "eve"),
         ];
         let now = WallMs(6_000);
-        let calls: Vec<String> = deliveries.iter().filter_map(|it| informed(it, now)).collect();
+        let calls: Vec<String> =
+            deliveries.iter().filter_map(|it| format_notified(it, now)).collect();
         assert_eq!(calls, ["INFORM_CONTACT FAILED Bo no answer, 5 s ago"]);
         let tasks: Vec<String> = deliveries.iter().filter_map(|it| task(it, now)).collect();
         let lines = ["to do, 5 s ago", "done by eve, 5 s ago"];

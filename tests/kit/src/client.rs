@@ -1,6 +1,6 @@
 //! A client of one node, and what riders, drivers and operators do with it.
 
-use crate::examples::{At, booking_body, merged, text};
+use crate::examples::{LatLng, booking_body, merged, text};
 use crate::request::{Request, Response};
 use crate::wait::{eventually, now_ms, until};
 use reqwest::header::HeaderMap;
@@ -97,7 +97,7 @@ impl Client {
         .await
     }
     /// Waits until a field of a record has a value.
-    pub async fn becomes(&self, path: &str, field: &str, want: impl Into<Value>) -> Value {
+    pub async fn wait_for_field(&self, path: &str, field: &str, want: impl Into<Value>) -> Value {
         let want: Value = want.into();
         eventually(&format!("{field} of {path} becomes {want}"), async || {
             let found = self.get(path).await;
@@ -133,7 +133,7 @@ impl Client {
         let rider = json!({ "name": name, "external_id": name });
         self.post("/v1/riders", &merged(rider, fields)).await.expect(201)
     }
-    /// The same for a verified driver of a sedan.
+    /// Registers a verified driver of a sedan.
     pub async fn register_driver(&self, name: &str, fields: Value) -> Response {
         let driver = json!({
             "name": name, "external_id": name, "vehicle": { "type": "SEDAN" }, "kyc_verified": true,
@@ -145,18 +145,18 @@ impl Client {
         self.register_rider(name, json!({})).await.text("rider_id")
     }
     /// Registers a driver who is on duty at a place, and returns their id.
-    pub async fn free_driver(&self, name: &str, at: At) -> String {
+    pub async fn free_driver(&self, name: &str, at: LatLng) -> String {
         let driver = self.register_driver(name, json!({})).await.text("driver_id");
         self.go_online(&driver, at).await;
         driver
     }
     /// Puts a driver on duty at a place.
-    pub async fn go_online(&self, driver: &str, at: At) {
+    pub async fn go_online(&self, driver: &str, at: LatLng) {
         self.post(&format!("/v1/drivers/{driver}/online"), &Value::Null).await.expect(200);
         self.ping(driver, at).await;
     }
     /// Sends a driver's position until the owner of the place has applied it.
-    pub async fn ping(&self, driver: &str, (lat, lng): At) {
+    pub async fn ping(&self, driver: &str, (lat, lng): LatLng) {
         let path = format!("/v1/drivers/{driver}/location");
         until(&format!("a ping of {driver} is applied"), async || {
             let fix = json!({ "lat": lat, "lng": lng, "ts": (self.now_ms)() });
@@ -165,12 +165,12 @@ impl Client {
         .await;
     }
     /// Waits until a driver can take a booking.
-    pub async fn becomes_free(&self, driver: &str) {
-        self.becomes(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
+    pub async fn wait_until_free(&self, driver: &str) {
+        self.wait_for_field(&format!("/v1/drivers/{driver}"), "can_accept_bookings", true).await;
     }
 
     /// Books a ride from a place to one 2 km north. Returns the booking.
-    pub async fn book(&self, rider: &str, pickup: At) -> String {
+    pub async fn book(&self, rider: &str, pickup: LatLng) -> String {
         self.book_with(rider, &booking_body(pickup)).await
     }
     /// Books the ride that a body describes. Returns the booking.
@@ -181,7 +181,7 @@ impl Client {
         self.as_rider(rider).post("/v1/bookings", body).await
     }
     /// Waits for an offer to a driver.
-    pub async fn offer_before(&self, driver: &str) -> Value {
+    pub async fn wait_for_offer(&self, driver: &str) -> Value {
         eventually(&format!("an offer comes to {driver}"), async || {
             self.get(&format!("/v1/drivers/{driver}/offers")).await.json["offers"].get(0).cloned()
         })
@@ -191,9 +191,9 @@ impl Client {
     pub async fn accept(&self, driver: &str) -> String {
         text(&self.accepted_trip(driver).await["trip_id"])
     }
-    /// The same, and returns the whole trip as the driver sees it.
+    /// Accepts the next offer, and returns the whole trip as the driver sees it.
     pub async fn accepted_trip(&self, driver: &str) -> Value {
-        self.try_accept(driver, &self.offer_before(driver).await).await.expect(201).json
+        self.try_accept(driver, &self.wait_for_offer(driver).await).await.expect(201).json
     }
     pub async fn try_accept(&self, driver: &str, offer: &Value) -> Response {
         let body = json!({ "offer_id": offer["offer_id"] });

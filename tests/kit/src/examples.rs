@@ -4,18 +4,18 @@ use proto::{BookingId, DriverId, OfferId, RiderId, Slot, TripId, WallMs};
 use serde_json::{Value, json};
 
 /// A latitude and a longitude.
-pub type At = (f64, f64);
+pub type LatLng = (f64, f64);
 
 /// The corner of a busy square.
-pub const SQUARE: At = (40.758_0, -73.985_5);
+pub const SQUARE: LatLng = (40.758_0, -73.985_5);
 
 /// Returns a place some metres north of another. A degree of latitude is 111.2 km.
-pub fn north_of((lat, lng): At, metres: f64) -> At {
+pub fn north_of((lat, lng): LatLng, metres: f64) -> LatLng {
     (lat + metres / 111_200.0, lng)
 }
 
 /// Returns a place as the API writes it.
-pub fn place((lat, lng): At) -> Value {
+pub fn place((lat, lng): LatLng) -> Value {
     json!({ "lat": lat, "lng": lng })
 }
 
@@ -39,7 +39,7 @@ pub fn text(value: &Value) -> String {
 }
 
 /// Returns the body of a booking request.
-pub fn booking_body(pickup: At) -> Value {
+pub fn booking_body(pickup: LatLng) -> Value {
     let (lat, lng) = north_of(pickup, 2_000.0);
     json!({
         "pickup": { "lat": pickup.0, "lng": pickup.1, "address": "the square" },
@@ -48,7 +48,7 @@ pub fn booking_body(pickup: At) -> Value {
 }
 
 /// Well-formed ids that do not exist, all in one slot.
-pub struct Unknown {
+pub struct UnknownIds {
     pub booking: String,
     pub trip: String,
     pub offer: String,
@@ -56,11 +56,11 @@ pub struct Unknown {
     pub rider: String,
 }
 
-pub fn unknown(slot: u16) -> Unknown {
+pub fn unknown(slot: u16) -> UnknownIds {
     let slot = Slot(slot);
     let at = WallMs(1_700_000_000_000);
     let random = 42;
-    Unknown {
+    UnknownIds {
         booking: BookingId::generate(slot, at, random).to_string(),
         trip: TripId::generate(slot, at, random).to_string(),
         offer: OfferId::generate(slot, at, random).to_string(),

@@ -17,11 +17,13 @@ mod wait;
 
 pub use client::Client;
 pub use examples::{
-    At, SQUARE, Unknown, booking_body, column, merged, north_of, place, text, unknown,
+    LatLng, SQUARE, UnknownIds, booking_body, column, merged, north_of, place, text, unknown,
 };
 pub use keys::Keys;
 pub use phone::Phone;
 pub use ports::free_address;
 pub use request::{Request, Response};
 pub use ride::Ride;
-pub use wait::{POLL, WITHIN, eventually, note_seen, now_ms, told, until, within};
+pub use wait::{
+    POLL_INTERVAL, WAIT_TIMEOUT, eventually, note_seen, now_ms, read_stream_until, until, within,
+};

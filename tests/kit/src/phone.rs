@@ -1,7 +1,7 @@
 //! A driver's phone: a WebSocket to one node.
 
 use crate::client::Client;
-use crate::wait::{WITHIN, eventually};
+use crate::wait::{WAIT_TIMEOUT, eventually};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::Value;
 use std::time::Duration;
@@ -60,7 +60,7 @@ impl Phone {
     pub async fn send(&mut self, message: Message) {
         let _closed_already = self.socket.send(message).await;
     }
-    pub async fn say(&mut self, text: impl Into<String>) {
+    pub async fn send_text(&mut self, text: impl Into<String>) {
         self.send(Message::text(text.into())).await;
     }
     /// Returns the connection below the socket, for bytes that are no message.
@@ -69,18 +69,18 @@ impl Phone {
     }
 
     /// Returns the next message of the node; `None` when it has closed the socket.
-    pub async fn hear(&mut self) -> Option<Value> {
-        self.hear_within(WITHIN).await
+    pub async fn recv(&mut self) -> Option<Value> {
+        self.recv_timeout(WAIT_TIMEOUT).await
     }
 
-    /// The same with another timeout.
-    pub async fn hear_within(&mut self, time: Duration) -> Option<Value> {
+    /// Like [`Self::recv`], but with another timeout.
+    pub async fn recv_timeout(&mut self, time: Duration) -> Option<Value> {
         timeout(time, self.message()).await.expect("the node sends something")
     }
 
     /// Returns the next binary message. Texts are kept in `seen`.
     pub async fn frame(&mut self) -> Vec<u8> {
-        let waiting = timeout(WITHIN, async {
+        let waiting = timeout(WAIT_TIMEOUT, async {
             loop {
                 match self.socket.next().await {
                     Some(Ok(Message::Binary(frame))) => return frame.to_vec(),
@@ -115,8 +115,8 @@ impl Phone {
     /// Waits for a message of a type. Others are kept in `seen`.
     pub async fn wait_for(&mut self, kind: &str) -> Value {
         loop {
-            let Ok(message) = timeout(WITHIN, self.message()).await else {
-                panic!("no message `{kind}` within {WITHIN:?}, after {:?}", self.seen);
+            let Ok(message) = timeout(WAIT_TIMEOUT, self.message()).await else {
+                panic!("no message `{kind}` within {WAIT_TIMEOUT:?}, after {:?}", self.seen);
             };
             let message = message.unwrap_or_else(|| panic!("closed before a message `{kind}`"));
             if message["type"] == kind {
@@ -128,7 +128,7 @@ impl Phone {
 
     /// Waits until the node has closed the socket.
     pub async fn closed(&mut self) {
-        while self.hear().await.is_some() {}
+        while self.recv().await.is_some() {}
     }
 
     /// Waits until the node has closed the socket. Returns the code and reason, if it sent them.

@@ -1,6 +1,6 @@
 //! HTTP requests and responses, as a client uses them.
 
-use crate::wait::{POLL, WITHIN, note_seen};
+use crate::wait::{POLL_INTERVAL, WAIT_TIMEOUT, note_seen};
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, Method, RequestBuilder};
 use serde_json::Value;
@@ -68,7 +68,7 @@ impl Request {
         }
         self.send_as_is().await
     }
-    /// The same, but adds no idempotency key to a request that has none.
+    /// Like [`Self::send`], but adds no idempotency key to a request that has none.
     pub async fn send_as_is(self) -> Response {
         let Self { what, request, keyed, defaults } = self;
         let mut last = None;
@@ -77,13 +77,13 @@ impl Request {
                 let request = request.try_clone().unwrap();
                 let rpc = Self { what: what.clone(), request, keyed, defaults: defaults.clone() };
                 let response = last.insert(rpc.send_once().await);
-                if !response.says_again() {
+                if !response.is_retryable() {
                     return;
                 }
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         };
-        let in_time = timeout(WITHIN, sending).await;
+        let in_time = timeout(WAIT_TIMEOUT, sending).await;
         let last = last.unwrap_or_else(|| panic!("{what}: no response"));
         assert!(in_time.is_ok(), "{what}: still not served: {}", last.text);
         last
@@ -150,7 +150,7 @@ pub struct Response {
 impl Response {
     /// Returns whether no node could respond yet: a partition changes its leader, or a node starts
     /// or is overloaded. On a slow machine, the nodes of another test are enough for an overload.
-    pub fn says_again(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         match self.json["code"].as_str() {
             Some("RETRY" | "NOT_READY" | "NOT_OWNER") => self.status == 503,
             Some("OVERLOADED") => self.status == 429,

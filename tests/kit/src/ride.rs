@@ -20,7 +20,7 @@ impl Client {
     /// Books the ride that a body describes, and lets a free driver accept it.
     pub async fn ride(&self, rider: &str, driver: &str, body: &Value) -> Ride {
         let booking = self.book_with(rider, body).await;
-        let offer = self.offer_before(driver).await;
+        let offer = self.wait_for_offer(driver).await;
         let trip = self.try_accept(driver, &offer).await.expect(201).text("trip_id");
         let (rider, driver, offer) = (rider.into(), driver.into(), text(&offer["offer_id"]));
         Ride { client: self.clone(), rider, driver, booking, offer, trip }
@@ -36,7 +36,7 @@ impl Ride {
     pub fn by_driver(&self, step: &str) -> Request {
         self.request(step).driver(&self.driver)
     }
-    /// The same for the rider.
+    /// Creates the rider's request for a step.
     pub fn by_rider(&self, step: &str) -> Request {
         self.request(step).rider(&self.rider)
     }

@@ -6,25 +6,25 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokio::time::{sleep, timeout};
 
 /// Pause between two polls.
-pub const POLL: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout for any event. It is far longer than needed, since the machine does other work.
-pub const WITHIN: Duration = Duration::from_secs(60);
-/// The most characters of a response in the message of a failed wait.
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum number of characters of a response in the message of a failed wait.
 const SEEN_MAX: usize = 1_000;
 
 thread_local! {
     /// What the wait of this thread's test has seen last.
-    static SEEN: RefCell<String> = const { RefCell::new(String::new()) };
+    static LAST_OBSERVED: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
 /// Stores what a wait sees. If the wait fails, its message has the last value.
 pub fn note_seen(seen: &str) {
-    SEEN.set(seen.chars().take(SEEN_MAX).collect());
+    LAST_OBSERVED.set(seen.chars().take(SEEN_MAX).collect());
 }
 
 /// Polls until there is a result.
 pub async fn eventually<T>(what: &str, attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    within(WITHIN, what, attempt).await
+    within(WAIT_TIMEOUT, what, attempt).await
 }
 
 /// Polls until a condition is true.
@@ -43,16 +43,18 @@ pub async fn within<T>(
             if let Some(found) = attempt().await {
                 return found;
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     note_seen("nothing");
     let found = timeout(time, polling).await;
-    found.unwrap_or_else(|_| panic!("not within {time:?}: {what}\nlast seen: {}", SEEN.take()))
+    found.unwrap_or_else(|_| {
+        panic!("not within {time:?}: {what}\nlast seen: {}", LAST_OBSERVED.take())
+    })
 }
 
 /// Reads a stream until it has told this. Returns all of its text so far.
-pub async fn told(stream: &mut reqwest::Response, what: &str) -> String {
+pub async fn read_stream_until(stream: &mut reqwest::Response, what: &str) -> String {
     let mut told = String::new();
     let reading = async {
         while !told.contains(what) {
@@ -60,7 +62,7 @@ pub async fn told(stream: &mut reqwest::Response, what: &str) -> String {
             told.push_str(std::str::from_utf8(&chunk).unwrap());
         }
     };
-    assert!(timeout(WITHIN, reading).await.is_ok(), "not told: {what}");
+    assert!(timeout(WAIT_TIMEOUT, reading).await.is_ok(), "not told: {what}");
     told
 }
 

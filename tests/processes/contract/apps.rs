@@ -4,7 +4,7 @@ use super::Contract;
 use testkit::{Request, SQUARE, booking_body};
 
 /// The flag that the cluster needs.
-pub(super) const LOWEST: &str = r#"--set=policy.app_versions_min=["app/2"]"#;
+pub(super) const MIN_APP_VERSION_FLAG: &str = r#"--set=policy.app_versions_min=["app/2"]"#;
 
 impl Contract {
     pub(super) async fn old_apps(&mut self) {
@@ -12,9 +12,10 @@ impl Contract {
         let driver = self.cluster.driver_at(2, "otto").await;
         let old = |request: Request| request.header("x-app-version", "app/1");
         let code = "UPDATE_REQUIRED";
-        self.refuses("GET /v1/launch?lat=1&lng=1", code, |it| old(it).rider(&rider)).await;
+        self.assert_refused("GET /v1/launch?lat=1&lng=1", code, |it| old(it).rider(&rider)).await;
         let booking = booking_body(SQUARE);
-        self.refuses("POST /v1/bookings", code, |it| old(it).rider(&rider).json(&booking)).await;
-        self.refuses(&format!("POST /v1/drivers/{driver}/online"), code, old).await;
+        self.assert_refused("POST /v1/bookings", code, |it| old(it).rider(&rider).json(&booking))
+            .await;
+        self.assert_refused(&format!("POST /v1/drivers/{driver}/online"), code, old).await;
     }
 }

@@ -8,27 +8,39 @@ impl Contract {
     pub(super) async fn details(&mut self, nobody: &str, no_driver: &str) {
         let name = json!({ "name": "max" });
         let what = format!("PATCH /v1/riders/{nobody}");
-        self.refuses(&what, "RIDER_NOT_FOUND", |request| request.json(&name)).await;
+        self.assert_refused(&what, "RIDER_NOT_FOUND", |request| request.json(&name)).await;
         let what = format!("PATCH /v1/drivers/{no_driver}");
-        self.refuses(&what, "DRIVER_NOT_FOUND", |request| request.json(&name)).await;
+        self.assert_refused(&what, "DRIVER_NOT_FOUND", |request| request.json(&name)).await;
         for method in ["PUT", "DELETE"] {
             let kyc =
                 |request: Request| if method == "PUT" { request.json(&json!({})) } else { request };
             let what = format!("{method} /v1/drivers/{no_driver}/kyc");
-            self.refuses(&what, "DRIVER_NOT_FOUND", kyc).await;
+            self.assert_refused(&what, "DRIVER_NOT_FOUND", kyc).await;
         }
         let rider = self.cluster.rider_at(1, "pam").await;
         let driver = self.cluster.driver_at(2, "pat").await;
         for who in [format!("riders/{rider}"), format!("drivers/{driver}")] {
             let other = json!({ "locale": "pt-BR" });
-            self.refuses_reuse(&format!("PATCH /v1/{who}"), name.clone(), other, |request| request)
-                .await;
+            self.assert_key_reuse_refused(
+                &format!("PATCH /v1/{who}"),
+                name.clone(),
+                other,
+                |request| request,
+            )
+            .await;
         }
         let verify = format!("PUT /v1/drivers/{driver}/kyc");
-        self.refuses_reuse(&verify, json!({}), json!({ "for_s": 90 }), |request| request).await;
+        self.assert_key_reuse_refused(&verify, json!({}), json!({ "for_s": 90 }), |request| {
+            request
+        })
+        .await;
         let key = |request: Request| request.key(&format!("key of {verify}"));
-        self.refuses(&format!("DELETE /v1/drivers/{driver}/kyc"), "IDEMPOTENCY_KEY_REUSED", key)
-            .await;
+        self.assert_refused(
+            &format!("DELETE /v1/drivers/{driver}/kyc"),
+            "IDEMPOTENCY_KEY_REUSED",
+            key,
+        )
+        .await;
     }
 
     /// Cities and prices. They stay changed.
@@ -37,12 +49,14 @@ impl Contract {
         let here = booking_body(SQUARE);
         let mut far = here.clone();
         far["pickup"]["lat"] = json!(-91);
-        self.refuses("POST /v1/quotes", "BAD_COORDINATE", |request| request.json(&far)).await;
-        self.refuses("GET /v1/cars?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
+        self.assert_refused("POST /v1/quotes", "BAD_COORDINATE", |request| request.json(&far))
+            .await;
+        self.assert_refused("GET /v1/cars?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
         let mut long = here.clone();
         long["destination"] = json!({ "lat": -33.9, "lng": 151.2 });
         for what in ["POST /v1/quotes", "POST /v1/bookings"] {
-            self.refuses(what, "RIDE_TOO_LONG", |request| request.rider(&rider).json(&long)).await;
+            self.assert_refused(what, "RIDE_TOO_LONG", |request| request.rider(&rider).json(&long))
+                .await;
         }
         let surge = json!({ "surge_min_bp": 12_000, "surge_max_bp": 12_000 });
         let set = json!({ "version": 0, "body": { "base": surge } });
@@ -65,7 +79,7 @@ impl Contract {
             Some(())
         })
         .await;
-        self.refuses("POST /v1/bookings", "PRICE_CHANGED", |request| {
+        self.assert_refused("POST /v1/bookings", "PRICE_CHANGED", |request| {
             request.rider(&rider).json(&here)
         })
         .await;
@@ -81,8 +95,10 @@ impl Contract {
                 .await;
             }
             for what in ["POST /v1/quotes", "POST /v1/bookings"].into_iter().filter(|_| is_off) {
-                self.refuses(what, "CITY_CLOSED", |request| request.rider(&rider).json(&here))
-                    .await;
+                self.assert_refused(what, "CITY_CLOSED", |request| {
+                    request.rider(&rider).json(&here)
+                })
+                .await;
             }
         }
         let set = json!({ "version": 0, "body": city });
@@ -99,23 +115,26 @@ impl Contract {
         })
         .await;
         for what in ["POST /v1/quotes", "POST /v1/bookings"] {
-            self.refuses(what, "NOT_SERVED", |request| request.rider(&rider).json(&here)).await;
+            self.assert_refused(what, "NOT_SERVED", |request| request.rider(&rider).json(&here))
+                .await;
         }
         let cars = format!("GET /v1/cars?lat={}&lng={}", SQUARE.0, SQUARE.1);
-        self.refuses(&cars, "NOT_SERVED", |request| request).await;
+        self.assert_refused(&cars, "NOT_SERVED", |request| request).await;
         let policy = format!("GET /v1/policy/at?lat={}&lng={}", SQUARE.0, SQUARE.1);
-        self.refuses(&policy, "NOT_SERVED", |request| request).await;
-        self.refuses("GET /v1/policy/at?lat=91&lng=0", "BAD_COORDINATE", |request| request).await;
+        self.assert_refused(&policy, "NOT_SERVED", |request| request).await;
+        self.assert_refused("GET /v1/policy/at?lat=91&lng=0", "BAD_COORDINATE", |request| request)
+            .await;
     }
 
     /// Runs last, because it sets a city: other places are not served after that.
     pub(super) async fn hotspots(&mut self) {
         let hotspots = |lat: i32| format!("GET /v1/hotspots?lat={lat}&lng=1&vehicle_type=SEDAN");
-        self.refuses(&hotspots(91), "BAD_COORDINATE", |request| request).await;
-        self.refuses("GET /v1/cities/77/market", "DOCUMENT_NOT_FOUND", |request| request).await;
+        self.assert_refused(&hotspots(91), "BAD_COORDINATE", |request| request).await;
+        self.assert_refused("GET /v1/cities/77/market", "DOCUMENT_NOT_FOUND", |request| request)
+            .await;
         for method in ["GET", "DELETE"] {
             let unknown = format!("{method} /v1/cities/77/travel-times");
-            self.refuses(&unknown, "DOCUMENT_NOT_FOUND", |request| request).await;
+            self.assert_refused(&unknown, "DOCUMENT_NOT_FOUND", |request| request).await;
         }
         let city = json!({
             "name": "Sampletown", "rings": [[[10.0, 20.0], [10.0, 21.0], [11.0, 21.0]]],
@@ -132,6 +151,6 @@ impl Contract {
         }
         self.cluster.get(1, "/v1/cities/78/travel-times").await.expect(200);
         self.cluster.request(1, "DELETE /v1/cities/78/travel-times").send().await.expect(204);
-        self.refuses(&hotspots(1), "NOT_SERVED", |request| request).await;
+        self.assert_refused(&hotspots(1), "NOT_SERVED", |request| request).await;
     }
 }

@@ -13,19 +13,22 @@ impl Contract {
             ("riders", &nobody.rider, &rider, "RIDER_NOT_FOUND"),
             ("drivers", &nobody.driver, &driver, "DRIVER_NOT_FOUND"),
         ] {
-            self.refuses(&format!("GET /v1/{kind}/{nobody}/contact"), code, |request| request)
-                .await;
+            self.assert_refused(&format!("GET /v1/{kind}/{nobody}/contact"), code, |request| {
+                request
+            })
+            .await;
             for (part, body, other) in [
                 ("contact", json!({ "mail": "c@example.com" }), json!({ "mail": null })),
                 ("devices/phone", json!({ "kind": "fcm", "token": "1" }), json!({ "token": "2" })),
             ] {
                 let what = |method: &str, who: &str| format!("{method} /v1/{kind}/{who}/{part}");
-                self.refuses(&what("PUT", nobody), code, |request| request.json(&body)).await;
-                self.refuses(&what("DELETE", nobody), code, |request| request).await;
+                self.assert_refused(&what("PUT", nobody), code, |request| request.json(&body))
+                    .await;
+                self.assert_refused(&what("DELETE", nobody), code, |request| request).await;
                 let set = what("PUT", known);
-                self.refuses_reuse(&set, body, other, |request| request).await;
+                self.assert_key_reuse_refused(&set, body, other, |request| request).await;
                 let key = |request: Request| request.key(&format!("key of {set}"));
-                self.refuses(&what("DELETE", known), "IDEMPOTENCY_KEY_REUSED", key).await;
+                self.assert_refused(&what("DELETE", known), "IDEMPOTENCY_KEY_REUSED", key).await;
             }
         }
     }

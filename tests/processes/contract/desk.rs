@@ -1,7 +1,7 @@
 //! The codes of a changed booking, a new search and extras.
 
 use super::Contract;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::json;
 use testkit::{booking_body, eventually, now_ms, unknown};
 
@@ -10,29 +10,38 @@ impl Contract {
         let patch = |booking: &str| format!("PATCH /v1/bookings/{booking}");
         let again = |booking: &str| format!("POST /v1/bookings/{booking}/search-again");
         let (note, nobody) = (json!({ "note": "side door" }), unknown(7));
-        self.refuses(&patch(&nobody.booking), "BOOKING_NOT_FOUND", |a| a.json(&note)).await;
-        self.refuses(&again(&nobody.booking), "BOOKING_NOT_FOUND", |a| a).await;
+        self.assert_refused(&patch(&nobody.booking), "BOOKING_NOT_FOUND", |a| a.json(&note)).await;
+        self.assert_refused(&again(&nobody.booking), "BOOKING_NOT_FOUND", |a| a).await;
         let extras = format!("GET /v1/trips/{}/extras", nobody.trip);
-        self.refuses(&extras, "TRIP_NOT_FOUND", |a| a).await;
+        self.assert_refused(&extras, "TRIP_NOT_FOUND", |a| a).await;
 
         let (driver, rider, booking, trip) = self.trip(71, &[]).await;
-        self.refuses(&patch(&booking), "UNAUTHORIZED", |a| a.rider(&nobody.rider).json(&note))
-            .await;
-        self.refuses_reuse(&patch(&booking), note.clone(), json!({ "note": null }), |a| a).await;
-        self.refuses(&again(&booking), "BOOKING_ALREADY_ASSIGNED", |a| a).await;
+        self.assert_refused(&patch(&booking), "UNAUTHORIZED", |a| {
+            a.rider(&nobody.rider).json(&note)
+        })
+        .await;
+        self.assert_key_reuse_refused(
+            &patch(&booking),
+            note.clone(),
+            json!({ "note": null }),
+            |a| a,
+        )
+        .await;
+        self.assert_refused(&again(&booking), "BOOKING_ALREADY_ASSIGNED", |a| a).await;
         self.refuses_key_of(&patch(&booking), &again(&booking), |a| a.json(&json!({}))).await;
         let start = format!("/v1/trips/{trip}/start");
-        self.cluster.post(&start, By::Nobody, &json!({})).await.expect(200);
+        self.cluster.post(&start, Caller::Nobody, &json!({})).await.expect(200);
         self.cluster.step(&driver, &trip, &["end"]).await;
-        self.refuses(&patch(&booking), "BOOKING_ENDED", |a| a.json(&note)).await;
-        self.refuses(&again(&booking), "BOOKING_ENDED", |a| a).await;
+        self.assert_refused(&patch(&booking), "BOOKING_ENDED", |a| a.json(&note)).await;
+        self.assert_refused(&again(&booking), "BOOKING_ENDED", |a| a).await;
 
         let mut later = booking_body((10.0, 10.0));
         let tomorrow =
             jiff::Timestamp::from_millisecond((now_ms() + 86_400_000).try_into().unwrap());
         later["pickup_at"] = json!(tomorrow.unwrap().to_string());
-        let later = self.cluster.post("/v1/bookings", By::Rider(&rider), &later).await.expect(201);
-        self.refuses(&again(&later.text("booking_id")), "BOOKING_SCHEDULED", |a| a).await;
+        let later =
+            self.cluster.post("/v1/bookings", Caller::Rider(&rider), &later).await.expect(201);
+        self.assert_refused(&again(&later.text("booking_id")), "BOOKING_SCHEDULED", |a| a).await;
     }
 
     /// A rider whose booking has expired may have booked again.
@@ -53,13 +62,19 @@ impl Contract {
         }
         let mut ride = booking_body((10.0, 10.0));
         ride["capabilities"] = json!(["custom_8"]);
-        let first = self.cluster.post("/v1/bookings", By::Rider(&rider), &ride).await.expect(201);
+        let first =
+            self.cluster.post("/v1/bookings", Caller::Rider(&rider), &ride).await.expect(201);
         let path = format!("/v1/bookings/{}", first.text("booking_id"));
         eventually("the booking expires", async || {
             (self.cluster.get(1, &path).await.json["status"] == "REQUEST_EXPIRED").then_some(())
         })
         .await;
         self.cluster.book(&rider, (10.0, 10.0)).await;
-        self.refuses(&format!("POST {path}/search-again"), "RIDER_HAS_ACTIVE_BOOKING", |a| a).await;
+        self.assert_refused(
+            &format!("POST {path}/search-again"),
+            "RIDER_HAS_ACTIVE_BOOKING",
+            |a| a,
+        )
+        .await;
     }
 }

@@ -20,16 +20,16 @@ impl Contract {
             let what = format!("{method} /v1/sos/nobody{step}");
             let with =
                 |request: Request| if body.is_null() { request } else { request.json(&body) };
-            self.refuses(&what, "INCIDENT_NOT_FOUND", with).await;
+            self.assert_refused(&what, "INCIDENT_NOT_FOUND", with).await;
         }
 
         let unknown = unknown(7);
         let safe = json!({ "safe": true });
         let with = |request: Request| request.rider(&unknown.rider).json(&safe);
         let answer = |trip: &str| format!("POST /v1/trips/{trip}/safety-check");
-        self.refuses(&answer(&unknown.trip), "TRIP_NOT_FOUND", with).await;
+        self.assert_refused(&answer(&unknown.trip), "TRIP_NOT_FOUND", with).await;
         let (_, _, _, trip) = self.trip(21, &[]).await;
-        self.refuses(&answer(&trip), "UNAUTHORIZED", with).await;
+        self.assert_refused(&answer(&trip), "UNAUTHORIZED", with).await;
 
         let taps = json!({ "entries": [{ "n": 0, "raised": {} }, { "n": 1, "raised": {} }] });
         self.cluster.request(1, "POST /v1/sos/ada-1").json(&taps).send().await.expect(201);
@@ -41,6 +41,6 @@ impl Contract {
             .await;
         }
         let close = "POST /v1/sos/ada-1/close";
-        self.refuses(close, "INCIDENT_RAISED_AGAIN", |request| request.json(&closing)).await;
+        self.assert_refused(close, "INCIDENT_RAISED_AGAIN", |request| request.json(&closing)).await;
     }
 }

@@ -1,11 +1,11 @@
 //! The codes of stops, no-shows, next rides, bookings for later and deliveries.
 
 use super::Contract;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::{Value, json};
-use testkit::{At, booking_body, eventually, north_of, now_ms, unknown};
+use testkit::{LatLng, booking_body, eventually, north_of, now_ms, unknown};
 
-fn route((lat, lng): At, version: u8) -> Value {
+fn route((lat, lng): LatLng, version: u8) -> Value {
     json!({ "destination": { "lat": lat, "lng": lng }, "stops_version": version })
 }
 
@@ -17,19 +17,29 @@ impl Contract {
         let put = |trip: &str| format!("PUT /v1/trips/{trip}/stops");
         let (what, mut far) = (put(&trip), route(at, 0));
         far["stops"] = json!([booking_body(at)["destination"]]);
-        self.refuses(&put(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.rider(&rider).json(&far))
-            .await;
-        self.refuses(&what, "UNAUTHORIZED", |a| a.rider(&unknown(7).rider).json(&far)).await;
-        self.refuses(&what, "BAD_COORDINATE", |a| a.rider(&rider).json(&route((91.0, 0.0), 0)))
-            .await;
-        self.refuses(&what, "RIDE_TOO_LONG", |a| a.rider(&rider).json(&route((1.0, 1.0), 0))).await;
-        self.refuses_reuse(&what, far.clone(), json!({ "stops_version": 1 }), |a| a.rider(&rider))
-            .await;
-        self.refuses(&what, "STOPS_CHANGED", |a| a.rider(&rider).json(&far)).await;
+        self.assert_refused(&put(&unknown(7).trip), "TRIP_NOT_FOUND", |a| {
+            a.rider(&rider).json(&far)
+        })
+        .await;
+        self.assert_refused(&what, "UNAUTHORIZED", |a| a.rider(&unknown(7).rider).json(&far)).await;
+        self.assert_refused(&what, "BAD_COORDINATE", |a| {
+            a.rider(&rider).json(&route((91.0, 0.0), 0))
+        })
+        .await;
+        self.assert_refused(&what, "RIDE_TOO_LONG", |a| {
+            a.rider(&rider).json(&route((1.0, 1.0), 0))
+        })
+        .await;
+        self.assert_key_reuse_refused(&what, far.clone(), json!({ "stops_version": 1 }), |a| {
+            a.rider(&rider)
+        })
+        .await;
+        self.assert_refused(&what, "STOPS_CHANGED", |a| a.rider(&rider).json(&far)).await;
         self.cluster.step(&driver, &trip, &["start"]).await;
         let pause = format!("POST /v1/trips/{trip}/pause");
         for (stop, code) in [(1, "NOT_AT_PLACE"), (2, "STOPS_CHANGED")] {
-            self.refuses(&pause, code, |a| a.driver(&driver).json(&json!({ "stop": stop }))).await;
+            self.assert_refused(&pause, code, |a| a.driver(&driver).json(&json!({ "stop": stop })))
+                .await;
         }
         for version in 1..10 {
             self.cluster
@@ -40,19 +50,19 @@ impl Contract {
                 .await
                 .expect(200);
         }
-        self.refuses(&what, "STOPS_FIXED", |a| a.rider(&rider).json(&route(at, 10))).await;
+        self.assert_refused(&what, "STOPS_FIXED", |a| a.rider(&rider).json(&route(at, 10))).await;
         self.cluster.step(&driver, &trip, &["end"]).await;
-        self.refuses(&what, "TRIP_ALREADY_ENDED", |a| a.rider(&rider).json(&far)).await;
+        self.assert_refused(&what, "TRIP_ALREADY_ENDED", |a| a.rider(&rider).json(&far)).await;
         self.cluster.book(&rider, at).await;
         self.cluster.ping(&driver, at).await;
         let trip = self.cluster.accept(&driver).await;
         self.cluster
-            .post(&format!("/v1/trips/{trip}/cancel"), By::Nobody, &json!({}))
+            .post(&format!("/v1/trips/{trip}/cancel"), Caller::Nobody, &json!({}))
             .await
             .expect(200);
-        self.refuses(&put(&trip), "TRIP_CANCELLED", |a| a.rider(&rider).json(&far)).await;
+        self.assert_refused(&put(&trip), "TRIP_CANCELLED", |a| a.rider(&rider).json(&far)).await;
         let itinerary = format!("GET /v1/drivers/{}/itinerary", unknown(7).driver);
-        self.refuses(&itinerary, "DRIVER_NOT_FOUND", |a| a).await;
+        self.assert_refused(&itinerary, "DRIVER_NOT_FOUND", |a| a).await;
     }
 
     /// Returns a rider, and the request that changes their trip.
@@ -62,7 +72,8 @@ impl Contract {
     }
 
     pub(super) async fn far_stops(&mut self, (rider, what): (String, String)) {
-        self.refuses(&what, "NOT_SERVED", |a| a.rider(&rider).json(&route((1.0, 1.0), 0))).await;
+        self.assert_refused(&what, "NOT_SERVED", |a| a.rider(&rider).json(&route((1.0, 1.0), 0)))
+            .await;
     }
 
     pub(super) async fn waits(&mut self) {
@@ -72,9 +83,10 @@ impl Contract {
         let (other, _, _, cancelled) = self.trip(43, &["cancel"]).await;
         for step in ["no-show", "undeliverable"] {
             let what = |trip: &str| format!("POST /v1/trips/{trip}/{step}");
-            self.refuses(&what(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.driver(&driver)).await;
-            self.refuses(&what(&trip), "UNAUTHORIZED_DRIVER", |a| a.driver(&other)).await;
-            self.refuses(&what(&cancelled), "TRIP_CANCELLED", |a| a.driver(&other)).await;
+            self.assert_refused(&what(&unknown(7).trip), "TRIP_NOT_FOUND", |a| a.driver(&driver))
+                .await;
+            self.assert_refused(&what(&trip), "UNAUTHORIZED_DRIVER", |a| a.driver(&other)).await;
+            self.assert_refused(&what(&cancelled), "TRIP_CANCELLED", |a| a.driver(&other)).await;
             let earlier = format!("POST /v1/trips/{cancelled}/arrive");
             self.refuses_key_of(&earlier, &what(&cancelled), |a| a.driver(&other)).await;
         }
@@ -87,8 +99,10 @@ impl Contract {
         ] {
             self.cluster.step(&driver, &trip, before).await;
             for (step, code) in [("no-show", no_show), ("undeliverable", undeliverable)] {
-                self.refuses(&format!("POST /v1/trips/{trip}/{step}"), code, |a| a.driver(&driver))
-                    .await;
+                self.assert_refused(&format!("POST /v1/trips/{trip}/{step}"), code, |a| {
+                    a.driver(&driver)
+                })
+                .await;
             }
         }
     }
@@ -103,16 +117,20 @@ impl Contract {
         for _ in 0..10 {
             booking = self
                 .cluster
-                .post("/v1/bookings", By::Rider(&rider), &body)
+                .post("/v1/bookings", Caller::Rider(&rider), &body)
                 .await
                 .expect(201)
                 .text("booking_id");
         }
-        self.refuses("POST /v1/bookings", "TOO_MANY_BOOKINGS", |a| a.rider(&rider).json(&body))
-            .await;
+        self.assert_refused("POST /v1/bookings", "TOO_MANY_BOOKINGS", |a| {
+            a.rider(&rider).json(&body)
+        })
+        .await;
         let offer = format!("POST /v1/bookings/{booking}/offers");
-        self.refuses(&offer, "BOOKING_SCHEDULED", |a| a.json(&json!({ "driver_id": driver })))
-            .await;
+        self.assert_refused(&offer, "BOOKING_SCHEDULED", |a| {
+            a.json(&json!({ "driver_id": driver }))
+        })
+        .await;
     }
 
     pub(super) async fn deliveries(&mut self) {
@@ -126,25 +144,27 @@ impl Contract {
             .expect(200);
         let mut body = booking_body(at);
         body["delivery"] = json!({ "recipient": { "name": "bo", "phone": "555 0100" }, "boxes": 1, "proof": "CODE" });
-        let booked = self.cluster.post("/v1/bookings", By::Rider(&rider), &body).await.expect(201);
+        let booked =
+            self.cluster.post("/v1/bookings", Caller::Rider(&rider), &body).await.expect(201);
         let wrong = json!({ "otp": if booked.json["delivery"]["code"] == "0000" { "0001" } else { "0000" } });
         let trip = self.cluster.accept(&driver).await;
         self.cluster
-            .post(&format!("/v1/trips/{trip}/start"), By::Nobody, &json!({}))
+            .post(&format!("/v1/trips/{trip}/start"), Caller::Nobody, &json!({}))
             .await
             .expect(200);
         self.cluster.step(&driver, &trip, &["pause"]).await;
         let give_up = format!("POST /v1/trips/{trip}/undeliverable");
-        self.refuses(&give_up, "NOT_AT_PLACE", |a| a.driver(&driver)).await;
+        self.assert_refused(&give_up, "NOT_AT_PLACE", |a| a.driver(&driver)).await;
         self.cluster.ping(&driver, north_of(at, 2_000.0)).await;
         eventually("the car is found at the destination", async || {
-            let refusal = self.cluster.post(&give_up[5..], By::Driver(&driver), &json!({})).await;
+            let refusal =
+                self.cluster.post(&give_up[5..], Caller::Driver(&driver), &json!({})).await;
             (refusal.json["code"] != "NOT_AT_PLACE").then_some(())
         })
         .await;
-        self.refuses(&give_up, "WAIT_LONGER", |a| a.driver(&driver)).await;
+        self.assert_refused(&give_up, "WAIT_LONGER", |a| a.driver(&driver)).await;
         for code in ["INVALID_OTP"; 5].into_iter().chain(["OTP_TRIES_EXCEEDED"]) {
-            self.refuses(&format!("POST /v1/trips/{trip}/end"), code, |a| {
+            self.assert_refused(&format!("POST /v1/trips/{trip}/end"), code, |a| {
                 a.driver(&driver).json(&wrong)
             })
             .await;
@@ -156,16 +176,18 @@ impl Contract {
         self.cluster.book(&rider, at).await;
         let first = self.cluster.accept(&driver).await;
         self.cluster
-            .post(&format!("/v1/trips/{first}/start"), By::Nobody, &json!({}))
+            .post(&format!("/v1/trips/{first}/start"), Caller::Nobody, &json!({}))
             .await
             .expect(200);
         self.cluster.ping(&driver, north_of(at, 2_000.0)).await;
         self.cluster.book(&self.cluster.rider_at(2, "next").await, north_of(at, 2_000.0)).await;
         let next = self.cluster.accept(&driver).await;
         for step in ["arrive", "start"] {
-            self.refuses(&format!("POST /v1/trips/{next}/{step}"), "EARLIER_TRIP_OPEN", |a| {
-                a.driver(&driver)
-            })
+            self.assert_refused(
+                &format!("POST /v1/trips/{next}/{step}"),
+                "EARLIER_TRIP_OPEN",
+                |a| a.driver(&driver),
+            )
             .await;
         }
     }

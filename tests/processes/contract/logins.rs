@@ -11,20 +11,23 @@ impl Contract {
             [(&unknown.rider, "RIDER_NOT_FOUND"), (&unknown.driver, "DRIVER_NOT_FOUND")]
         {
             let new = json!({ "person": person, "reveal": true });
-            self.refuses("POST /v1/invitations", code, |request| request.json(&new)).await;
+            self.assert_refused("POST /v1/invitations", code, |request| request.json(&new)).await;
             for method in ["GET", "DELETE"] {
-                self.refuses(&format!("{method} /v1/logins/{person}"), code, |request| request)
-                    .await;
+                self.assert_refused(&format!("{method} /v1/logins/{person}"), code, |request| {
+                    request
+                })
+                .await;
             }
         }
         for method in ["POST", "DELETE"] {
             let what = format!("{method} /v1/bookings/{}/link", unknown.booking);
-            self.refuses(&what, "BOOKING_NOT_FOUND", |request| request).await;
+            self.assert_refused(&what, "BOOKING_NOT_FOUND", |request| request).await;
         }
         let (_, _, booking, _) = self.trip(57, &["start", "end"]).await;
         let revoke = format!("DELETE /v1/bookings/{booking}/link");
-        self.refuses(&revoke, "BOOKING_ENDED", |request| request).await;
-        self.refuses("GET /v1/track", "NO_SUCH_PATH", |request| request).await;
-        self.refuses("DELETE /v1/sos/nobody/link", "INCIDENT_NOT_FOUND", |request| request).await;
+        self.assert_refused(&revoke, "BOOKING_ENDED", |request| request).await;
+        self.assert_refused("GET /v1/track", "NO_SUCH_PATH", |request| request).await;
+        self.assert_refused("DELETE /v1/sos/nobody/link", "INCIDENT_NOT_FOUND", |request| request)
+            .await;
     }
 }

@@ -2,16 +2,16 @@
 
 use super::Contract;
 use crate::support::emulator::Emulator;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::json;
 use testkit::{Request, booking_body, eventually, unknown};
 
 /// Codes that need months, a slow provider, another currency or a second region. Other tests reach them.
-pub(super) const ELSEWHERE: [&str; 4] =
+pub(super) const CODES_TESTED_ELSEWHERE: [&str; 4] =
     ["AMOUNT_NOT_ROUND", "REFUND_TOO_LATE", "REFUND_PROCESSING", "WRONG_REGION"];
 
 /// The body of a request for a Checkout page.
-fn way_back() -> serde_json::Value {
+fn checkout_body() -> serde_json::Value {
     json!({ "return_url": "https://taxi.example/ride/" })
 }
 
@@ -26,80 +26,94 @@ impl Contract {
         let body = |method: &str| if method == "PUT" { setup.clone() } else { json!({}) };
         for method in ["POST", "PUT", "DELETE"] {
             let what = format!("{method} {}", card(nobody));
-            self.refuses(&what, "RIDER_NOT_FOUND", |request| request.json(&body(method))).await;
+            self.assert_refused(&what, "RIDER_NOT_FOUND", |request| request.json(&body(method)))
+                .await;
         }
         for method in ["POST", "PUT"] {
             let what = format!("{method} {}", card(&rider));
-            self.refuses(&what, "PROVIDER_NOT_FOUND", |request| request.json(&body(method))).await;
+            self.assert_refused(&what, "PROVIDER_NOT_FOUND", |request| request.json(&body(method)))
+                .await;
         }
         for (who, code) in [(nobody, "RIDER_NOT_FOUND"), (&rider, "PROVIDER_NOT_FOUND")] {
             let what = format!("POST {}/checkout", card(who));
-            self.refuses(&what, code, |request| request.json(&way_back())).await;
+            self.assert_refused(&what, code, |request| request.json(&checkout_body())).await;
         }
         let unban = format!("DELETE /v1/riders/{rider}/ban");
         self.refuses_key_of(&unban, &format!("DELETE {}", card(&rider)), |request| request).await;
         let event = "POST /v1/providers/nobody/events";
-        self.refuses(event, "PROVIDER_NOT_FOUND", |request| request.json(&json!({}))).await;
-        self.refuses(&format!("GET /v1/riders/{nobody}/totals"), "RIDER_NOT_FOUND", |a| a).await;
+        self.assert_refused(event, "PROVIDER_NOT_FOUND", |request| request.json(&json!({}))).await;
+        self.assert_refused(&format!("GET /v1/riders/{nobody}/totals"), "RIDER_NOT_FOUND", |a| a)
+            .await;
         let totals = format!("GET /v1/drivers/{no_driver}/totals");
-        self.refuses(&totals, "DRIVER_NOT_FOUND", |request| request).await;
-        self.refuses(&totals.replace("totals", "statement"), "DRIVER_NOT_FOUND", |it| it).await;
+        self.assert_refused(&totals, "DRIVER_NOT_FOUND", |request| request).await;
+        self.assert_refused(&totals.replace("totals", "statement"), "DRIVER_NOT_FOUND", |it| it)
+            .await;
         let credit = json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR" });
         let adjust = format!("POST /v1/drivers/{no_driver}/adjustments");
-        self.refuses(&adjust, "DRIVER_NOT_FOUND", |request| request.key("gift").json(&credit))
+        self.assert_refused(&adjust, "DRIVER_NOT_FOUND", |request| {
+            request.key("gift").json(&credit)
+        })
+        .await;
+        self.assert_refused(&adjust.replace("POST", "GET"), "DRIVER_NOT_FOUND", |request| request)
             .await;
-        self.refuses(&adjust.replace("POST", "GET"), "DRIVER_NOT_FOUND", |request| request).await;
         let driver = self.cluster.driver_at(2, "cole").await;
         let adjust = format!("POST /v1/drivers/{driver}/adjustments");
         for (code, body) in [
             ("PAYOUT_TOO_LARGE", json!({ "kind": "PAYOUT", "amount_minor": 5, "currency": "EUR" })),
             ("HOLD_NOT_FOUND", json!({ "kind": "RELEASE", "trip_id": unknown(7).trip })),
         ] {
-            self.refuses(&adjust, code, |request| request.key(code).json(&body)).await;
+            self.assert_refused(&adjust, code, |request| request.key(code).json(&body)).await;
         }
-        self.refuses_reuse(&adjust, credit, json!({ "amount_minor": 6 }), |request| request).await;
+        self.assert_key_reuse_refused(&adjust, credit, json!({ "amount_minor": 6 }), |request| {
+            request
+        })
+        .await;
 
         let payment = unknown(7).trip.replace("trp_", "pay_");
         let empty = json!({});
-        self.refuses(&format!("GET /v1/payments/{payment}"), "PAYMENT_NOT_FOUND", |a| a).await;
+        self.assert_refused(&format!("GET /v1/payments/{payment}"), "PAYMENT_NOT_FOUND", |a| a)
+            .await;
         for step in ["look-up", "pay", "refunds", "write-off"] {
             let what = format!("POST /v1/payments/{payment}/{step}");
             let by = |request: Request| if step == "pay" { request.rider(&rider) } else { request };
-            self.refuses(&what, "PAYMENT_NOT_FOUND", |a| by(a).key(&what).json(&empty)).await;
+            self.assert_refused(&what, "PAYMENT_NOT_FOUND", |a| by(a).key(&what).json(&empty))
+                .await;
         }
     }
 
     /// The errors with a payment service, at a cluster that charges cards.
     pub(super) async fn payments(&mut self, emulator: &Emulator) {
-        self.cluster.charges_cards().await;
+        self.cluster.enable_card_payments().await;
         let (driver, rider, at) = self.pair(20).await;
         let book = booking_body(at);
         let quotes = self.cluster.request(1, "POST /v1/quotes").rider(&rider).json(&book);
         let quotes = quotes.send().await.expect(200).json;
         assert_eq!(quotes["rides"][0]["payment_methods"], json!(["CARD", "CASH"]));
-        self.refuses("POST /v1/bookings", "CARD_MISSING", |a| a.rider(&rider).json(&book)).await;
+        self.assert_refused("POST /v1/bookings", "CARD_MISSING", |a| a.rider(&rider).json(&book))
+            .await;
         let card = format!("PUT /v1/riders/{rider}/card");
         let early = json!({ "setup": "seti_unknown" });
-        self.refuses(&card, "CARD_NOT_READY", |request| request.json(&early)).await;
+        self.assert_refused(&card, "CARD_NOT_READY", |request| request.json(&early)).await;
         let checkout = format!("POST /v1/riders/{rider}/card/checkout");
-        let page = self.cluster.request(1, &checkout).rider(&rider).json(&way_back());
+        let page = self.cluster.request(1, &checkout).rider(&rider).json(&checkout_body());
         let abandoned = json!({ "setup": page.send().await.expect(201).json["setup"] });
-        self.refuses(&card, "CARD_NOT_READY", |request| request.json(&abandoned)).await;
+        self.assert_refused(&card, "CARD_NOT_READY", |request| request.json(&abandoned)).await;
 
         emulator.save_card(&self.cluster, &rider, "pm_card_chargeDeclined").await;
         self.cluster.book(&rider, at).await;
         let trip = self.cluster.accept(&driver).await;
         self.cluster.step(&driver, &trip, &["start", "end"]).await;
         let payment = trip.replace("trp_", "pay_");
-        self.cluster.becomes(&format!("/v1/payments/{payment}"), "status", "FAILED").await;
-        self.refuses("POST /v1/bookings", "PAYMENT_DUE", |a| a.rider(&rider).json(&book)).await;
+        self.cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "FAILED").await;
+        self.assert_refused("POST /v1/bookings", "PAYMENT_DUE", |a| a.rider(&rider).json(&book))
+            .await;
         let pay = format!("POST /v1/payments/{payment}/pay");
         let other = unknown(7).rider;
-        self.refuses(&pay, "UNAUTHORIZED", |request| request.rider(&other)).await;
+        self.assert_refused(&pay, "UNAUTHORIZED", |request| request.rider(&other)).await;
         let by_rider = |request: Request| request.rider(&rider);
         let remove = format!("DELETE /v1/riders/{rider}/card");
         self.refuses_key_of(&remove, &pay, by_rider).await;
-        self.refuses(&pay, "CARD_MISSING", by_rider).await;
+        self.assert_refused(&pay, "CARD_MISSING", by_rider).await;
 
         let write_off = format!("POST /v1/payments/{payment}/write-off");
         let unban = format!("DELETE /v1/riders/{rider}/ban");
@@ -108,19 +122,23 @@ impl Contract {
         let saved = json!({ "setup": setup });
         let key =
             |request: Request| request.key(&format!("key of {unban} and {write_off}")).json(&saved);
-        self.refuses(&card, "IDEMPOTENCY_KEY_REUSED", key).await;
+        self.assert_refused(&card, "IDEMPOTENCY_KEY_REUSED", key).await;
         let paid = by_rider(self.cluster.request(1, &pay)).send().await.expect(200);
         assert_eq!(paid.json["status"], "PAID", "{}", paid.text);
         for what in [&pay, &write_off] {
-            self.refuses(what, "PAYMENT_SETTLED", by_rider).await;
+            self.assert_refused(what, "PAYMENT_SETTLED", by_rider).await;
         }
         let refund = format!("POST /v1/payments/{payment}/refunds");
         let much = json!({ "amount_minor": 1_000_000 });
-        self.refuses(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much)).await;
+        self.assert_refused(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much))
+            .await;
         let one = json!({ "amount_minor": 1 });
-        self.refuses_reuse(&refund, one, json!({ "amount_minor": 2 }), |request| request).await;
+        self.assert_key_reuse_refused(&refund, one, json!({ "amount_minor": 2 }), |request| {
+            request
+        })
+        .await;
         let event = "POST /v1/providers/stripe/events";
-        self.refuses(event, "BAD_SIGNATURE", |request| request.json(&json!({}))).await;
+        self.assert_refused(event, "BAD_SIGNATURE", |request| request.json(&json!({}))).await;
         self.cash().await;
         self.refused_card(emulator, &rider).await;
     }
@@ -131,16 +149,17 @@ impl Contract {
         std::fs::copy(other.file(), emulator.file()).unwrap();
         let card = format!("POST /v1/riders/{rider}/card");
         for node in self.cluster.running() {
-            self.cluster.hang_up(node);
+            self.cluster.send_sighup(node);
             eventually("a node uses the other service", async || {
                 let response = self.cluster.request(node, &card).rider(rider).send().await;
                 (response.json["code"] == "CARD_NOT_READY").then_some(())
             })
             .await;
         }
-        self.refuses(&card, "CARD_NOT_READY", |request| request.rider(rider)).await;
+        self.assert_refused(&card, "CARD_NOT_READY", |request| request.rider(rider)).await;
         let checkout = format!("{card}/checkout");
-        self.refuses(&checkout, "CARD_NOT_READY", |a| a.rider(rider).json(&way_back())).await;
+        self.assert_refused(&checkout, "CARD_NOT_READY", |a| a.rider(rider).json(&checkout_body()))
+            .await;
     }
 
     /// The errors of a ride that is paid in cash.
@@ -149,18 +168,22 @@ impl Contract {
         let nobody = unknown(7);
         let lost = format!("POST /v1/trips/{}/cash", nobody.trip);
         let by_nobody = |request: Request| request.driver(&nobody.driver).json(&paid);
-        self.refuses(&lost, "TRIP_NOT_FOUND", by_nobody).await;
+        self.assert_refused(&lost, "TRIP_NOT_FOUND", by_nobody).await;
         let (driver, rider, at) = self.pair(21).await;
         let mut book = booking_body(at);
         book["payment_method"] = "CASH".into();
-        self.cluster.post("/v1/bookings", By::Rider(&rider), &book).await.expect(201);
+        self.cluster.post("/v1/bookings", Caller::Rider(&rider), &book).await.expect(201);
         let trip = self.cluster.accept(&driver).await;
         self.cluster.step(&driver, &trip, &["start", "end"]).await;
         let cash = format!("POST /v1/trips/{trip}/cash");
-        self.refuses(&cash, "UNAUTHORIZED_DRIVER", by_nobody).await;
+        self.assert_refused(&cash, "UNAUTHORIZED_DRIVER", by_nobody).await;
         let unpaid = json!({ "paid": false });
-        self.refuses_reuse(&cash, paid.clone(), unpaid, |request| request.driver(&driver)).await;
-        self.refuses(&cash, "CASH_NOT_DUE", |request| request.driver(&driver).json(&paid)).await;
+        self.assert_key_reuse_refused(&cash, paid.clone(), unpaid, |request| {
+            request.driver(&driver)
+        })
+        .await;
+        self.assert_refused(&cash, "CASH_NOT_DUE", |request| request.driver(&driver).json(&paid))
+            .await;
         let refund = format!("POST /v1/payments/{}/refunds", trip.replace("trp_", "pay_"));
         let all = |request: Request| request.key("cash").json(&json!({}));
         all(self.cluster.request(1, &refund)).send().await.expect(201);

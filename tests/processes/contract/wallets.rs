@@ -1,7 +1,7 @@
 //! The errors of wallets and split fares.
 
 use super::Contract;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use serde_json::json;
 use testkit::{Request, booking_body, unknown};
 
@@ -16,15 +16,17 @@ impl Contract {
         let change = |kind| json!({ "kind": kind, "amount_minor": 90_000, "currency": currency });
         let (credit, debit) = (change("CREDIT"), change("DEBIT"));
         let lost = format!("POST /v1/riders/{}/wallet", nobody.rider);
-        self.refuses(&lost, "RIDER_NOT_FOUND", |it| it.key("lost").json(&credit)).await;
-        self.refuses(&lost.replace("POST", "GET"), "RIDER_NOT_FOUND", |it| it).await;
+        self.assert_refused(&lost, "RIDER_NOT_FOUND", |it| it.key("lost").json(&credit)).await;
+        self.assert_refused(&lost.replace("POST", "GET"), "RIDER_NOT_FOUND", |it| it).await;
         let wallet = format!("POST /v1/riders/{rider}/wallet");
-        self.refuses(&wallet, "WALLET_TOO_LOW", |it| it.key("debit").json(&debit)).await;
-        self.refuses("POST /v1/bookings", "WALLET_TOO_LOW", |it| it.rider(&rider).json(&book))
-            .await;
-        self.refuses_reuse(&wallet, credit, json!({ "amount_minor": 1 }), |it| it).await;
+        self.assert_refused(&wallet, "WALLET_TOO_LOW", |it| it.key("debit").json(&debit)).await;
+        self.assert_refused("POST /v1/bookings", "WALLET_TOO_LOW", |it| {
+            it.rider(&rider).json(&book)
+        })
+        .await;
+        self.assert_key_reuse_refused(&wallet, credit, json!({ "amount_minor": 1 }), |it| it).await;
 
-        self.cluster.post("/v1/bookings", By::Rider(&rider), &book).await.expect(201);
+        self.cluster.post("/v1/bookings", Caller::Rider(&rider), &book).await.expect(201);
         let trip = self.cluster.accept(&driver).await;
         let friend = self.cluster.rider_at(1, "friend 22").await;
         let new = json!({ "rider_ids": [friend, nobody.rider] });
@@ -33,17 +35,17 @@ impl Contract {
         let (split, lost) =
             (format!("/v1/trips/{trip}/split"), format!("/v1/trips/{}/split", nobody.trip));
         for (path, code) in [(&lost, "TRIP_NOT_FOUND"), (&split, "SPLIT_NOT_FOUND")] {
-            self.refuses(&format!("GET {path}"), code, by_friend).await;
-            self.refuses(&format!("POST {path}/pay"), code, by_friend).await;
+            self.assert_refused(&format!("GET {path}"), code, by_friend).await;
+            self.assert_refused(&format!("POST {path}/pay"), code, by_friend).await;
         }
-        self.refuses(&format!("POST {lost}"), "TRIP_NOT_FOUND", by_booker).await;
+        self.assert_refused(&format!("POST {lost}"), "TRIP_NOT_FOUND", by_booker).await;
         let (create, pay) = (format!("POST {split}"), format!("POST {split}/pay"));
-        self.refuses(&create, "SPLIT_CLOSED", by_booker).await;
+        self.assert_refused(&create, "SPLIT_CLOSED", by_booker).await;
         self.cluster.step(&driver, &trip, &["start", "end"]).await;
         let fewer = json!({ "rider_ids": [nobody.rider] });
-        self.refuses(&create, "UNAUTHORIZED", |it| by_friend(it).json(&fewer)).await;
-        self.refuses_reuse(&create, new.clone(), fewer, |it| it.rider(&rider)).await;
-        self.refuses(&pay, "WALLET_TOO_LOW", by_friend).await;
-        self.refuses(&pay, "RIDER_NOT_FOUND", |it| it.rider(&nobody.rider)).await;
+        self.assert_refused(&create, "UNAUTHORIZED", |it| by_friend(it).json(&fewer)).await;
+        self.assert_key_reuse_refused(&create, new.clone(), fewer, |it| it.rider(&rider)).await;
+        self.assert_refused(&pay, "WALLET_TOO_LOW", by_friend).await;
+        self.assert_refused(&pay, "RIDER_NOT_FOUND", |it| it.rider(&nobody.rider)).await;
     }
 }

@@ -1,18 +1,18 @@
 //! Access to the edge listener: which clients may connect, for how long, and what each may send.
 
-use super::{HANGS_UP_WITHIN, Raw, applied, code_of, frame_of, near, ping, responses};
+use super::{CLOSE_TIMEOUT, RawConnection, applied, code_of, frame_of, near, ping, responses};
 use crate::support::nodes::Cluster;
 use crate::support::tokens::{self, Issuer};
 use api::client::edge::{EdgeClient, EdgeError, Response};
-use proto::edge::{self, CONNECTION, HEADER_BYTES, Hello, Kind, Refused};
+use proto::edge::{self, CONNECTION_FRAME_NUMBER, HEADER_BYTES, Hello, Kind, Refused};
 use proto::{Code, DriverId, RiderId};
 use std::time::Duration;
-use testkit::{SQUARE, WITHIN, eventually};
+use testkit::{SQUARE, WAIT_TIMEOUT, eventually};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 #[tokio::test]
-async fn who_speaks_for_whom_is_the_tokens_to_say() {
+async fn the_token_decides_which_drivers_a_connection_may_report() {
     let issuer = Issuer::new();
     let cluster = tokens::cluster(&issuer).await;
     let to = cluster.edge(cluster.any());
@@ -81,7 +81,7 @@ async fn a_driver_has_two_connections_and_sends_what_a_phone_sends() {
 }
 
 #[tokio::test]
-async fn strangers_take_no_places_of_gateways_and_a_full_house_says_so() {
+async fn unauthenticated_connections_evict_no_gateway_and_a_full_listener_refuses() {
     const PLACES: usize = 256;
     let cluster = Cluster::start(1, &[]).await;
     let to = cluster.edge(1);
@@ -93,7 +93,7 @@ async fn strangers_take_no_places_of_gateways_and_a_full_house_says_so() {
     // seconds.
     let mut strangers = Vec::new();
     for _ in 0..200 {
-        let mut raw = Raw::open(to).await;
+        let mut raw = RawConnection::open(to).await;
         raw.0.write_all(&frame_of(1, &[])[..HEADER_BYTES / 2]).await.unwrap();
         strangers.push(raw);
     }
@@ -101,7 +101,7 @@ async fn strangers_take_no_places_of_gateways_and_a_full_house_says_so() {
     eventually("there is one place taken", async || open(1).await).await;
     let mut guests = Vec::new();
     for _ in 1..PLACES {
-        guests.push(Raw::welcomed(to, "").await);
+        guests.push(RawConnection::open_with_handshake(to, "").await);
     }
     let late = EdgeClient::connect(to, None).await.unwrap_err();
     assert_eq!(code_of(&late), Code::Overloaded);
@@ -123,7 +123,7 @@ async fn what_comes_with_hello_gets_a_response_at_once() {
         let mut bytes = Vec::new();
         Hello { version: 1, token: "" }.put(1, &mut bytes);
         bytes.extend(frame_of(2, &[ping(DriverId::from_raw(attempt), SQUARE)]));
-        let mut raw = Raw::open(cluster.edge(1)).await;
+        let mut raw = RawConnection::open(cluster.edge(1)).await;
         raw.0.write_all(&bytes).await.unwrap();
         let mut heard = [0; 2 * (HEADER_BYTES + 16)];
         let quick = timeout(Duration::from_millis(800), raw.0.read_exact(&mut heard)).await;
@@ -139,9 +139,11 @@ async fn a_connection_ends_with_its_token() {
     let issuer = Issuer::new();
     let cluster = tokens::cluster(&issuer).await;
     let frame = frame_of(1, &[ping(DriverId::from_raw(1), SQUARE)]);
-    let raw = Raw::welcomed(cluster.edge(1), &issuer.token_for(5, "gateway", None)).await;
-    let heard = raw.end(&frame, WITHIN).await;
-    let end = (CONNECTION, Err(Code::Unauthenticated));
+    let raw =
+        RawConnection::open_with_handshake(cluster.edge(1), &issuer.token_for(5, "gateway", None))
+            .await;
+    let heard = raw.end(&frame, WAIT_TIMEOUT).await;
+    let end = (CONNECTION_FRAME_NUMBER, Err(Code::Unauthenticated));
     assert_eq!(responses(&heard), [(1, Ok(applied(1))), end]);
 }
 
@@ -154,10 +156,10 @@ async fn a_connection_of_which_nothing_is_taken_ends_also_if_it_is_not_silent() 
     edge::put(Kind::Found, 5, &mut strange, |_| {});
     let silent = async {
         let half = &frame_of(1, &[])[..HEADER_BYTES - 1];
-        Raw::welcomed(to, "").await.end(half, HANGS_UP_WITHIN).await
+        RawConnection::open_with_handshake(to, "").await.end(half, CLOSE_TIMEOUT).await
     };
     let refused = async {
-        let Raw(stream) = Raw::welcomed(to, "").await;
+        let RawConnection(stream) = RawConnection::open_with_handshake(to, "").await;
         let (read, mut write) = stream.into_split();
         let speaking = tokio::spawn(async move {
             while write.write_all(&strange).await.is_ok() {
@@ -165,7 +167,7 @@ async fn a_connection_of_which_nothing_is_taken_ends_also_if_it_is_not_silent() 
             }
         });
         let mut heard = Vec::new();
-        let end = timeout(HANGS_UP_WITHIN, { read }.read_to_end(&mut heard)).await;
+        let end = timeout(CLOSE_TIMEOUT, { read }.read_to_end(&mut heard)).await;
         end.expect("the node closes the connection").unwrap();
         speaking.abort();
         heard
@@ -179,7 +181,7 @@ async fn a_connection_of_which_nothing_is_taken_ends_also_if_it_is_not_silent() 
         }
     };
     let (silent, refused, ()) = tokio::join!(silent, refused, alive);
-    let end = (CONNECTION, Err(Code::BadRequest));
+    let end = (CONNECTION_FRAME_NUMBER, Err(Code::BadRequest));
     assert_eq!(responses(&silent), [end]);
     let refused = responses(&refused);
     assert_eq!((refused.first(), refused.last()), (Some(&(5, end.1)), Some(&end)));

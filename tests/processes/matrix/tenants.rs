@@ -134,7 +134,7 @@ impl Secrets {
     }
 
     /// Returns true if a response has one that its request did not have. Errors repeat the path.
-    fn are_in(&self, response: &str, request: &str) -> bool {
+    fn are_leaked_by(&self, response: &str, request: &str) -> bool {
         self.of(response).iter().any(|secret| !request.contains(*secret))
     }
 }
@@ -168,7 +168,7 @@ async fn breaches(birch: &Tenant, issuer: &Issuer, ride: &Ride, secrets: &Secret
                     call(if method == "GET" { request } else { request.json(&body) }).await;
                 if (is_closed && ![400, 401, 403, 404].contains(&status))
                     || (is_platform && status != 403)
-                    || secrets.are_in(&text, &format!("{what} {body} {party}"))
+                    || secrets.are_leaked_by(&text, &format!("{what} {body} {party}"))
                 {
                     found.push(format!("{role} {party}: {what}: {status} {text}"));
                 }
@@ -206,12 +206,14 @@ async fn leaks(cluster: &Cluster, issuer: &Issuer) -> Vec<String> {
         let shows = async || (!secrets.of(&read(&amber).await).is_empty()).then_some(());
         eventually(&format!("Amber sees its own in {request}"), shows).await;
         let text = read(&birch).await;
-        found.extend(secrets.are_in(&text, &request).then(|| format!("{request}: {text}")));
+        found.extend(secrets.are_leaked_by(&text, &request).then(|| format!("{request}: {text}")));
     }
     amber.ping().await;
     let (own, other) = tokio::join!(amber.live(), birch.live());
     assert!(!secrets.of(&own).is_empty(), "{own}");
-    found.extend((secrets.are_in(&other, "") || other.contains("event: nodes")).then_some(other));
+    found.extend(
+        (secrets.are_leaked_by(&other, "") || other.contains("event: nodes")).then_some(other),
+    );
 
     let before = amber.records(&ride).await;
     found.extend(breaches(&birch, issuer, &ride, &secrets).await);
@@ -283,7 +285,7 @@ async fn a_tenant_sees_and_changes_nothing_of_another() {
     cluster.kill(1);
     cluster.set_own_flags(1, &[&format!("--seeds={}", cluster.peer(1)), "--tenants"]);
     cluster.spawn(1);
-    let (status, log) = cluster.ends(1).await;
+    let (status, log) = cluster.wait_for_exit(1).await;
     assert!(status == 2 && log.contains("--tenants"), "{status}: {log}");
     cluster.wipe(1);
     cluster.restart(1).await;

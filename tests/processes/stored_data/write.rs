@@ -4,17 +4,18 @@
 use super::{EXPECTED, Expected, KEYS, Release, VERSION};
 use crate::support::emulator::Emulator;
 use crate::support::nodes::{Cluster, table_from};
-use crate::support::people::By;
+use crate::support::people::Caller;
 use domain::rides::history::ENDED_MAX;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
-use testkit::{At, SQUARE, booking_body, eventually, merged, north_of, now_ms};
+use testkit::{LatLng, SQUARE, booking_body, eventually, merged, north_of, now_ms};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// Fields that follow the date, or the position of a car, which is not stored.
-const PASSING: [&str; 4] = ["current_location", "eta_sec", "can_accept_bookings", "kyc_verified"];
+const VOLATILE_FIELDS: [&str; 4] =
+    ["current_location", "eta_sec", "can_accept_bookings", "kyc_verified"];
 /// The size of all history segments with rides.
 const RIDE_SEGMENTS: &str = "hansom_history_bytes{kind=\"ride\"}";
 
@@ -55,7 +56,7 @@ impl Writer {
     }
 
     /// Registers a driver who takes shared rides and deliveries too, and puts them on duty.
-    async fn driver(&self, name: &str, at: At) -> String {
+    async fn driver(&self, name: &str, at: LatLng) -> String {
         let vehicle = json!({ "type": "SEDAN", "boxes": 2, "capabilities": ["shared"] });
         let new = json!({ "name": name, "vehicle": vehicle, "kyc_verified": true });
         let driver = self.send("POST /v1/drivers", new).await;
@@ -65,12 +66,18 @@ impl Writer {
     }
 
     /// Books a ride with more fields. Returns the booking.
-    async fn book(&self, rider: &str, at: At, more: Value) -> Value {
+    async fn book(&self, rider: &str, at: LatLng, more: Value) -> Value {
         self.cluster.at(1).try_book(rider, &merged(booking_body(at), more)).await.expect(201).json
     }
 
     /// Books a ride, which the driver accepts and starts. Returns the booking and the trip.
-    async fn start(&mut self, rider: &str, driver: &str, at: At, more: Value) -> (Value, String) {
+    async fn start(
+        &mut self,
+        rider: &str,
+        driver: &str,
+        at: LatLng,
+        more: Value,
+    ) -> (Value, String) {
         self.cluster.ping(driver, at).await;
         let booking = self.book(rider, at, more).await;
         let trip = self.cluster.accept(driver).await;
@@ -83,14 +90,14 @@ impl Writer {
     /// Ends a trip, and waits until its payment has a status. Returns the path of the payment.
     async fn end(&mut self, driver: &str, trip: &str, body: Value, status: &str) -> String {
         let end = format!("/v1/trips/{trip}/end");
-        self.cluster.post(&end, By::Driver(driver), &body).await.expect(200);
+        self.cluster.post(&end, Caller::Driver(driver), &body).await.expect(200);
         if self.cluster.get(1, &format!("/v1/trips/{trip}")).await.json["payment_method"] == "CASH"
         {
             let (cash, paid) = (format!("/v1/trips/{trip}/cash"), json!({ "paid": true }));
-            self.cluster.post(&cash, By::Driver(driver), &paid).await.expect(200);
+            self.cluster.post(&cash, Caller::Driver(driver), &paid).await.expect(200);
         }
         let payment = format!("/v1/payments/{}", trip.replace("trp_", "pay_"));
-        self.cluster.becomes(&payment, "status", status).await;
+        self.cluster.wait_for_field(&payment, "status", status).await;
         self.keep([format!("/v1/trips/{trip}/receipt"), payment.clone()]);
         payment
     }
@@ -131,7 +138,7 @@ impl Writer {
     }
 
     /// Makes rides of each kind, with each way to pay.
-    async fn rides(&mut self, round: &str, at: At) {
+    async fn rides(&mut self, round: &str, at: LatLng) {
         let dee = &self.driver(&format!("dee {round}"), at).await;
         let ada = &self.rider(&format!("ada {round}")).await;
         let bob = &self.rider(&format!("bob {round}")).await;
@@ -147,12 +154,12 @@ impl Writer {
         let point = json!({ "lat": at.0, "lng": at.1, "recorded_at_ms": now_ms() });
         let (upload, trail) =
             (format!("/v1/trips/{trip}/location"), json!({ "locations": [point] }));
-        self.cluster.post(&upload, By::Driver(dee), &trail).await.expect(202);
+        self.cluster.post(&upload, Caller::Driver(dee), &trail).await.expect(202);
         let payment = self.end(dee, &trip, none(), "PAID").await;
         let (rating, stars) = (format!("/v1/trips/{trip}/rating"), json!({ "stars": 4 }));
-        self.cluster.post(&rating, By::Rider(ada), &stars).await.expect(200);
+        self.cluster.post(&rating, Caller::Rider(ada), &stars).await.expect(200);
         self.send(&format!("POST {payment}/refunds"), json!({ "amount_minor": 50 })).await;
-        self.cluster.becomes(&payment, "refunded_minor", 50).await;
+        self.cluster.wait_for_field(&payment, "refunded_minor", 50).await;
         self.keep([format!("/v1/trips/{trip}/trail")]);
 
         // In cash, with a stop.
@@ -166,8 +173,8 @@ impl Writer {
         let (_, trip) = self.start(ada, dee, at, wallet()).await;
         self.end(dee, &trip, none(), "PAID").await;
         let (split, friends) = (format!("/v1/trips/{trip}/split"), json!({ "rider_ids": [bob] }));
-        self.cluster.post(&split, By::Rider(ada), &friends).await.expect(201);
-        self.cluster.post(&format!("{split}/pay"), By::Rider(bob), &none()).await.expect(200);
+        self.cluster.post(&split, Caller::Rider(ada), &friends).await.expect(201);
+        self.cluster.post(&format!("{split}/pay"), Caller::Rider(bob), &none()).await.expect(200);
 
         // Two riders share the car.
         let shared = || json!({ "share": true, "payment_method": "WALLET" });
@@ -188,7 +195,7 @@ impl Writer {
         self.end(dee, &trip, none(), "FAILED").await;
 
         let driver = format!("/v1/drivers/{dee}");
-        self.cluster.becomes(&driver, "current_trip_id", Value::Null).await;
+        self.cluster.wait_for_field(&driver, "current_trip_id", Value::Null).await;
         self.send(&format!("POST {driver}/offline"), none()).await;
         let bonus = json!({ "kind": "CREDIT", "amount_minor": 500, "currency": "EUR" });
         self.send(&format!("POST {driver}/adjustments"), bonus).await;
@@ -215,7 +222,7 @@ impl Writer {
     }
 
     /// Stores a contact, a sign-in, a ride for later and an erasure.
-    async fn people(&mut self, round: &str, at: At) {
+    async fn people(&mut self, round: &str, at: LatLng) {
         let cal = self.rider(&format!("cal {round}")).await;
         let contact = format!("/v1/riders/{cal}/contact");
         self.send(&format!("PUT {contact}"), json!({ "mail": "cal@example.com" })).await;
@@ -270,7 +277,7 @@ impl Writer {
             let response = self.cluster.get(1, path).await;
             let status = if *fields == ["code"] { 404 } else { 200 };
             let mut response = response.expect(status).json;
-            remove(&mut response, &PASSING);
+            remove(&mut response, &VOLATILE_FIELDS);
             if path.starts_with("/v1/drivers/") && path.ends_with("/bookings") {
                 // Drivers see the places of old rides only roughly.
                 remove(&mut response, &["pickup", "pickup_address", "destination"]);
@@ -298,8 +305,8 @@ pub(super) async fn write(release: &Release) {
     let emulator = Emulator::start(&[]).await;
     let mut cluster = release.cluster(3, &[&table_from("payments", emulator.file())]).await;
     (1..=3).for_each(|node| cluster.spawn(node));
-    cluster.settled().await;
-    cluster.spread().await;
+    cluster.wait_until_converged().await;
+    cluster.wait_until_balanced().await;
     let mut writer = Writer { cluster, emulator, expected: Expected::default(), paths: Vec::new() };
     writer.documents().await;
     writer.sign_in("ann").await;
@@ -318,7 +325,7 @@ pub(super) async fn write(release: &Release) {
     let (rider, driver) = (writer.rider("ida").await, writer.driver("jo", at).await);
     let (_, trip) = writer.start(&rider, &driver, at, json!({ "payment_method": "CASH" })).await;
     writer.keep(["/v1/books".to_owned()]);
-    writer.cluster.equal().await;
+    writer.cluster.wait_for_equal_replicas().await;
     writer.read_responses().await;
 
     let Writer { mut cluster, expected, .. } = writer;
@@ -326,7 +333,7 @@ pub(super) async fn write(release: &Release) {
     let backup = folder.path().join("backup").display().to_string();
     let (node, keys) = (format!("--node=http://{}", cluster.http(1)), release.file(KEYS));
     release.hansom(&["backup", "create", &backup, &node, "--keys", &keys]).await;
-    cluster.equal().await;
+    cluster.wait_for_equal_replicas().await;
     // Node 3 ends as in a crash.
     cluster.kill(3);
     cluster.stop(2).await;

@@ -1,6 +1,6 @@
 //! Runs commands of the built binary: to their end, or in the background.
 
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process_group};
 use sim_harness::nodes::process::KillOnDrop;
@@ -12,13 +12,13 @@ use tempfile::NamedTempFile;
 use testkit::{eventually, note_seen};
 
 /// A command that starts nodes hangs if it takes this long. It usually needs a minute.
-const HANGS_AFTER: Duration = Duration::from_mins(15);
-/// The most lines of an output in the message of a failed wait.
-const SHOWN: usize = 8;
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(15);
+/// Maximum number of lines of an output in the message of a failed wait.
+const LINES_SHOWN_MAX: usize = 8;
 
 /// Runs a command that must end by itself. Returns its exit status, output and error output.
 pub(crate) async fn run(mut command: Command) -> (i32, String, String) {
-    const POLL: Duration = Duration::from_millis(5);
+    const POLL_INTERVAL: Duration = Duration::from_millis(5);
     // Two minutes: some commands wait for a whole ride, or until replicas have moved.
     const POLLS: u32 = 24_000;
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -28,7 +28,7 @@ pub(crate) async fn run(mut command: Command) -> (i32, String, String) {
             let text = |bytes| String::from_utf8(bytes).unwrap();
             return (output.status.code().unwrap(), text(output.stdout), text(output.stderr));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     child.kill().unwrap();
     let output = child.wait_with_output().unwrap();
@@ -42,7 +42,7 @@ pub(crate) fn run_group(command: &mut Command) -> Output {
     let group = Pid::from_child(&child);
     let (running, ended) = sync_channel::<()>(0);
     let watchdog = std::thread::spawn(move || {
-        let _ended_or_hangs = ended.recv_timeout(HANGS_AFTER);
+        let _ended_or_hangs = ended.recv_timeout(COMMAND_TIMEOUT);
         let _none_left = kill_process_group(group, Signal::KILL);
     });
     let output = child.wait_with_output().unwrap();
@@ -51,24 +51,24 @@ pub(crate) fn run_group(command: &mut Command) -> Output {
     output
 }
 
-/// The same for a command that keeps its nodes busy, such as a benchmark. It takes a [`Turn`], and
+/// Runs a command that keeps its nodes busy, such as a benchmark. It takes a [`ClusterPermit`], and
 /// runs beside clusters that mostly wait, but not beside another such command.
 pub(crate) fn run_busy(command: &mut Command) -> Output {
     static BUSY: Mutex<()> = Mutex::new(());
     let _only_one = BUSY.lock();
-    let _turn = Turn::beside();
+    let _permit = ClusterPermit::acquire();
     run_group(command)
 }
 
 /// A command in the background, which ends with the test. Its output goes to files, so that no full
 /// pipe stops it.
-pub(crate) struct Background {
+pub(crate) struct BackgroundCommand {
     child: KillOnDrop,
     out: NamedTempFile,
     pub(crate) stderr: NamedTempFile,
 }
 
-impl Background {
+impl BackgroundCommand {
     pub(crate) fn start(command: Command) -> Self {
         let out = NamedTempFile::new().unwrap();
         let stdout = out.reopen().unwrap();
@@ -77,7 +77,7 @@ impl Background {
 
     /// Starts a command whose reader closes the pipe, as `head` does, but before it has read a
     /// line.
-    pub(crate) fn unread(command: Command) -> Self {
+    pub(crate) fn start_with_closed_stdout(command: Command) -> Self {
         let (reader, stdout) = std::io::pipe().unwrap();
         drop(reader);
         Self::spawn(command, NamedTempFile::new().unwrap(), stdout)
@@ -90,11 +90,11 @@ impl Background {
     }
 
     /// Waits until the output has all these words, in this order.
-    pub(crate) async fn says(&self, words: &[&str]) -> String {
+    pub(crate) async fn wait_for_output(&self, words: &[&str]) -> String {
         eventually(&format!("the output has {words:?}"), async || {
             let said = std::fs::read_to_string(self.out.path()).unwrap();
             let lines: Vec<&str> = said.lines().collect();
-            note_seen(&lines[lines.len().saturating_sub(SHOWN)..].join("\n"));
+            note_seen(&lines[lines.len().saturating_sub(LINES_SHOWN_MAX)..].join("\n"));
             missing(&said, words).is_none().then_some(said)
         })
         .await
@@ -102,7 +102,7 @@ impl Background {
 
     /// Sends SIGINT and waits for the end. Returns the exit status, the output and the error
     /// output.
-    pub(crate) async fn interrupted(&mut self) -> (i32, String, String) {
+    pub(crate) async fn interrupt(&mut self) -> (i32, String, String) {
         assert!(self.child.signal(rustix::process::Signal::INT));
         self.ended().await
     }

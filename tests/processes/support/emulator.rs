@@ -31,7 +31,7 @@ impl Emulator {
         Self::start_with(nodes, &[]).await
     }
 
-    /// The same, with further flags.
+    /// Starts the emulator with further flags.
     pub(crate) async fn start_with(nodes: &[String], flags: &[&str]) -> Self {
         let file = NamedTempFile::new().unwrap();
         let address = free_address().to_string();
@@ -80,7 +80,7 @@ impl Emulator {
 
     /// Returns how many payments were under way at the same time, at most. It reads the newest
     /// hundred.
-    pub(crate) async fn most_at_once(&self) -> usize {
+    pub(crate) async fn peak_concurrency(&self) -> usize {
         let list = self.newest_intents().await;
         let intents = list["data"].as_array().unwrap().iter();
         let span = |it: &Value| Some((number(&it["id"])?, number(&it["latest_charge"])?));
@@ -111,7 +111,7 @@ impl Emulator {
 
 impl Cluster {
     /// Lets all nodes charge riders' cards. A booking may also name `CASH`.
-    pub(crate) async fn charges_cards(&self) {
+    pub(crate) async fn enable_card_payments(&self) {
         self.set_policy(json!({ "payment_methods": ["CARD", "CASH"] })).await;
     }
 }

@@ -31,7 +31,7 @@ impl Reader {
                 assert_eq!(page["partitions"], PARTITIONS, "partition {partition}");
                 assert_eq!(page["lost_upto"], Value::Null, "{page}");
                 let events = page["events"].as_array().unwrap();
-                follows(events, next.parse().unwrap());
+                assert_contiguous(events, next.parse().unwrap());
                 self.events.extend(events.iter().cloned());
                 let after = std::mem::replace(next, page["next"].as_str().unwrap().to_owned());
                 if after == *next {
@@ -50,7 +50,7 @@ impl Reader {
 
 /// Checks by the consumer's rule that a page has no gap and no repeat. `after` is the last position
 /// that the consumer has.
-fn follows(events: &[Value], after: EventId) {
+fn assert_contiguous(events: &[Value], after: EventId) {
     let mut last: BTreeMap<&str, EventId> = BTreeMap::new();
     for event in events {
         let id = |field: &str| event[field].as_str().unwrap().parse::<EventId>().unwrap();
@@ -62,7 +62,7 @@ fn follows(events: &[Value], after: EventId) {
 }
 
 /// Waits until each of three partitions has a cursor for a sink, so that no later event is missed.
-pub(crate) async fn knows(cluster: &Cluster, sink: &str) {
+pub(crate) async fn wait_for_sink_cursors(cluster: &Cluster, sink: &str) {
     eventually("every partition sends to the sink", async || {
         let response = cluster.get(cluster.any(), &format!("/v1/sinks/{sink}")).await;
         let partitions = response.json["partitions"].as_array()?;

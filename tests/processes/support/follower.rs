@@ -4,23 +4,23 @@ use crate::support::nodes::Cluster;
 use reqwest::Response;
 use serde_json::Value;
 use std::time::Duration;
-use testkit::{At, WITHIN, eventually};
+use testkit::{LatLng, WAIT_TIMEOUT, eventually};
 use tokio::time::timeout;
 
 /// Timeout for one event, while the driver sends positions.
-const MOMENT: Duration = Duration::from_millis(300);
+const EVENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// An event of a stream.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Told {
+pub(crate) struct StreamEvent {
     id: String,
     name: String,
     pub(crate) data: Value,
 }
 
-impl Told {
+impl StreamEvent {
     /// Returns the event's place in the log and what happened; `None` if it is a position.
-    fn explanation(&self) -> Option<(String, String)> {
+    fn summary(&self) -> Option<(String, String)> {
         let what = self.data["to"].as_str().or(self.data["what"].as_str())?;
         Some((self.id.clone(), format!("{} {what}", self.name)))
     }
@@ -31,7 +31,7 @@ pub(crate) struct Follower {
     response: Response,
     text: String,
     /// All events that came, including positions.
-    seen: Vec<Told>,
+    seen: Vec<StreamEvent>,
 }
 
 impl Follower {
@@ -57,7 +57,7 @@ impl Follower {
     }
 
     /// Returns the next event; `None` when the stream has ended or broken.
-    pub(crate) async fn next(&mut self) -> Option<Told> {
+    pub(crate) async fn next(&mut self) -> Option<StreamEvent> {
         loop {
             while let Some((event, rest)) = self.text.split_once("\n\n") {
                 let field = |name: &str| {
@@ -65,7 +65,7 @@ impl Follower {
                     let value = lines.find_map(|line| line.strip_prefix(name));
                     value.map(|value| value.trim_start().to_owned())
                 };
-                let told = field("event:").map(|name| Told {
+                let told = field("event:").map(|name| StreamEvent {
                     id: field("id:").unwrap(),
                     name,
                     data: serde_json::from_str(&field("data:").unwrap()).unwrap(),
@@ -82,27 +82,32 @@ impl Follower {
     }
 
     /// Waits for an event, such as `trip PAUSED`.
-    pub(crate) async fn until(&mut self, explanation: &str) -> Told {
+    pub(crate) async fn until(&mut self, explanation: &str) -> StreamEvent {
         let telling = async {
             loop {
                 let told =
                     self.next().await.unwrap_or_else(|| panic!("ended before {explanation}"));
-                if told.explanation().is_some_and(|(_, what)| what == explanation) {
+                if told.summary().is_some_and(|(_, what)| what == explanation) {
                     return told;
                 }
             }
         };
-        let told = timeout(WITHIN, telling).await;
+        let told = timeout(WAIT_TIMEOUT, telling).await;
         told.unwrap_or_else(|_| {
-            panic!("no event within {WITHIN:?}: {explanation}, after {:?}", self.explanations())
+            panic!("no event within {WAIT_TIMEOUT:?}: {explanation}, after {:?}", self.summaries())
         })
     }
 
     /// Waits for a position near a place, while the driver sends that position.
-    pub(crate) async fn until_near(&mut self, cluster: &Cluster, driver: &str, at: At) -> Told {
+    pub(crate) async fn until_near(
+        &mut self,
+        cluster: &Cluster,
+        driver: &str,
+        at: LatLng,
+    ) -> StreamEvent {
         eventually("the stream has the driver's position", async || {
             cluster.ping(driver, at).await;
-            let told = timeout(MOMENT, self.next()).await.ok()?.expect("the stream goes on");
+            let told = timeout(EVENT_TIMEOUT, self.next()).await.ok()?.expect("the stream goes on");
             let near = |field: &str, want: f64| {
                 told.data[field].as_f64().is_some_and(|is| (is - want).abs() < 1e-6)
             };
@@ -112,9 +117,9 @@ impl Follower {
     }
 
     /// Reads to the end, which must come and be the last event.
-    pub(crate) async fn end(&mut self) -> Told {
+    pub(crate) async fn end(&mut self) -> StreamEvent {
         let end = self.until("end END").await;
-        let last = timeout(WITHIN, self.next()).await.expect("the stream is closed");
+        let last = timeout(WAIT_TIMEOUT, self.next()).await.expect("the stream is closed");
         assert_eq!(last, None, "something came after the end");
         end
     }
@@ -124,7 +129,7 @@ impl Follower {
         self.seen.last().unwrap().id.clone()
     }
 
-    pub(crate) fn explanations(&self) -> Vec<(String, String)> {
-        self.seen.iter().filter_map(Told::explanation).collect()
+    pub(crate) fn summaries(&self) -> Vec<(String, String)> {
+        self.seen.iter().filter_map(StreamEvent::summary).collect()
     }
 }

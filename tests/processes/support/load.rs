@@ -13,14 +13,14 @@ use tokio::time::sleep;
 /// Number of clients. Each registers riders and books for them, one after another.
 pub(crate) const CLIENTS: usize = 4;
 /// Pause between two registrations of a client.
-const PACE: Duration = Duration::from_millis(80);
+const REGISTRATION_INTERVAL: Duration = Duration::from_millis(80);
 /// Every fifth rider of a client also books. No driver is on duty, so a booking searches for a
 /// minute.
 const BOOKS_ONE_IN: usize = 5;
 /// Pause before a request is repeated at another node.
-const AGAIN: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Timeout of a request. A node that does not respond was killed.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What was acknowledged to a client: a rider with a name, and the rider's booking.
 struct Acked {
@@ -39,7 +39,7 @@ pub(crate) struct Load {
 
 impl Load {
     fn of(cluster: &Cluster) -> Rc<Self> {
-        let client = reqwest::Client::builder().no_proxy().timeout(RESPONSE_WITHIN).build();
+        let client = reqwest::Client::builder().no_proxy().timeout(RESPONSE_TIMEOUT).build();
         Rc::new(Self {
             client: client.unwrap(),
             addresses: cluster.running().iter().map(|node| cluster.http(*node)).collect(),
@@ -70,7 +70,7 @@ impl Load {
     }
 
     /// Sends a request to one node after another, with the same key, until one serves it.
-    async fn insist(
+    async fn send_with_retry(
         &self,
         from: usize,
         request: impl Fn(&reqwest::Client, SocketAddr) -> Request,
@@ -78,14 +78,14 @@ impl Load {
         for turn in from.. {
             let listener = self.addresses[turn % self.addresses.len()];
             let response = request(&self.client, listener).try_send().await;
-            let again = |response: &Response| response.status == 503 || response.says_again();
+            let again = |response: &Response| response.status == 503 || response.is_retryable();
             if let Some(response) = response.filter(|response| !again(response)) {
                 let response = response.expect(201);
                 let ids = ["rider_id", "booking_id"];
                 let id = ids.iter().rev().find_map(|id| response.json[*id].as_str());
                 return id.unwrap().to_owned();
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
         unreachable!("there is always another turn");
     }
@@ -96,7 +96,7 @@ impl Load {
                 return;
             }
             let name = format!("eve {client} {n}");
-            let rider = self.insist(client + n, |client, listener| {
+            let rider = self.send_with_retry(client + n, |client, listener| {
                 let body = json!({ "name": name, "external_id": name });
                 Request::new(client, listener, "POST /v1/riders").key("register").json(&body)
             });
@@ -108,11 +108,15 @@ impl Load {
                         .key("book");
                     request.json(&booking_body(SQUARE))
                 };
-                if n % BOOKS_ONE_IN == 0 { Some(self.insist(client + n, book).await) } else { None }
+                if n % BOOKS_ONE_IN == 0 {
+                    Some(self.send_with_retry(client + n, book).await)
+                } else {
+                    None
+                }
             };
             let booking = booking.await;
             self.acked.borrow_mut().push(Acked { name, rider, booking });
-            sleep(PACE).await;
+            sleep(REGISTRATION_INTERVAL).await;
         }
     }
 
@@ -121,7 +125,7 @@ impl Load {
     }
 
     /// Waits until the clients have registered `more` riders.
-    pub(crate) async fn goes_on(&self, more: usize) {
+    pub(crate) async fn wait_for_progress(&self, more: usize) {
         // Only a standstill fails, however slow the machine is.
         for done in self.done()..self.done() + more {
             eventually("the clients continue", async || (self.done() > done).then_some(())).await;

@@ -3,12 +3,12 @@
 //! harness, as in the demo. This module adds the waits and the checks that only tests need.
 
 use crate::support::replicas::{Partition, compare_at_end};
-use crate::support::test_lock::Turn;
+use crate::support::test_lock::ClusterPermit;
 use proto::RiderId;
 use reqwest::header::HeaderMap;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::Value;
-use sim_harness::nodes::process::{KillOnDrop, Node, Place, Plan, seed_flag};
+use sim_harness::nodes::process::{KillOnDrop, Node, NodeResources, Plan, seed_flag};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -31,7 +31,7 @@ const HANSOM: &str = env!("CARGO_BIN_EXE_hansom");
 const PROBES: u64 = 12;
 /// How long nodes match a position, in milliseconds. By default it is 10 s, and some tests need
 /// longer for the steps between a position and the search that must find it.
-const FRESH_MS: &str = "--set=policy.fresh_ms=60000";
+const POSITION_TTL_MS: &str = "--set=policy.fresh_ms=60000";
 /// The flag for tests in which an offer must stay open while nodes die or restart.
 pub(crate) const LONG_OFFERS: &str = "--set=policy.offer_ttl_ms=60000";
 /// The shortest election timeout, in milliseconds. Tests share few cores. With the default of 300,
@@ -49,10 +49,10 @@ pub(crate) fn now() -> Instant {
 
 /// Returns the built binary, without the variables that the developer's shell has set.
 pub(crate) fn hansom() -> Command {
-    deaf(Path::new(HANSOM))
+    command_with_clean_env(Path::new(HANSOM))
 }
 
-pub(crate) fn deaf(binary: &Path) -> Command {
+pub(crate) fn command_with_clean_env(binary: &Path) -> Command {
     let mut command = Command::new(binary);
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("HANSOM_")) {
         command.env_remove(name);
@@ -64,7 +64,7 @@ pub(crate) fn deaf(binary: &Path) -> Command {
 /// Creates a node on free ports, which is not started yet. Its first id names its files for ever.
 fn new_node(id: u64, directory: &Path) -> Node {
     let [http, peer, edge, sos] = std::array::from_fn(|_| free_address());
-    let place = Place { http, peer, advertised: None, edge, sos, data: None };
+    let place = NodeResources { http, peer, advertised: None, edge, sos, data: None };
     Node::at(id.try_into().unwrap(), place, directory)
 }
 
@@ -90,13 +90,13 @@ pub(crate) struct Cluster {
     /// The builds of nodes that do not run the plan's program.
     installed: BTreeMap<u64, PathBuf>,
     client: reqwest::Client,
-    turn: Cell<usize>,
+    permit: Cell<usize>,
     /// Nodes that ended by themselves, as expected.
     ended: BTreeSet<u64>,
     /// Whether the nodes keep their default instead of [`ELECTION_TIMEOUT_MS`].
     has_default_timers: bool,
     directory: TempDir,
-    _turn: Turn,
+    _permit: ClusterPermit,
 }
 
 impl Cluster {
@@ -105,47 +105,53 @@ impl Cluster {
         Self::start_for(count, flags, HeaderMap::new()).await
     }
 
-    /// The same, with headers for all requests that do not set their own.
+    /// Starts a cluster, with headers for all requests that do not set their own.
     pub(crate) async fn start_for(count: u64, flags: &[&str], headers: HeaderMap) -> Self {
-        Self::start_in(Turn::beside(), count, flags, headers).await
+        Self::start_in(ClusterPermit::acquire(), count, flags, headers).await
     }
 
-    /// The same with the machine to itself and the default timers, for tests that measure time.
+    /// Starts a cluster with the machine to itself and the default timers, for tests that measure time.
     pub(crate) async fn start_alone(count: u64, flags: &[&str]) -> Self {
-        let mut cluster = Self::prepare(Turn::alone(), count, flags, HeaderMap::new());
+        let mut cluster =
+            Self::prepare(ClusterPermit::acquire_exclusive(), count, flags, HeaderMap::new());
         cluster.has_default_timers = true;
         (1..=count).for_each(|id| cluster.spawn(id));
-        cluster.settled().await;
+        cluster.wait_until_converged().await;
         cluster
     }
 
     /// Starts another cluster for a test that has one already.
     pub(crate) async fn start_second(count: u64, flags: &[&str], headers: HeaderMap) -> Self {
-        Self::start_in(Turn::shared(), count, flags, headers).await
+        Self::start_in(ClusterPermit::shared(), count, flags, headers).await
     }
 
     /// Starts a cluster with all choices of the functions above.
     pub(crate) async fn start_in(
-        turn: Turn,
+        permit: ClusterPermit,
         count: u64,
         flags: &[&str],
         headers: HeaderMap,
     ) -> Self {
-        let mut cluster = Self::prepare(turn, count, flags, headers);
+        let mut cluster = Self::prepare(permit, count, flags, headers);
         for id in 1..=count {
             cluster.spawn(id);
         }
-        cluster.settled().await;
+        cluster.wait_until_converged().await;
         cluster
     }
 
     /// Prepares nodes 1 to `count` with one seed list, and starts none of them.
     pub(crate) fn unstarted(count: u64, flags: &[&str]) -> Self {
-        Self::prepare(Turn::beside(), count, flags, HeaderMap::new())
+        Self::prepare(ClusterPermit::acquire(), count, flags, HeaderMap::new())
     }
 
-    /// The same with all choices.
-    pub(crate) fn prepare(turn: Turn, count: u64, flags: &[&str], headers: HeaderMap) -> Self {
+    /// Prepares the nodes, with all options of the functions above.
+    pub(crate) fn prepare(
+        permit: ClusterPermit,
+        count: u64,
+        flags: &[&str],
+        headers: HeaderMap,
+    ) -> Self {
         raise_file_limit();
         let directory = tempfile::tempdir().unwrap();
         let mut nodes: Vec<Node> = (1..=count).map(|id| new_node(id, directory.path())).collect();
@@ -156,7 +162,7 @@ impl Cluster {
             program: HANSOM.into(),
             nodes: nodes.len(),
             directory: directory.path().into(),
-            flags: owned(&[&[FRESH_MS], flags].concat()),
+            flags: owned(&[&[POSITION_TTL_MS], flags].concat()),
             key: SECRET.into(),
             edge: true,
         };
@@ -170,11 +176,11 @@ impl Cluster {
                 .timeout(Duration::from_secs(15))
                 .build()
                 .unwrap(),
-            turn: Cell::new(0),
+            permit: Cell::new(0),
             ended: BTreeSet::new(),
             has_default_timers: false,
             directory,
-            _turn: turn,
+            _permit: permit,
         }
     }
 
@@ -200,7 +206,7 @@ impl Cluster {
     pub(crate) async fn join(&mut self) -> u64 {
         let id = self.add(&[&format!("--seeds={}", self.peer(self.running()[0]))]);
         self.spawn(id);
-        self.settled().await;
+        self.wait_until_converged().await;
         id
     }
 
@@ -221,7 +227,7 @@ impl Cluster {
         let node = self.nodes.remove(&old).unwrap();
         self.nodes.insert(id, node);
         self.spawn(id);
-        self.settled().await;
+        self.wait_until_converged().await;
         id
     }
 
@@ -239,7 +245,8 @@ impl Cluster {
     pub(crate) fn spawn(&mut self, id: u64) {
         let node = self.nodes.get_mut(&id).unwrap();
         assert!(node.child.is_none(), "node {id} runs already");
-        let mut command = deaf(self.installed.get(&id).unwrap_or(&self.plan.program));
+        let mut command =
+            command_with_clean_env(self.installed.get(&id).unwrap_or(&self.plan.program));
         command.env("HANSOM_PARTITIONS", PARTITIONS.to_string());
         if !self.has_default_timers {
             command.env("HANSOM_ELECTION_TIMEOUT_MS", ELECTION_TIMEOUT_MS);
@@ -269,7 +276,7 @@ impl Cluster {
     }
 
     /// SIGHUP: the node reads its keys and its configuration again.
-    pub(crate) fn hang_up(&self, id: u64) {
+    pub(crate) fn send_sighup(&self, id: u64) {
         self.signal(id, Signal::HUP);
     }
 
@@ -294,28 +301,28 @@ impl Cluster {
     }
 
     /// Kills all nodes, deletes their disks, and bootstraps the cluster again with other flags.
-    pub(crate) async fn found_again(&mut self, flags: &[&str]) {
+    pub(crate) async fn bootstrap_again(&mut self, flags: &[&str]) {
         for id in self.running() {
             self.kill(id);
         }
-        self.plan.flags = owned(&[&[FRESH_MS], flags].concat());
+        self.plan.flags = owned(&[&[POSITION_TTL_MS], flags].concat());
         let all: Vec<u64> = self.nodes.keys().copied().collect();
         for id in all {
             self.wipe(id);
             self.spawn(id);
         }
-        self.settled().await;
+        self.wait_until_converged().await;
     }
 
     /// Waits until a node that cannot continue has ended by itself. Returns its status and its log.
-    pub(crate) async fn ends(&mut self, id: u64) -> (i32, String) {
+    pub(crate) async fn wait_for_exit(&mut self, id: u64) -> (i32, String) {
         let status = self.exit_status(id).await.code().unwrap();
         self.ended.insert(id);
         (status, self.read_log(id))
     }
 
     /// Lets a node log errors without failing the test.
-    pub(crate) fn may_complain(&mut self, id: u64) {
+    pub(crate) fn allow_error_logs(&mut self, id: u64) {
         self.ended.insert(id);
     }
 
@@ -335,8 +342,8 @@ impl Cluster {
     /// Starts a killed node on its old disk, and waits until all agree and all are served.
     pub(crate) async fn restart(&mut self, id: u64) {
         self.spawn(id);
-        self.settled().await;
-        self.serving().await;
+        self.wait_until_converged().await;
+        self.wait_until_serving().await;
     }
 
     /// Kills all nodes, and then starts them on their old disks. Waits as [`Self::restart`] does.
@@ -344,12 +351,12 @@ impl Cluster {
         let all = self.running();
         all.iter().for_each(|id| self.kill(*id));
         all.iter().for_each(|id| self.spawn(*id));
-        self.settled().await;
-        self.serving().await;
+        self.wait_until_converged().await;
+        self.wait_until_serving().await;
     }
 
     /// Waits until every node serves partitions in all parts of the slots.
-    pub(crate) async fn serving(&self) {
+    pub(crate) async fn wait_until_serving(&self) {
         for node in self.running() {
             for nobody in 0..PROBES {
                 let rider = RiderId::from_raw(nobody);
@@ -369,8 +376,8 @@ impl Cluster {
     /// Returns a node that runs, another one each time.
     pub(crate) fn any(&self) -> u64 {
         let running = self.running();
-        self.turn.set(self.turn.get() + 1);
-        running[self.turn.get() % running.len()]
+        self.permit.set(self.permit.get() + 1);
+        running[self.permit.get() % running.len()]
     }
 
     pub(crate) fn http(&self, id: u64) -> SocketAddr {
@@ -403,7 +410,7 @@ impl Cluster {
     pub(crate) fn request(&self, node: u64, what: &str) -> Request {
         self.at(node).request(what)
     }
-    /// The same at the node's address for emergencies.
+    /// Creates a request to the node's address for emergencies.
     pub(crate) fn request_sos(&self, node: u64, what: &str) -> Request {
         Request::new(&self.client, self.sos(node), what)
     }
@@ -428,7 +435,7 @@ impl Cluster {
     }
 
     /// Waits until every node that runs is ready, and lists exactly the nodes that run.
-    pub(crate) async fn settled(&self) {
+    pub(crate) async fn wait_until_converged(&self) {
         let running = self.running();
         for node in &running {
             eventually(&format!("node {node} is ready"), async || {

@@ -4,11 +4,11 @@
 use crate::support::nodes::Cluster;
 use proto::{DriverId, RiderId};
 use serde_json::{Value, json};
-use testkit::{At, Phone, Response, Ride, SQUARE, booking_body, eventually};
+use testkit::{LatLng, Phone, Response, Ride, SQUARE, booking_body, eventually};
 
 /// The party that sends a request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum By<'a> {
+pub(crate) enum Caller<'a> {
     Nobody,
     Rider(&'a str),
     Driver(&'a str),
@@ -76,16 +76,16 @@ impl Cluster {
     }
 
     /// Creates a driver on duty at a place, where every node finds them.
-    pub(crate) async fn free_driver_at(&self, home: u64, stem: &str, at: At) -> String {
+    pub(crate) async fn free_driver_at(&self, home: u64, stem: &str, at: LatLng) -> String {
         let driver = self.driver_at(home, stem).await;
         self.at(self.any()).go_online(&driver, at).await;
-        self.finds(&driver, at, "online").await;
+        self.wait_until_found(&driver, at, "online").await;
         driver
     }
 
     /// Waits until all nodes find a driver at a place with this status. In the first moments of a
     /// cluster, the nodes have different rings.
-    pub(crate) async fn finds(&self, driver: &str, at: At, status: &str) {
+    pub(crate) async fn wait_until_found(&self, driver: &str, at: LatLng, status: &str) {
         let nearby = format!("/v1/nearby?lat={}&lng={}&radius_m=100", at.0, at.1);
         eventually(&format!("{driver} is found {status}"), async || {
             for node in self.running() {
@@ -99,22 +99,22 @@ impl Cluster {
     }
 
     /// Sends a driver's position until the owner of the place has applied it.
-    pub(crate) async fn ping(&self, driver: &str, at: At) {
+    pub(crate) async fn ping(&self, driver: &str, at: LatLng) {
         self.at(self.any()).ping(driver, at).await;
     }
 
     /// Books a ride from a place to one 2 km north.
-    pub(crate) async fn book(&self, rider: &str, pickup: At) -> String {
+    pub(crate) async fn book(&self, rider: &str, pickup: LatLng) -> String {
         self.at(self.any()).book(rider, pickup).await
     }
 
     /// Sends a POST request as one party.
-    pub(crate) async fn post(&self, path: &str, by: By<'_>, body: &Value) -> Response {
+    pub(crate) async fn post(&self, path: &str, by: Caller<'_>, body: &Value) -> Response {
         let request = self.request(self.any(), &format!("POST {path}")).json(body);
         match by {
-            By::Nobody => request,
-            By::Rider(rider) => request.rider(rider),
-            By::Driver(driver) => request.driver(driver),
+            Caller::Nobody => request,
+            Caller::Rider(rider) => request.rider(rider),
+            Caller::Driver(driver) => request.driver(driver),
         }
         .send()
         .await
@@ -128,8 +128,8 @@ impl Cluster {
     }
 
     /// Waits for an offer to a driver.
-    pub(crate) async fn offer_before(&self, driver: &str) -> Value {
-        self.at(self.any()).offer_before(driver).await
+    pub(crate) async fn wait_for_offer(&self, driver: &str) -> Value {
+        self.at(self.any()).wait_for_offer(driver).await
     }
 
     /// Accepts the offer to a driver. Returns the trip.
@@ -153,8 +153,13 @@ impl Cluster {
     }
 
     /// Waits until a field of a record has a value.
-    pub(crate) async fn becomes(&self, path: &str, field: &str, want: impl Into<Value>) -> Value {
-        self.at(self.any()).becomes(path, field, want).await
+    pub(crate) async fn wait_for_field(
+        &self,
+        path: &str,
+        field: &str,
+        want: impl Into<Value>,
+    ) -> Value {
+        self.at(self.any()).wait_for_field(path, field, want).await
     }
 
     /// Changes settings of the policy, and waits until all nodes have them.
@@ -174,7 +179,7 @@ impl Cluster {
 
     /// Checks that every node serves records of every node. This takes one forward at most, or
     /// two while the record's partition moves.
-    pub(crate) async fn all_serve_all(&self, riders: &[String]) {
+    pub(crate) async fn assert_all_nodes_serve(&self, riders: &[String]) {
         for node in self.running() {
             for rider in riders {
                 let response = self.get(node, &format!("/v1/riders/{rider}")).await.expect(200);

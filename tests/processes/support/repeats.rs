@@ -1,7 +1,7 @@
 //! Repeats a request, and checks that it is idempotent.
 
 use crate::support::nodes::Cluster;
-use crate::support::people::By;
+use crate::support::people::Caller;
 use futures_util::future::join_all;
 use serde_json::{Map, Value, json};
 use testkit::{Response, unknown};
@@ -15,13 +15,18 @@ fn ids(response: &Response) -> Map<String, Value> {
 
 /// Sends the same request through all nodes at once, and then once more, with one key. The
 /// responses must agree. Then sends a different request with that key, which must be refused.
-pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Value) -> Response {
+pub(crate) async fn send_through_all_nodes(
+    cluster: &Cluster,
+    what: &str,
+    by: Caller<'_>,
+    body: &Value,
+) -> Response {
     let request = |node, body: &Value| {
         let request = cluster.request(node, what).key(what).json(body);
         match by {
-            By::Nobody => request,
-            By::Rider(rider) => request.rider(rider),
-            By::Driver(driver) => request.driver(driver),
+            Caller::Nobody => request,
+            Caller::Rider(rider) => request.rider(rider),
+            Caller::Driver(driver) => request.driver(driver),
         }
     };
     let at_once = cluster.running().into_iter().map(|node| request(node, body).send());
@@ -36,7 +41,7 @@ pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Val
         let first = &responses[0];
         assert_eq!((again.status, ids(again)), (first.status, ids(first)), "{what}");
     }
-    if let Some((name, value)) = another(what) {
+    if let Some((name, value)) = differing_field(what) {
         let mut other = body.clone();
         other[name] = value;
         request(cluster.any(), &other).send().await.problem(422, "IDEMPOTENCY_KEY_REUSED");
@@ -45,7 +50,7 @@ pub(crate) async fn thrice(cluster: &Cluster, what: &str, by: By<'_>, body: &Val
 }
 
 /// Returns a field that makes the body of a request different; `None` if the request has no body.
-fn another(what: &str) -> Option<(&'static str, Value)> {
+fn differing_field(what: &str) -> Option<(&'static str, Value)> {
     Some(match what.rsplit('/').next()? {
         "riders" => ("phone", json!("+49 30 555 0142")),
         "drivers" => ("city_id", json!(2)),

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
 use std::time::Duration;
-use testkit::{POLL, Request, WITHIN, eventually, within};
+use testkit::{POLL_INTERVAL, Request, WAIT_TIMEOUT, eventually, within};
 use tokio::time::{sleep, timeout};
 
 /// How long replicas are compared at the end of a test.
-const AT_END: Duration = Duration::from_secs(1);
+const FINAL_COMPARE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A partition as one node reports it.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Cluster {
     }
 
     /// Returns how many partitions each node leads, as the first node that runs reports it.
-    pub(crate) async fn leads(&self) -> BTreeMap<u64, usize> {
+    pub(crate) async fn leader_counts(&self) -> BTreeMap<u64, usize> {
         let mut leads = BTreeMap::new();
         for partition in self.partitions(self.running()[0]).await.unwrap_or_default() {
             if let Some(leader) = partition.leader {
@@ -45,7 +45,7 @@ impl Cluster {
 
     /// Waits until every partition has its replicas and its leader where they should be, and every
     /// node reports that. Then nothing moves any more.
-    pub(crate) async fn spread(&self) {
+    pub(crate) async fn wait_until_balanced(&self) {
         const TIMES: u32 = 3;
         for node in self.running() {
             let at_home = async || {
@@ -60,7 +60,7 @@ impl Cluster {
                 partitions.iter().all(at_home).then_some(())
             };
             let what = format!("node {node} sees every partition where it should be");
-            within(WITHIN * TIMES, &what, at_home).await;
+            within(WAIT_TIMEOUT * TIMES, &what, at_home).await;
         }
     }
 
@@ -88,14 +88,14 @@ impl Cluster {
 
     /// Waits until every partition was seen with all its running replicas at one command. Replicas
     /// that have applied the same commands must be equal, also on the way there.
-    pub(crate) async fn equal(&self) {
-        let mut compared = Compared::default();
+    pub(crate) async fn wait_for_equal_replicas(&self) {
+        let mut compared = ReplicaComparison::default();
         eventually("every partition's replicas are at one command, and equal", async || {
             let mut said = Vec::new();
             for node in self.running() {
                 said.push((node, self.partitions(node).await?));
             }
-            compared.look(said).then_some(())
+            compared.compare(said).then_some(())
         })
         .await;
     }
@@ -103,17 +103,17 @@ impl Cluster {
 
 /// What was compared so far.
 #[derive(Default)]
-struct Compared {
+struct ReplicaComparison {
     /// The digest of each partition at each command, with the node that reported it first.
     known: BTreeMap<(u64, u64), (u64, String)>,
     /// The partitions whose replicas were all seen at one command.
     together: BTreeSet<u64>,
 }
 
-impl Compared {
+impl ReplicaComparison {
     /// Adds what nodes report now, and fails if two replicas differ. Returns whether all partitions
     /// were compared.
-    fn look(&mut self, said: Vec<(u64, Vec<Partition>)>) -> bool {
+    fn compare(&mut self, said: Vec<(u64, Vec<Partition>)>) -> bool {
         let mut at: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
         // Partitions of which a node should have a replica, but has nothing yet.
         let mut lacking = BTreeSet::new();
@@ -145,25 +145,26 @@ impl Compared {
 pub(crate) fn compare_at_end(nodes: Vec<(u64, SocketAddr)>) {
     let comparing = async move {
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        let mut compared = Compared::default();
+        let mut compared = ReplicaComparison::default();
         loop {
             let mut said = Vec::new();
             for (node, at) in &nodes {
                 let request = Request::new(&client, *at, "GET /v1/cluster/partitions");
-                let response = timeout(AT_END / 4, request.try_send()).await.ok().flatten();
+                let response =
+                    timeout(FINAL_COMPARE_TIMEOUT / 4, request.try_send()).await.ok().flatten();
                 said.extend(response.and_then(|response| Some((*node, parse(&response.json)?))));
             }
-            if compared.look(said) {
+            if compared.compare(said) {
                 return;
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // This needs its own thread: the current one may be inside a runtime, which cannot wait for
     // another.
     let compared = std::thread::spawn(move || {
-        let _ = runtime.block_on(async { timeout(AT_END, comparing).await });
+        let _ = runtime.block_on(async { timeout(FINAL_COMPARE_TIMEOUT, comparing).await });
     });
     compared.join().unwrap_or_else(|differ| resume_unwind(differ));
 }

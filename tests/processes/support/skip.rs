@@ -10,11 +10,11 @@ pub(crate) fn skip(install: &str) {
     assert!(!in_ci, "a program is missing: {install}");
     let thread = std::thread::current();
     let test = thread.name().unwrap_or("a test");
-    say(&format!("{test}: to run all of it, {install}"));
+    print_skipped(&format!("{test}: to run all of it, {install}"));
 }
 
 /// Says what is skipped. `cargo test` hides what `eprintln!` prints in a test that passes, but not this.
-pub(super) fn say(what: &str) {
+pub(super) fn print_skipped(what: &str) {
     let _closed = writeln!(std::io::stderr(), "SKIPPED {what}");
 }
 

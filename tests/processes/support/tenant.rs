@@ -41,7 +41,7 @@ impl Tenant {
         let caller = register("POST /v1/riders", json!({ "name": name }), "name").await;
         assert_eq!(caller, name, "the response is that to another tenant's key");
         operator.go_online(&driver, SQUARE).await;
-        cluster.finds(&driver, SQUARE, "online").await;
+        cluster.wait_until_found(&driver, SQUARE, "online").await;
         Self { operator, city, rider, driver }
     }
 

@@ -9,7 +9,7 @@ use std::num::NonZeroUsize;
 use std::sync::LazyLock;
 
 /// Number of clusters that may run at once: `HANSOM_TEST_CLUSTERS`, or else one per core.
-static PLACES: LazyLock<usize> = LazyLock::new(|| {
+static PERMITS: LazyLock<usize> = LazyLock::new(|| {
     let places = match std::env::var("HANSOM_TEST_CLUSTERS") {
         Ok(text) => text.parse().expect("HANSOM_TEST_CLUSTERS is a positive number"),
         Err(_) => std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
@@ -17,22 +17,22 @@ static PLACES: LazyLock<usize> = LazyLock::new(|| {
     places.get()
 });
 
-static TAKEN: Mutex<usize> = Mutex::new(0);
-static LEFT: Condvar = Condvar::new();
+static PERMITS_TAKEN: Mutex<usize> = Mutex::new(0);
+static PERMIT_RELEASED: Condvar = Condvar::new();
 
 /// Places of a test, which are given back when this is dropped.
 #[derive(Debug)]
-pub(crate) struct Turn(usize);
+pub(crate) struct ClusterPermit(usize);
 
-impl Turn {
+impl ClusterPermit {
     /// Waits for a place beside other tests.
-    pub(crate) fn beside() -> Self {
+    pub(crate) fn acquire() -> Self {
         Self::take(1)
     }
 
     /// Waits until no other test runs.
-    pub(crate) fn alone() -> Self {
-        Self::take(*PLACES)
+    pub(crate) fn acquire_exclusive() -> Self {
+        Self::take(*PERMITS)
     }
 
     /// Needs no place, for a second small cluster of a test that has one. If both took places, two
@@ -42,16 +42,16 @@ impl Turn {
     }
 
     fn take(places: usize) -> Self {
-        let mut taken = TAKEN.lock();
-        LEFT.wait_while(&mut taken, |taken| *taken + places > *PLACES);
+        let mut taken = PERMITS_TAKEN.lock();
+        PERMIT_RELEASED.wait_while(&mut taken, |taken| *taken + places > *PERMITS);
         *taken += places;
         Self(places)
     }
 }
 
-impl Drop for Turn {
+impl Drop for ClusterPermit {
     fn drop(&mut self) {
-        *TAKEN.lock() -= self.0;
-        LEFT.notify_all();
+        *PERMITS_TAKEN.lock() -= self.0;
+        PERMIT_RELEASED.notify_all();
     }
 }

@@ -6,14 +6,14 @@ pub(crate) fn is_full() -> bool {
 }
 
 /// Returns a count: the least that shows a behaviour, or in a full run one that tries more cases.
-pub(crate) fn sized(least: usize, full: usize) -> usize {
+pub(crate) fn count_for_tier(least: usize, full: usize) -> usize {
     if is_full() { full } else { least }
 }
 
 #[cfg(not(feature = "slow-tests"))]
 #[test]
 fn the_second_tier_is_skipped() {
-    super::skip::say(
+    super::skip::print_skipped(
         "the second tier of process tests: `cargo test --features slow-tests` runs it",
     );
 }

@@ -43,11 +43,11 @@ impl Issuer {
         tool.args(["token", "mint", until]);
         tool.args(["--role", role, "--keys"]).arg(self.keys());
         tool.args(subject.map(|id| format!("--subject={id}")));
-        said(&mut tool)
+        command_output(&mut tool)
     }
 }
 
-fn said(tool: &mut Command) -> String {
+fn command_output(tool: &mut Command) -> String {
     let output = tool.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -63,7 +63,7 @@ pub(crate) async fn cluster(issuer: &Issuer) -> Cluster {
     cluster_with(issuer, &[]).await
 }
 
-/// The same with more flags.
+/// Starts a cluster that requires tokens, with more flags.
 pub(crate) async fn cluster_with(issuer: &Issuer, flags: &[&str]) -> Cluster {
     let keys = format!("--auth-keys={}", issuer.keys().display());
     let headers = authorization(&issuer.token("operator", None));

@@ -6,19 +6,21 @@ mod compare;
 mod kill;
 mod row;
 
-pub use kill::Killed;
+pub use kill::KillReport;
 pub use row::{Report, Row};
 
-use super::converse::{Manner, Phase};
-use super::load::{Fates, Pinging, Span, Under, WRITE_AT, span};
+use super::cluster::BenchCluster;
+use super::connection::{Pacing, Phase};
+use super::load::{
+    FLUSH_BYTES, PingProtocol, PingResults, ResourceUsage, RunningLoad, measure_usage,
+};
 use super::machine::Usage;
-use super::output::Measured;
+use super::output::Measurements;
 use super::series::{Sample, Series};
-use super::stage::Stage;
-use super::traffic::{CITY, Car, Flock};
+use super::traffic::{CITY, Car, CarGroup};
 use super::verify::verify;
 use super::{BenchError, edge};
-use compare::Compared;
+use compare::JsonTarget;
 use proto::units::Clock;
 use proto::{DriverId, WallMs};
 use row::Costs;
@@ -27,7 +29,7 @@ use std::time::Duration;
 
 /// What else is measured in the same run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Compare {
+pub enum Baseline {
     /// A local redis-server with four pipelined commands for each ping, at 16 and 64 pings a batch
     Redis,
     /// A bare axum handler with one ping as JSON in each request, and a node with the same requests
@@ -38,7 +40,7 @@ pub enum Compare {
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_long_help = "\
 Examples:
-  hansom bench ingest --drivers 100000,300000 --seconds 60 --verify --plot ingest.svg
+  hansom bench ingest --drivers 100000,300000 --seconds 60 --verify
   hansom bench ingest --compare redis
   hansom bench ingest --compare axum --connections 64
   hansom bench ingest --nodes 3
@@ -82,13 +84,13 @@ pub struct IngestArgs {
     pub verify: bool,
     /// Also measure another server.
     #[arg(long, value_name = "WHAT")]
-    pub compare: Option<Compare>,
+    pub compare: Option<Baseline>,
     /// Further flags for the nodes, as one text.
     #[arg(long, default_value = "", value_name = "FLAGS", allow_hyphen_values = true)]
     pub node_flags: String,
 }
 
-/// The most drivers for which the nodes have room in a city of this size.
+/// Maximum number of drivers for which the nodes have room in a city of this size.
 const DRIVERS_MAX: usize = 2_000_000;
 
 pub(super) fn drivers(text: &str) -> Result<usize, String> {
@@ -98,32 +100,35 @@ pub(super) fn drivers(text: &str) -> Result<usize, String> {
 
 /// One row to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Plan {
+struct Scenario {
     drivers: usize,
     batch: usize,
     skew_pct: u8,
 }
 
 impl IngestArgs {
-    fn plans(&self) -> Vec<Plan> {
+    fn scenarios(&self) -> Vec<Scenario> {
         let batches = match self.compare {
-            Some(Compare::Redis) => vec![16, 64],
-            Some(Compare::Axum) => vec![],
+            Some(Baseline::Redis) => vec![16, 64],
+            Some(Baseline::Axum) => vec![],
             None => vec![usize::from(self.batch)],
         };
         let skews: Vec<u8> = std::iter::once(0).chain(self.skew).collect();
         let mut plans = Vec::new();
         for drivers in &self.drivers {
             for batch in &batches {
-                let plan =
-                    |skew_pct: &u8| Plan { drivers: *drivers, batch: *batch, skew_pct: *skew_pct };
+                let plan = |skew_pct: &u8| Scenario {
+                    drivers: *drivers,
+                    batch: *batch,
+                    skew_pct: *skew_pct,
+                };
                 plans.extend(skews.iter().map(plan));
             }
         }
         plans
     }
 
-    fn lasts(&self) -> (Duration, Duration) {
+    fn duration(&self) -> (Duration, Duration) {
         (Duration::from_secs(self.warm), Duration::from_secs(self.seconds))
     }
 }
@@ -131,7 +136,7 @@ impl IngestArgs {
 /// What all rows share.
 struct Bench<'a> {
     args: &'a IngestArgs,
-    stage: &'a Stage,
+    stage: &'a BenchCluster,
     drivers: &'a [DriverId],
     clock: &'a Arc<dyn Clock>,
     /// The time of the phones' clocks. Pings of a later row must be newer.
@@ -144,12 +149,12 @@ pub async fn run(
     args: &IngestArgs,
     runs: u32,
     clock: Arc<dyn Clock>,
-) -> Result<Measured<Report>, BenchError> {
+) -> Result<Measurements<Report>, BenchError> {
     if args.kill && args.nodes < 2 {
         return Err(BenchError::Usage("--kill needs --nodes 2 or more".into()));
     }
     let flags = args.node_flags.split_whitespace().map(str::to_owned).collect();
-    let stage = Stage::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
+    let stage = BenchCluster::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
     let most = args.drivers.iter().copied().max().unwrap_or(1);
     let began = clock.mono();
     let drivers = stage.register(most).await?;
@@ -185,7 +190,7 @@ pub async fn run(
         };
         reports.push(report);
     }
-    Ok(Measured { bench: "ingest", runs: reports, series: bench.series, marks: Vec::new() })
+    Ok(Measurements { bench: "ingest", runs: reports, series: bench.series })
 }
 
 impl Bench<'_> {
@@ -193,69 +198,70 @@ impl Bench<'_> {
     async fn rows(&mut self, last: bool) -> Result<(Vec<Row>, Vec<String>), BenchError> {
         let mut rows = Vec::new();
         let mut notes = Vec::new();
-        for plan in self.args.plans() {
-            rows.push(self.frames(plan, last).await?);
+        for plan in self.args.scenarios() {
+            rows.push(self.measure_frames(plan, last).await?);
         }
         match self.args.compare {
             None => {}
-            Some(Compare::Redis) => match super::redis::installed() {
+            Some(Baseline::Redis) => match super::redis::installed_version() {
                 None => notes.push("redis-server is not installed: nothing is compared".into()),
                 Some(version) => {
-                    for plan in self.args.plans() {
+                    for plan in self.args.scenarios() {
                         rows.push(self.redis(plan, &version).await?);
                     }
                 }
             },
-            Some(Compare::Axum) => {
-                rows.push(self.json(Compared::Bare).await?);
-                rows.push(self.json(Compared::Node).await?);
+            Some(Baseline::Axum) => {
+                rows.push(self.json(JsonTarget::Bare).await?);
+                rows.push(self.json(JsonTarget::Node).await?);
             }
         }
         Ok((rows, notes))
     }
 
     /// Creates the cars of each connection. Their clocks continue after those of the last row.
-    fn flocks(&self, plan: Plan) -> Vec<Flock> {
+    fn car_groups(&self, plan: Scenario) -> Vec<CarGroup> {
         let drivers = &self.drivers[..plan.drivers.min(self.drivers.len())];
         let connections = usize::from(self.args.connections).min(drivers.len());
-        let flocks = Flock::spread(drivers, connections, plan.skew_pct, 1);
+        let car_groups = CarGroup::spread(drivers, connections, plan.skew_pct, 1);
         let at = self.at.plus_ms(1);
-        flocks.into_iter().map(|flock| flock.not_before(at)).collect()
+        car_groups.into_iter().map(|car_group| car_group.advance_clock_to(at)).collect()
     }
 
     /// Computes how each connection is used. The rate is divided by the number of connections.
-    fn manner(&self, window: usize, batch: usize, connections: usize) -> Manner {
+    fn pacing(&self, window: usize, batch: usize, connections: usize) -> Pacing {
         let frames = (batch * connections).max(1) as f64;
         let per_s = self.args.rate.map(|rate| f64::from(rate) / frames);
-        Manner { window, per_s, write_at: WRITE_AT }
+        Pacing { window, per_s, flush_bytes: FLUSH_BYTES }
     }
 
     /// Sends frames to the nodes' listeners for edge gateways.
-    async fn frames(&mut self, plan: Plan, last: bool) -> Result<Row, BenchError> {
+    async fn measure_frames(&mut self, plan: Scenario, last: bool) -> Result<Row, BenchError> {
         let edges = self.stage.edges();
         let phase = Phase::default();
         let mut window = usize::from(self.args.window);
         let mut protocols = Vec::new();
         let mut changes = 0.0;
-        for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
+        for (car_group, number) in self.car_groups(plan).into_iter().zip(0usize..) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
-            changes = if number == 0 { flock.changes_pct() } else { changes };
-            protocols.push((stream, Pinging::new(flock, plan.batch, Arc::clone(self.clock))));
+            changes = if number == 0 { car_group.cell_changes_pct() } else { changes };
+            protocols
+                .push((stream, PingProtocol::new(car_group, plan.batch, Arc::clone(self.clock))));
         }
         let what = plan.name();
-        let manner = self.manner(window, plan.batch, protocols.len());
-        let load = Under::load(protocols, &manner, &phase, self.clock);
+        let pacing = self.pacing(window, plan.batch, protocols.len());
+        let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let applied_before = self.stage.applied().await;
-        let lasts = self.args.lasts();
-        let span = span(&phase, lasts, self.clock, || self.stage.usage(), &what).await;
+        let duration = self.args.duration();
+        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
         let (protocols, samples) = load.ended().await?;
         let applied_after = self.stage.applied().await;
-        let mut fates = Fates::default();
-        protocols.iter().for_each(|protocol| fates.add(protocol.fates));
-        self.at = protocols.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
+        let mut results = PingResults::default();
+        protocols.iter().for_each(|protocol| results.add(protocol.results));
+        self.at = protocols.iter().map(|protocol| protocol.car_group.at()).max().unwrap_or(self.at);
         let cars = || -> Vec<Car> {
-            protocols.iter().flat_map(|protocol| protocol.flock.cars()).copied().collect()
+            protocols.iter().flat_map(|protocol| protocol.car_group.cars()).copied().collect()
         };
         let verified = match self.args.verify && last {
             true => Some(verify(&edges, cars(), self.clock).await?),
@@ -264,33 +270,39 @@ impl Bench<'_> {
         let row = self.row(what, plan, &samples, span);
         let by_node: Vec<f64> =
             applied_before.iter().zip(&applied_after).map(|(old, new)| new - old).collect();
-        let Fates { applied: _, stale, refused, lost } = fates;
+        let PingResults { applied: _, stale, refused, lost } = results;
         let node_shares_pct = row::shares(&by_node);
         Ok(Row { stale, refused, lost, changes_pct: changes, node_shares_pct, verified, ..row })
     }
 
     /// Creates a row with the figures that all rows have.
-    fn row(&mut self, what: String, plan: Plan, samples: &[Sample], span: Span) -> Row {
+    fn row(
+        &mut self,
+        what: String,
+        plan: Scenario,
+        samples: &[Sample],
+        span: ResourceUsage,
+    ) -> Row {
         self.series.push(Series::of(what.as_str(), samples));
         Row::of(what, plan.batch, plan.drivers, samples, Costs::of(span))
     }
 
     /// Measures a server for comparison. `usage` reads its CPU time and memory.
-    async fn measured<T: super::converse::Protocol>(
+    async fn measure_baseline<T: super::connection::Protocol>(
         &mut self,
-        (what, plan): (String, Plan),
-        load: Under<T>,
+        (what, plan): (String, Scenario),
+        load: RunningLoad<T>,
         phase: &Phase,
         usage: impl Fn() -> Usage,
     ) -> Result<(Vec<T>, Row), BenchError> {
-        let span = span(phase, self.args.lasts(), self.clock, usage, &what).await;
+        let span = measure_usage(phase, self.args.duration(), self.clock, usage, &what).await;
         let (protocols, samples) = load.ended().await?;
         let row = self.row(what, plan, &samples, span);
         Ok((protocols, row))
     }
 }
 
-impl Plan {
+impl Scenario {
     fn name(&self) -> String {
         let skewed = match self.skew_pct {
             0 => String::new(),
@@ -313,7 +325,7 @@ mod tests {
 
     fn plans(flags: &[&str]) -> Vec<(usize, usize, u8)> {
         let args = Cli::parse_from([&["x"], flags].concat()).args;
-        args.plans().into_iter().map(|plan| (plan.drivers, plan.batch, plan.skew_pct)).collect()
+        args.scenarios().into_iter().map(|plan| (plan.drivers, plan.batch, plan.skew_pct)).collect()
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Runs several connections under the same load, and measures their results and costs.
 
 use super::BenchError;
-use super::converse::{Conversation, Manner, Phase, Protocol, converse};
-use super::edge::{first, read_response, senseless};
+use super::connection::{ConnectionResult, Pacing, Phase, Protocol, drive_connection};
+use super::edge::{parse_frame, protocol_error, read_response};
 use super::machine::Usage;
 use super::progress::wait;
 use super::series::Sample;
-use super::traffic::Flock;
+use super::traffic::CarGroup;
 use proto::edge::{Kind, Pinged, put};
 use proto::record::positions::cell::PingCounts;
 use proto::units::Clock;
@@ -16,22 +16,28 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 /// Number of bytes that are written at once: some hundred frames of 64 pings.
-pub(super) const WRITE_AT: usize = 128 << 10;
+pub(super) const FLUSH_BYTES: usize = 128 << 10;
 
 /// The running connections.
-pub(super) struct Under<T>(JoinSet<Result<Conversation<T>, BenchError>>);
+pub(super) struct RunningLoad<T>(JoinSet<Result<ConnectionResult<T>, BenchError>>);
 
-impl<T: Protocol> Under<T> {
+impl<T: Protocol> RunningLoad<T> {
     /// Starts the connections.
     pub(super) fn load(
         protocols: Vec<(TcpStream, T)>,
-        manner: &Manner,
+        pacing: &Pacing,
         phase: &Phase,
         clock: &Arc<dyn Clock>,
     ) -> Self {
         let mut all = JoinSet::new();
         for (stream, protocol) in protocols {
-            all.spawn(converse(stream, protocol, manner.clone(), phase.clone(), Arc::clone(clock)));
+            all.spawn(drive_connection(
+                stream,
+                protocol,
+                pacing.clone(),
+                phase.clone(),
+                Arc::clone(clock),
+            ));
         }
         Self(all)
     }
@@ -52,8 +58,8 @@ impl<T: Protocol> Under<T> {
 
 /// Resources used during a measurement.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Span {
-    pub(super) lasted_us: u64,
+pub(super) struct ResourceUsage {
+    pub(super) elapsed_us: u64,
     pub(super) client_cpu_us: u64,
     pub(super) server_cpu_us: u64,
     pub(super) rss_start: u64,
@@ -61,25 +67,25 @@ pub(super) struct Span {
 }
 
 /// Warms up, measures, and ends the load.
-pub(super) async fn span(
+pub(super) async fn measure_usage(
     phase: &Phase,
-    (warm, lasts): (Duration, Duration),
+    (warm, duration): (Duration, Duration),
     clock: &Arc<dyn Clock>,
     server: impl Fn() -> Usage,
     what: &str,
-) -> Span {
+) -> ResourceUsage {
     wait(warm, &format!("{what}: warming up")).await;
-    let mine = Usage::mine();
+    let mine = Usage::of_this_process();
     let theirs = server();
     let began = clock.precise_us();
     phase.count(began);
-    wait(lasts, what).await;
+    wait(duration, what).await;
     let ended = clock.precise_us();
-    let mine_after = Usage::mine();
+    let mine_after = Usage::of_this_process();
     let theirs_after = server();
     phase.end();
-    Span {
-        lasted_us: ended - began,
+    ResourceUsage {
+        elapsed_us: ended - began,
         client_cpu_us: mine_after.cpu_us.saturating_sub(mine.cpu_us),
         server_cpu_us: theirs_after.cpu_us.saturating_sub(theirs.cpu_us),
         rss_start: theirs.rss_bytes,
@@ -88,26 +94,26 @@ pub(super) async fn span(
 }
 
 /// Sends the pings of these cars in frames.
-pub(super) struct Pinging {
-    pub(super) flock: Flock,
+pub(super) struct PingProtocol {
+    pub(super) car_group: CarGroup,
     pub(super) batch: usize,
     pub(super) clock: Arc<dyn Clock>,
     /// The results of the pings that count.
-    pub(super) fates: Fates,
+    pub(super) results: PingResults,
     number: u32,
     expected: u32,
 }
 
 /// Number of pings by result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Fates {
+pub(super) struct PingResults {
     pub(super) applied: u64,
     pub(super) stale: u64,
     pub(super) refused: u64,
     pub(super) lost: u64,
 }
 
-impl Fates {
+impl PingResults {
     pub(super) fn add(&mut self, other: Self) {
         self.applied += other.applied;
         self.stale += other.stale;
@@ -116,58 +122,62 @@ impl Fates {
     }
 }
 
-impl From<PingCounts> for Fates {
+impl From<PingCounts> for PingResults {
     fn from(PingCounts { applied, stale, refused, lost }: PingCounts) -> Self {
         let [applied, stale, refused, lost] = [applied, stale, refused, lost].map(u64::from);
         Self { applied, stale, refused, lost }
     }
 }
 
-impl Pinging {
-    pub(super) fn new(flock: Flock, batch: usize, clock: Arc<dyn Clock>) -> Self {
-        Self { flock, batch, clock, fates: Fates::default(), number: 0, expected: 0 }
+impl PingProtocol {
+    pub(super) fn new(car_group: CarGroup, batch: usize, clock: Arc<dyn Clock>) -> Self {
+        Self { car_group, batch, clock, results: PingResults::default(), number: 0, expected: 0 }
     }
 }
 
-impl Protocol for Pinging {
+impl Protocol for PingProtocol {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
-        self.number = next(self.number);
+        self.number = next_frame_number(self.number);
         let now = self.clock.wall();
-        put(Kind::Pings, self.number, to, |to| self.flock.put(self.batch, now, to));
+        put(Kind::Pings, self.number, to, |to| self.car_group.put(self.batch, now, to));
         true
     }
-    fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        let Some(frame) = first(heard)? else { return Ok(None) };
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        counts: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError> {
+        let Some(frame) = parse_frame(received)? else { return Ok(None) };
         let (number, body) = read_response(&frame, Kind::Pinged)?;
-        self.expected = next(self.expected);
+        self.expected = next_frame_number(self.expected);
         if number != self.expected {
             let problem = format!("frame {number} got its response before frame {}", self.expected);
             return Err(BenchError::Protocol(problem));
         }
-        let Pinged(fared) = Pinged::get(body).map_err(senseless)?;
+        let Pinged(fared) = Pinged::get(body).map_err(protocol_error)?;
         if counts {
-            self.fates.add(fared.into());
+            self.results.add(fared.into());
         }
         Ok(Some((frame.size(), fared.applied)))
     }
 }
 
 /// Returns the next frame number. It skips the number that stands for the whole connection.
-pub(super) const fn next(number: u32) -> u32 {
+pub(super) const fn next_frame_number(number: u32) -> u32 {
     if number >= u32::MAX - 1 { 0 } else { number + 1 }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use proto::edge::CONNECTION;
+    use proto::edge::CONNECTION_FRAME_NUMBER;
     use proto::{DriverId, MonoMs, WallMs};
 
     /// A clock that does not move.
     #[derive(Debug)]
-    pub(in crate::bench) struct Still;
+    pub(in crate::bench) struct FrozenClock;
 
-    impl Clock for Still {
+    impl Clock for FrozenClock {
         fn mono(&self) -> MonoMs {
             MonoMs(0)
         }
@@ -179,22 +189,29 @@ pub(super) mod tests {
     #[test]
     fn a_frame_of_pings_is_sent_and_its_counts_are_heard() {
         let drivers: Vec<DriverId> = (0..10).map(DriverId::from_raw).collect();
-        let flock = Flock::spread(&drivers, 1, 0, 1).remove(0);
-        let mut protocol = Pinging::new(flock, 10, Arc::new(Still));
+        let car_group = CarGroup::spread(&drivers, 1, 0, 1).remove(0);
+        let mut protocol = PingProtocol::new(car_group, 10, Arc::new(FrozenClock));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
-        let frame = first(&sent).unwrap().unwrap();
+        let frame = parse_frame(&sent).unwrap().unwrap();
         assert_eq!((frame.number, frame.pings().unwrap().len()), (1, 10));
-        let mut heard = Vec::new();
-        Pinged(PingCounts { applied: 8, stale: 1, refused: 1, lost: 0 }).put(1, &mut heard);
-        assert_eq!(protocol.hear(&heard[..20], true).unwrap(), None);
-        assert_eq!(protocol.hear(&heard, true).unwrap(), Some((heard.len(), 8)));
-        assert_eq!(protocol.fates, Fates { applied: 8, stale: 1, refused: 1, lost: 0 });
-        assert!(protocol.hear(&heard, true).is_err(), "the same response twice");
+        let mut received = Vec::new();
+        Pinged(PingCounts { applied: 8, stale: 1, refused: 1, lost: 0 }).put(1, &mut received);
+        assert_eq!(protocol.handle_response(&received[..20], true).unwrap(), None);
+        assert_eq!(protocol.handle_response(&received, true).unwrap(), Some((received.len(), 8)));
+        assert_eq!(protocol.results, PingResults { applied: 8, stale: 1, refused: 1, lost: 0 });
+        assert!(protocol.handle_response(&received, true).is_err(), "the same response twice");
     }
 
     #[test]
     fn no_frame_has_the_number_of_the_connection() {
-        assert_eq!((next(0), next(CONNECTION - 2), next(CONNECTION - 1)), (1, CONNECTION - 1, 0));
+        assert_eq!(
+            (
+                next_frame_number(0),
+                next_frame_number(CONNECTION_FRAME_NUMBER - 2),
+                next_frame_number(CONNECTION_FRAME_NUMBER - 1)
+            ),
+            (1, CONNECTION_FRAME_NUMBER - 1, 0)
+        );
     }
 }

@@ -24,7 +24,7 @@ pub struct Machine {
 
 impl Machine {
     /// Describes this machine. Unknown fields are empty.
-    pub fn this() -> Self {
+    pub fn detect() -> Self {
         let cpu = read_to_string("/proc/cpuinfo").unwrap_or_default();
         let memory = read_to_string("/proc/meminfo").unwrap_or_default();
         let kernel = read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
@@ -70,7 +70,7 @@ impl Usage {
     }
 
     /// Reads the usage of this process.
-    pub fn mine() -> Self {
+    pub fn of_this_process() -> Self {
         Self::of(std::process::id())
     }
 
@@ -118,7 +118,7 @@ pub(crate) struct CpuTicks {
 
 impl CpuTicks {
     /// Reads the current values. They are 0 if the system does not show them.
-    pub(crate) fn so_far() -> Self {
+    pub(crate) fn read() -> Self {
         Self::parse(&read_to_string("/proc/stat").unwrap_or_default()).unwrap_or_default()
     }
 
@@ -173,11 +173,11 @@ mod tests {
 
     #[test]
     #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
-    fn this_machine_says_what_it_is() {
-        let machine = Machine::this();
+    fn the_machine_is_detected() {
+        let machine = Machine::detect();
         assert!(machine.cores > 0 && machine.memory_mib > 0, "{machine:?}");
         assert!(machine.line().contains("cores of "));
-        assert!(Usage::mine().rss_bytes > 0);
+        assert!(Usage::of_this_process().rss_bytes > 0);
         std::thread::sleep(std::time::Duration::from_millis(1));
         assert!(thread_switches(std::process::id()) > 0);
     }

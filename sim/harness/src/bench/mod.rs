@@ -1,33 +1,32 @@
 //! `hansom bench ingest`, `nearby` and `rides`: put load on real node processes through their
-//! public listeners. All benchmarks share the medians of several runs, a table, JSON, a plot, and
+//! public listeners. All benchmarks share the medians of several runs, a table, JSON, and
 //! the description of the machine.
 //!
 //! The load generators are cheap on purpose, because they share the machine with the nodes. Bytes
-//! are written by hand (`edge` and `raw_http`), one loop (`converse`) serves every protocol, and
+//! are written by hand (`edge` and `raw_http`), one loop (`connection`) serves every protocol, and
 //! moving a car (`traffic`) only takes additions.
 //!
 //! * [`mod@ingest`], [`mod@nearby`], [`mod@rides`]: the benchmarks. [`output`]: their results.
-//! * `stage`: nodes with registered drivers. `load`, `converse`: connections under load.
+//! * `cluster`: nodes with registered drivers. `load`, `connection`: connections under load.
 //! * `verify`: checks that every driver is found at their last position. `redis`, `raw_http`,
-//!   `helper`: the servers for comparison.
-//! * [`machine`], [`series`], `median`, `plot`, [`progress`]: figures and their output.
+//!   `baseline_server`: the servers for comparison.
+//! * [`machine`], [`series`], `median`, [`progress`]: figures and their output.
 
-mod converse;
+mod baseline_server;
+mod cluster;
+mod connection;
 mod edge;
-mod helper;
 pub mod ingest;
 mod load;
 pub mod machine;
 mod median;
 pub mod nearby;
 pub mod output;
-pub mod plot;
 pub mod progress;
 mod raw_http;
 mod redis;
 pub mod rides;
 pub mod series;
-mod stage;
 mod traffic;
 pub mod verify;
 
@@ -60,11 +59,11 @@ pub enum BenchError {
     #[error("cannot show the report: {0}")]
     Shape(String),
     /// The benchmark failed while nodes were running.
-    #[error("{source}\n{tails}")]
+    #[error("{source}\n{log_tails}")]
     Failed {
         source: Box<BenchError>,
         /// The last lines of each log.
-        tails: String,
+        log_tails: String,
     },
     /// The run was interrupted with ctrl-c or SIGTERM.
     #[error("interrupted; all nodes were stopped")]
@@ -73,40 +72,48 @@ pub enum BenchError {
 
 /// A benchmark's future. It is boxed, because the calling crate would compile the body of an `async fn`
 /// again.
-pub type Running = LocalBoxFuture<'static, Result<(), BenchError>>;
+pub type BenchFuture = LocalBoxFuture<'static, Result<(), BenchError>>;
 
 /// Measures how many positions a second nodes apply, and prints the result.
-pub fn ingest(args: ingest::IngestArgs, output: output::Output, clock: Arc<dyn Clock>) -> Running {
+pub fn ingest(
+    args: ingest::IngestArgs,
+    output: output::Output,
+    clock: Arc<dyn Clock>,
+) -> BenchFuture {
     Box::pin(async move {
-        let measured = unless_stopped(ingest::run(&args, output.runs, clock)).await?;
+        let measured = unless_interrupted(ingest::run(&args, output.runs, clock)).await?;
         measured.show(&output, ingest::Report::table)
     })
 }
 
 /// Measures how many searches a second nodes serve, and prints the result.
-pub fn nearby(args: nearby::NearbyArgs, output: output::Output, clock: Arc<dyn Clock>) -> Running {
+pub fn nearby(
+    args: nearby::NearbyArgs,
+    output: output::Output,
+    clock: Arc<dyn Clock>,
+) -> BenchFuture {
     Box::pin(async move {
-        let measured = unless_stopped(nearby::run(&args, output.runs, clock)).await?;
+        let measured = unless_interrupted(nearby::run(&args, output.runs, clock)).await?;
         measured.show(&output, nearby::Report::table)
     })
 }
 
 /// Measures how many rides a second a cluster completes, and whether it recovers. Prints the
 /// result.
-pub fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> Running {
+pub fn rides(args: rides::RidesArgs, clock: Arc<dyn Clock>) -> BenchFuture {
     Box::pin(async move {
-        let measured = unless_stopped(Box::pin(rides::run(&args, clock))).await?;
-        let output = output::Output { runs: args.runs, json: args.json, plot: args.plot };
+        let measured = unless_interrupted(Box::pin(rides::run(&args, clock))).await?;
+        let output = output::Output { runs: args.runs, json: args.json };
         measured.show(&output, rides::Report::table)
     })
 }
 
 /// Runs a benchmark until it is done, or until ctrl-c or SIGTERM. Its nodes end with it.
-async fn unless_stopped<T>(
+async fn unless_interrupted<T>(
     bench: impl Future<Output = Result<T, BenchError>>,
 ) -> Result<T, BenchError> {
     tokio::select! {
         done = bench => done,
-        _stopped = crate::demo::stopped() => Err(BenchError::Interrupted),
+        _stopped = crate::demo::shutdown_signal() => Err(BenchError::Interrupted),
     }
 }

@@ -6,17 +6,19 @@ mod calls;
 mod oracle;
 
 use super::BenchError;
-use super::converse::{Manner, Phase, Protocol};
-use super::edge::{self, first, read_response, senseless};
-use super::load::{Pinging, Span, Under, WRITE_AT, next, span};
-use super::output::{Measured, table};
-use super::series::{Sample, Series, took_ms};
-use super::stage::Stage;
-use super::traffic::{Area, CITY, Car, Flock};
-use super::verify::{Verified, near, verify};
+use super::cluster::BenchCluster;
+use super::connection::{Pacing, Phase, Protocol};
+use super::edge::{self, parse_frame, protocol_error, read_response};
+use super::load::{
+    FLUSH_BYTES, PingProtocol, ResourceUsage, RunningLoad, measure_usage, next_frame_number,
+};
+use super::output::{Measurements, table};
+use super::series::{Sample, Series, latencies_ms};
+use super::traffic::{Area, CITY, Car, CarGroup};
+use super::verify::{Verification, nearby_query, verify};
 use crate::random::SeededRng;
-use crate::stats::Spread;
-use oracle::{SearchResponse, wrong};
+use crate::stats::Distribution;
+use oracle::{SearchResponse, count_mismatches};
 use proto::edge::{Found, Kind};
 use proto::units::Clock;
 use proto::{DriverId, Point};
@@ -30,7 +32,7 @@ use std::time::Duration;
 #[command(after_long_help = "\
 Examples:
   hansom bench nearby
-  hansom bench nearby --nodes 3 --seconds 30 --plot nearby.svg
+  hansom bench nearby --nodes 3 --seconds 30
   hansom bench nearby --quotes")]
 pub struct NearbyArgs {
     /// Number of registered drivers on duty.
@@ -42,7 +44,7 @@ pub struct NearbyArgs {
     /// Searches in flight on each connection.
     #[arg(long, default_value_t = 16, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096))]
     pub window: u16,
-    /// The most drivers that a search returns.
+    /// Maximum number of drivers that a search returns.
     #[arg(long, default_value_t = 20, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=200))]
     pub nearest: u16,
     /// Radius of a search, in metres.
@@ -70,16 +72,16 @@ pub struct NearbyArgs {
 }
 
 /// Number of connections with pings, pings in a frame, and frames in flight.
-const PINGERS: usize = 4;
+const PING_CONNECTIONS: usize = 4;
 const BATCH: usize = 64;
 const PING_WINDOW: usize = 32;
 /// Interval between two pings of a parked car, in seconds. It is short enough that searches find
 /// the car.
-const PARKED_EVERY_S: f64 = 10.0;
+const PARKED_PING_INTERVAL_S: f64 = 10.0;
 /// Warm-up before each measurement.
-const WARM: Duration = Duration::from_secs(2);
+const WARM_UP: Duration = Duration::from_secs(2);
 /// Number of responses on each connection that are compared with a search over all cars.
-const COMPARED: usize = 50;
+const VERIFIED_RESPONSES: usize = 50;
 
 /// One measurement.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -92,7 +94,7 @@ pub struct Row {
     pub p50_ms: f64,
     /// The 95th percentile of the same.
     pub p95_ms: f64,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of the response time, in milliseconds.
     pub p99_ms: f64,
     /// Pings applied a second during the measurement.
     pub pings_per_s: f64,
@@ -117,12 +119,12 @@ pub struct Report {
     pub nodes: u8,
     /// Number of drivers.
     pub drivers: usize,
-    /// The most drivers that a search returns.
+    /// Maximum number of drivers that a search returns.
     pub nearest: u16,
     /// Radius of a search, in metres.
     pub radius_m: u32,
     /// Whether all drivers were found before the first measurement.
-    pub before: Verified,
+    pub before: Verification,
     /// The measurements.
     pub rows: Vec<Row>,
 }
@@ -162,13 +164,13 @@ impl Report {
              within {radius_m} m, at uniform random points\n{}{}",
             before.misplaced,
             table(header, rows),
-            calls::compared(&self.rows)
+            calls::comparison_line(&self.rows)
         )
     }
 }
 
 /// Searches at random points.
-struct Searching {
+struct SearchProtocol {
     rng: SeededRng,
     area: Area,
     nearest: u16,
@@ -182,25 +184,31 @@ struct Searching {
     kept: Vec<SearchResponse>,
 }
 
-impl Protocol for Searching {
+impl Protocol for SearchProtocol {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
-        let (lat, lng) = self.area.anywhere(&mut self.rng);
+        let (lat, lng) = self.area.random_point(&mut self.rng);
         let Ok(center) = Point::from_e7(lat, lng) else { return false };
-        self.number = next(self.number);
-        near(center, self.radius_m, self.nearest).put(self.number, to);
+        self.number = next_frame_number(self.number);
+        nearby_query(center, self.radius_m, self.nearest).put(self.number, to);
         self.centers.push_back(center);
         true
     }
-    fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        let Some(frame) = first(heard)? else { return Ok(None) };
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        counts: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError> {
+        let Some(frame) = parse_frame(received)? else { return Ok(None) };
         let (_, body) = read_response(&frame, Kind::Found)?;
-        let Found { partial, drivers } = Found::get(body).map_err(senseless)?;
+        let Found { partial, drivers } = Found::get(body).map_err(protocol_error)?;
         let center = self.centers.pop_front();
         if counts {
             self.responses += 1;
             self.found += drivers.len() as u64;
             self.partial += u64::from(partial);
-            if let Some(center) = center.filter(|_| !partial && self.kept.len() < COMPARED) {
+            if let Some(center) =
+                center.filter(|_| !partial && self.kept.len() < VERIFIED_RESPONSES)
+            {
                 self.kept.push(SearchResponse { center, drivers });
             }
         }
@@ -210,9 +218,9 @@ impl Protocol for Searching {
 
 struct Bench<'a> {
     args: &'a NearbyArgs,
-    stage: &'a Stage,
+    stage: &'a BenchCluster,
     clock: &'a Arc<dyn Clock>,
-    flocks: Vec<Flock>,
+    car_groups: Vec<CarGroup>,
     series: Vec<Series>,
 }
 
@@ -221,24 +229,24 @@ pub async fn run(
     args: &NearbyArgs,
     runs: u32,
     clock: Arc<dyn Clock>,
-) -> Result<Measured<Report>, BenchError> {
+) -> Result<Measurements<Report>, BenchError> {
     let flags = args.node_flags.split_whitespace().map(str::to_owned).collect();
-    let stage = Stage::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
+    let stage = BenchCluster::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
     let drivers: Vec<DriverId> = stage.register(args.drivers).await?;
-    let flocks = Flock::spread(&drivers, PINGERS.min(drivers.len()), 0, 1);
-    let mut bench = Bench { args, stage: &stage, clock: &clock, flocks, series: Vec::new() };
+    let car_groups = CarGroup::spread(&drivers, PING_CONNECTIONS.min(drivers.len()), 0, 1);
+    let mut bench = Bench { args, stage: &stage, clock: &clock, car_groups, series: Vec::new() };
     let mut reports = Vec::new();
     for run in 1..=runs {
         bench.series.clear();
         let measured = bench.report(run).await;
         reports.push(measured.map_err(|error| stage.with_logs(error))?);
     }
-    Ok(Measured { bench: "nearby", runs: reports, series: bench.series, marks: Vec::new() })
+    Ok(Measurements { bench: "nearby", runs: reports, series: bench.series })
 }
 
 impl Bench<'_> {
     async fn report(&mut self, run: u32) -> Result<Report, BenchError> {
-        let before = self.settle().await?;
+        let before = self.park_cars().await?;
         let alone = self.row(run, None).await?;
         let mixed = self.row(run, Some(self.args.mixed_searches)).await?;
         let &NearbyArgs { nodes, drivers, nearest, radius_m, .. } = self.args;
@@ -250,46 +258,46 @@ impl Bench<'_> {
     }
 
     /// Parks all cars, and sends their positions to the nodes.
-    async fn settle(&mut self) -> Result<Verified, BenchError> {
+    async fn park_cars(&mut self) -> Result<Verification, BenchError> {
         let phase = Phase::default();
-        let (load, _) = self.pinging(&phase, None, false).await?;
-        super::progress::wait(WARM, "placing all drivers").await;
+        let (load, _) = self.start_pings(&phase, None, false).await?;
+        super::progress::wait(WARM_UP, "placing all drivers").await;
         phase.end();
-        self.take_back(load).await?;
+        self.stop_pings(load).await?;
         verify(&self.stage.edges(), self.cars(), self.clock).await
     }
 
     fn cars(&self) -> Vec<Car> {
-        self.flocks.iter().flat_map(Flock::cars).copied().collect()
+        self.car_groups.iter().flat_map(CarGroup::cars).copied().collect()
     }
 
     /// Starts the pings of all cars: `pings_per_s` in total, or as many as the nodes handle.
-    async fn pinging(
+    async fn start_pings(
         &mut self,
         phase: &Phase,
         pings_per_s: Option<f64>,
         moving: bool,
-    ) -> Result<(Under<Pinging>, usize), BenchError> {
+    ) -> Result<(RunningLoad<PingProtocol>, usize), BenchError> {
         let edges = self.stage.edges();
         let mut protocols = Vec::new();
         let mut window = PING_WINDOW;
-        for (flock, number) in std::mem::take(&mut self.flocks).into_iter().zip(0usize..) {
+        for (car_group, number) in std::mem::take(&mut self.car_groups).into_iter().zip(0usize..) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
-            let flock = if moving { flock.moving() } else { flock.parked() };
-            protocols.push((stream, Pinging::new(flock, BATCH, Arc::clone(self.clock))));
+            let car_group = if moving { car_group.moving() } else { car_group.parked() };
+            protocols.push((stream, PingProtocol::new(car_group, BATCH, Arc::clone(self.clock))));
         }
         let pingers = protocols.len().max(1);
         let per_s = pings_per_s.map(|all| all / BATCH as f64 / pingers as f64);
-        let manner = Manner { window, per_s, write_at: WRITE_AT };
-        Ok((Under::load(protocols, &manner, phase, self.clock), pingers))
+        let pacing = Pacing { window, per_s, flush_bytes: FLUSH_BYTES };
+        Ok((RunningLoad::load(protocols, &pacing, phase, self.clock), pingers))
     }
 
     /// Ends the pings. Returns how many of those that count were applied.
-    async fn take_back(&mut self, load: Under<Pinging>) -> Result<u64, BenchError> {
+    async fn stop_pings(&mut self, load: RunningLoad<PingProtocol>) -> Result<u64, BenchError> {
         let (protocols, _) = load.ended().await?;
-        let applied = protocols.iter().map(|protocol| protocol.fates.applied).sum();
-        self.flocks = protocols.into_iter().map(|protocol| protocol.flock).collect();
+        let applied = protocols.iter().map(|protocol| protocol.results.applied).sum();
+        self.car_groups = protocols.into_iter().map(|protocol| protocol.car_group).collect();
         Ok(applied)
     }
 
@@ -299,43 +307,43 @@ impl Bench<'_> {
         let args = self.args;
         let pings_per_s = match searches_per_s {
             Some(_) => f64::from(args.mixed_pings),
-            None => args.drivers as f64 / PARKED_EVERY_S,
+            None => args.drivers as f64 / PARKED_PING_INTERVAL_S,
         };
         let (pinging, _) =
-            self.pinging(&phase, Some(pings_per_s), searches_per_s.is_some()).await?;
+            self.start_pings(&phase, Some(pings_per_s), searches_per_s.is_some()).await?;
         let edges = self.stage.edges();
         let mut protocols = Vec::new();
         let mut window = usize::from(args.window);
         for number in 0..usize::from(args.connections) {
             let (stream, most) = edge::open(edges[number % edges.len()]).await?;
             window = window.min(most);
-            protocols.push((stream, self.searching(run, number)));
+            protocols.push((stream, self.search_protocol(run, number)));
         }
         let per_s = searches_per_s.map(|all| f64::from(all) / f64::from(args.connections));
-        let manner = Manner { window, per_s, write_at: WRITE_AT };
-        let searching = Under::load(protocols, &manner, &phase, self.clock);
+        let pacing = Pacing { window, per_s, flush_bytes: FLUSH_BYTES };
+        let searching = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let what = match searches_per_s {
             None => "searches without other load".to_owned(),
             Some(all) => format!("{all} searches/s with {} pings/s", args.mixed_pings),
         };
-        let lasts = (WARM, Duration::from_secs(args.seconds));
-        let span = span(&phase, lasts, self.clock, || self.stage.usage(), &what).await;
+        let duration = (WARM_UP, Duration::from_secs(args.seconds));
+        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
         let (protocols, samples) = searching.ended().await?;
-        let applied = self.take_back(pinging).await?;
+        let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what.as_str(), &samples));
-        let row = figures(what, &samples, span, applied, &protocols);
+        let row = build_row(what, &samples, span, applied, &protocols);
         if searches_per_s.is_some() {
             return Ok(row); // cars move while a response is under way
         }
         let cars = self.cars();
         let kept: Vec<SearchResponse> =
             protocols.into_iter().flat_map(|protocol| protocol.kept).collect();
-        let wrong = wrong(&kept, &cars, args.radius_m, usize::from(args.nearest));
+        let wrong = count_mismatches(&kept, &cars, args.radius_m, usize::from(args.nearest));
         Ok(Row { compared: kept.len(), wrong, ..row })
     }
 
-    fn searching(&self, run: u32, number: usize) -> Searching {
-        Searching {
+    fn search_protocol(&self, run: u32, number: usize) -> SearchProtocol {
+        SearchProtocol {
             rng: SeededRng::of(u64::from(run), &format!("searches {number}")),
             area: Area::city(),
             nearest: self.args.nearest,
@@ -350,17 +358,17 @@ impl Bench<'_> {
     }
 }
 
-fn figures(
+fn build_row(
     what: String,
     samples: &[Sample],
-    span: Span,
+    span: ResourceUsage,
     applied: u64,
-    protocols: &[Searching],
+    protocols: &[SearchProtocol],
 ) -> Row {
-    let a_second = |count: u64| count as f64 * 1e6 / span.lasted_us.max(1) as f64;
+    let a_second = |count: u64| count as f64 * 1e6 / span.elapsed_us.max(1) as f64;
     let responses: u64 = protocols.iter().map(|protocol| protocol.responses).sum();
     let found: u64 = protocols.iter().map(|protocol| protocol.found).sum();
-    let Spread { p50, p95, p99, .. } = took_ms(samples);
+    let Distribution { p50, p95, p99, .. } = latencies_ms(samples);
     Row {
         what,
         per_s: a_second(samples.len() as u64),

@@ -1,15 +1,13 @@
-//! The output of a benchmark: a table, or JSON with every run, and a plot on request.
+//! The output of a benchmark: a table, or JSON with every run.
 
 use super::BenchError;
 use super::machine::Machine;
 use super::median::median;
-use super::plot::{self, Mark};
 use super::series::Series;
 use comfy_table::{ContentArrangement, Table, presets};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::path::PathBuf;
 
 /// Width of the table: enough for every row. A log file has no width of its own.
 const WIDTH: u16 = 150;
@@ -23,32 +21,27 @@ pub struct Output {
     /// Print JSON with every run instead of a table.
     #[arg(long)]
     pub json: bool,
-    /// Write a plot of the last run's throughput and latency in each second.
-    #[arg(long, value_name = "FILE.svg")]
-    pub plot: Option<PathBuf>,
 }
 
 /// The reports of all runs of a benchmark, and the last run over time.
 #[derive(Debug)]
-pub struct Measured<R> {
+pub struct Measurements<R> {
     /// The name of the benchmark.
     pub bench: &'static str,
     /// One report for each run, at least one.
     pub runs: Vec<R>,
     /// The measurements of the last run, in seconds.
     pub series: Vec<Series>,
-    /// Events of the last run.
-    pub marks: Vec<Mark>,
 }
 
-impl<R: Serialize + DeserializeOwned> Measured<R> {
+impl<R: Serialize + DeserializeOwned> Measurements<R> {
     /// Prints the results. `table` converts a report to text.
     pub fn show(
         &self,
         output: &Output,
         table: impl FnOnce(&R) -> String,
     ) -> Result<(), BenchError> {
-        let machine = Machine::this();
+        let machine = Machine::detect();
         let shape = |error| BenchError::Shape(format!("{error}"));
         let runs: Result<Vec<Value>, _> = self.runs.iter().map(serde_json::to_value).collect();
         let runs = runs.map_err(shape)?;
@@ -68,20 +61,9 @@ impl<R: Serialize + DeserializeOwned> Measured<R> {
             };
             format!("{title}\n{of}\n{}", table(&report))
         };
-        say(&text)?;
-        if let Some(path) = &output.plot {
-            let picture = plot::svg(&title, &self.series, &self.marks);
-            let what = format!("write {}", path.display());
-            std::fs::write(path, picture).map_err(|source| BenchError::System { what, source })?;
-        }
-        Ok(())
+        roads::print(&format!("{text}\n"))
+            .map_err(|source| BenchError::System { what: "write to stdout".into(), source })
     }
-}
-
-/// Prints data to stdout. A reader that closes the pipe early is not an error.
-fn say(text: &str) -> Result<(), BenchError> {
-    roads::print(&format!("{text}\n"))
-        .map_err(|source| BenchError::System { what: "write to stdout".into(), source })
 }
 
 /// Returns a table with a line for each row.

@@ -1,17 +1,17 @@
 //! Shows progress: a bar on a terminal, and otherwise a line at the start of each step. So no
 //! minute is without output.
 
-use crate::report::progress::say;
+use crate::report::progress::print_status;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a time bar is updated.
-const EVERY: Duration = Duration::from_millis(200);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A progress bar. It disappears when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub struct Steps(Arc<Bar>);
+pub struct StepProgress(Arc<Bar>);
 
 #[derive(Debug)]
 struct Bar(ProgressBar);
@@ -22,7 +22,7 @@ impl Drop for Bar {
     }
 }
 
-impl Steps {
+impl StepProgress {
     /// Creates a bar for this many steps.
     pub fn new(steps: u64, what: &str) -> Self {
         let bar = ProgressBar::with_draw_target(Some(steps), ProgressDrawTarget::stderr());
@@ -34,27 +34,28 @@ impl Steps {
         }
         bar.set_message(what.to_owned());
         if bar.is_hidden() {
-            say(what);
+            print_status(what);
         }
         Self(Arc::new(Bar(bar)))
     }
 
     /// Advances by one step.
-    pub fn up(&self) {
+    pub fn inc(&self) {
         self.0.0.inc(1);
     }
 }
 
 /// Waits for a duration, and shows a time bar.
-pub(super) async fn wait(lasts: Duration, what: &str) {
-    let ticks = u64::try_from(lasts.as_millis() / EVERY.as_millis()).unwrap_or(u64::MAX);
-    let steps = Steps::new(ticks.max(1), what);
+pub(super) async fn wait(duration: Duration, what: &str) {
+    let ticks =
+        u64::try_from(duration.as_millis() / REFRESH_INTERVAL.as_millis()).unwrap_or(u64::MAX);
+    let steps = StepProgress::new(ticks.max(1), what);
     let showing = async {
         loop {
-            tokio::time::sleep(EVERY).await;
-            steps.up();
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            steps.inc();
         }
     };
     // The timeout is expected: it ends the wait.
-    let _over = tokio::time::timeout(lasts, showing).await;
+    let _over = tokio::time::timeout(duration, showing).await;
 }

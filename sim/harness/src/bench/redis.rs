@@ -4,9 +4,9 @@
 //! protocol (RESP) is written by hand, as cheaply as that of the nodes.
 
 use super::BenchError;
-use super::converse::Protocol;
-use super::helper::Helper;
-use super::traffic::Flock;
+use super::baseline_server::BaselineServer;
+use super::connection::Protocol;
+use super::traffic::CarGroup;
 use proto::Point;
 use proto::units::Clock;
 use std::path::PathBuf;
@@ -14,34 +14,35 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 
 /// Commands for each ping.
-const COMMANDS: usize = 4;
+const COMMANDS_PER_PING: usize = 4;
 /// The side of a cell, in 1e-7 degrees. With 950 m, cells are about as large as H3 cells of
 /// resolution 8. A division finds the cell, so that Redis does not have to wait for H3.
 const CELL_E7: i32 = 85_000;
 
 /// Returns the version of the installed server. `None` if there is none.
-pub(super) fn installed() -> Option<String> {
-    let said = Command::new(PROGRAM).arg("--version").stderr(Stdio::null()).output().ok()?;
-    let said = String::from_utf8_lossy(&said.stdout).into_owned();
-    let version = said.split_whitespace().find_map(|word| word.strip_prefix("v="))?;
+pub(super) fn installed_version() -> Option<String> {
+    let response_text =
+        Command::new(PROGRAM).arg("--version").stderr(Stdio::null()).output().ok()?;
+    let response_text = String::from_utf8_lossy(&response_text.stdout).into_owned();
+    let version = response_text.split_whitespace().find_map(|word| word.strip_prefix("v="))?;
     Some(format!("redis {version}"))
 }
 
 const PROGRAM: &str = "redis-server";
 
 /// Starts a server that stores nothing on disk.
-pub(super) async fn start() -> Result<Helper, BenchError> {
+pub(super) async fn start() -> Result<BaselineServer, BenchError> {
     let flags = |at: std::net::SocketAddr| {
         let port = at.port().to_string();
         let flags = ["--port", &port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"];
         flags.map(str::to_owned).to_vec()
     };
-    Helper::start(&PathBuf::from(PROGRAM), flags).await
+    BaselineServer::start(&PathBuf::from(PROGRAM), flags).await
 }
 
 /// Creates commands from the pings of these cars, a batch at a time.
 pub(super) struct Commands {
-    flock: Flock,
+    car_group: CarGroup,
     batch: usize,
     clock: Arc<dyn Clock>,
     /// Number and size of the replies received so far for the current batch.
@@ -50,8 +51,8 @@ pub(super) struct Commands {
 }
 
 impl Commands {
-    pub(super) const fn new(flock: Flock, batch: usize, clock: Arc<dyn Clock>) -> Self {
-        Self { flock, batch, clock, replies: 0, bytes: 0 }
+    pub(super) const fn new(car_group: CarGroup, batch: usize, clock: Arc<dyn Clock>) -> Self {
+        Self { car_group, batch, clock, replies: 0, bytes: 0 }
     }
 }
 
@@ -59,7 +60,7 @@ impl Protocol for Commands {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
         let now = self.clock.wall();
         for _ in 0..self.batch {
-            let Some((before, car, at)) = self.flock.next_car(now) else { return false };
+            let Some((before, car, at)) = self.car_group.next_car(now) else { return false };
             let id = car.driver.to_raw().to_string();
             let at = at.0.to_string();
             let (lat, lng) = car.point().to_e7();
@@ -76,9 +77,13 @@ impl Protocol for Commands {
         true
     }
 
-    fn hear(&mut self, heard: &[u8], _: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        while self.replies < COMMANDS * self.batch {
-            let Some(bytes) = reply(&heard[self.bytes..])? else { return Ok(None) };
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        _: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError> {
+        while self.replies < COMMANDS_PER_PING * self.batch {
+            let Some(bytes) = reply_len(&received[self.bytes..])? else { return Ok(None) };
             (self.replies, self.bytes) = (self.replies + 1, self.bytes + bytes);
         }
         let bytes = std::mem::take(&mut self.bytes);
@@ -110,36 +115,36 @@ fn counted(mark: u8, number: usize, to: &mut Vec<u8>) {
 
 /// Returns the length of the first reply in bytes. `None` if it is incomplete. An error reply ends
 /// the benchmark.
-fn reply(heard: &[u8]) -> Result<Option<usize>, BenchError> {
-    let Some(end) = heard.windows(2).position(|two| two == b"\r\n") else { return Ok(None) };
-    let line = &heard[..end];
+fn reply_len(received: &[u8]) -> Result<Option<usize>, BenchError> {
+    let Some(end) = received.windows(2).position(|two| two == b"\r\n") else { return Ok(None) };
+    let line = &received[..end];
     let text = String::from_utf8_lossy(line.get(1..).unwrap_or_default());
     let whole = match line.first() {
         Some(b'+' | b':') => end + 2,
         Some(b'$') if text.starts_with('-') => end + 2,
         Some(b'$') => {
-            let length: usize = text.parse().map_err(|_| odd(&text))?;
+            let length: usize = text.parse().map_err(|_| unexpected_reply(&text))?;
             end + 2 + length + 2
         }
-        _ => return Err(odd(&text)),
+        _ => return Err(unexpected_reply(&text)),
     };
-    Ok((heard.len() >= whole).then_some(whole))
+    Ok((received.len() >= whole).then_some(whole))
 }
 
-fn odd(said: &str) -> BenchError {
-    BenchError::Protocol(format!("unexpected reply of redis: {said}"))
+fn unexpected_reply(response_text: &str) -> BenchError {
+    BenchError::Protocol(format!("unexpected reply from Redis: {response_text}"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::load::tests::Still;
+    use super::super::load::tests::FrozenClock;
     use super::*;
     use proto::DriverId;
 
     #[test]
     fn a_ping_is_four_commands_and_their_replies_are_one_response() {
-        let flock = Flock::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
-        let mut protocol = Commands::new(flock, 2, Arc::new(Still));
+        let car_group = CarGroup::spread(&[DriverId::from_raw(5)], 1, 0, 1).remove(0);
+        let mut protocol = Commands::new(car_group, 2, Arc::new(FrozenClock));
         let mut sent = Vec::new();
         assert!(protocol.request(&mut sent));
         let text = String::from_utf8(sent).unwrap();
@@ -148,21 +153,21 @@ mod tests {
         );
         assert_eq!(text.matches("\r\nZADD\r\n").count(), 2);
         assert_eq!(text.matches("*10\r\n$4\r\nHSET\r\n").count(), 2);
-        let heard = b"$-1\r\n:0\r\n:1\r\n:4\r\n$7\r\nc:41:-8\r\n:1\r\n:1\r\n:0\r\n$-1";
+        let received = b"$-1\r\n:0\r\n:1\r\n:4\r\n$7\r\nc:41:-8\r\n:1\r\n:1\r\n:0\r\n$-1";
         for cut in [0, 7, 20, 30] {
-            assert_eq!(protocol.hear(&heard[..cut], true).unwrap(), None);
+            assert_eq!(protocol.handle_response(&received[..cut], true).unwrap(), None);
         }
-        let whole = heard.len() - 3;
-        assert_eq!(protocol.hear(heard, true).unwrap(), Some((whole, 2)));
-        assert_eq!(protocol.hear(&heard[whole..], true).unwrap(), None);
+        let whole = received.len() - 3;
+        assert_eq!(protocol.handle_response(received, true).unwrap(), Some((whole, 2)));
+        assert_eq!(protocol.handle_response(&received[whole..], true).unwrap(), None);
     }
 
     #[test]
     fn an_error_of_redis_is_shown() {
-        let error = reply(b"-WRONGTYPE of a key\r\n").unwrap_err().to_string();
+        let error = reply_len(b"-WRONGTYPE of a key\r\n").unwrap_err().to_string();
         assert!(error.contains("WRONGTYPE of a key"), "{error}");
-        assert!(reply(b"$x\r\n").is_err());
-        assert_eq!(reply(b"+OK\r").unwrap(), None);
+        assert!(reply_len(b"$x\r\n").is_err());
+        assert_eq!(reply_len(b"+OK\r").unwrap(), None);
     }
 
     #[test]

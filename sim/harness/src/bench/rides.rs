@@ -10,34 +10,32 @@
 //!
 //! * `script`: the order of all steps. `search`: chooses the next rate to try. `recovery`: decides
 //!   whether the rate has recovered.
-//! * `ride_log`: the result of each ride. `watch`: figures of nodes, machine and clients in each
+//! * `ride_log`: the result of each ride. `sampler`: figures of nodes, machine and clients in each
 //!   second.
 
 mod recovery;
 mod ride_log;
+mod sampler;
 mod script;
 mod search;
-mod watch;
 
+pub use sampler::SecondStats;
 pub use script::Disturbance;
-pub use watch::Second;
 
 use super::BenchError;
-use super::output::{Measured, table};
-use super::plot::Mark;
-use super::series::{self, Series};
-use crate::city::pace::CityMs;
+use super::output::{Measurements, table};
+use crate::city::clock::CityMs;
 use crate::city::travel::Routes;
 use crate::city::{City, Request, synthetic};
 use crate::clients::arrivals::{Arrivals, Rate};
 use crate::clients::context::Habits;
 use crate::clients::counters::ClientCounters;
 use crate::clients::workload::Workload;
-use crate::demo::nemesis::Nemesis;
-use crate::demo::{Failure, raise_file_limit, secret};
+use crate::demo::{Failure, cluster_key, raise_file_limit};
 use crate::history::History;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::{Cluster, Plan};
-use crate::report::progress::say;
+use crate::report::progress::print_status;
 use crate::rounding::saturating_u32;
 use proto::Point;
 use proto::units::Clock;
@@ -53,13 +51,13 @@ use tokio::sync::watch as channel;
 A run takes about a quarter of an hour, and half of that with --rate.
 
 Examples:
-  hansom bench rides --plot rides.svg
+  hansom bench rides
   hansom bench rides --rate 60 --disturb kill,double
   hansom bench rides --rate 60 --disturb none --program ./hansom-before
                                         CPU per ride of another build, at the same rate")]
 pub struct RidesArgs {
     /// The capacity in rides a second [default: measured first]
-    #[arg(long, value_name = "N", value_parser = positive)]
+    #[arg(long, value_name = "N", value_parser = parse_positive)]
     pub rate: Option<f64>,
     /// Load during the disturbances, in percent of the capacity.
     #[arg(long, default_value_t = 70, value_name = "PCT", value_parser = clap::value_parser!(u8).range(1..=100))]
@@ -106,9 +104,6 @@ pub struct RidesArgs {
     /// Print JSON with every second of every run instead of a table.
     #[arg(long)]
     pub json: bool,
-    /// Write a plot of the last run's rates, delays and disturbances.
-    #[arg(long, value_name = "FILE.svg")]
-    pub plot: Option<PathBuf>,
 }
 
 /// Where riders start.
@@ -128,7 +123,7 @@ impl RidesArgs {
     }
 }
 
-fn positive(text: &str) -> Result<f64, String> {
+fn parse_positive(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(value) if value > 0.0 && value.is_finite() => Ok(value),
         Ok(_) | Err(_) => Err("must be a number above 0".to_owned()),
@@ -143,7 +138,7 @@ const CARS_PER_RIDE_PER_S: f64 = 20.0;
 /// The nodes' top speed. These cars are five times as fast as those in a city, and so is the limit.
 const TOP_SPEED_KMH: u32 = 5 * 150;
 /// The part of each ride in the invented town that is driven.
-const DRIVEN: f64 = 0.1;
+const DRIVEN_FRACTION: f64 = 0.1;
 /// Number of different rides that riders request.
 const REQUESTS: usize = 20_000;
 /// Number of riders for each car. At twice the capacity for a minute, most of them wait.
@@ -197,9 +192,9 @@ pub struct Row {
     pub to_s: f64,
     /// Rides a second that got a driver in the 30 seconds before.
     pub before_per_s: f64,
-    /// The same rate during the disturbance.
+    /// Assigned rides a second during the disturbance.
     pub during_per_s: f64,
-    /// The same rate in the worst 30 seconds, which begin at least 15 seconds after the end.
+    /// Assigned rides a second in the worst 30 seconds, which begin at least 15 seconds after the end.
     pub worst_per_s: f64,
     /// The worst rate in percent of the rate before.
     pub kept_pct: f64,
@@ -211,7 +206,7 @@ pub struct Row {
     /// Duration of tries that must be repeated for another reason, in the worst second, in
     /// milliseconds.
     pub retry_ms: f64,
-    /// The most CPU time that other machines took from this one within five seconds, in percent.
+    /// The highest share of CPU time that other machines took from this one within five seconds, in percent.
     pub stolen_pct: f64,
 }
 
@@ -235,7 +230,7 @@ pub struct Report {
     /// The disturbances.
     pub rows: Vec<Row>,
     /// The figures of each second.
-    pub seconds: Vec<Second>,
+    pub seconds: Vec<SecondStats>,
 }
 
 impl Report {
@@ -254,7 +249,7 @@ impl Report {
             "stolen",
         ];
         let rows = self.rows.iter().map(|row| {
-            let verdict = if row.kept_pct >= recovery::KEPT_PCT { "" } else { " LOW" };
+            let verdict = if row.kept_pct >= recovery::REQUIRED_RATE_PCT { "" } else { " LOW" };
             [
                 row.what.clone(),
                 format!("{:.0}-{:.0}", row.from_s, row.to_s),
@@ -288,41 +283,13 @@ impl Report {
 pub(super) async fn run(
     args: &RidesArgs,
     clock: Arc<dyn Clock>,
-) -> Result<Measured<Report>, BenchError> {
+) -> Result<Measurements<Report>, BenchError> {
     let mut runs = Vec::new();
     for _ in 0..args.runs {
-        runs.push(once(args, &clock).await?);
+        runs.push(run_once(args, &clock).await?);
     }
-    let last = runs.last().cloned().unwrap_or_default();
-    let marks = last.rows.iter().map(|row| Mark {
-        from_s: row.from_s,
-        to_s: row.to_s,
-        label: row.what.clone(),
-    });
-    let marks = marks.collect();
-    let series = over_time(&last.seconds);
-    Ok(Measured { bench: "rides", runs, series, marks })
-}
-
-fn over_time(seconds: &[Second]) -> Vec<Series> {
-    let series = |label: &str, of: fn(&Second) -> (u64, f64, f64)| {
-        let seconds = seconds.iter().map(|one| {
-            let (done, p50_ms, p99_ms) = of(one);
-            let second = u32::try_from(one.at_ms / 1_000).unwrap_or(u32::MAX);
-            series::Second { second, done, p50_ms, p99_ms }
-        });
-        Series { label: label.to_owned(), seconds: seconds.collect() }
-    };
-    vec![
-        series("bookings requested; below: duration of refusals", |one| {
-            (one.requested, one.refusal_ms, one.refusal_ms)
-        }),
-        series(
-            "rides assigned; below: from the creation of an offer to the phone, \
-             and (dashed) from the driver's accept to the response",
-            |one| (one.assigned, one.offer_way_ms, one.decision_ms),
-        ),
-    ]
+    // Each report has its own figures for every second.
+    Ok(Measurements { bench: "rides", runs, series: Vec::new() })
 }
 
 /// The invented town, with rides that are a tenth as long.
@@ -330,11 +297,11 @@ fn town(args: &RidesArgs) -> City {
     let fleet = usize::try_from(args.fleet()).unwrap_or(usize::MAX);
     let plan = synthetic::Plan { seed: args.seed, fleet, bookings: REQUESTS, window: CityMs(0) };
     let mut city = match args.town {
-        Town::Even => synthetic::even_town(plan),
+        Town::Even => synthetic::uniform_town(plan),
         Town::Crowded => synthetic::town(plan),
     };
     for Request { pickup, dropoff, .. } in &mut city.requests {
-        let part = |from: f64, to: f64| from + (to - from) * DRIVEN;
+        let part = |from: f64, to: f64| from + (to - from) * DRIVEN_FRACTION;
         let nearer = Point::from_degrees(
             part(pickup.lat(), dropoff.lat()),
             part(pickup.lng(), dropoff.lng()),
@@ -345,7 +312,7 @@ fn town(args: &RidesArgs) -> City {
     city
 }
 
-async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchError> {
+async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchError> {
     raise_file_limit();
     let system = |what: &str, source| BenchError::System { what: what.into(), source };
     let directory = tempfile::Builder::new().prefix("hansom-bench-").tempdir();
@@ -360,20 +327,20 @@ async fn once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, BenchE
         nodes: args.nodes.into(),
         directory: directory.path().into(),
         flags,
-        key: secret(args.seed),
+        key: cluster_key(args.seed),
         edge: false,
     };
-    let nemesis = Nemesis::new(Cluster::start(plan)?, Arc::clone(clock));
-    let played = Box::pin(play(args, &nemesis, clock)).await;
-    played.map_err(|failure| BenchError::Failed {
+    let injector = FaultInjector::new(Cluster::start(plan)?, Arc::clone(clock));
+    let result = Box::pin(run_scenario(args, &injector, clock)).await;
+    result.map_err(|failure| BenchError::Failed {
         source: Box::new(BenchError::Protocol(failure.to_string())),
-        tails: nemesis.tails(),
+        log_tails: injector.log_tails(),
     })
 }
 
-async fn play(
+async fn run_scenario(
     args: &RidesArgs,
-    nemesis: &Nemesis,
+    injector: &FaultInjector,
     clock: &Arc<dyn Clock>,
 ) -> Result<Report, Failure> {
     let counters = Arc::new(ClientCounters::new(args.nodes.into()));
@@ -382,18 +349,18 @@ async fn play(
     let city = town(args);
     let riders = city.fleet.len() * RIDERS_PER_CAR;
     let workload = Workload::new(
-        nemesis.addresses(),
+        injector.addresses(),
         Arc::clone(&history),
         Arc::clone(&counters),
         Arc::clone(clock),
         HABITS,
         args.seed,
     )?
-    .arriving(Arrivals { riders, rate: Arc::clone(&rate) });
+    .with_arrivals(Arrivals { riders, rate: Arc::clone(&rate) });
     let client = workload.client().clone();
-    nemesis.all_ready(&client).await?;
-    let watch = watch::Watch {
-        nemesis,
+    injector.all_ready(&client).await?;
+    let watch = sampler::Sampler {
+        injector,
         client: &client,
         counters: &counters,
         history: &history,
@@ -401,21 +368,24 @@ async fn play(
         seconds: parking_lot::Mutex::default(),
     };
     let cpu_without_cars_pct = watch.cpu_at_rest_pct().await;
-    say(&format!("nodes are ready; registering {} drivers and {riders} riders", args.fleet()));
+    print_status(&format!(
+        "nodes are ready; registering {} drivers and {riders} riders",
+        args.fleet()
+    ));
     let people = workload.register(&city).await?;
     let open = workload.open(city, &people).await?;
     let (close, closing) = channel::channel(false);
     let script = script::Script::new(args, &watch);
-    let played = async {
-        let played = script.play().await;
+    let result = async {
+        let result = script.run().await;
         rate.set(0.0);
         close.send_replace(true);
-        played.map(|report| Report { cpu_without_cars_pct, ..report })
+        result.map(|report| Report { cpu_without_cars_pct, ..report })
     };
-    let both = async { tokio::join!(open.run(closing), played) };
+    let both = async { tokio::join!(open.run(closing), result) };
     tokio::select! {
-        (_ended, played) = both => played,
-        died = nemesis.watch() => Err(died.into()),
+        (_ended, result) = both => result,
+        died = injector.wait_for_exit() => Err(died.into()),
         never = watch.run() => match never {},
     }
 }

@@ -1,6 +1,6 @@
 //! Computes figures for each second from single responses.
 
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -11,20 +11,20 @@ pub struct Sample {
     pub at_ms: u32,
     /// How long it took, in microseconds.
     pub took_us: u32,
-    /// Number of things that it was about.
+    /// Number of pings or searches in the request.
     pub count: u32,
 }
 
 /// The figures of one second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Second {
+pub struct SecondStats {
     /// The number of the second, from 0.
     pub second: u32,
-    /// Number of things that got a response in it.
+    /// Number of pings or searches that got a response in it.
     pub done: u64,
     /// Median time until a response, in milliseconds.
     pub p50_ms: f64,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of the response time, in milliseconds.
     pub p99_ms: f64,
 }
 
@@ -34,7 +34,7 @@ pub struct Series {
     /// What was measured.
     pub label: String,
     /// The figures of every full second.
-    pub seconds: Vec<Second>,
+    pub seconds: Vec<SecondStats>,
 }
 
 impl Series {
@@ -51,16 +51,16 @@ impl Series {
             by_second.pop_last();
         }
         let seconds = by_second.into_iter().map(|(second, (done, took))| {
-            let Spread { p50, p99, .. } = Spread::of(took);
-            Second { second, done, p50_ms: p50, p99_ms: p99 }
+            let Distribution { p50, p99, .. } = Distribution::of(took);
+            SecondStats { second, done, p50_ms: p50, p99_ms: p99 }
         });
         Self { label: label.into(), seconds: seconds.collect() }
     }
 }
 
 /// Returns the distribution of the times until a response, in milliseconds.
-pub(crate) fn took_ms(samples: &[Sample]) -> Spread {
-    Spread::of(samples.iter().map(|sample| f64::from(sample.took_us) / 1_000.0).collect())
+pub(crate) fn latencies_ms(samples: &[Sample]) -> Distribution {
+    Distribution::of(samples.iter().map(|sample| f64::from(sample.took_us) / 1_000.0).collect())
 }
 
 #[cfg(test)]
@@ -78,10 +78,13 @@ mod tests {
         ];
         let series = Series::of("x", &samples);
         assert_eq!(series.seconds.len(), 2, "the last second is not full: {series:?}");
-        assert_eq!(series.seconds[0], Second { second: 0, done: 128, p50_ms: 1.0, p99_ms: 3.0 });
+        assert_eq!(
+            series.seconds[0],
+            SecondStats { second: 0, done: 128, p50_ms: 1.0, p99_ms: 3.0 }
+        );
         assert_eq!(series.seconds[1].done, 1);
         assert_eq!(Series::of("x", &samples[..1]).seconds.len(), 1);
         assert_eq!(Series::of("x", &[]).seconds, []);
-        assert_eq!(took_ms(&samples).max, 7.0);
+        assert_eq!(latencies_ms(&samples).max, 7.0);
     }
 }

@@ -19,10 +19,10 @@ const HOT_HALF_M: f64 = 750.0;
 /// How far a car moves between two pings, in metres.
 pub(super) const STEP_M: f64 = 40.0;
 /// Length of a degree of latitude, in metres.
-const DEGREE_M: f64 = 111_195.0;
+const METRES_PER_DEGREE: f64 = 111_195.0;
 /// Number of cars, and steps of each, that are simulated to estimate how many pings change the
 /// cell.
-const LOOKED_AT: usize = 2_000;
+const SAMPLED_CARS: usize = 2_000;
 const STEPS: usize = 10;
 
 /// A rectangle of the map, in 1e-7 degrees.
@@ -41,8 +41,8 @@ const fn e7(degrees: f64) -> i32 {
 
 impl Area {
     fn around(lat: f64, lng: f64, half_m: f64) -> Self {
-        let up = half_m / DEGREE_M;
-        let right = half_m / DEGREE_M / lat.to_radians().cos();
+        let up = half_m / METRES_PER_DEGREE;
+        let right = half_m / METRES_PER_DEGREE / lat.to_radians().cos();
         Self {
             south: e7(lat - up),
             north: e7(lat + up),
@@ -67,7 +67,7 @@ impl Area {
     }
 
     /// Returns a random place in the area.
-    pub(super) fn anywhere(&self, rng: &mut SeededRng) -> (i32, i32) {
+    pub(super) fn random_point(&self, rng: &mut SeededRng) -> (i32, i32) {
         let between = |low: i32, high: i32, rng: &mut SeededRng| {
             e7(rng.between(f64::from(low), f64::from(high)) / 1e7)
         };
@@ -90,7 +90,7 @@ impl Car {
     /// The last reported position.
     pub(super) fn point(&self) -> Point {
         // Both areas are on the globe, so the default is never used.
-        Point::from_e7(self.lat, self.lng).unwrap_or_else(|_| nowhere())
+        Point::from_e7(self.lat, self.lng).unwrap_or_else(|_| fallback_point())
     }
 
     /// Moves straight on, and turns back at the border.
@@ -114,13 +114,13 @@ impl Car {
     }
 }
 
-fn nowhere() -> Point {
+fn fallback_point() -> Point {
     Point::from_e7(0, 0).expect("the origin is on the globe")
 }
 
 /// The cars whose pings use one connection, in turn.
 #[derive(Debug, Clone)]
-pub(super) struct Flock {
+pub(super) struct CarGroup {
     cars: Vec<Car>,
     areas: [Area; 2],
     next: usize,
@@ -129,24 +129,29 @@ pub(super) struct Flock {
     moves: bool,
 }
 
-impl Flock {
+impl CarGroup {
     /// Creates randomly placed cars, in as many flocks as there are connections. `hot_pct` percent
     /// of the cars stay in one cell of resolution 7.
-    pub(super) fn spread(drivers: &[DriverId], flocks: usize, hot_pct: u8, seed: u64) -> Vec<Self> {
+    pub(super) fn spread(
+        drivers: &[DriverId],
+        car_groups: usize,
+        hot_pct: u8,
+        seed: u64,
+    ) -> Vec<Self> {
         let mut rng = SeededRng::of(seed, "cars");
         let areas = [Area::city(), Area::hot()];
         let mut all =
-            vec![Self { cars: Vec::new(), areas, next: 0, at: WallMs(0), moves: true }; flocks];
+            vec![Self { cars: Vec::new(), areas, next: 0, at: WallMs(0), moves: true }; car_groups];
         for (driver, number) in drivers.iter().zip(0usize..) {
             let hot = rng.chance(f64::from(hot_pct) / 100.0);
-            let (lat, lng) = areas[usize::from(hot)].anywhere(&mut rng);
+            let (lat, lng) = areas[usize::from(hot)].random_point(&mut rng);
             let way = rng.between(0.0, std::f64::consts::TAU);
-            let step = STEP_M / DEGREE_M;
+            let step = STEP_M / METRES_PER_DEGREE;
             let narrow = CENTER.0.to_radians().cos();
             let step_lat = e7(step * way.cos());
             let step_lng = e7(step * way.sin() / narrow);
             let car = Car { driver: *driver, lat, lng, step_lat, step_lng, hot };
-            all[number % flocks].cars.push(car);
+            all[number % car_groups].cars.push(car);
         }
         all
     }
@@ -208,16 +213,16 @@ impl Flock {
     }
     /// Advances the phones' clocks to at least this time, because other flocks may have sent pings
     /// for the same drivers.
-    pub(super) fn not_before(mut self, at: WallMs) -> Self {
+    pub(super) fn advance_clock_to(mut self, at: WallMs) -> Self {
         self.at = self.at.max(at);
         self
     }
 
     /// The percentage of pings that change the driver's cell of resolution 8.
-    pub(super) fn changes_pct(&self) -> f64 {
+    pub(super) fn cell_changes_pct(&self) -> f64 {
         let mut changed = 0u64;
         let mut steps = 0u64;
-        for car in self.cars.iter().take(LOOKED_AT) {
+        for car in self.cars.iter().take(SAMPLED_CARS) {
             let mut car = *car;
             let mut cell = car.cell();
             for _ in 0..STEPS {
@@ -243,13 +248,16 @@ mod tests {
 
     #[test]
     fn every_ping_is_newer_and_forty_metres_on() {
-        let mut flocks = Flock::spread(&drivers(20), 2, 0, 1);
-        assert_eq!(flocks.iter().map(|flock| flock.cars.len()).collect::<Vec<_>>(), [10, 10]);
-        let flock = &mut flocks[0];
+        let mut car_groups = CarGroup::spread(&drivers(20), 2, 0, 1);
+        assert_eq!(
+            car_groups.iter().map(|car_group| car_group.cars.len()).collect::<Vec<_>>(),
+            [10, 10]
+        );
+        let car_group = &mut car_groups[0];
         let mut first = Vec::new();
         let mut second = Vec::new();
-        flock.put(10, WallMs(1_000), &mut first);
-        flock.put(10, WallMs(1_000), &mut second);
+        car_group.put(10, WallMs(1_000), &mut first);
+        car_group.put(10, WallMs(1_000), &mut second);
         assert_eq!(first.len(), 10 * PING_BYTES);
         for (before, after) in pings::each(&first).zip(pings::each(&second)) {
             let before = before.unwrap();
@@ -263,15 +271,15 @@ mod tests {
 
     #[test]
     fn cars_stay_in_the_city_and_change_cells_as_often_as_they_should() {
-        let mut flock = Flock::spread(&drivers(500), 1, 50, 1).remove(0);
+        let mut car_group = CarGroup::spread(&drivers(500), 1, 50, 1).remove(0);
         let mut bytes = Vec::new();
         for round in 0..400 {
             bytes.clear();
-            flock.put(500, WallMs(round), &mut bytes);
+            car_group.put(500, WallMs(round), &mut bytes);
         }
-        let [city, hot] = flock.areas;
+        let [city, hot] = car_group.areas;
         let middle = LatLng::new(CENTER.0, CENTER.1).unwrap().to_cell(Resolution::Seven);
-        for car in &flock.cars {
+        for car in &car_group.cars {
             let area = if car.hot { hot } else { city };
             assert!((area.south..=area.north).contains(&car.lat), "{car:?}");
             assert!((area.west..=area.east).contains(&car.lng), "{car:?}");
@@ -279,19 +287,20 @@ mod tests {
                 assert_eq!(car.cell().unwrap().parent(Resolution::Seven), Some(middle));
             }
         }
-        let hot = flock.cars.iter().filter(|car| car.hot).count();
+        let hot = car_group.cars.iter().filter(|car| car.hot).count();
         assert!((200..300).contains(&hot), "half of them: {hot}");
-        let changes = flock.changes_pct();
+        let changes = car_group.cell_changes_pct();
         assert!((4.0..8.0).contains(&changes), "{changes}");
     }
 
     #[test]
     fn a_parked_driver_reports_the_same_position() {
-        let mut flock = Flock::spread(&drivers(3), 1, 0, 1).remove(0).parked();
-        let before: Vec<Point> = flock.cars.iter().map(Car::point).collect();
-        flock.put(6, WallMs(5), &mut Vec::new());
-        assert_eq!(flock.cars.iter().map(Car::point).collect::<Vec<_>>(), before);
-        let (from, car, at) = flock.not_before(WallMs(9)).moving().next_car(WallMs(5)).unwrap();
+        let mut car_group = CarGroup::spread(&drivers(3), 1, 0, 1).remove(0).parked();
+        let before: Vec<Point> = car_group.cars.iter().map(Car::point).collect();
+        car_group.put(6, WallMs(5), &mut Vec::new());
+        assert_eq!(car_group.cars.iter().map(Car::point).collect::<Vec<_>>(), before);
+        let (from, car, at) =
+            car_group.advance_clock_to(WallMs(9)).moving().next_car(WallMs(5)).unwrap();
         assert!(from == before[0] && car.point() != from && at == WallMs(10));
     }
 }

@@ -1,10 +1,10 @@
 //! Checks that every driver is found at their last position, with a search at that place.
 
 use super::BenchError;
-use super::converse::{Manner, Phase, Protocol};
-use super::edge::{self, first, read_response, senseless};
-use super::load::{Under, WRITE_AT, next};
-use super::progress::Steps;
+use super::connection::{Pacing, Phase, Protocol};
+use super::edge::{self, parse_frame, protocol_error, read_response};
+use super::load::{FLUSH_BYTES, RunningLoad, next_frame_number};
+use super::progress::StepProgress;
 use super::traffic::Car;
 use proto::Point;
 use proto::edge::{Found, Kind, Near};
@@ -16,10 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The maximum age of positions in the search. All positions are younger.
-pub(super) const FRESH_MS: u32 = 60_000;
+pub(super) const POSITION_AGE_MAX_MS: u32 = 60_000;
 /// Drivers who were not found are searched for again after this time. Their partition may just then
 /// have been queried for their availability.
-const AGAIN_AFTER: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 const TRIES: usize = 3;
 /// Number of connections, and searches in flight on each.
 const CONNECTIONS: usize = 4;
@@ -27,7 +27,7 @@ const WINDOW: usize = 32;
 
 /// The results of the check.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verified {
+pub struct Verification {
     /// Number of drivers searched for.
     pub drivers: usize,
     /// Drivers who were not found at their last position.
@@ -35,7 +35,7 @@ pub struct Verified {
 }
 
 /// Creates a search that returns all drivers within a radius.
-pub(super) fn near(center: Point, radius_m: u32, max: u16) -> Near {
+pub(super) fn nearby_query(center: Point, radius_m: u32, max: u16) -> Near {
     Near {
         center,
         radius_m,
@@ -44,40 +44,45 @@ pub(super) fn near(center: Point, radius_m: u32, max: u16) -> Near {
         kind: None,
         seats: 0,
         capabilities: Capabilities::default(),
-        fresh_ms: FRESH_MS,
+        fresh_ms: POSITION_AGE_MAX_MS,
     }
 }
 
-struct Seeking {
+struct VerifyProtocol {
     cars: Vec<Car>,
     requested: usize,
-    heard: usize,
+    received: usize,
     number: u32,
     missing: Vec<Car>,
-    steps: Steps,
+    steps: StepProgress,
 }
 
-impl Protocol for Seeking {
+impl Protocol for VerifyProtocol {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
         let Some(car) = self.cars.get(self.requested) else { return false };
         self.requested += 1;
-        self.number = next(self.number);
-        near(car.point(), 1, 50).put(self.number, to);
+        self.number = next_frame_number(self.number);
+        nearby_query(car.point(), 1, 50).put(self.number, to);
         true
     }
-    fn hear(&mut self, heard: &[u8], _: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        let Some(frame) = first(heard)? else { return Ok(None) };
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        _: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError> {
+        let Some(frame) = parse_frame(received)? else { return Ok(None) };
         let (_, body) = read_response(&frame, Kind::Found)?;
-        let found = Found::get(body).map_err(senseless)?;
-        if let Some(car) = self.cars.get(self.heard) {
-            let there =
-                |one: &proto::edge::Spotted| one.driver == car.driver && one.point == car.point();
+        let found = Found::get(body).map_err(protocol_error)?;
+        if let Some(car) = self.cars.get(self.received) {
+            let there = |one: &proto::edge::FoundDriver| {
+                one.driver == car.driver && one.point == car.point()
+            };
             if !found.drivers.iter().any(there) {
                 self.missing.push(*car);
             }
         }
-        self.heard += 1;
-        self.steps.up();
+        self.received += 1;
+        self.steps.inc();
         Ok(Some((frame.size(), 1)))
     }
 }
@@ -87,7 +92,7 @@ pub(super) async fn verify(
     edges: &[SocketAddr],
     cars: Vec<Car>,
     clock: &Arc<dyn Clock>,
-) -> Result<Verified, BenchError> {
+) -> Result<Verification, BenchError> {
     let drivers = cars.len();
     let mut left = cars;
     for attempt in 0..TRIES {
@@ -95,20 +100,21 @@ pub(super) async fn verify(
             break;
         }
         if attempt > 0 {
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
-        left = seek(edges, left, clock).await?;
+        left = find_missing(edges, left, clock).await?;
     }
-    Ok(Verified { drivers, misplaced: left.len() })
+    Ok(Verification { drivers, misplaced: left.len() })
 }
 
 /// Searches once. Returns the cars that were not found.
-async fn seek(
+async fn find_missing(
     edges: &[SocketAddr],
     cars: Vec<Car>,
     clock: &Arc<dyn Clock>,
 ) -> Result<Vec<Car>, BenchError> {
-    let steps = Steps::new(cars.len() as u64, "searching for every driver at their last position");
+    let steps =
+        StepProgress::new(cars.len() as u64, "searching for every driver at their last position");
     let mut protocols = Vec::new();
     let mut window = WINDOW;
     for part in cars.chunks(cars.len().div_ceil(CONNECTIONS).max(1)) {
@@ -116,34 +122,47 @@ async fn seek(
         window = window.min(most);
         let missing = Vec::new();
         let steps = steps.clone();
-        let seeking =
-            Seeking { cars: part.into(), requested: 0, heard: 0, number: 0, missing, steps };
+        let seeking = VerifyProtocol {
+            cars: part.into(),
+            requested: 0,
+            received: 0,
+            number: 0,
+            missing,
+            steps,
+        };
         protocols.push((stream, seeking));
     }
-    let manner = Manner { window, per_s: None, write_at: WRITE_AT };
-    let (protocols, _) = Under::load(protocols, &manner, &Phase::default(), clock).ended().await?;
+    let pacing = Pacing { window, per_s: None, flush_bytes: FLUSH_BYTES };
+    let (protocols, _) =
+        RunningLoad::load(protocols, &pacing, &Phase::default(), clock).ended().await?;
     Ok(protocols.into_iter().flat_map(|protocol| protocol.missing).collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::traffic::Flock;
+    use super::super::traffic::CarGroup;
     use super::*;
-    use proto::edge::Spotted;
+    use proto::edge::FoundDriver;
     use proto::record::rides::driver::DriverStatus;
     use proto::{DriverId, WallMs};
 
     #[test]
-    fn only_who_is_exactly_there_is_found() {
+    fn only_drivers_at_their_exact_position_are_verified() {
         let drivers: Vec<DriverId> = (0..3).map(DriverId::from_raw).collect();
-        let cars = Flock::spread(&drivers, 1, 0, 1).remove(0).cars().to_vec();
+        let cars = CarGroup::spread(&drivers, 1, 0, 1).remove(0).cars().to_vec();
         let missing = Vec::new();
-        let steps = Steps::new(3, "a test");
-        let mut protocol =
-            Seeking { cars: cars.clone(), requested: 0, heard: 0, number: 0, missing, steps };
+        let steps = StepProgress::new(3, "a test");
+        let mut protocol = VerifyProtocol {
+            cars: cars.clone(),
+            requested: 0,
+            received: 0,
+            number: 0,
+            missing,
+            steps,
+        };
         let mut out = Vec::new();
         while protocol.request(&mut out) {}
-        let spotted = |driver, point| Spotted {
+        let spotted = |driver, point| FoundDriver {
             driver,
             point,
             distance_m: 0,
@@ -157,9 +176,12 @@ mod tests {
             vec![spotted(cars[1].driver, beside), spotted(cars[0].driver, cars[1].point())],
             vec![],
         ] {
-            let mut heard = Vec::new();
-            Found { partial: false, drivers }.put(1, &mut heard);
-            assert_eq!(protocol.hear(&heard, false).unwrap(), Some((heard.len(), 1)));
+            let mut received = Vec::new();
+            Found { partial: false, drivers }.put(1, &mut received);
+            assert_eq!(
+                protocol.handle_response(&received, false).unwrap(),
+                Some((received.len(), 1))
+            );
         }
         let missing: Vec<DriverId> = protocol.missing.iter().map(|car| car.driver).collect();
         assert_eq!(missing, [cars[1].driver, cars[2].driver]);

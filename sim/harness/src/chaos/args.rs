@@ -117,7 +117,7 @@ pub enum Net {
 }
 
 /// The flag of [`Args::inside`].
-pub(super) const INSIDE: &str = "--inside";
+pub(super) const INSIDE_NAMESPACE_FLAG: &str = "--inside";
 
 const EXAMPLES: &str = "\
 Examples:
@@ -231,7 +231,7 @@ impl Settings {
     }
 
     /// Removes the kinds that are not possible here, and returns them.
-    pub(super) fn leave_out(&mut self, can: impl Fn(Needs) -> bool) -> Vec<Kind> {
+    pub(super) fn remove_unsupported(&mut self, can: impl Fn(Needs) -> bool) -> Vec<Kind> {
         let out: Vec<Kind> = self.kinds.iter().copied().filter(|kind| !can(kind.needs())).collect();
         self.kinds.retain(|kind| !out.contains(kind));
         out
@@ -291,13 +291,13 @@ mod tests {
         for kind in Kind::ALL {
             assert!(help.contains(&format!("- {kind}: ")), "{kind}");
         }
-        assert!(Cli::try_parse_from(["chaos", INSIDE]).unwrap().args.inside);
+        assert!(Cli::try_parse_from(["chaos", INSIDE_NAMESPACE_FLAG]).unwrap().args.inside);
     }
 
     #[test]
-    fn what_cannot_be_done_is_left_out_and_named() {
+    fn unsupported_faults_are_skipped_and_listed() {
         let mut settings = parse("").unwrap();
-        let out = settings.leave_out(|needs| needs != Needs::SmallDisk);
+        let out = settings.remove_unsupported(|needs| needs != Needs::SmallDisk);
         assert_eq!(out, [Kind::FullDisk]);
         assert!(!settings.kinds.contains(&Kind::FullDisk));
     }

@@ -4,9 +4,9 @@ use crate::checker::{self, Violation};
 use crate::clients::client::Client;
 use crate::clients::readback::read_back;
 use crate::demo::Failure;
-use crate::demo::nemesis::Nemesis;
 use crate::history::Observation;
-use crate::report::progress::say;
+use crate::nodes::injector::FaultInjector;
+use crate::report::progress::print_status;
 use std::cell::Cell;
 use std::convert::Infallible;
 use std::ffi::OsStr;
@@ -15,31 +15,31 @@ use std::time::Duration;
 use tokio::process::Command;
 
 /// The pause between two backups.
-const EVERY: Duration = Duration::from_secs(10);
+const BACKUP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The backups of a run.
 pub(super) struct Backups<'a> {
     program: &'a Path,
-    nemesis: &'a Nemesis,
+    injector: &'a FaultInjector,
     /// How many were tried, and how many are complete. One may fail while nodes are down.
     counts: Cell<(usize, usize)>,
 }
 
 /// Returns the file with the storage keys of a run.
-pub(super) fn keys(home: &Path) -> PathBuf {
-    home.join("seal-keys.json")
+pub(super) fn keys(run_dir: &Path) -> PathBuf {
+    run_dir.join("seal-keys.json")
 }
 
 impl<'a> Backups<'a> {
-    pub(super) const fn new(program: &'a Path, nemesis: &'a Nemesis) -> Self {
-        Self { program, nemesis, counts: Cell::new((0, 0)) }
+    pub(super) const fn new(program: &'a Path, injector: &'a FaultInjector) -> Self {
+        Self { program, injector, counts: Cell::new((0, 0)) }
     }
 
     async fn run(&self, action: &str, flags: [&OsStr; 2]) -> Result<(), String> {
-        let home = self.nemesis.cluster().directory();
+        let run_dir = self.injector.cluster().directory();
         let mut command = Command::new(self.program);
-        command.env_clear().env("HANSOM_STORAGE_KEYS", keys(&home)).kill_on_drop(true);
-        command.args(["backup", action]).arg(home.join("backups")).args(flags);
+        command.env_clear().env("HANSOM_STORAGE_KEYS", keys(&run_dir)).kill_on_drop(true);
+        command.args(["backup", action]).arg(run_dir.join("backups")).args(flags);
         let output = command.output().await.map_err(|error| error.to_string())?;
         output
             .status
@@ -50,7 +50,7 @@ impl<'a> Backups<'a> {
 
     async fn create(&self) -> Result<(), String> {
         let (tried, complete) = self.counts.get();
-        let node = self.nemesis.addresses().at(tried % self.nemesis.node_count()).to_string();
+        let node = self.injector.addresses().at(tried % self.injector.node_count()).to_string();
         let created = self.run("create", ["--node".as_ref(), node.as_ref()]).await;
         self.counts.set((tried + 1, complete + usize::from(created.is_ok())));
         created
@@ -59,7 +59,7 @@ impl<'a> Backups<'a> {
     /// Takes backups for as long as it is polled.
     pub(super) async fn take(&self) -> Infallible {
         loop {
-            tokio::time::sleep(EVERY).await;
+            tokio::time::sleep(BACKUP_INTERVAL).await;
             let _nodes_are_down = self.create().await;
         }
     }
@@ -73,10 +73,10 @@ impl<'a> Backups<'a> {
     ) -> Result<Vec<Violation>, Failure> {
         // A run that was ended in its middle has left its lock.
         let _not_there =
-            std::fs::remove_file(self.nemesis.cluster().directory().join("backups/lock"));
+            std::fs::remove_file(self.injector.cluster().directory().join("backups/lock"));
         let created = self.create().await;
-        self.nemesis.cluster().kill_all();
-        let data = self.nemesis.cluster().data(0);
+        self.injector.cluster().kill_all();
+        let data = self.injector.cluster().data(0);
         let emptied = std::fs::remove_dir_all(&data).map_err(|error| error.to_string());
         let restored = self.run("restore", ["--data-dir".as_ref(), data.as_ref()]).await;
         if let Err(why) = created.and(emptied).and(restored) {
@@ -84,12 +84,12 @@ impl<'a> Backups<'a> {
                 record: format!("the last backup ({})", why.trim()),
             }]);
         }
-        let addresses = self.nemesis.addresses();
+        let addresses = self.injector.addresses();
         (1..addresses.node_count())
-            .for_each(|node_index| addresses.moved(node_index, addresses.at(0)));
-        self.nemesis.revive(0, client).await?;
+            .for_each(|node_index| addresses.set_address(node_index, addresses.at(0)));
+        self.injector.restart(0, client).await?;
         let (tried, complete) = self.counts.get();
-        say(&format!(
+        print_status(&format!(
             "{complete} of {tried} backups are complete; reading all records back from the last one"
         ));
         Ok(checker::check(seen, &read_back(client, seen, seed).await))

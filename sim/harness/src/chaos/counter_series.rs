@@ -9,11 +9,11 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-const EVERY: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What happened since the last reading.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Second {
+pub struct SecondStats {
     /// Time of the reading, in milliseconds of the run.
     pub at_ms: u64,
     /// Requests that got a final response.
@@ -37,11 +37,11 @@ pub(super) struct CounterSeries {
     clock: Arc<dyn Clock>,
     began: MonoMs,
     // One a second: a day has 86,400 of 56 bytes.
-    seconds: Mutex<Vec<Second>>,
+    seconds: Mutex<Vec<SecondStats>>,
 }
 
-/// The running totals, from which [`Second`] has the differences.
-fn sums(counters: &ClientCounters) -> [u64; 5] {
+/// The running totals, from which [`SecondStats`] has the differences.
+fn totals(counters: &ClientCounters) -> [u64; 5] {
     let repeated = counters.retries.get() + counters.no_response.get();
     [
         counters.settled.get(),
@@ -58,22 +58,22 @@ impl CounterSeries {
     }
 
     /// Returns all readings so far.
-    pub(super) fn seconds(&self) -> Vec<Second> {
+    pub(super) fn seconds(&self) -> Vec<SecondStats> {
         self.seconds.lock().clone()
     }
 
     /// Reads the counters without end.
     pub(super) async fn watch(&self) -> Infallible {
-        let mut before = sums(&self.counters);
+        let mut before = totals(&self.counters);
         loop {
-            tokio::time::sleep(EVERY).await;
-            let now = sums(&self.counters);
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let now = totals(&self.counters);
             let at_ms = self.clock.mono().since(self.began);
-            let apart = self.counters.met_apart(self.counters.era());
+            let apart = self.counters.overlaps_quorum_loss(self.counters.quorum_epoch());
             let [settled, repeated, late, late_apart, pings] =
                 std::array::from_fn(|n| now[n] - before[n]);
             before = now;
-            let second = Second { at_ms, settled, repeated, late, late_apart, apart, pings };
+            let second = SecondStats { at_ms, settled, repeated, late, late_apart, apart, pings };
             self.seconds.lock().push(second);
         }
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 /// Number of processes that share the node's core. The node gets about a third of it.
-const BUSY: usize = 2;
+const BUSY_PROCESSES: usize = 2;
 
 /// Busy processes on one core, and a node that is bound to it.
 #[derive(Debug)]
@@ -22,15 +22,15 @@ impl CpuLimit {
     }
 
     /// Binds a process to a core, and starts busy processes there.
-    pub(super) fn on(node: u32, core: usize) -> io::Result<Self> {
-        bind(node, &core.to_string())?;
-        let mut burden = Self { busy: Vec::new(), node };
-        for _ in 0..BUSY {
+    pub(super) fn apply(node: u32, core: usize) -> io::Result<Self> {
+        pin_to_core(node, &core.to_string())?;
+        let mut cpu_limit = Self { busy: Vec::new(), node };
+        for _ in 0..BUSY_PROCESSES {
             let mut command = Command::new("taskset");
             command.args(["-c", &core.to_string(), "sh", "-c", "while :; do :; done"]);
-            burden.busy.push(command.stdin(Stdio::null()).spawn()?);
+            cpu_limit.busy.push(command.stdin(Stdio::null()).spawn()?);
         }
-        Ok(burden)
+        Ok(cpu_limit)
     }
 }
 
@@ -43,11 +43,11 @@ impl Drop for CpuLimit {
         }
         let last = std::thread::available_parallelism().map_or(0, |cores| cores.get() - 1);
         // The node may have been killed meanwhile.
-        let _gone = bind(self.node, &format!("0-{last}"));
+        let _gone = pin_to_core(self.node, &format!("0-{last}"));
     }
 }
 
-fn bind(process: u32, cores: &str) -> io::Result<()> {
+fn pin_to_core(process: u32, cores: &str) -> io::Result<()> {
     run("taskset", &["-acp", cores, &process.to_string()]).map(drop)
 }
 
@@ -82,12 +82,12 @@ impl SmallDisk {
         let mut last = io::Error::other("never tried");
         // If the node writes meanwhile, the new size can be too small, and the system refuses it.
         for spare in [0, 16, 64, 256] {
-            let said = run("stat", &["-f", "-c", "%b %f %S", &at])?;
-            let mut numbers = said.split_whitespace().map(|number| number.parse::<u64>());
+            let output_text = run("stat", &["-f", "-c", "%b %f %S", &at])?;
+            let mut numbers = output_text.split_whitespace().map(|number| number.parse::<u64>());
             let (Some(Ok(all)), Some(Ok(free)), Some(Ok(block))) =
                 (numbers.next(), numbers.next(), numbers.next())
             else {
-                return Err(io::Error::other(format!("stat: {said}")));
+                return Err(io::Error::other(format!("stat: {output_text}")));
             };
             match self.resize(&((all - free + spare) * block).to_string()) {
                 Ok(()) => return Ok(()),
@@ -123,7 +123,7 @@ fn run(program: &str, arguments: &[&str]) -> io::Result<String> {
     if done.status.success() {
         return Ok(String::from_utf8_lossy(&done.stdout).into_owned());
     }
-    let said = String::from_utf8_lossy(&done.stderr);
-    let said = said.lines().next().unwrap_or("refused without a message");
-    Err(io::Error::other(format!("{program}: {said}")))
+    let output_text = String::from_utf8_lossy(&done.stderr);
+    let output_text = output_text.lines().next().unwrap_or("refused without a message");
+    Err(io::Error::other(format!("{program}: {output_text}")))
 }

@@ -10,13 +10,13 @@ pub(super) struct CutLinks {
     /// The links, by node indexes.
     pub(super) links: Vec<Link>,
     /// The node indexes that lose contact. Other nodes must take over their partitions.
-    pub(super) met: Vec<usize>,
+    pub(super) victims: Vec<usize>,
     /// A description. Node indexes count from 1 in it.
     pub(super) what: String,
 }
 
 /// Chooses the links for this kind of cut. `victim` gets the worst position.
-pub(super) fn shape(
+pub(super) fn choose_links(
     kind: Kind,
     node_indexes: usize,
     victim: usize,
@@ -31,7 +31,7 @@ pub(super) fn shape(
             let (with, against) = others.split_at(few - 1);
             let small: Vec<usize> = with.iter().copied().chain([victim]).collect();
             let what = format!("{} | {}", list(&small), list(against));
-            CutLinks { links: between(&small, against), met: small, what }
+            CutLinks { links: between(&small, against), victims: small, what }
         }
         Kind::Bridge => {
             let bridge = others[0];
@@ -39,7 +39,7 @@ pub(super) fn shape(
             let (with, against) = rest.split_at((rest.len() - 1) / 2);
             let small: Vec<usize> = with.iter().copied().chain([victim]).collect();
             let what = format!("{} - {} - {}", list(&small), list(&[bridge]), list(against));
-            CutLinks { links: between(&small, against), met: small, what }
+            CutLinks { links: between(&small, against), victims: small, what }
         }
         Kind::Ring => {
             let circle: Vec<usize> = others.iter().copied().chain([victim]).collect();
@@ -52,11 +52,11 @@ pub(super) fn shape(
                     }
                 }
             }
-            CutLinks { links, what: list(&circle), met: circle }
+            CutLinks { links, what: list(&circle), victims: circle }
         }
         Kind::GrayLink => {
-            let met = vec![victim, others[0]];
-            CutLinks { links: between(&met[..1], &met[1..]), what: list(&met), met }
+            let victims = vec![victim, others[0]];
+            CutLinks { links: between(&victims[..1], &victims[1..]), what: list(&victims), victims }
         }
         Kind::OneWay | Kind::GrayOneWay => {
             let variant = if kind == Kind::OneWay { rng.below(3) } else { 1 + rng.below(2) };
@@ -67,7 +67,7 @@ pub(super) fn shape(
             };
             let what = format!("{} cannot send: {what}", list(&[victim]));
             let what = if links[0].1 == victim { what.replace("send", "receive") } else { what };
-            CutLinks { links, met: vec![victim], what }
+            CutLinks { links, victims: vec![victim], what }
         }
         // All links of one node, as for `isolate` and `flap`.
         Kind::Isolate
@@ -87,7 +87,7 @@ pub(super) fn shape(
         | Kind::ClockAtStart
         | Kind::SetBack => {
             let links = between(&[victim], &others);
-            CutLinks { links, met: vec![victim], what: format!("{} alone", list(&[victim])) }
+            CutLinks { links, victims: vec![victim], what: format!("{} alone", list(&[victim])) }
         }
     }
 }
@@ -115,11 +115,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn cut(kind: Kind, node_indexes: usize, seed: u64) -> (BTreeSet<Link>, CutLinks) {
-        let shape = shape(kind, node_indexes, 1, &mut SeededRng::of(seed, "shape"));
+        let shape = choose_links(kind, node_indexes, 1, &mut SeededRng::of(seed, "shape"));
         let links: BTreeSet<Link> = shape.links.iter().copied().collect();
         assert_eq!(links.len(), shape.links.len(), "each once");
         assert!(links.iter().all(|(a, b)| a != b && *a < node_indexes && *b < node_indexes));
-        assert!(shape.met.contains(&1));
+        assert!(shape.victims.contains(&1));
         (links, shape)
     }
 
@@ -130,11 +130,11 @@ mod tests {
                 let (isolated, _) = cut(Kind::Isolate, node_indexes, seed);
                 assert_eq!(isolated.len(), 2 * (node_indexes - 1));
                 let (split, shape) = cut(Kind::Split, node_indexes, seed);
-                let few = shape.met.len();
+                let few = shape.victims.len();
                 assert!(few <= (node_indexes - 1) / 2, "a minority");
                 assert_eq!(split.len(), 2 * few * (node_indexes - few));
                 let (bridged, shape) = cut(Kind::Bridge, node_indexes, seed);
-                let few = shape.met.len();
+                let few = shape.victims.len();
                 assert_eq!(bridged.len(), 2 * few * (node_indexes - 1 - few));
                 let (one_way, _) = cut(Kind::OneWay, node_indexes, seed);
                 assert!(one_way.iter().all(|(a, b)| !one_way.contains(&(*b, *a))));

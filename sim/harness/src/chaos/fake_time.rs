@@ -1,7 +1,7 @@
 //! Wrong wall clocks for real processes. Nodes run with libfaketime, which reads each one's offset
 //! from a file once a second. Monotonic clocks stay right.
 
-use crate::nodes::process::{Place, Sandbox};
+use crate::nodes::process::{NodeResources, Sandbox};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{fs, io};
@@ -40,13 +40,13 @@ pub(super) struct FakeTime {
 }
 
 impl Sandbox for FakeTime {
-    fn settle(&mut self, id: usize, node_index: usize) -> io::Result<Place> {
+    fn allocate(&mut self, id: usize, node_index: usize) -> io::Result<NodeResources> {
         set_offset(&self.directory, id, 0)?;
-        self.inner.settle(id, node_index)
+        self.inner.allocate(id, node_index)
     }
 
-    fn leave(&mut self, id: usize) {
-        self.inner.leave(id);
+    fn release(&mut self, id: usize) {
+        self.inner.release(id);
     }
 
     fn command(&self, id: usize, program: &Path) -> Command {

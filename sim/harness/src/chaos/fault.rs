@@ -129,7 +129,7 @@ impl Kind {
     }
 
     /// A short description.
-    pub(super) const fn meaning(self) -> &'static str {
+    pub(super) const fn description(self) -> &'static str {
         match self {
             Self::Kill => "SIGKILL; restarted on its disk after 0-10 s",
             Self::Pause => "SIGSTOP for 0.1-30 s",
@@ -182,7 +182,7 @@ impl Kind {
     }
 
     /// Whether it may overlap with other faults, because it takes no node away.
-    pub(super) const fn may_be_beside(self) -> bool {
+    pub(super) const fn may_overlap(self) -> bool {
         matches!(self, Self::Slow | Self::Starve)
     }
 
@@ -192,7 +192,7 @@ impl Kind {
     }
 
     /// Whether it leaves some partition without a majority, so that no node can serve it.
-    pub(super) const fn is_grave(self) -> bool {
+    pub(super) const fn loses_quorum(self) -> bool {
         matches!(self, Self::KillMajority | Self::KillAll | Self::ClockAtStart)
     }
 
@@ -222,13 +222,13 @@ impl Kind {
         }
     }
 
-    /// The fewest nodes for which it makes sense. A ring of three nodes has all links.
+    /// Minimum number of nodes for which it makes sense. A ring of three nodes has all links.
     pub(super) const fn nodes_min(self) -> usize {
         if matches!(self, Self::Ring) { 4 } else { 3 }
     }
 
     /// Shortest and longest duration, in seconds.
-    const fn lasts_s(self) -> (f64, f64) {
+    const fn duration_range_s(self) -> (f64, f64) {
         match self {
             Self::Kill => (0.0, 10.0),
             Self::Pause => (0.1, 30.0),
@@ -271,13 +271,13 @@ pub(super) struct Fault {
 }
 
 /// Probability that a fault hits the node that leads the most partitions.
-const AT_LEADER: f64 = 0.5;
+const LEADER_PROBABILITY: f64 = 0.5;
 /// Average pause between two faults of one schedule, in seconds: of those that occur alone, and of
 /// those that overlap.
-const REST_S: f64 = 1.0;
-const REST_BESIDE_S: f64 = 8.0;
+const MEAN_GAP_S: f64 = 1.0;
+const OVERLAPPING_MEAN_GAP_S: f64 = 8.0;
 /// The longest pause, as a multiple of the average.
-const REST_MAX: f64 = 3.0;
+const GAP_FACTOR_MAX: f64 = 3.0;
 
 /// Draws faults: first one of each kind, then by weight. So a short run has all kinds, and a long
 /// one has them in proportion.
@@ -295,13 +295,13 @@ impl FaultSchedule {
     /// others. It is empty if there are none.
     pub(super) fn new(kinds: &[Kind], beside: bool, rng: SeededRng) -> Self {
         let of_schedule =
-            |kind: &Kind| if beside { kind.may_be_beside() } else { kind.may_be_alone() };
+            |kind: &Kind| if beside { kind.may_overlap() } else { kind.may_be_alone() };
         let kinds = kinds.iter().copied().filter(of_schedule).collect();
         Self { kinds, beside, left: Vec::new(), rng, rounds: 0 }
     }
 
     /// Whether each kind has been drawn.
-    pub(super) fn is_seen(&self) -> bool {
+    pub(super) fn has_drawn_all_kinds(&self) -> bool {
         self.kinds.is_empty() || self.rounds > 1 || self.rounds == 1 && self.left.is_empty()
     }
 
@@ -318,9 +318,10 @@ impl FaultSchedule {
         }
         let kind = self.left.swap_remove(self.rng.below(self.left.len()));
         let mut rng = self.rng.fork();
-        let rest_s = if self.beside { REST_BESIDE_S } else { REST_S };
-        let rest = (-rng.between(0.0, 1.0).max(f64::MIN_POSITIVE).ln()).min(REST_MAX) * rest_s;
-        let (least, most) = kind.lasts_s();
+        let rest_s = if self.beside { OVERLAPPING_MEAN_GAP_S } else { MEAN_GAP_S };
+        let rest =
+            (-rng.between(0.0, 1.0).max(f64::MIN_POSITIVE).ln()).min(GAP_FACTOR_MAX) * rest_s;
+        let (least, most) = kind.duration_range_s();
         let lasts = if kind == Kind::Pause {
             // Most pauses are short, as with garbage collection or a busy host.
             least * (most / least).powf(rng.between(0.0, 1.0))
@@ -331,7 +332,7 @@ impl FaultSchedule {
         let lasts = Duration::from_secs_f64(lasts);
         // The first fault of each kind must hit a leader. Otherwise a short run would prove
         // nothing.
-        let at_leader = self.rounds == 1 || rng.chance(AT_LEADER);
+        let at_leader = self.rounds == 1 || rng.chance(LEADER_PROBABILITY);
         Some(Fault { kind, after, lasts, at_leader, beside: self.beside, rng })
     }
 }
@@ -358,10 +359,10 @@ mod tests {
         let second = draw(round);
         assert!(alone.iter().all(|kind| second[kind] == kind.weight()), "{second:?}");
         let mut none = FaultSchedule::new(&[Kind::Kill], true, SeededRng::of(1, "deck"));
-        assert!(none.is_seen() && none.draw().is_none());
+        assert!(none.has_drawn_all_kinds() && none.draw().is_none());
         let mut two =
             FaultSchedule::new(&[Kind::Kill, Kind::Pause], false, SeededRng::of(1, "deck"));
-        let mut drawn = || (two.draw().unwrap().at_leader, two.is_seen());
+        let mut drawn = || (two.draw().unwrap().at_leader, two.has_drawn_all_kinds());
         assert_eq!([drawn(), drawn()], [(true, false), (true, true)]);
     }
 
@@ -378,10 +379,10 @@ mod tests {
         assert_eq!(drawn(7), drawn(7));
         assert_ne!(drawn(7), drawn(8));
         for (kind, after, lasts, _) in drawn(7) {
-            let (least, most) = kind.lasts_s();
+            let (least, most) = kind.duration_range_s();
             let lasts = lasts.as_secs_f64();
             assert!(lasts >= least - 1e-6 && lasts <= most + 1e-6, "{kind} {lasts}");
-            assert!(after.as_secs_f64() <= REST_MAX * REST_S);
+            assert!(after.as_secs_f64() <= GAP_FACTOR_MAX * MEAN_GAP_S);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::fault::Kind;
 use crate::nodes::takeover::FirstSuccess;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use serde::Serialize;
 
 /// A fault that occurred, or was skipped. Times are milliseconds of the run.
@@ -55,17 +55,17 @@ impl FaultRecord {
 
 /// The figures of one kind of fault.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct OfKind {
+pub struct FaultStats {
     /// How often it occurred.
     pub times: usize,
     /// How often it hit a leader.
     pub hit_leader: usize,
     /// Takeover times, over all partitions.
-    pub takeover_ms: Spread,
+    pub takeover_ms: Distribution,
     /// Partitions that did not respond within half a minute.
     pub never: usize,
     /// Time from the end until all replicas had caught up.
-    pub whole_ms: Spread,
+    pub whole_ms: Distribution,
     /// Requests begun during these faults.
     pub requested: u64,
     /// Retries during these faults.
@@ -74,7 +74,7 @@ pub struct OfKind {
     pub late: u64,
 }
 
-impl OfKind {
+impl FaultStats {
     /// Computes the figures of these records.
     pub(super) fn of<'a>(records: impl Iterator<Item = &'a FaultRecord>) -> Self {
         let mut of = Self::default();
@@ -94,7 +94,7 @@ impl OfKind {
             of.repeated += record.repeated;
             of.late += record.late;
         }
-        (of.takeover_ms, of.whole_ms) = (Spread::of(takeover), Spread::of(whole));
+        (of.takeover_ms, of.whole_ms) = (Distribution::of(takeover), Distribution::of(whole));
         of
     }
 }

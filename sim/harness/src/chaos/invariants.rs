@@ -4,9 +4,9 @@
 //! of the evidence.
 
 use super::fault::Kind;
-use super::fault_record::{FaultRecord, OfKind};
-use super::locate::{Probe, Served};
-use super::notifications::{Journal, event_of};
+use super::fault_record::{FaultRecord, FaultStats};
+use super::locate::{LocationStats, Probe};
+use super::notifications::{DeliveryLog, event_of};
 use proto::{Code, EventId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ impl Violation {
 
 /// **The cluster recovers from every fault**: nodes become ready again, all replicas catch up, and
 /// each partition that lost its leader accepts writes from another node within half a minute.
-pub(super) fn recovers(records: &[FaultRecord]) -> Vec<Violation> {
+pub(super) fn check_recovery(records: &[FaultRecord]) -> Vec<Violation> {
     let mut violations = Vec::new();
     for FaultRecord { kind, nodes, at_ms, wrong, takeover, .. } in records {
         let whose = format!("{kind} of {} at {:.1} s", nodes.join(" "), *at_ms as f64 / 1000.0);
@@ -44,18 +44,18 @@ pub(super) fn recovers(records: &[FaultRecord]) -> Vec<Violation> {
 
 /// The first number of codes about users, bookings and trips. A correct client may get such
 /// refusals.
-const REFUSALS_FROM: u16 = 3_000;
+const FIRST_REFUSAL_CODE: u16 = 3_000;
 
 /// **Clients only get OK, a final refusal, or RETRY.** A try without a response counts as RETRY.
 /// The checker verifies the result.
-pub(super) fn responses(outcomes: &BTreeMap<String, u64>) -> Vec<Violation> {
+pub(super) fn check_responses(outcomes: &BTreeMap<String, u64>) -> Vec<Violation> {
     let is_expected = |outcome: &str| {
         let (status, code) = outcome.split_once(' ').unwrap_or((outcome, ""));
         let Ok(status) = status.parse::<u16>() else {
             return !outcome.starts_with("unreadable");
         };
         let code = Code::ALL.iter().find(|known| known.as_str() == code);
-        let refusal = |code: &Code| *code as u16 >= REFUSALS_FROM;
+        let refusal = |code: &Code| *code as u16 >= FIRST_REFUSAL_CODE;
         match status {
             200..=299 => true,
             429 | 503 => code.is_some_and(|code| code.retryable()),
@@ -70,7 +70,7 @@ pub(super) fn responses(outcomes: &BTreeMap<String, u64>) -> Vec<Violation> {
 }
 
 /// **No push or SMS is delivered twice**, whatever the services return.
-pub(super) fn notifications(journal: &Journal) -> Vec<Violation> {
+pub(super) fn check_no_duplicate_notifications(journal: &DeliveryLog) -> Vec<Violation> {
     let repeated = journal.times.iter().filter(|(_, times)| **times > 1);
     repeated
         .map(|(id, times)| {
@@ -81,8 +81,8 @@ pub(super) fn notifications(journal: &Journal) -> Vec<Violation> {
 
 /// **Each notification to a rider tells of a change that a consumer of events has too.** `consumed`
 /// are its messages. The changes of drivers' records have no messages.
-pub(super) fn notifications_are_true<'a>(
-    journal: &Journal,
+pub(super) fn check_notifications_match_events<'a>(
+    journal: &DeliveryLog,
     consumed: impl Iterator<Item = &'a EventId>,
 ) -> Vec<Violation> {
     let command = |event: EventId| (event.partition, event.index);
@@ -99,9 +99,9 @@ pub(super) fn notifications_are_true<'a>(
 /// After a network partition, the two sides have this long to detect it.
 const DETECTION_MS: u64 = 2_000;
 /// After a cut ends, positions must be found again within this time.
-const FRESH_MS: u64 = 20_000;
+const POSITION_RECOVERY_MS: u64 = 20_000;
 /// With fewer checks of a node index, the result means nothing.
-const LOOKS_MIN: usize = 4;
+const PROBES_MIN: usize = 4;
 
 /// The part of a cut in which both sides must serve.
 fn split_time(record: &FaultRecord) -> std::ops::Range<u64> {
@@ -117,14 +117,14 @@ fn cuts(records: &[FaultRecord]) -> impl Iterator<Item = &FaultRecord> {
 }
 
 /// How locations were served during cuts with two sides.
-pub(super) fn served_in_cuts(records: &[FaultRecord], looks: &[Probe]) -> Served {
+pub(super) fn served_in_cuts(records: &[FaultRecord], looks: &[Probe]) -> LocationStats {
     let within =
         |look: &&Probe| cuts(records).any(|record| split_time(record).contains(&look.at_ms));
-    Served::of(looks.iter().filter(within))
+    LocationStats::of(looks.iter().filter(within))
 }
 
 /// **Locations are served on both sides of every cut**, and found again after its end.
-pub(super) fn locations(
+pub(super) fn check_locations(
     records: &[FaultRecord],
     looks: &[Probe],
     node_indexes: usize,
@@ -137,7 +137,7 @@ pub(super) fn locations(
                 let within = move |look: &&Probe| {
                     look.node_index == node_index && during.contains(&look.at_ms)
                 };
-                Served::of(looks.iter().filter(within))
+                LocationStats::of(looks.iter().filter(within))
             };
             let whose = |what: &str| {
                 let FaultRecord { kind, at_ms, .. } = record;
@@ -148,14 +148,14 @@ pub(super) fn locations(
                 )
             };
             let split = of_node(split_time(record));
-            if split.looks >= LOOKS_MIN && (split.wrote == 0 || split.read == 0) {
+            if split.looks >= PROBES_MIN && (split.wrote == 0 || split.read == 0) {
                 violations.push(Violation::new(
                     "locations",
                     whose(&format!("served nothing during the cut ({split:?})")),
                 ));
             }
-            let after = of_node(healed..healed + FRESH_MS);
-            if after.looks >= LOOKS_MIN && after.found == 0 {
+            let after = of_node(healed..healed + POSITION_RECOVERY_MS);
+            if after.looks >= PROBES_MIN && after.found == 0 {
                 violations.push(Violation::new(
                     "locations",
                     whose("did not find its driver within 20 s after the end"),
@@ -171,11 +171,11 @@ const SETTLED_SHARE_MIN: f64 = 0.5;
 
 /// **The run is valid**: each kind of fault occurred and hit a leader, and clients got responses.
 /// Returns the reasons if it is not.
-pub(super) fn void(
+pub(super) fn invalid_run_reasons(
     kinds: &[Kind],
-    by_kind: &BTreeMap<Kind, OfKind>,
+    by_kind: &BTreeMap<Kind, FaultStats>,
     (requested, settled): (u64, u64),
-    hopeless: bool,
+    unrecovered: bool,
 ) -> Vec<String> {
     let mut void = Vec::new();
     let of = |kind: &Kind| by_kind.get(kind).map_or((0, 0), |of| (of.times, of.hit_leader));
@@ -189,7 +189,7 @@ pub(super) fn void(
     if (settled as f64) < requested as f64 * SETTLED_SHARE_MIN {
         void.push(format!("only {settled} of {requested} requests got a final response"));
     }
-    if hopeless {
+    if unrecovered {
         void.push("stopped, because the cluster did not recover from several faults".into());
     }
     void
@@ -204,11 +204,11 @@ mod tests {
     fn a_notification_to_a_rider_needs_a_message_of_its_command() {
         let ids = ["evt_1_5_0/rdr_A/sms/0", "evt_1_6_0/rdr_A/sms/0", "evt_2_9_0/drv_B/fcm/0"];
         let arrived_ms = ids.map(|id| (id.to_owned(), 0)).into();
-        let journal = Journal { arrived_ms, ..Journal::default() };
+        let journal = DeliveryLog { arrived_ms, ..DeliveryLog::default() };
         let consumed: [EventId; 1] = ["evt_1_5_1".parse().unwrap()];
         let what = format!("no message tells of the change of {}", ids[1]);
         assert_eq!(
-            notifications_are_true(&journal, consumed.iter()),
+            check_notifications_match_events(&journal, consumed.iter()),
             [Violation::new("notifications", what)]
         );
     }
@@ -236,10 +236,10 @@ mod tests {
     #[test]
     fn a_partition_that_stays_away_is_named() {
         let good = record(Kind::Kill, 0, 10);
-        assert_eq!(recovers(std::slice::from_ref(&good)), []);
+        assert_eq!(check_recovery(std::slice::from_ref(&good)), []);
         let never = vec![FirstSuccess { group: 7, after_ms: None }];
         let bad = FaultRecord { takeover: never, wrong: vec!["lacking".into()], ..good };
-        let violations = recovers(&[bad]);
+        let violations = check_recovery(&[bad]);
         assert_eq!(violations.len(), 2);
         assert!(violations[1].what.contains("partition 7"), "{violations:?}");
     }
@@ -260,7 +260,7 @@ mod tests {
             "gave up",
         ];
         let outcomes = |all: &[&str]| all.iter().map(|one| ((*one).to_owned(), 1)).collect();
-        assert_eq!(responses(&outcomes(&good)), []);
+        assert_eq!(check_responses(&outcomes(&good)), []);
         let bad = [
             "500",
             "400 BAD_REQUEST",
@@ -270,7 +270,7 @@ mod tests {
             "unreadable frame",
             "409 MYSTERY",
         ];
-        assert_eq!(responses(&outcomes(&bad)).len(), bad.len());
+        assert_eq!(check_responses(&outcomes(&bad)).len(), bad.len());
     }
 
     /// Checks of two node indexes, twice a second for a minute.
@@ -288,32 +288,35 @@ mod tests {
     #[test]
     fn both_sides_serve_locations_and_find_them_again() {
         let cut = [record(Kind::Split, 10_000, 20_000)];
-        assert_eq!(locations(&cut, &looks(|_| {}), 2), []);
+        assert_eq!(check_locations(&cut, &looks(|_| {}), 2), []);
         let in_cut = |look: &Probe| (10_000..20_000).contains(&look.at_ms);
         let deaf = looks(|look| look.wrote = !(in_cut(look) && look.node_index == 1));
-        let violations = locations(&cut, &deaf, 2);
+        let violations = check_locations(&cut, &deaf, 2);
         assert!(
             violations.len() == 1 && violations[0].what.starts_with("node 2 served nothing"),
             "{violations:?}"
         );
         let stale = looks(|look| look.found = look.node_index == 1 || look.at_ms < 20_000);
-        let violations = locations(&cut, &stale, 2);
+        let violations = check_locations(&cut, &stale, 2);
         assert!(
             violations.len() == 1 && violations[0].what.starts_with("node 1 did not find"),
             "{violations:?}"
         );
-        assert_eq!(locations(&[record(Kind::Kill, 10_000, 20_000)], &deaf, 2), []);
+        assert_eq!(check_locations(&[record(Kind::Kill, 10_000, 20_000)], &deaf, 2), []);
         assert_eq!(served_in_cuts(&cut, &deaf).looks, 32);
     }
 
     #[test]
     fn a_run_that_missed_a_kind_or_its_leaders_proves_nothing() {
-        let met = OfKind { times: 2, hit_leader: 1, ..OfKind::default() };
-        let missed = OfKind { times: 2, ..OfKind::default() };
+        let met = FaultStats { times: 2, hit_leader: 1, ..FaultStats::default() };
+        let missed = FaultStats { times: 2, ..FaultStats::default() };
         let by_kind = BTreeMap::from([(Kind::Kill, met), (Kind::Pause, missed)]);
         let kinds = [Kind::Kill, Kind::Pause, Kind::Wipe];
-        assert_eq!(void(&kinds[..1], &by_kind, (100, 99), false), Vec::<String>::new());
-        let why = void(&kinds, &by_kind, (100, 49), true);
+        assert_eq!(
+            invalid_run_reasons(&kinds[..1], &by_kind, (100, 99), false),
+            Vec::<String>::new()
+        );
+        let why = invalid_run_reasons(&kinds, &by_kind, (100, 49), true);
         assert_eq!(why.len(), 4, "{why:?}");
     }
 }

@@ -4,12 +4,12 @@
 //! it cannot reach.
 
 use crate::clients::addresses::{NodeAddresses, OneAddress};
-use crate::clients::client::{Client, client_of};
+use crate::clients::client::{Client, build_client};
 use crate::clients::context::WorkloadError;
-use crate::clients::register::{must, sedan};
+use crate::clients::register::{sedan, send_expecting_success};
 use crate::random::SeededRng;
 use api::Fix;
-use api::client::{Around, RetryPolicy};
+use api::client::{NearbyQuery, RetryPolicy};
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
 use proto::{DriverId, Point};
@@ -20,17 +20,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Interval of the checks of each node index.
-const EVERY: Duration = Duration::from_millis(500);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// The limits of each request. There are no retries, because failures are what is measured.
-const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
+const NO_RETRY: RetryPolicy =
+    RetryPolicy { tries: 1, timeout_ms: 1_000, attempt_timeout_ms: 1_000 };
 /// Radius of the search around a driver, and the number of cars listed. There are fewer cars than
 /// this.
 const RADIUS_M: u32 = 300;
-const LISTED: u16 = 200;
+const SEARCH_LIMIT: u16 = 200;
 /// The positions of the drivers of the node indexes, in a row beyond the edge of the town. They are
 /// far enough apart to be in different cells.
-const FIRST: (f64, f64) = (13.06, 77.59);
-const APART_DEGREES: f64 = 0.05;
+const FIRST_POSITION: (f64, f64) = (13.06, 77.59);
+const SPACING_DEGREES: f64 = 0.05;
 
 /// The result of one check of one node index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -48,7 +49,7 @@ pub struct Probe {
 
 /// Checks every node index whose node is up.
 #[derive(Debug)]
-pub(super) struct Locator {
+pub(super) struct LocationProber {
     node_indexes: Vec<(api::client::Client, DriverId, Point)>,
     clock: Arc<dyn Clock>,
     began: MonoMs,
@@ -58,9 +59,9 @@ pub(super) struct Locator {
     away: Vec<AtomicU64>,
 }
 
-impl Locator {
+impl LocationProber {
     /// Registers a driver for each node index.
-    pub(super) async fn place(
+    pub(super) async fn register(
         client: &Client,
         addresses: &NodeAddresses,
         clock: Arc<dyn Clock>,
@@ -72,12 +73,16 @@ impl Locator {
             let name = format!("locator {node_index}");
             let mut rng = SeededRng::of(seed, &name);
             let call = client.api.register_driver(&sedan(&name));
-            let driver = must(client, call, &mut rng).await?.driver_id;
-            let _on_duty = must(client, client.api.go_online(driver), &mut rng).await?;
-            let api =
-                client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(&clock))?;
-            let lng = FIRST.1 + APART_DEGREES * node_index as f64;
-            let Ok(at) = Point::from_degrees(FIRST.0, lng) else { continue };
+            let driver = send_expecting_success(client, call, &mut rng).await?.driver_id;
+            let _on_duty =
+                send_expecting_success(client, client.api.go_online(driver), &mut rng).await?;
+            let api = build_client(
+                OneAddress(addresses.clone(), node_index),
+                NO_RETRY,
+                Arc::clone(&clock),
+            )?;
+            let lng = FIRST_POSITION.1 + SPACING_DEGREES * node_index as f64;
+            let Ok(at) = Point::from_degrees(FIRST_POSITION.0, lng) else { continue };
             node_indexes.push((api, driver, at));
         }
         let away = node_indexes.iter().map(|_| AtomicU64::new(0)).collect();
@@ -85,10 +90,10 @@ impl Locator {
     }
 
     /// Sets whether a node is down, and so cannot be checked.
-    pub(super) fn set_away(&self, node_index: usize, away: bool) {
-        let era = self.away[node_index].load(Ordering::Relaxed);
-        if (era % 2 == 1) != away {
-            self.away[node_index].store(era + 1, Ordering::Relaxed);
+    pub(super) fn set_down(&self, node_index: usize, away: bool) {
+        let quorum_epoch = self.away[node_index].load(Ordering::Relaxed);
+        if (quorum_epoch % 2 == 1) != away {
+            self.away[node_index].store(quorum_epoch + 1, Ordering::Relaxed);
         }
     }
 
@@ -106,22 +111,25 @@ impl Locator {
     async fn watch_one(&self, node_index: usize) -> Infallible {
         let (api, driver, at) = &self.node_indexes[node_index];
         loop {
-            tokio::time::sleep(EVERY).await;
-            let era = self.away[node_index].load(Ordering::Relaxed);
-            if era % 2 == 1 {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            let quorum_epoch = self.away[node_index].load(Ordering::Relaxed);
+            if quorum_epoch % 2 == 1 {
                 continue;
             }
             let at_ms = self.clock.mono().since(self.began);
             let fix = Fix::at(*at, self.clock.wall());
             let wrote = api.ping(*driver, fix).await.is_ok_and(|counts| counts.applied > 0);
-            let around =
-                Around { radius_m: Some(RADIUS_M), limit: Some(LISTED), ..Around::point(*at) };
+            let around = NearbyQuery {
+                radius_m: Some(RADIUS_M),
+                limit: Some(SEARCH_LIMIT),
+                ..NearbyQuery::point(*at)
+            };
             let nearby = api.nearby(&around).await;
             let read = nearby.is_ok();
             let found =
                 nearby.is_ok_and(|near| near.drivers.iter().any(|d| d.driver_id == *driver));
             // If the node went down during the check, the result means nothing.
-            if self.away[node_index].load(Ordering::Relaxed) == era {
+            if self.away[node_index].load(Ordering::Relaxed) == quorum_epoch {
                 let look = Probe { at_ms, node_index, wrote, read, found };
                 self.looks.lock().push(look);
             }
@@ -131,7 +139,7 @@ impl Locator {
 
 /// How locations were served over several checks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Served {
+pub struct LocationStats {
     /// Number of checks.
     pub looks: usize,
     /// Positions accepted.
@@ -142,7 +150,7 @@ pub struct Served {
     pub found: usize,
 }
 
-impl Served {
+impl LocationStats {
     /// Sums up these results.
     pub(super) fn of<'a>(looks: impl Iterator<Item = &'a Probe>) -> Self {
         looks.fold(Self::default(), |sum, look| Self {

@@ -8,7 +8,7 @@
 //!      -> report.html, report.json, history.jsonl
 //! ```
 //!
-//! * `args`; [`fault`]: the kinds of faults, and their random order. `stage`: executes them.
+//! * `args`; [`fault`]: the kinds of faults, and their random order. `fault_runner`: executes them.
 //!   [`fault_record`]: the result of each. `cut_links`: which links a network partition cuts.
 //! * `network`: links that can be cut and slowed down. `cpu_limit`: cores and disks that can be
 //!   filled. `fake_time`: clocks that can be set.
@@ -32,6 +32,7 @@ mod cut_links;
 mod fake_time;
 pub mod fault;
 pub mod fault_record;
+mod fault_runner;
 pub mod invariants;
 pub mod locate;
 mod network;
@@ -39,22 +40,21 @@ pub mod notifications;
 pub mod operators;
 pub mod report;
 mod run;
-mod stage;
 mod view;
 
 pub use args::{Args, Net};
 
-use crate::demo::nemesis::Nemesis;
-use crate::demo::output::{Home, write_history};
+use crate::demo::output::{RunDir, write_history};
 use crate::demo::{
-    DemoError, Failure, emergencies, open_bus, payments, raise_file_limit, seal_keys, sink_flags,
-    stopped,
+    DemoError, Failure, emergencies, open_event_consumer, payments, raise_file_limit, seal_keys,
+    shutdown_signal, sink_flags,
 };
 use crate::events::NatsServer;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::Cluster;
 use crate::random::SeededRng;
-use crate::report::progress::say;
-use args::{INSIDE, Settings};
+use crate::report::progress::print_status;
+use args::{INSIDE_NAMESPACE_FLAG, Settings};
 use cpu_limit::{CpuLimit, SmallDisk};
 use fake_time::FakeTime;
 use fault::{Kind, Needs};
@@ -76,12 +76,12 @@ pub fn run(args: Args, clock: Arc<dyn Clock>) -> LocalBoxFuture<'static, Result<
         let settings = args.check()?;
         tokio::select! {
             verdict = settings.run(clock) => verdict,
-            stopped = stopped() => Err(stopped),
+            stopped = shutdown_signal() => Err(stopped),
         }
     })
 }
 
-fn system(what: &str, source: std::io::Error) -> DemoError {
+fn system_error(what: &str, source: std::io::Error) -> DemoError {
     DemoError::System { what: what.into(), source }
 }
 
@@ -90,25 +90,28 @@ impl Settings {
         let net = self.choose_net()?;
         if net == Net::Namespaces && !self.inside {
             // The same process continues there. This returns only if it fails.
-            return Err(system("enter new namespaces", namespaces::enter(INSIDE)));
+            return Err(system_error(
+                "enter new namespaces",
+                namespaces::enter(INSIDE_NAMESPACE_FLAG),
+            ));
         }
         raise_file_limit();
-        let mut home = Home::make("hansom-chaos-")?;
+        let mut run_dir = RunDir::create("hansom-chaos-")?;
         let mut disk = None;
         let rng = SeededRng::of(self.seed, "network");
         let network = if net == Net::Namespaces {
             let node_index = SeededRng::of(self.seed, "small disk").below(self.nodes);
-            disk = self.small_disk(&home.path, node_index);
+            disk = self.small_disk(&run_dir.path, node_index);
             let small = disk.as_ref().map(|disk| (node_index, disk.path().to_path_buf()));
             let made = Namespaces::new(small, rng).await;
-            Network::Namespaces(made.map_err(|source| system("create a network", source))?)
+            Network::Namespaces(made.map_err(|source| system_error("create a network", source))?)
         } else if net == Net::Direct {
             Network::Direct(Arc::default())
         } else {
             let made = Proxies::new(Arc::clone(&clock), rng);
-            Network::Proxies(made.map_err(|source| system("create proxies", source))?)
+            Network::Proxies(made.map_err(|source| system_error("create proxies", source))?)
         };
-        let left_out = self.leave_out(|needs| match needs {
+        let left_out = self.remove_unsupported(|needs| match needs {
             Needs::Nothing => true,
             Needs::Links | Needs::SlowLinks => net != Net::Direct,
             Needs::SmallDisk => disk.is_some(),
@@ -116,19 +119,19 @@ impl Settings {
             Needs::FakeTime => fake_time::library().is_some(),
         });
         if left_out.iter().any(|kind| kind.needs() == Needs::FakeTime) {
-            say("libfaketime is not installed (Debian: faketime), so no clock can be set");
+            print_status("libfaketime is not installed (Debian: faketime), so no clock can be set");
         }
         if let Some(kind) = left_out.first().filter(|_| self.named) {
             return Err(DemoError::Usage(format!("{kind} is not permitted here; see --help")));
         }
-        let run = self.with_nodes(&network, disk.as_ref(), left_out, &clock, &mut home);
+        let run = self.with_nodes(&network, disk.as_ref(), left_out, &clock, &mut run_dir);
         let report = Box::pin(run).await?;
         let green = report.verdict == Verdict::Green;
         if !green {
-            home.keep();
+            run_dir.keep();
         }
-        if home.is_kept() {
-            say(&format!("logs, data and history are in {}", home.path.display()));
+        if run_dir.is_kept() {
+            print_status(&format!("logs, data and history are in {}", run_dir.path.display()));
         }
         Ok(green)
     }
@@ -144,12 +147,14 @@ impl Settings {
             }),
             Net::Auto => Ok(match namespaces::permitted() {
                 Ok(()) => Net::Namespaces,
-                Err(_) if !Proxies::are_possible() => {
-                    say("127.0.0.1 is the only loopback address, so no link is cut or slowed down");
+                Err(_) if !Proxies::are_supported() => {
+                    print_status(
+                        "127.0.0.1 is the only loopback address, so no link is cut or slowed down",
+                    );
                     Net::Direct
                 }
                 Err(why) => {
-                    say(&format!("no permission for namespaces ({why}); using proxies"));
+                    print_status(&format!("no permission for namespaces ({why}); using proxies"));
                     Net::Proxies
                 }
             }),
@@ -158,14 +163,16 @@ impl Settings {
 
     /// Mounts a small disk for the node at this node index, if the run needs one and the system
     /// permits it.
-    fn small_disk(&self, home: &Path, node_index: usize) -> Option<SmallDisk> {
+    fn small_disk(&self, run_dir: &Path, node_index: usize) -> Option<SmallDisk> {
         if !self.kinds.contains(&Kind::FullDisk) {
             return None;
         }
-        match SmallDisk::mount(&home.join("small"), node_index) {
+        match SmallDisk::mount(&run_dir.join("small"), node_index) {
             Ok(disk) => Some(disk),
             Err(error) => {
-                say(&format!("full-disk is left out: cannot mount a small disk ({error})"));
+                print_status(&format!(
+                    "skipping the fault full-disk: cannot mount a small disk ({error})"
+                ));
                 None
             }
         }
@@ -179,71 +186,73 @@ impl Settings {
         disk: Option<&SmallDisk>,
         left_out: Vec<Kind>,
         clock: &Arc<dyn Clock>,
-        home: &mut Home,
+        run_dir: &mut RunDir,
     ) -> Result<ChaosReport, DemoError> {
         if self.keep {
-            home.keep();
+            run_dir.keep();
         }
-        say(&format!(
-            "{} nodes by {} in {}; {} for {:.1} minutes",
+        print_status(&format!(
+            "starting {} nodes (network: {}) in {}; {} for {:.1} minutes",
             self.nodes,
             network.as_str(),
-            home.path.display(),
+            run_dir.path.display(),
             if self.kinds.is_empty() { "no faults" } else { "faults" },
             self.lasts.as_secs_f64() / 60.0
         ));
-        let provider = payments::start(network.hub(), &home.path, self.seed, clock).await?;
+        let provider = payments::start(network.hub(), &run_dir.path, self.seed, clock).await?;
         self.provider = Some(provider);
-        let centre = emergencies::start(network.hub(), &home.path, self.seed, clock).await?;
+        let centre = emergencies::start(network.hub(), &run_dir.path, self.seed, clock).await?;
         self.centre = Some(centre);
         let at = network.local_service();
         let services = NotificationServices::start(at, self.seed, Arc::clone(clock)).await;
-        let services =
-            services.map_err(|source| system("start the services for notifications", source))?;
-        let channels = home.path.join("channels.json");
+        let services = services
+            .map_err(|source| system_error("start the services for notifications", source))?;
+        let channels = run_dir.path.join("channels.json");
         let written = services.write_settings(&channels);
-        written.map_err(|source| system(&format!("write {}", channels.display()), source))?;
+        written.map_err(|source| system_error(&format!("write {}", channels.display()), source))?;
         self.notifications = Some(services);
-        let mut plan = self.plan(&home.path);
+        let mut plan = self.plan(&run_dir.path);
         plan.flags
             .extend(["--set".to_owned(), format!("channels.json_file={}", channels.display())]);
-        plan.flags.extend(payments::flags(&home.path));
-        plan.flags.extend(emergencies::flags(&home.path));
-        plan.flags.extend(seal_keys(&self.program, &home.path).await?);
-        plan.flags.push(format!("--storage-keys={}", backups::keys(&home.path).display()));
-        let server = NatsServer::start(network.hub(), &home.path).await;
-        let server = server.map_err(|source| system("start a NATS server", source))?;
+        plan.flags.extend(payments::flags(&run_dir.path));
+        plan.flags.extend(emergencies::flags(&run_dir.path));
+        plan.flags.extend(seal_keys(&self.program, &run_dir.path).await?);
+        plan.flags.push(format!("--storage-keys={}", backups::keys(&run_dir.path).display()));
+        let server = NatsServer::start(network.hub(), &run_dir.path).await;
+        let server = server.map_err(|source| system_error("start a NATS server", source))?;
         let events = match server {
             Some(server) => {
-                let bus = open_bus(&server.address(), &home.path, clock).await?;
-                plan.flags.extend(sink_flags(&home.path));
-                Some((server, bus))
+                let consumer = open_event_consumer(&server.address(), &run_dir.path, clock).await?;
+                plan.flags.extend(sink_flags(&run_dir.path));
+                Some((server, consumer))
             }
             None => {
-                say("nats-server is not installed, so no events are sent and checked");
+                print_status("nats-server is not installed, so no events are sent and checked");
                 None
             }
         };
         let mut sandbox = network.sandbox();
         if let Some(library) = fake_time::library().filter(|_| self.sets_clocks()) {
-            sandbox = Box::new(FakeTime { inner: sandbox, library, directory: home.path.clone() });
+            sandbox =
+                Box::new(FakeTime { inner: sandbox, library, directory: run_dir.path.clone() });
         }
         let cluster = Cluster::start_on(plan, sandbox);
         let cluster = cluster.map_err(|error| {
-            home.keep();
-            Failure::from(error).with_logs(&home.path, String::new())
+            run_dir.keep();
+            Failure::from(error).with_logs(&run_dir.path, String::new())
         })?;
-        let nemesis = Nemesis::new(cluster, Arc::clone(clock));
+        let injector = FaultInjector::new(cluster, Arc::clone(clock));
         let keep = self.keep;
         let directory = self.report.clone();
-        let played = Box::pin(self.play(&nemesis, network, disk, left_out, clock, events)).await;
-        let (report, history) = played.map_err(|failure| {
-            home.keep();
-            failure.with_logs(&home.path, nemesis.tails())
+        let result =
+            Box::pin(self.run_scenario(&injector, network, disk, left_out, clock, events)).await;
+        let (report, history) = result.map_err(|failure| {
+            run_dir.keep();
+            failure.with_logs(&run_dir.path, injector.log_tails())
         })?;
-        roads::print(&report.table()).map_err(|source| system("write the report", source))?;
-        let directory = directory.unwrap_or_else(|| home.path.clone());
-        if keep || report.verdict != Verdict::Green || directory != home.path {
+        roads::print(&report.table()).map_err(|source| system_error("write the report", source))?;
+        let directory = directory.unwrap_or_else(|| run_dir.path.clone());
+        if keep || report.verdict != Verdict::Green || directory != run_dir.path {
             write_history(&directory.join("history.jsonl"), &history)?;
             write_report(&directory, &report)?;
         }
@@ -255,12 +264,12 @@ fn write_report(directory: &Path, report: &ChaosReport) -> Result<(), DemoError>
     let write = |name: &str, text: String| {
         let path = directory.join(name);
         std::fs::write(&path, text)
-            .map_err(|source| system(&format!("write {}", path.display()), source))
+            .map_err(|source| system_error(&format!("write {}", path.display()), source))
     };
     let json = serde_json::to_string_pretty(report)
-        .map_err(|error| system("write the report", std::io::Error::other(error)))?;
+        .map_err(|error| system_error("write the report", std::io::Error::other(error)))?;
     write("report.json", json + "\n")?;
     write("report.html", report::html::page(report))?;
-    say(&format!("the report is {}", directory.join("report.html").display()));
+    print_status(&format!("wrote the report to {}", directory.join("report.html").display()));
     Ok(())
 }

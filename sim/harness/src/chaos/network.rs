@@ -26,7 +26,7 @@ pub(super) type Link = (usize, usize);
 
 /// How a link is cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) enum Cut {
+pub(super) enum CutMode {
     /// Packets are lost, and the sender gets no error.
     Silent,
     /// The sender gets an error at once.
@@ -67,26 +67,26 @@ impl Slowness {
 
 /// The current state of a link.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-struct State {
-    cut: Option<Cut>,
+struct LinkState {
+    cut: Option<CutMode>,
     slow: Option<Slowness>,
 }
 
 /// The states of all links. Two faults may affect the same link, and each can be undone separately.
 #[derive(Debug, Default)]
-pub(super) struct States {
-    links: Mutex<BTreeMap<Link, State>>,
+pub(super) struct LinkStates {
+    links: Mutex<BTreeMap<Link, LinkState>>,
     /// Delays that outlast the faults which slow the same links down meanwhile.
     delays: Mutex<BTreeMap<Link, Option<Slowness>>>,
 }
 
-impl States {
-    fn of(&self, link: Link) -> State {
+impl LinkStates {
+    fn of(&self, link: Link) -> LinkState {
         let state = self.links.lock().get(&link).copied().unwrap_or_default();
-        State { slow: self.delays.lock().get(&link).copied().flatten().or(state.slow), ..state }
+        LinkState { slow: self.delays.lock().get(&link).copied().flatten().or(state.slow), ..state }
     }
 
-    fn change(&self, links: &[Link], change: impl Fn(&mut State)) {
+    fn change(&self, links: &[Link], change: impl Fn(&mut LinkState)) {
         let mut states = self.links.lock();
         for link in links {
             change(states.entry(*link).or_default());
@@ -102,7 +102,7 @@ pub(super) enum Network {
     /// All nodes are on loopback.
     Proxies(Proxies),
     /// All nodes are on 127.0.0.1, and the states of links have no effect.
-    Direct(Arc<States>),
+    Direct(Arc<LinkStates>),
 }
 
 impl Network {
@@ -141,7 +141,7 @@ impl Network {
         }
     }
 
-    fn states(&self) -> &States {
+    fn states(&self) -> &LinkStates {
         match self {
             Self::Namespaces(namespaces) => namespaces.states(),
             Self::Proxies(proxies) => proxies.states(),
@@ -150,7 +150,7 @@ impl Network {
     }
 
     /// Cuts links.
-    pub(super) async fn cut(&self, links: &[Link], how: Cut) {
+    pub(super) async fn cut(&self, links: &[Link], how: CutMode) {
         self.states().change(links, |state| state.cut = Some(how));
         self.apply(links).await;
     }

@@ -2,10 +2,10 @@
 //! faults of the payment provider, and run in this process, so no fault of a node stops them. Like
 //! the real ones, they deliver a repeated request again.
 
-use crate::http_server::{Lost, serve};
-use crate::payments::{Fate, Fates, Faults, Reply, Request, read, respond};
+use crate::http_server::{ResponseDropped, serve};
+use crate::payments::{FaultGenerator, Faults, Reply, Request, RequestFault, read, respond};
 use crate::random::SeededRng;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use axum::body::Body;
 use axum::http::Response;
 use hyper::body::Incoming;
@@ -31,7 +31,7 @@ const TOKEN: &str = r#"{ "access_token": "test", "expires_in": 3600 }"#;
 
 /// The pushes and SMS of a run, as the services have counted them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct NotificationFigures {
+pub struct NotificationStats {
     /// Delivered pushes.
     pub pushes: u64,
     /// Delivered SMS.
@@ -44,24 +44,24 @@ pub struct NotificationFigures {
 
 /// What the services have delivered.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Journal {
+pub(super) struct DeliveryLog {
     /// How often each push and SMS was delivered, by the id that its node gave it. The id names the
     /// event, the recipient and the service. An hour has some 100,000, of 150 bytes each.
     pub(super) times: BTreeMap<String, u32>,
     /// When the first request with each of these ids arrived, in milliseconds since 1970.
     pub(super) arrived_ms: BTreeMap<String, u64>,
-    pub(super) figures: NotificationFigures,
+    pub(super) figures: NotificationStats,
 }
 
-impl Journal {
+impl DeliveryLog {
     /// Returns the time from the events to the first requests for their notifications, in
     /// milliseconds. `times` has the time of each event, in milliseconds since 1970. Leaves out
     /// notifications of other events.
-    pub(super) fn delays(&self, times: &BTreeMap<EventId, f64>) -> Spread {
+    pub(super) fn delays(&self, times: &BTreeMap<EventId, f64>) -> Distribution {
         let delay = |(id, arrived_ms): (&String, &u64)| {
             Some(*arrived_ms as f64 - times.get(&event_of(id)?)?)
         };
-        Spread::of(self.arrived_ms.iter().filter_map(delay).collect())
+        Distribution::of(self.arrived_ms.iter().filter_map(delay).collect())
     }
 }
 
@@ -73,8 +73,8 @@ pub(super) fn event_of(notification: &str) -> Option<EventId> {
 /// The services without their clock.
 #[derive(Debug)]
 struct State {
-    fates: Fates,
-    journal: Journal,
+    fault_generator: FaultGenerator,
+    journal: DeliveryLog,
 }
 
 impl State {
@@ -86,7 +86,7 @@ impl State {
         if request.path == TOKEN_PATH {
             return reply(200, TOKEN);
         }
-        let Journal { times, arrived_ms, figures } = &mut self.journal;
+        let DeliveryLog { times, arrived_ms, figures } = &mut self.journal;
         let delivered = match request.path.rsplit('/').next() {
             Some("messages:send") => &mut figures.pushes,
             Some("Messages.json") => &mut figures.sms,
@@ -94,38 +94,39 @@ impl State {
         };
         let Some(id) = &request.idempotency_key else { return reply(400, "") };
         arrived_ms.entry(id.clone()).or_insert(now.0);
-        let fate = self.fates.next(now);
+        let fate = self.fault_generator.next(now);
         let is_delivered = match fate {
-            Fate::Fine | Fate::Slow | Fate::ResponseLost { .. } => true,
-            Fate::Error { executed } | Fate::Proxy { executed, .. } => executed,
-            Fate::RequestLost { .. } | Fate::TooMany => false,
+            RequestFault::NoFault | RequestFault::Slow | RequestFault::ResponseLost { .. } => true,
+            RequestFault::Error { executed } | RequestFault::Proxy { executed, .. } => executed,
+            RequestFault::RequestLost { .. } | RequestFault::TooMany => false,
         };
         if is_delivered {
             *delivered += 1;
             *times.entry(id.clone()).or_default() += 1;
         }
         match fate {
-            Fate::Fine => reply(200, "{}"),
-            Fate::Error { .. } => {
+            RequestFault::NoFault => reply(200, "{}"),
+            RequestFault::Error { .. } => {
                 figures.failed += 1;
                 reply(500, "")
             }
-            Fate::Proxy { status, .. } => {
+            RequestFault::Proxy { status, .. } => {
                 figures.failed += 1;
                 reply(status, "<html>No upstream</html>")
             }
-            Fate::TooMany => {
+            RequestFault::TooMany => {
                 figures.failed += 1;
                 reply(429, "")
             }
             // No node waits for a slow response.
-            Fate::Slow
-            | Fate::RequestLost { silent: true }
-            | Fate::ResponseLost { silent: true } => {
+            RequestFault::Slow
+            | RequestFault::RequestLost { silent: true }
+            | RequestFault::ResponseLost { silent: true } => {
                 figures.pending += 1;
                 Reply::Silence
             }
-            Fate::RequestLost { silent: false } | Fate::ResponseLost { silent: false } => {
+            RequestFault::RequestLost { silent: false }
+            | RequestFault::ResponseLost { silent: false } => {
                 figures.pending += 1;
                 Reply::Closed
             }
@@ -143,7 +144,7 @@ impl Shared {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
-    ) -> Result<Response<Body>, Lost> {
+    ) -> Result<Response<Body>, ResponseDropped> {
         let request = read(request).await?;
         let reply = self.state.lock().handle(&request, self.clock.wall());
         respond(reply).await
@@ -167,8 +168,8 @@ impl NotificationServices {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(at).await?;
         let port = listener.local_addr()?.port();
-        let fates = Fates::new(SeededRng::of(seed, "notices"));
-        let state = Mutex::new(State { fates, journal: Journal::default() });
+        let fault_generator = FaultGenerator::new(SeededRng::of(seed, "notices"));
+        let state = Mutex::new(State { fault_generator, journal: DeliveryLog::default() });
         let shared = Arc::new(Shared { state, clock });
         let mut task = JoinSet::new();
         let responding = Arc::clone(&shared);
@@ -192,11 +193,11 @@ impl NotificationServices {
     /// Changes the faults from now on.
     pub(super) fn set_faults(&self, faults: Faults) {
         let now = self.shared.clock.wall();
-        self.shared.state.lock().fates.set(faults, now);
+        self.shared.state.lock().fault_generator.set(faults, now);
     }
 
     /// Returns what was delivered so far.
-    pub(super) fn journal(&self) -> Journal {
+    pub(super) fn journal(&self) -> DeliveryLog {
         self.shared.state.lock().journal.clone()
     }
 }
@@ -216,7 +217,7 @@ mod tests {
     fn the_delay_of_a_notification_begins_with_its_event() {
         let arrived = [("evt_1_7_0/drv_1/fcm/0", 1_250_u64), ("evt_1_8_0/drv_1/sms/0", 9_000)];
         let arrived = arrived.map(|(id, at_ms)| (id.to_owned(), at_ms));
-        let journal = Journal { arrived_ms: arrived.into(), ..Journal::default() };
+        let journal = DeliveryLog { arrived_ms: arrived.into(), ..DeliveryLog::default() };
         let event: EventId = "evt_1_7_0".parse().unwrap();
         let times = BTreeMap::from([(event, 1_000.0)]);
         let delays = journal.delays(&times);
@@ -242,8 +243,11 @@ mod tests {
             assert_eq!(channels.deliver(key, notification).await, Ok(Delivered::Sent));
         }
         let journal = services.journal();
-        let expected = NotificationFigures { pushes: 1, sms: 1, ..NotificationFigures::default() };
-        assert_eq!((journal.figures, invariants::notifications(&journal)), (expected, vec![]));
+        let expected = NotificationStats { pushes: 1, sms: 1, ..NotificationStats::default() };
+        assert_eq!(
+            (journal.figures, invariants::check_no_duplicate_notifications(&journal)),
+            (expected, vec![])
+        );
 
         services.set_faults(Faults { request_lost: 1.0, ..Faults::default() });
         let lost = channels.deliver("sms", &sms).await;
@@ -252,9 +256,9 @@ mod tests {
         let lost = channels.deliver("push", &push).await;
         assert!(matches!(lost, Err(Failed::NoResponse(_))), "{lost:?}");
         let journal = services.journal();
-        let expected = NotificationFigures { pushes: 2, pending: 2, ..expected };
+        let expected = NotificationStats { pushes: 2, pending: 2, ..expected };
         assert_eq!(journal.figures, expected);
-        let violations = invariants::notifications(&journal);
+        let violations = invariants::check_no_duplicate_notifications(&journal);
         assert!(violations.len() == 1 && violations[0].what.starts_with("push "), "{violations:?}");
     }
 }

@@ -12,9 +12,9 @@ use crate::checker::surge::{self, Line};
 use crate::city::City;
 use crate::city::synthetic::{middles, town_of};
 use crate::clients::addresses::OneAddress;
-use crate::clients::client::{Client, client_of};
+use crate::clients::client::{Client, build_client};
 use crate::clients::context::WorkloadError;
-use crate::clients::register::{must, sedan};
+use crate::clients::register::{sedan, send_expecting_success};
 use crate::clients::workload::People;
 use crate::demo::cities::{policy, prices};
 use crate::history::{History, Observation, Operation, Step};
@@ -41,23 +41,23 @@ const POLICY: &str = "policy";
 const ACTIONS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(250);
 /// How long an offer and a rating are tried, in milliseconds. Nothing depends on them.
-const OPTIONAL_WITHIN_MS: u64 = 3_000;
+const OPTIONAL_ACTION_TIMEOUT_MS: u64 = 3_000;
 /// Number of changes of prices after the last fault.
-const CALM_CHANGES: usize = 5;
+const CHANGES_AFTER_FAULTS: usize = 5;
 /// A change applies on every node within this time, in milliseconds.
-const APPLIES_WITHIN_MS: u64 = 2_000;
+const PROPAGATION_TIMEOUT_MS: u64 = 2_000;
 /// How often a node is polled to see whether it has a change.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Timeout of a read from one node, and how many nodes are tried, with a pause.
-const READ_WITHIN: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 const READS_MAX: usize = 20;
-const READ_AGAIN: Duration = Duration::from_millis(250);
+const READ_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// Number of bookings in a page of a list. It is small, so that lists have several pages.
-const PAGE: usize = 8;
+const PAGE_SIZE: usize = 8;
 /// How long a list is read. Then it is given up, for example because a partition has no majority.
-const LIST_WITHIN: Duration = Duration::from_secs(5);
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The type of parked cars. Riders book another one, so these cars stay free.
-const PARKED: VehicleType = VehicleType::SUV;
+const PARKED_VEHICLE_TYPE: VehicleType = VehicleType::SUV;
 /// How far north of the middle of the first city they stand, in degrees. Two are in the same cell.
 const PARKED_NORTH: [f64; 3] = [0.0, 0.0, 0.01];
 /// The highest surge, in basis points. Nodes compute the surge from riders and cars up to there.
@@ -66,13 +66,14 @@ const SURGE_MAX_BP: usize = 20_000;
 const LINE_SOUTH: f64 = 0.04;
 /// Quotes are compared in this part of a minute only, in milliseconds. Before it, a node may still
 /// have the last table.
-const QUOTED_MS: Range<u64> = 1_000..50_000;
+const QUOTE_WINDOW_MS: Range<u64> = 1_000..50_000;
 /// The limits of a request to one node.
-const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 2_000, try_ms: 2_000 };
+const NO_RETRY: RetryPolicy =
+    RetryPolicy { tries: 1, timeout_ms: 2_000, attempt_timeout_ms: 2_000 };
 
 /// What the operators did.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Done {
+pub struct OperatorStats {
     /// Acknowledged changes of the policy.
     pub changes: usize,
     /// Offers to drivers whom operators chose.
@@ -116,7 +117,7 @@ pub(super) struct Operators<'a> {
     trips: BTreeMap<TripId, (BookingId, DriverId)>,
     // At most one a second: an hour has 3,600, each with 16 bytes for every ride under way.
     lists: Vec<WholeList>,
-    done: Done,
+    done: OperatorStats,
     violations: Vec<Violation>,
 }
 
@@ -131,7 +132,7 @@ impl<'a> Operators<'a> {
     ) -> Result<Self, WorkloadError> {
         let addresses = client.addresses();
         let api = |node_index| {
-            client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(clock))
+            build_client(OneAddress(addresses.clone(), node_index), NO_RETRY, Arc::clone(clock))
         };
         let node_indexes = (0..addresses.node_count()).map(api).collect::<Result<_, _>>()?;
         let homes = people.drivers.iter().zip(&city.fleet);
@@ -156,7 +157,7 @@ impl<'a> Operators<'a> {
             riders: BTreeMap::new(),
             trips: BTreeMap::new(),
             lists: Vec::new(),
-            done: Done::default(),
+            done: OperatorStats::default(),
             violations: Vec::new(),
         })
     }
@@ -168,10 +169,11 @@ impl<'a> Operators<'a> {
         for (number, north) in PARKED_NORTH.into_iter().enumerate() {
             let Ok(at) = Point::from_degrees(lat + north, lng) else { continue };
             let mut new = sedan(&format!("parked {number}"));
-            new.vehicle.kind = PARKED;
+            new.vehicle.kind = PARKED_VEHICLE_TYPE;
             let call = client.api.register_driver(&new);
-            let driver = must(client, call, &mut self.rng).await?.driver_id;
-            let _on_duty = must(client, client.api.go_online(driver), &mut self.rng).await?;
+            let driver = send_expecting_success(client, call, &mut self.rng).await?.driver_id;
+            let _on_duty =
+                send_expecting_success(client, client.api.go_online(driver), &mut self.rng).await?;
             self.parked.push((driver, at));
         }
         Ok(())
@@ -184,7 +186,7 @@ impl<'a> Operators<'a> {
             self.change_prices(surge_min_bp).await;
             self.read_list().await;
             let node_index = self.rng.below(self.node_indexes.len());
-            self.look_at_cars(node_index).await;
+            self.check_parked_cars(node_index).await;
             for _ in 0..ACTIONS {
                 self.offer().await;
                 self.rate().await;
@@ -228,7 +230,8 @@ impl<'a> Operators<'a> {
         let driver = self.homes.keys().nth(self.rng.below(self.homes.len()));
         let Some((booking, driver)) = booking.zip(driver) else { return };
         let client = self.client;
-        let call = client.api.offer_to(booking.booking_id, *driver).within_ms(OPTIONAL_WITHIN_MS);
+        let call =
+            client.api.offer_to(booking.booking_id, *driver).within_ms(OPTIONAL_ACTION_TIMEOUT_MS);
         // It may be refused for many reasons. Then the search goes on without it.
         self.done.offers += usize::from(client.send(call, &mut self.rng).await.is_ok());
     }
@@ -236,11 +239,12 @@ impl<'a> Operators<'a> {
     /// Lets each side of a trip that has just ended rate it twice, at the same time. One rating at
     /// most may be stored.
     async fn rate(&mut self) {
-        let Some((trip, sides)) = self.ended() else { return };
+        let Some((trip, sides)) = self.next_ended_trip() else { return };
         for side in sides {
             let client = self.client;
             let mut other = self.rng.fork();
-            let call = |stars| client.api.rate(side, trip, stars).within_ms(OPTIONAL_WITHIN_MS);
+            let call =
+                |stars| client.api.rate(side, trip, stars).within_ms(OPTIONAL_ACTION_TIMEOUT_MS);
             let five = client.send(call(5), &mut self.rng);
             let four = client.send(call(4), &mut other);
             let (first, second) = tokio::join!(five, four);
@@ -253,7 +257,7 @@ impl<'a> Operators<'a> {
     }
 
     /// Returns a trip that has ended since the last look, with its rider and its driver.
-    fn ended(&mut self) -> Option<(TripId, [Party; 2])> {
+    fn next_ended_trip(&mut self) -> Option<(TripId, [Party; 2])> {
         let news = self.history.after(self.known);
         self.known += news.len();
         let mut last = None;
@@ -275,7 +279,7 @@ impl<'a> Operators<'a> {
     /// Reads the list of all bookings with a driver. Keeps it if no part is missing.
     async fn read_list(&mut self) {
         let from_ms = self.history.now_ms();
-        let read = timeout(LIST_WITHIN, self.assigned()).await;
+        let read = timeout(LIST_TIMEOUT, self.assigned()).await;
         let to_ms = self.history.now_ms();
         if let Ok(Some(bookings)) = read {
             self.lists.push(WholeList { from_ms, to_ms, bookings });
@@ -288,10 +292,10 @@ impl<'a> Operators<'a> {
         let mut listed = Vec::new();
         let mut cursor = String::new();
         loop {
-            let path = format!("/v1/bookings?state=ASSIGNED&limit={PAGE}{cursor}");
+            let path = format!("/v1/bookings?state=ASSIGNED&limit={PAGE_SIZE}{cursor}");
             let page: BookingList = self.read(&path).await?;
             if page.partial {
-                sleep(READ_AGAIN).await;
+                sleep(READ_RETRY_DELAY).await;
                 continue;
             }
             listed.extend(page.bookings.iter().map(|booking| booking.booking_id));
@@ -303,7 +307,7 @@ impl<'a> Operators<'a> {
     }
 
     /// Reports the positions of the parked cars to a node, and looks where it shows them to riders.
-    async fn look_at_cars(&mut self, node_index: usize) {
+    async fn check_parked_cars(&mut self, node_index: usize) {
         let now = self.clock.wall();
         let fix = |(driver_id, at): &(DriverId, Point)| DriverFix {
             driver_id: *driver_id,
@@ -318,7 +322,7 @@ impl<'a> Operators<'a> {
         let Some(Cars { cars }) = self.read_at(node_index, &path).await else { return };
         // Otherwise it is unknown to which minute the response belongs.
         if self.minute() == minute {
-            let parked = cars.iter().filter(|car| car.vehicle_type == PARKED);
+            let parked = cars.iter().filter(|car| car.vehicle_type == PARKED_VEHICLE_TYPE);
             let places: Vec<Point> = parked.filter_map(|car| car.at.point().ok()).collect();
             self.done.parked += places.len();
             self.shown.entry(minute).or_default().extend(places);
@@ -331,13 +335,13 @@ impl<'a> Operators<'a> {
 
     /// Reads a list, looks at the parked cars, and checks how soon changes apply on every node. No
     /// fault may occur meanwhile.
-    pub(super) async fn calm(&mut self) {
+    pub(super) async fn check_after_faults(&mut self) {
         self.read_list().await;
         for node_index in 0..self.node_indexes.len() {
-            self.look_at_cars(node_index).await;
+            self.check_parked_cars(node_index).await;
         }
         // The last change sets the lowest surge to 1, so quotes then show the table.
-        for tenths in (0..CALM_CHANGES).rev() {
+        for tenths in (0..CHANGES_AFTER_FAULTS).rev() {
             let Some(version) = self.change_prices(10_000 + 1_000 * tenths).await else {
                 let what = "the policy could not be changed after the last fault";
                 self.violations.push(Violation::new("documents", what));
@@ -346,23 +350,23 @@ impl<'a> Operators<'a> {
             let responded = self.client.mono();
             for node_index in 0..self.node_indexes.len() {
                 while !self.has(node_index, version).await {
-                    if self.client.mono().since(responded) > APPLIES_WITHIN_MS {
+                    if self.client.mono().since(responded) > PROPAGATION_TIMEOUT_MS {
                         let what =
                             format!("node {} lacked version {version} after 2 s", node_index + 1);
                         self.violations.push(Violation::new("documents", what));
                         break;
                     }
-                    sleep(LOOK_EVERY).await;
+                    sleep(POLL_INTERVAL).await;
                 }
             }
         }
         self.compare_quotes().await;
-        self.switch().await;
+        self.check_surge_switch().await;
     }
 
     /// Checks the surge that all nodes quote along a line through the first city.
     async fn compare_quotes(&mut self) {
-        while !QUOTED_MS.contains(&(self.clock.wall().0 % 60_000)) {
+        while !QUOTE_WINDOW_MS.contains(&(self.clock.wall().0 % 60_000)) {
             sleep(PAUSE).await;
         }
         let minute = self.minute();
@@ -400,7 +404,7 @@ impl<'a> Operators<'a> {
     }
 
     /// Turns surge off, checks that no node shows any two seconds later, and turns it on again.
-    async fn switch(&mut self) {
+    async fn check_surge_switch(&mut self) {
         let client = self.client;
         for off in [true, false] {
             let call = client.api.set_document("off.surge", 0, "", &json!(off));
@@ -409,7 +413,7 @@ impl<'a> Operators<'a> {
                 return;
             }
             if off {
-                sleep(Duration::from_millis(APPLIES_WITHIN_MS)).await;
+                sleep(Duration::from_millis(PROPAGATION_TIMEOUT_MS)).await;
                 self.surge_is_off().await;
             }
         }
@@ -429,7 +433,7 @@ impl<'a> Operators<'a> {
     }
 
     /// Checks the history, the lists and the rides, after all clients have stopped.
-    pub(super) async fn audit(mut self) -> (Done, Vec<Violation>) {
+    pub(super) async fn audit(mut self) -> (OperatorStats, Vec<Violation>) {
         match self.versions().await {
             Some(history) => {
                 let wrong = documents::check(&self.acked, &history).into_iter();
@@ -486,13 +490,14 @@ impl<'a> Operators<'a> {
             if let Some(read) = self.read_at(node_index, path).await {
                 return Some(read);
             }
-            sleep(READ_AGAIN).await;
+            sleep(READ_RETRY_DELAY).await;
         }
         None
     }
 
     async fn read_at<T: DeserializeOwned>(&self, node_index: usize, path: &str) -> Option<T> {
-        let text = timeout(READ_WITHIN, self.client.text_of(node_index, path)).await.ok()?.ok()?;
+        let text =
+            timeout(READ_TIMEOUT, self.client.get_text(node_index, path)).await.ok()?.ok()?;
         serde_json::from_str(&text).ok()
     }
 }

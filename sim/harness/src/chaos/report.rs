@@ -6,18 +6,18 @@ pub(super) mod table;
 mod timeline;
 
 use super::fault::Kind;
-use super::fault_record::{FaultRecord, OfKind};
+use super::fault_record::{FaultRecord, FaultStats};
 use super::invariants::Violation;
-use super::locate::{Probe, Served};
-use super::notifications::{Journal, NotificationFigures};
-use super::operators::Done;
+use super::locate::{LocationStats, Probe};
+use super::notifications::{DeliveryLog, NotificationStats};
+use super::operators::OperatorStats;
 use crate::bench::machine::Machine;
-use crate::chaos::counter_series::Second;
+use crate::chaos::counter_series::SecondStats;
 use crate::chaos::invariants;
 use crate::checker::liveness::availability::Availability;
 use crate::clients::counters::ClientCounters;
 use crate::report::Report;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ impl Verdict {
 
 /// The figures of the whole run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Figures {
+pub struct RunStats {
     /// From the first request to the end of the last fault, in seconds.
     pub wall_s: f64,
     /// Number of faults.
@@ -101,27 +101,27 @@ pub struct Figures {
     pub available_pct: f64,
     /// Time from SIGKILL to the first acknowledged write, over all partitions that the killed nodes
     /// led.
-    pub takeover_ms: Spread,
-    /// The same for paused and isolated nodes.
-    pub takeover_other_ms: Spread,
+    pub takeover_ms: Distribution,
+    /// Takeover times after paused and isolated nodes.
+    pub takeover_other_ms: Distribution,
     /// After many nodes were killed at once: from the last restart to the first acknowledged write,
     /// over all partitions.
-    pub restart_ms: Spread,
+    pub restart_ms: Distribution,
     /// Time from the end of a fault until all replicas had caught up. Leaves out faults after which
     /// a disk is copied.
-    pub whole_ms: Spread,
+    pub whole_ms: Distribution,
     /// How much too late ready tasks ran on this machine.
-    pub stall_ms: Spread,
+    pub stall_ms: Distribution,
     /// How locations were served during the whole run.
-    pub located: Served,
+    pub located: LocationStats,
     /// How locations were served during cuts.
-    pub located_in_cuts: Served,
+    pub located_in_cuts: LocationStats,
     /// What operators did.
-    pub operated: Done,
+    pub operated: OperatorStats,
     /// The pushes and SMS.
-    pub notifications: NotificationFigures,
+    pub notifications: NotificationStats,
     /// Time from an event to the first request for its push or SMS, in milliseconds.
-    pub notification_after_ms: Spread,
+    pub notification_after_ms: Distribution,
     /// If no invariant is violated: an upper bound for the probability that one fault violates an
     /// invariant, in percent, at 95 % confidence (rule of three).
     pub bound_pct: f64,
@@ -137,9 +137,9 @@ pub struct ChaosReport {
     /// The settings of the run.
     pub setup: Setup,
     /// The figures of the whole run.
-    pub figures: Figures,
+    pub figures: RunStats,
     /// The figures of each kind of fault.
-    pub by_kind: BTreeMap<Kind, OfKind>,
+    pub by_kind: BTreeMap<Kind, FaultStats>,
     /// The violations.
     pub violations: Vec<Violation>,
     /// The first late requests, with all their tries.
@@ -147,65 +147,68 @@ pub struct ChaosReport {
     /// All faults.
     pub faults: Vec<FaultRecord>,
     /// The readings of each second.
-    pub seconds: Vec<Second>,
+    pub seconds: Vec<SecondStats>,
     /// The report of the riders and drivers.
     pub city: Report,
 }
 
 /// Everything that a report is computed from.
-pub(super) struct Sources<'a> {
+pub(super) struct ChaosReportInputs<'a> {
     pub(super) setup: Setup,
     pub(super) records: Vec<FaultRecord>,
-    pub(super) seconds: Vec<Second>,
+    pub(super) seconds: Vec<SecondStats>,
     pub(super) looks: Vec<Probe>,
-    pub(super) stall_ms: Spread,
+    pub(super) stall_ms: Distribution,
     /// When the last fault had ended, in milliseconds of the run.
     pub(super) ended_ms: u64,
     /// Requests begun until then, and those with a final response.
     pub(super) requested: u64,
     pub(super) settled: u64,
     pub(super) counters: &'a ClientCounters,
-    pub(super) fallen: Vec<String>,
+    pub(super) unexpected_exits: Vec<String>,
     pub(super) panics: Vec<String>,
-    pub(super) hopeless: bool,
+    pub(super) unrecovered: bool,
     pub(super) availability: Availability,
     /// What operators did, and the violations that they found.
-    pub(super) operated: Done,
+    pub(super) operated: OperatorStats,
     pub(super) found: Vec<Violation>,
     /// What the services for push and SMS have delivered.
-    pub(super) journal: Journal,
+    pub(super) journal: DeliveryLog,
     /// Time from events to the requests for their notifications.
-    pub(super) notification_after_ms: Spread,
+    pub(super) notification_after_ms: Distribution,
     pub(super) city: Report,
 }
 
 impl ChaosReport {
     /// Computes the figures and the verdict.
-    pub(super) fn of(sources: Sources<'_>) -> Self {
-        let Sources { setup, records, seconds, looks, counters, city, .. } = sources;
+    pub(super) fn of(sources: ChaosReportInputs<'_>) -> Self {
+        let ChaosReportInputs { setup, records, seconds, looks, counters, city, .. } = sources;
         let done = || records.iter().filter(|record| record.skipped.is_none());
-        let mut by_kind: BTreeMap<Kind, OfKind> = BTreeMap::new();
+        let mut by_kind: BTreeMap<Kind, FaultStats> = BTreeMap::new();
         for kind in &setup.kinds {
-            by_kind.insert(*kind, OfKind::of(done().filter(|one| one.kind == *kind)));
+            by_kind.insert(*kind, FaultStats::of(done().filter(|one| one.kind == *kind)));
         }
         let mut violations: Vec<Violation> = Vec::new();
         let checked = city.violations.iter();
         violations.extend(checked.map(|one| Violation::new(one.invariant(), one.to_string())));
         violations
-            .extend(city.harm.wrongs().into_iter().map(|what| Violation::new("converges", what)));
+            .extend(city.harm.problems().into_iter().map(|what| Violation::new("converges", what)));
         if city.ended.stuck_riders > 0 {
             let what = format!("{} riders still waited at the end", city.ended.stuck_riders);
             violations.push(Violation::new("not ended", what));
         }
         violations.extend(sources.found);
-        violations.extend(invariants::recovers(&records));
-        violations.extend(invariants::responses(&counters.outcomes()));
-        violations.extend(invariants::notifications(&sources.journal));
-        violations.extend(invariants::locations(&records, &looks, setup.nodes));
-        violations.extend(sources.fallen.into_iter().map(|what| Violation::new("stands", what)));
+        violations.extend(invariants::check_recovery(&records));
+        violations.extend(invariants::check_responses(&counters.outcomes()));
+        violations.extend(invariants::check_no_duplicate_notifications(&sources.journal));
+        violations.extend(invariants::check_locations(&records, &looks, setup.nodes));
+        violations.extend(
+            sources.unexpected_exits.into_iter().map(|what| Violation::new("stands", what)),
+        );
         violations.extend(sources.panics.into_iter().map(|what| Violation::new("no panic", what)));
         let requested = (sources.requested, sources.settled);
-        let mut void = invariants::void(&setup.kinds, &by_kind, requested, sources.hopeless);
+        let mut void =
+            invariants::invalid_run_reasons(&setup.kinds, &by_kind, requested, sources.unrecovered);
         void.extend(city.void.clone());
         let notifications = sources.journal.figures;
         if notifications.pushes == 0 || notifications.sms == 0 {
@@ -223,7 +226,7 @@ impl ChaosReport {
         let wall_s = sources.ended_ms as f64 / 1000.0;
         let whole = done().filter(|one| !matches!(one.kind, Kind::Wipe | Kind::JoinDrain));
         let whole = whole.filter_map(|one| Some(one.whole_after_ms? as f64)).collect();
-        let figures = Figures {
+        let figures = RunStats {
             wall_s,
             faults,
             availability: sources.availability,
@@ -238,9 +241,9 @@ impl ChaosReport {
             takeover_ms: spread(&[Kind::Kill]),
             takeover_other_ms: spread(&[Kind::Pause, Kind::Isolate]),
             restart_ms: spread(&[Kind::KillMajority, Kind::KillAll]),
-            whole_ms: Spread::of(whole),
+            whole_ms: Distribution::of(whole),
             stall_ms: sources.stall_ms,
-            located: Served::of(looks.iter()),
+            located: LocationStats::of(looks.iter()),
             located_in_cuts: invariants::served_in_cuts(&records, &looks),
             operated: sources.operated,
             notifications,
@@ -264,17 +267,17 @@ impl ChaosReport {
 }
 
 /// The takeover times of these kinds.
-fn takeovers<'a>(records: impl Iterator<Item = &'a FaultRecord>, kinds: &[Kind]) -> Spread {
+fn takeovers<'a>(records: impl Iterator<Item = &'a FaultRecord>, kinds: &[Kind]) -> Distribution {
     let of_kinds = records.filter(|record| kinds.contains(&record.kind));
     let times = of_kinds.flat_map(|record| &record.takeover);
-    Spread::of(times.filter_map(|first| Some(first.after_ms? as f64)).collect())
+    Distribution::of(times.filter_map(|first| Some(first.after_ms? as f64)).collect())
 }
 
 fn percent(part: u64, of: u64) -> f64 {
     part as f64 * 100.0 / of.max(1) as f64
 }
 
-fn available_pct(seconds: &[Second]) -> f64 {
+fn available_pct(seconds: &[SecondStats]) -> f64 {
     let checked = seconds.iter().filter(|second| !second.apart);
     let mut all = 0;
     let mut good = 0;

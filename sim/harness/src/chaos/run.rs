@@ -4,13 +4,13 @@
 use super::args::Settings;
 use super::backups::Backups;
 use super::fault::Kind;
-use super::locate::Locator;
+use super::fault_runner::{FaultRunner, RunState};
+use super::locate::LocationProber;
 use super::network::Network;
 use super::notifications::NotificationServices;
 use super::operators::Operators;
-use super::report::{ChaosReport, Setup, Sources};
-use super::stage::{Board, Stage};
-use super::view::View;
+use super::report::{ChaosReport, ChaosReportInputs, Setup};
+use super::view::ProgressView;
 use crate::bench::machine::Machine;
 use crate::chaos::counter_series::CounterSeries;
 use crate::chaos::cpu_limit::SmallDisk;
@@ -19,7 +19,7 @@ use crate::checker::incidents::check_incidents;
 use crate::checker::liveness::availability;
 use crate::checker::payments::check_payments;
 use crate::checker::{self, liveness};
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::{City, synthetic};
 use crate::clients::client::Client;
 use crate::clients::constant_load::ConstantLoad;
@@ -30,19 +30,21 @@ use crate::clients::payments::{CASH, read_payments};
 use crate::clients::readback::read_back;
 use crate::clients::register::use_wallet;
 use crate::clients::stall_probe;
-use crate::clients::workload::{Ended, People, Workload};
-use crate::demo::nemesis::Nemesis;
-use crate::demo::{Failure, cities, millis, payments, secret};
-use crate::events::{Bus, NatsServer};
+use crate::clients::workload::{People, Workload, WorkloadOutcome};
+use crate::demo::{Failure, cities, cluster_key, millis, payments};
+use crate::events::{EventConsumer, NatsServer};
 use crate::history::History;
 use crate::nodes::flags;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::Plan;
-use crate::nodes::takeover::{By, Probes};
+use crate::nodes::takeover::{ProbeKind, Probes};
 use crate::payments::Faults;
 use crate::random::SeededRng;
-use crate::report::progress::say;
+use crate::report::faults::ReplicaHealth;
+use crate::report::progress::print_status;
 use crate::report::{
-    Harm, IncidentFigures, PaymentFigures, PhoneFigures, Report, Run, Sources as CitySources,
+    FaultReport, IncidentStats, PaymentStats, PhoneBackupStats, Report,
+    ReportInputs as CitySources, RunSettings,
 };
 use crate::rounding::saturating_round;
 use crate::scheduler_delay::SchedulerDelay;
@@ -98,7 +100,7 @@ impl Settings {
         flags.push("--insecure-dev-auth".into());
         let program = self.program.clone();
         let nodes = self.nodes;
-        let key = secret(self.seed);
+        let key = cluster_key(self.seed);
         Plan { program, nodes, directory: directory.into(), flags, key, edge: false }
     }
 
@@ -124,7 +126,7 @@ impl Settings {
         );
         Setup {
             command,
-            machine: Machine::this(),
+            machine: Machine::detect(),
             build: if cfg!(debug_assertions) { "debug" } else { "release" },
             net: network.as_str(),
             nodes: self.nodes,
@@ -139,14 +141,14 @@ impl Settings {
     }
 
     #[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
-    pub(super) async fn play(
+    pub(super) async fn run_scenario(
         self,
-        nemesis: &Nemesis,
+        injector: &FaultInjector,
         network: &Network,
         disk: Option<&SmallDisk>,
         left_out: Vec<Kind>,
         clock: &Arc<dyn Clock>,
-        mut events: Option<(NatsServer, Bus)>,
+        mut events: Option<(NatsServer, EventConsumer)>,
     ) -> Result<(ChaosReport, Arc<History>), Failure> {
         let seed = self.seed;
         let habits = self.habits();
@@ -155,7 +157,7 @@ impl Settings {
         let history = Arc::new(History::begin(Arc::clone(clock)));
         let load = ConstantLoad { riders: self.riders, operations: self.rate };
         let workload = Workload::new(
-            nemesis.addresses(),
+            injector.addresses(),
             Arc::clone(&history),
             Arc::clone(&counters),
             Arc::clone(clock),
@@ -164,15 +166,15 @@ impl Settings {
         )?
         .steady(Some(load))
         .in_cities(synthetic::town_of)
-        .backing_up(true)
-        .notified()
-        .paying(self.provider.clone())?;
+        .with_trip_backups(true)
+        .with_notifications()
+        .with_payments(self.provider.clone())?;
         let cards = workload.payments();
         let client = workload.client().clone();
-        nemesis.all_ready(&client).await?;
-        say("nodes are ready; registering drivers and riders");
-        let (people, probes) = self.settle(nemesis, &workload, &client, &city).await?;
-        let run = Run {
+        injector.all_ready(&client).await?;
+        print_status("nodes are ready; registering drivers and riders");
+        let (people, probes) = self.register_users(injector, &workload, &client, &city).await?;
+        let run = RunSettings {
             city: city.name.clone(),
             seed,
             speed: self.speed,
@@ -186,32 +188,34 @@ impl Settings {
         };
         let mut operators = Operators::new(&client, &history, (&city, &people), clock, seed)?;
         operators.park_cars().await?;
-        let emergencies = self.emergencies(nemesis, &history, clock)?;
+        let emergencies = self.emergencies(injector, &history, clock)?;
         let limits = flags::limits(&habits, &city.roads);
         let open = workload.open(city, &people).await?;
-        let board = Board::new(Arc::clone(clock), self.lasts);
-        let addresses = nemesis.addresses();
+        let board = RunState::new(Arc::clone(clock), self.lasts);
+        let addresses = injector.addresses();
         let locator =
-            Locator::place(&client, &addresses, Arc::clone(clock), board.began(), seed).await?;
-        let pulse = CounterSeries::new(Arc::clone(&counters), Arc::clone(clock), board.began());
+            LocationProber::register(&client, &addresses, Arc::clone(clock), board.began(), seed)
+                .await?;
+        let counter_series =
+            CounterSeries::new(Arc::clone(&counters), Arc::clone(clock), board.began());
         let stall = SchedulerDelay::watch(Arc::clone(clock));
-        let view = View::new(board.ends_ms());
-        let of_services = if self.kinds.is_empty() { Faults::default() } else { Faults::ALL };
+        let view = ProgressView::new(board.ends_ms());
+        let service_faults = if self.kinds.is_empty() { Faults::default() } else { Faults::ALL };
         if let Some(provider) = &self.provider {
-            provider.notify(nemesis.addresses(), seed);
-            provider.set_faults(of_services);
+            provider.notify(injector.addresses(), seed);
+            provider.set_faults(service_faults);
             provider.emulator().set_response_ms(payments::RESPONSE_MS);
         }
         if let Some(notifications) = &self.notifications {
-            notifications.set_faults(of_services);
+            notifications.set_faults(service_faults);
         }
-        say("riders start booking");
-        let voice = view.voice();
-        let stage = Stage {
-            nemesis,
+        print_status("riders start booking");
+        let printer = view.printer();
+        let runner = FaultRunner {
+            injector,
             client: &client,
             counters: &counters,
-            voice: &voice,
+            printer: &printer,
             probes: &probes,
             locator: &locator,
             network,
@@ -220,15 +224,15 @@ impl Settings {
         };
         counters.set_stable(false);
         let before = (counters.requested.get(), counters.settled.get());
-        let backups = Backups::new(&self.program, nemesis);
+        let backups = Backups::new(&self.program, injector);
         let (close, closing) = watch::channel(false);
         let failing_broker = events.as_mut().filter(|_| !self.kinds.is_empty());
-        let (ended, played): (Ended, Result<(u64, u64, u64), Failure>) = tokio::select! {
+        let (ended, result): (WorkloadOutcome, Result<(u64, u64, u64), Failure>) = tokio::select! {
             both = async {
                 tokio::join!(open.run(closing), async {
                     let over = AtomicBool::new(false);
                     let faults = async {
-                        let done = stage.play(&self.kinds, seed).await;
+                        let done = runner.run(&self.kinds, seed).await;
                         over.store(true, Ordering::Relaxed);
                         if let Some(provider) = &self.provider {
                             provider.set_faults(Faults::default());
@@ -244,7 +248,7 @@ impl Settings {
                     let operated = async {
                         let (done, ()) = tokio::join!(faults, Box::pin(operators.work(&over)));
                         if done.is_ok() {
-                            Box::pin(operators.calm()).await;
+                            Box::pin(operators.check_after_faults()).await;
                         }
                         tokio::time::sleep(COOL_DOWN).await;
                         done
@@ -264,20 +268,18 @@ impl Settings {
             never = locator.watch() => match never {},
             never = backups.take() => match never {},
             never = stall_probe::watch(&client, &history) => match never {},
-            never = pulse.watch() => match never {},
+            never = counter_series.watch() => match never {},
             never = stop_broker(failing_broker, seed) => match never {},
         };
         view.clear();
-        let (ended_ms, requested, settled) = played?;
-        say("all riders are done; reading all records back");
+        let (ended_ms, requested, settled) = result?;
+        print_status("all riders are done; reading all records back");
         if let Some(cards) = &cards {
             Box::pin(cards.finish(seed)).await;
         }
         let seen = history.read();
-        let (in_the_end, at_end) = tokio::join!(
-            crate::demo::whole_at_end(nemesis, &client),
-            read_back(&client, &seen, seed)
-        );
+        let (replica_health, at_end) =
+            tokio::join!(ReplicaHealth::check(injector, &client), read_back(&client, &seen, seed));
         let mut violations = checker::check(&seen, &at_end);
         let began_ms = history.ms(board.began());
         let faults = board.times();
@@ -290,12 +292,12 @@ impl Settings {
         violations.extend(not_served);
         let mut sent = None;
         let mut event_times = BTreeMap::new();
-        if let Some((server, bus)) = &mut events {
-            if let Err(error) = server.calm().await {
-                say(&format!("the NATS server does not start again: {error}"));
+        if let Some((server, consumer)) = &mut events {
+            if let Err(error) = server.ensure_running().await {
+                print_status(&format!("failed to restart the NATS server: {error}"));
             }
-            let (figures, of_events) = bus.finish(&at_end).await;
-            event_times = bus.times();
+            let (figures, of_events) = consumer.finish(&at_end).await;
+            event_times = consumer.times();
             violations.extend(of_events);
             sent = Some(figures);
         }
@@ -303,23 +305,23 @@ impl Settings {
         if let Some(cards) = &cards {
             let mut read = Box::pin(read_payments(cards, &people.drivers, &**clock, seed)).await;
             if let Some(provider) = &self.provider {
-                let node = nemesis.addresses().at(0);
+                let node = injector.addresses().at(0);
                 read.differences = payments::reconcile(&self.program, provider, node).await;
             }
             violations.extend(check_payments(&history.read(), &read));
-            paid = Some(PaymentFigures::of(&read));
+            paid = Some(PaymentStats::of(&read));
         }
         let mut called = None;
         if let Some(emergencies) = &emergencies {
             let names =
-                (0..self.nodes).map(|node_index| nemesis.cluster().name(node_index)).collect();
+                (0..self.nodes).map(|node_index| injector.cluster().name(node_index)).collect();
             let read = Box::pin(emergencies.records(names)).await;
             let seen = history.read();
             violations.extend(check_incidents(&seen, &read));
             let disturbed = |at_ms: u64| {
                 faults.iter().any(|fault| fault.contains(&at_ms.saturating_sub(began_ms)))
             };
-            called = Some(IncidentFigures::of(&seen, &read.alarms, disturbed));
+            called = Some(IncidentStats::of(&seen, &read.alarms, disturbed));
         }
         let (operated, mut found) = Box::pin(operators.audit()).await;
         // The checks above know nothing of these rides, so they come last.
@@ -329,13 +331,14 @@ impl Settings {
             let rides = honest_rides::take(&client, &**clock, place, Some(CASH), seed).await;
             violations.extend(checker::bills::check(rides));
         }
-        let node_counters = nemesis.counters(&client, self.nodes).await;
+        let node_counters = injector.counters(&client, self.nodes).await;
         violations.extend(Box::pin(backups.restore_and_check(&client, &seen, seed)).await?);
-        let run = Run { requests: usize::try_from(ended.rides).unwrap_or(usize::MAX), ..run };
+        let run =
+            RunSettings { requests: usize::try_from(ended.rides).unwrap_or(usize::MAX), ..run };
         let city = Report::of(CitySources {
             run,
             ended,
-            harm: Harm { whole: Some(in_the_end), ..Harm::default() },
+            harm: FaultReport { whole: Some(replica_health), ..FaultReport::default() },
             habits,
             counters: &counters,
             seen: &seen,
@@ -344,29 +347,30 @@ impl Settings {
             references: Vec::new(),
             violations,
         });
-        let phones = Some(PhoneFigures::of(&seen));
+        let phones = Some(PhoneBackupStats::of(&seen));
         let liveness = Some(coverage);
         let city =
             Report { liveness, payments: paid, incidents: called, events: sent, phones, ..city };
-        let panics = panics(&nemesis.cluster().logs());
+        let panics = panics(&injector.cluster().logs());
         let journal =
             self.notifications.as_ref().map(NotificationServices::journal).unwrap_or_default();
         if events.is_some() {
-            found.extend(invariants::notifications_are_true(&journal, event_times.keys()));
+            found
+                .extend(invariants::check_notifications_match_events(&journal, event_times.keys()));
         }
-        let report = ChaosReport::of(Sources {
+        let report = ChaosReport::of(ChaosReportInputs {
             setup: self.setup(network, left_out),
             records: board.records(),
-            seconds: pulse.seconds(),
+            seconds: counter_series.seconds(),
             looks: locator.looks(),
-            stall_ms: stall.so_far(),
+            stall_ms: stall.snapshot(),
             ended_ms,
             requested: requested - before.0,
             settled: settled - before.1,
             counters: &counters,
-            fallen: board.fallen(),
+            unexpected_exits: board.unexpected_exits(),
             panics,
-            hopeless: board.is_hopeless(),
+            unrecovered: board.cannot_recover(),
             availability,
             operated,
             found,
@@ -380,7 +384,7 @@ impl Settings {
     /// Creates the callers and the support team, and lets the dispatch centre fail now and then.
     fn emergencies(
         &self,
-        nemesis: &Nemesis,
+        injector: &FaultInjector,
         history: &Arc<History>,
         clock: &Arc<dyn Clock>,
     ) -> Result<Option<Emergencies>, WorkloadError> {
@@ -388,21 +392,21 @@ impl Settings {
         if !self.kinds.is_empty() {
             centre.centre().set_faults(CentreFaults::ONE_IN_TEN);
         }
-        let addresses = (nemesis.addresses(), nemesis.sos_addresses());
+        let addresses = (injector.addresses(), injector.sos_addresses());
         let centre = Arc::clone(centre);
         Ok(Some(Emergencies::new(addresses, centre, history, clock, self.seed)?))
     }
 
     /// Registers all users, and one probe in each partition.
-    async fn settle(
+    async fn register_users(
         &self,
-        nemesis: &Nemesis,
+        injector: &FaultInjector,
         workload: &Workload,
         client: &Client,
         city: &City,
     ) -> Result<(People, Probes), Failure> {
         let all = async {
-            cities::open(nemesis, client, &[], self.seed).await?;
+            cities::open(injector, client, &[], self.seed).await?;
             let people = workload.register(city).await?;
             if let Some(payments) = workload.payments() {
                 let mut rng = SeededRng::of(self.seed, "wallets");
@@ -410,23 +414,24 @@ impl Settings {
                     use_wallet(client, &payments, *rider, &cities::currencies(), &mut rng).await?;
                 }
             }
-            let mut groups = nemesis.partitions(client).await.groups();
+            let mut groups = injector.partitions(client).await.groups();
             groups.remove(&0);
-            let clock = Arc::clone(&nemesis.clock);
-            let probes = Probes::place(client, (&groups, By::Writes), clock, self.seed).await?;
+            let clock = Arc::clone(&injector.clock);
+            let probes =
+                Probes::register(client, (&groups, ProbeKind::Writes), clock, self.seed).await?;
             Ok::<_, Failure>((people, probes))
         };
         tokio::select! {
             all = all => all,
-            died = nemesis.watch() => Err(died.into()),
+            died = injector.wait_for_exit() => Err(died.into()),
         }
     }
 }
 
 /// Kills the NATS server now and then, until it is dropped.
-async fn stop_broker(events: Option<&mut (NatsServer, Bus)>, seed: u64) -> Infallible {
+async fn stop_broker(events: Option<&mut (NatsServer, EventConsumer)>, seed: u64) -> Infallible {
     match events {
-        Some((server, _)) => server.fail(seed).await,
+        Some((server, _)) => server.crash_repeatedly(seed).await,
         None => std::future::pending().await,
     }
 }

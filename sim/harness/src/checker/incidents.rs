@@ -54,12 +54,12 @@ impl IncidentInvariant {
 }
 
 /// How long a tap may wait for a response while some node serves.
-const ACCEPTED_WITHIN_MS: u64 = 2_000;
+const ACCEPT_DEADLINE_MS: u64 = 2_000;
 /// How long the dispatch centre may lack an emergency: 5 s until agents must call, and 2 s for the
 /// next member.
-const DELIVERED_WITHIN_MS: u64 = 7_000;
+const DELIVERY_DEADLINE_MS: u64 = 7_000;
 /// How late a task is seen: the lists are read once a second, and a response may take another one.
-const LOOK_MS: u64 = 2_000;
+const POLL_LAG_MS: u64 = 2_000;
 
 /// What clients saw of an incident.
 #[derive(Debug, Default)]
@@ -82,9 +82,9 @@ struct Timeline {
 }
 
 /// Collects violations.
-struct Found(Vec<Violation>);
+struct Violations(Vec<Violation>);
 
-impl Found {
+impl Violations {
     fn add(&mut self, rule: IncidentInvariant, what: impl Into<String>) {
         self.0.push(Violation::Incident { rule, what: what.into() });
     }
@@ -92,7 +92,7 @@ impl Found {
 
 /// Checks the emergencies of a run. Returns the violations sorted, without duplicates.
 pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) -> Vec<Violation> {
-    let mut found = Found(Vec::new());
+    let mut found = Violations(Vec::new());
     let timelines = timelines(observations, &mut found);
     for (incident, timeline) in &timelines {
         taps_get_responses(*incident, timeline, at_end, &mut found);
@@ -102,18 +102,18 @@ pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) ->
             found.add(IncidentInvariant::Complete, what);
         }
     }
-    nobody_is_informed_for_nothing(&timelines, at_end, &mut found);
+    no_false_alarms(&timelines, at_end, &mut found);
     for (node, read) in &at_end.nodes {
         let Some(shown) = read.is() else {
             found.0.push(Violation::Unreadable { record: format!("the emergencies of {node}") });
             continue;
         };
         for (incident, timeline) in &timelines {
-            a_node_has_all(node, (*incident, timeline), shown.get(incident), &mut found);
+            a_node_has_all_entries(node, (*incident, timeline), shown.get(incident), &mut found);
         }
     }
     nodes_agree(at_end, &mut found);
-    let Found(mut found) = found;
+    let Violations(mut found) = found;
     found.sort_unstable();
     found.dedup();
     found
@@ -125,7 +125,7 @@ fn of<'a>(timelines: &'a mut Timelines, incident: &IncidentId) -> &'a mut Timeli
     timelines.entry(*incident).or_default()
 }
 
-fn timelines(observations: &[Observation], found: &mut Found) -> Timelines {
+fn timelines(observations: &[Observation], found: &mut Violations) -> Timelines {
     let mut timelines = Timelines::new();
     for Observation { at_ms, operation } in observations {
         let Operation::Incident(what) = operation else { continue };
@@ -162,10 +162,10 @@ fn taps_get_responses(
     incident: IncidentId,
     timeline: &Timeline,
     at_end: &IncidentsAtEnd,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     for (entry, (sent_ms, _)) in &timeline.taps {
-        let Some(due_ms) = at_end.reach.first_after(*sent_ms, ACCEPTED_WITHIN_MS) else { continue };
+        let Some(due_ms) = at_end.reach.first_after(*sent_ms, ACCEPT_DEADLINE_MS) else { continue };
         let responded_ms = timeline.responded.get(entry);
         if responded_ms.is_none_or(|at| *at > due_ms) {
             let responded = responded_ms.map_or("never".to_owned(), |at| format!("at {at} ms"));
@@ -183,13 +183,13 @@ fn the_centre_is_informed(
     incident: IncidentId,
     timeline: &Timeline,
     at_end: &IncidentsAtEnd,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     for (before, (sent_ms, reopens)) in (0u32..).zip(timeline.taps.values()) {
         if before > 0 && !reopens {
             continue;
         }
-        let due_ms = at_end.reach.first_after(*sent_ms, DELIVERED_WITHIN_MS);
+        let due_ms = at_end.reach.first_after(*sent_ms, DELIVERY_DEADLINE_MS);
         let Some(due_ms) = due_ms else { continue };
         let ends_before = |(taps, at): (&u32, &u64)| *taps > before && *at < due_ms;
         if timeline.close_requested.iter().any(ends_before) {
@@ -199,7 +199,7 @@ fn the_centre_is_informed(
         let informed = alarms.any(|alarm| {
             alarm.incident == incident && alarm.round == before && alarm.at_ms <= due_ms
         });
-        let seen_by = *sent_ms..=due_ms + LOOK_MS;
+        let seen_by = *sent_ms..=due_ms + POLL_LAG_MS;
         if !informed && !timeline.shown.iter().any(|at| seen_by.contains(at)) {
             let what = format!(
                 "{incident}: after the tap at {sent_ms} ms, neither the dispatch centre nor agents \
@@ -211,11 +211,7 @@ fn the_centre_is_informed(
 }
 
 /// Checks that the dispatch centre gets an emergency again only after an agent has closed it.
-fn nobody_is_informed_for_nothing(
-    timelines: &Timelines,
-    at_end: &IncidentsAtEnd,
-    found: &mut Found,
-) {
+fn no_false_alarms(timelines: &Timelines, at_end: &IncidentsAtEnd, found: &mut Violations) {
     for AlarmLine { incident, round, at_ms } in &at_end.alarms {
         let timeline = timelines.get(incident);
         let is_due =
@@ -229,11 +225,11 @@ fn nobody_is_informed_for_nothing(
     }
 }
 
-fn a_node_has_all(
+fn a_node_has_all_entries(
     node: &str,
     (incident, timeline): (IncidentId, &Timeline),
     shown: Option<&IncidentAtEnd>,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     let Some(IncidentAtEnd { state, taps, trail, .. }) = shown else {
         // Without a response, nobody has promised to store it.
@@ -268,7 +264,7 @@ fn a_node_has_all(
     }
 }
 
-fn nodes_agree(at_end: &IncidentsAtEnd, found: &mut Found) {
+fn nodes_agree(at_end: &IncidentsAtEnd, found: &mut Violations) {
     let mut nodes = at_end.nodes.iter().filter_map(|(node, read)| Some((node, read.is()?)));
     let Some((first, expected)) = nodes.next() else { return };
     for (node, shown) in nodes {

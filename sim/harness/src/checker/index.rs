@@ -87,7 +87,7 @@ impl Index {
 
     /// The earliest time at which a trip may have been over: when a client first sent a request to
     /// end or cancel it.
-    pub(super) fn over_from(&self, trip: TripId, booking: BookingId) -> u64 {
+    pub(super) fn earliest_end_ms(&self, trip: TripId, booking: BookingId) -> u64 {
         let requested = [self.end_requested.get(&trip), self.cancel_requested.get(&booking)];
         requested.into_iter().flatten().copied().min().unwrap_or(u64::MAX)
     }
@@ -95,7 +95,7 @@ impl Index {
     /// The earliest time at which the booking of a trip may have changed to a better driver: when
     /// another driver was shown an offer after this one. The response to this driver's accept may
     /// arrive later than that.
-    pub(super) fn left_from(&self, accept: &Accept) -> u64 {
+    pub(super) fn earliest_reassignment_ms(&self, accept: &Accept) -> u64 {
         let seen = || self.offers_seen.get(&accept.booking).into_iter().flatten();
         let first_seen =
             seen().filter(|(.., offer)| *offer == accept.offer).map(|(at_ms, ..)| *at_ms).min();

@@ -11,7 +11,7 @@
 //! is needed, unlike for registers that can take the same value twice.
 
 use super::Violation;
-use crate::history::{Observation, Operation, Shown};
+use crate::history::{Observation, ObservedState, Operation};
 use std::collections::{BTreeMap, btree_map};
 
 /// A response that shows a record.
@@ -23,13 +23,10 @@ struct RecordRead<'a> {
     state: &'a str,
 }
 
-pub(super) fn what_is_shown_never_goes_back(
-    observations: &[Observation],
-    found: &mut Vec<Violation>,
-) {
+pub(super) fn reads_never_go_back(observations: &[Observation], found: &mut Vec<Violation>) {
     let mut of_record: BTreeMap<&str, Vec<RecordRead<'_>>> = BTreeMap::new();
     for Observation { at_ms, operation } in observations {
-        if let Operation::Shown(Shown { record, sent_ms, step, state }) = operation {
+        if let Operation::Shown(ObservedState { record, sent_ms, step, state }) = operation {
             let sent_ms = *sent_ms;
             let responded_ms = *at_ms;
             let step = *step;
@@ -41,24 +38,24 @@ pub(super) fn what_is_shown_never_goes_back(
             });
         }
     }
-    for (record, mut looks) in of_record {
-        looks.sort_unstable_by_key(|look| look.responded_ms);
-        steps_never_fall(record, &looks, found);
-        as_many_steps_are_one_state(record, &looks, found);
+    for (record, mut reads) in of_record {
+        reads.sort_unstable_by_key(|look| look.responded_ms);
+        steps_are_monotonic(record, &reads, found);
+        equal_step_counts_have_equal_state(record, &reads, found);
     }
 }
 
-fn steps_never_fall(record: &str, looks: &[RecordRead<'_>], found: &mut Vec<Violation>) {
+fn steps_are_monotonic(record: &str, reads: &[RecordRead<'_>], found: &mut Vec<Violation>) {
     // For each number of responses, the one of these with the most steps.
     let mut furthest: Vec<RecordRead<'_>> = Vec::new();
-    for look in looks {
+    for look in reads {
         let before = furthest.last().filter(|before| before.step >= look.step);
         furthest.push(*before.unwrap_or(look));
     }
-    for look in looks {
+    for look in reads {
         // A response that arrived in the same millisecond as the request was sent may have been
         // earlier or later.
-        let before = looks.partition_point(|other| other.responded_ms < look.sent_ms);
+        let before = reads.partition_point(|other| other.responded_ms < look.sent_ms);
         let Some(before) = before.checked_sub(1).map(|last| furthest[last]) else { continue };
         if look.step < before.step {
             found.push(Violation::WentBack {
@@ -72,9 +69,13 @@ fn steps_never_fall(record: &str, looks: &[RecordRead<'_>], found: &mut Vec<Viol
     }
 }
 
-fn as_many_steps_are_one_state(record: &str, looks: &[RecordRead<'_>], found: &mut Vec<Violation>) {
+fn equal_step_counts_have_equal_state(
+    record: &str,
+    reads: &[RecordRead<'_>],
+    found: &mut Vec<Violation>,
+) {
     let mut known: BTreeMap<u64, RecordRead<'_>> = BTreeMap::new();
-    for look in looks {
+    for look in reads {
         match known.entry(look.step) {
             btree_map::Entry::Vacant(new) => {
                 new.insert(*look);
@@ -97,10 +98,10 @@ fn as_many_steps_are_one_state(record: &str, looks: &[RecordRead<'_>], found: &m
 mod tests {
     use super::*;
 
-    fn violations(looks: &[(u64, u64, u64, &str)]) -> usize {
+    fn violations(reads: &[(u64, u64, u64, &str)]) -> usize {
         let shown = |(sent_ms, at_ms, step, state): &(u64, u64, u64, &str)| Observation {
             at_ms: *at_ms,
-            operation: Operation::Shown(Shown {
+            operation: Operation::Shown(ObservedState {
                 record: "booking 1".into(),
                 sent_ms: *sent_ms,
                 step: *step,
@@ -108,8 +109,8 @@ mod tests {
             }),
         };
         let mut found = Vec::new();
-        let seen: Vec<Observation> = looks.iter().map(shown).collect();
-        what_is_shown_never_goes_back(&seen, &mut found);
+        let seen: Vec<Observation> = reads.iter().map(shown).collect();
+        reads_never_go_back(&seen, &mut found);
         found.len()
     }
 

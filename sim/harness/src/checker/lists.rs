@@ -64,7 +64,7 @@ fn assigned(index: &Index) -> BTreeMap<BookingId, (u64, u64)> {
     let has_ended =
         |accept: &&Accept| index.steps.contains(&(accept.trip, accept.driver, Step::End));
     let span = |accept: &Accept| {
-        let until_ms = index.over_from(accept.trip, accept.booking);
+        let until_ms = index.earliest_end_ms(accept.trip, accept.booking);
         (accept.booking, (accept.at_ms, until_ms))
     };
     index.accepts.iter().filter(has_ended).map(span).collect()

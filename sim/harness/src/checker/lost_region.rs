@@ -20,9 +20,9 @@ const RESTORED_MIN_BP: usize = 9_999;
 pub struct LostRegion {
     /// The trips that were under way, by what drivers knew.
     pub under_way: BTreeSet<TripId>,
-    /// Those of which a phone had a copy.
+    /// Trips under way of which a phone had a copy.
     pub stored: BTreeSet<TripId>,
-    /// Those of the stored ones that the next region has, with all steps of the copy.
+    /// Stored trips that the next region has, with all steps of the copy.
     pub restored: BTreeSet<TripId>,
     /// The trips that the next region has, although phones knew that they were over.
     pub came_back: BTreeSet<TripId>,
@@ -34,7 +34,7 @@ pub struct LostRegion {
 
 /// The newest copy of a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Newest {
+struct NewestCopy {
     over: bool,
     step: u32,
 }
@@ -44,7 +44,7 @@ struct Newest {
 struct KnownTrips {
     trips: BTreeSet<TripId>,
     ended: BTreeSet<TripId>,
-    copies: BTreeMap<TripId, Newest>,
+    copies: BTreeMap<TripId, NewestCopy>,
     riders: BTreeSet<RiderId>,
 }
 
@@ -67,7 +67,7 @@ impl KnownTrips {
                 }
                 Operation::Phone(PhoneObservation::Stored { trip, step, over, .. }) => {
                     known.trips.insert(*trip);
-                    let copy = Newest { over: *over, step: *step };
+                    let copy = NewestCopy { over: *over, step: *step };
                     let newest = known.copies.entry(*trip).or_insert(copy);
                     *newest = copy.max(*newest);
                 }
@@ -137,12 +137,12 @@ impl LostRegion {
             let missing = self.stored.difference(&self.restored);
             found.extend(missing.map(|trip| {
                 let what = format!("trip {trip} was on a phone, but the next region lacks it");
-                PhoneInvariant::Restored.violations(what)
+                PhoneInvariant::Restored.violation(what)
             }));
         }
         found.extend(self.came_back.iter().map(|trip| {
             let what = format!("trip {trip} was over on a phone, but the next region has it");
-            PhoneInvariant::Over.violations(what)
+            PhoneInvariant::Over.violation(what)
         }));
         found
     }
@@ -204,7 +204,7 @@ mod tests {
     }
 
     impl Run {
-        fn see(&mut self, operation: Operation) {
+        fn observe(&mut self, operation: Operation) {
             let at_ms = self.seen.len() as u64 * 10;
             self.seen.push(Observation { at_ms, operation });
         }
@@ -212,10 +212,15 @@ mod tests {
         fn begin(&mut self, n: u64) {
             let driver = DriverId::from_raw(n);
             let rider = RiderId::from_raw(n);
-            self.see(Operation::DriverAcked { driver });
-            self.see(Operation::BookingAcked { booking: booking(n), rider, sent_ms: 0 });
+            self.observe(Operation::DriverAcked { driver });
+            self.observe(Operation::BookingAcked { booking: booking(n), rider, sent_ms: 0 });
             let offer = OfferId::generate(Slot(1), WallMs(1), n);
-            self.see(Operation::AcceptAcked { offer, booking: booking(n), trip: trip(n), driver });
+            self.observe(Operation::AcceptAcked {
+                offer,
+                booking: booking(n),
+                trip: trip(n),
+                driver,
+            });
             let record = DriverAtEnd { city: 1, trip: None, booking: None, next: None };
             self.at_end.drivers.insert(driver, Read::Is(record));
             self.at_end.bookings.insert(booking(n), Read::Missing("421".into()));
@@ -225,8 +230,8 @@ mod tests {
         fn step(&mut self, n: u64, step: Step) {
             let trip = trip(n);
             let driver = DriverId::from_raw(n);
-            self.see(Operation::StepRequested { trip, driver, step });
-            self.see(Operation::StepAcked { trip, driver, step });
+            self.observe(Operation::StepRequested { trip, driver, step });
+            self.observe(Operation::StepAcked { trip, driver, step });
         }
 
         fn store(&mut self, n: u64, step: u32, over: bool) {
@@ -234,7 +239,7 @@ mod tests {
             let driver = DriverId::from_raw(n);
             let stored =
                 PhoneObservation::Stored { trip, driver, step, over, bytes: 800, readable: false };
-            self.see(Operation::Phone(stored));
+            self.observe(Operation::Phone(stored));
         }
 
         /// The next region has the trip, with this many steps.
@@ -283,9 +288,9 @@ mod tests {
             run.store(4, 1, false);
             // This step is not on the phone, so the driver repeats it.
             run.step(4, Step::Arrive);
-            run.see(Operation::Phone(PhoneObservation::Moved { region: 2 }));
+            run.observe(Operation::Phone(PhoneObservation::Moved { region: 2 }));
             let rider = RiderId::from_raw(2);
-            run.see(Operation::BookingAcked { booking: booking(5), rider, sent_ms: 0 });
+            run.observe(Operation::BookingAcked { booking: booking(5), rider, sent_ms: 0 });
             run.keep(3, 4);
             run.keep(4, 4);
             run.keep(5, 4);

@@ -306,7 +306,7 @@ impl fmt::Display for Violation {
 /// Tolerance for comparing times of records of two partitions. A node may advance the clock of its
 /// records when many commands arrive in one millisecond. A double assignment lasts for a ride,
 /// which is hundreds of milliseconds even in the fastest city.
-const STAMP_SLACK_MS: u64 = 100;
+const CLOCK_SKEW_TOLERANCE_MS: u64 = 100;
 
 /// A time that is this far from the median of a run comes from a clock that was wrong by a day or
 /// more. No run is longer.
@@ -319,10 +319,10 @@ pub fn check(observations: &[Observation], at_end: &AtEnd) -> Vec<Violation> {
     nothing_acked_is_missing(&index, at_end, &mut found);
     no_driver_has_two_trips(&index, at_end, &mut found);
     no_booking_has_two_drivers(&index, at_end, &mut found);
-    nobody_is_left_for_nobody(at_end, &mut found);
+    a_reassigned_booking_has_a_new_driver(at_end, &mut found);
     every_booking_ends(&index, at_end, &mut found);
-    linear::what_is_shown_never_goes_back(observations, &mut found);
-    nobody_is_left_behind(at_end, &mut found);
+    linear::reads_never_go_back(observations, &mut found);
+    no_driver_stays_bound_to_an_ended_ride(at_end, &mut found);
     nobody_pays_more_than_shown(observations, &mut found);
     phones::no_trip_is_behind_its_copy(observations, at_end, &mut found);
     found.sort_unstable();
@@ -331,7 +331,7 @@ pub fn check(observations: &[Observation], at_end: &AtEnd) -> Vec<Violation> {
 }
 
 /// Returns the record. If there is none, adds a violation with the reason.
-fn there<'a, K: Ord + fmt::Display, T>(
+fn require_record<'a, K: Ord + fmt::Display, T>(
     records: &'a BTreeMap<K, Read<T>>,
     key: &K,
     acked: impl FnOnce() -> String,
@@ -350,15 +350,20 @@ fn there<'a, K: Ord + fmt::Display, T>(
 
 fn nothing_acked_is_missing(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>) {
     for driver in &index.drivers {
-        there(&at_end.drivers, driver, || format!("driver {driver} was registered"), found);
+        require_record(
+            &at_end.drivers,
+            driver,
+            || format!("driver {driver} was registered"),
+            found,
+        );
     }
     for (booking, rider) in &index.bookings {
         let acked = || format!("booking {booking} of rider {rider} was created");
-        there(&at_end.bookings, booking, acked, found);
+        require_record(&at_end.bookings, booking, acked, found);
     }
     for booking in &index.cancelled {
         let acked = || format!("booking {booking} was cancelled");
-        if let Some(record) = there(&at_end.bookings, booking, acked, found)
+        if let Some(record) = require_record(&at_end.bookings, booking, acked, found)
             && record.status != BookingStatus::Cancelled
         {
             let found_as = format!("its status is {:?}", record.status);
@@ -369,7 +374,7 @@ fn nothing_acked_is_missing(index: &Index, at_end: &AtEnd, found: &mut Vec<Viola
         let index::Accept { booking, trip, driver, .. } = accept;
         let acked =
             || format!("booking {booking} was assigned to driver {driver} with trip {trip}");
-        let Some(record) = there(&at_end.trips, trip, acked, found) else { continue };
+        let Some(record) = require_record(&at_end.trips, trip, acked, found) else { continue };
         if (record.booking, record.driver) != (*booking, *driver) {
             let found_as =
                 format!("the trip is of booking {} and driver {}", record.booking, record.driver);
@@ -386,8 +391,8 @@ fn nothing_acked_is_missing(index: &Index, at_end: &AtEnd, found: &mut Vec<Viola
     }
     for (trip, driver, step) in &index.steps {
         let acked = || format!("{} of trip {trip} by driver {driver} was acked", step.as_str());
-        let Some(record) = there(&at_end.trips, trip, acked, found) else { continue };
-        if !has_taken(record, *step) {
+        let Some(record) = require_record(&at_end.trips, trip, acked, found) else { continue };
+        if !has_step(record, *step) {
             let found_as = format!("the trip is {:?} after {:?}", record.status, record.path);
             found.push(Violation::Lost { acked: acked(), found: found_as });
         }
@@ -403,7 +408,7 @@ fn nothing_acked_is_missing(index: &Index, at_end: &AtEnd, found: &mut Vec<Viola
 }
 
 /// Whether a trip's record contains a step.
-fn has_taken(record: &TripAtEnd, step: Step) -> bool {
+fn has_step(record: &TripAtEnd, step: Step) -> bool {
     let through = |status| record.path.iter().any(|(to, _)| *to == status);
     match step {
         Step::Arrive => through(TripStatus::DriverArrived),
@@ -429,10 +434,10 @@ struct Span {
 fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>) {
     let mut by_acks: BTreeMap<DriverId, Vec<Span>> = BTreeMap::new();
     for accept in &index.accepts {
-        let mut to_ms = index.over_from(accept.trip, accept.booking);
+        let mut to_ms = index.earliest_end_ms(accept.trip, accept.booking);
         let record = at_end.trips.get(&accept.trip).and_then(Read::is);
         if record.is_some_and(|record| record.reassigned) {
-            to_ms = to_ms.min(index.left_from(accept));
+            to_ms = to_ms.min(index.earliest_reassignment_ms(accept));
         }
         let from_ms = match record {
             Some(record) if record.is_next => {
@@ -467,7 +472,7 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
         let span = Span { from_ms: first.1, to_ms, trip: *trip };
         by_records.entry(*driver).or_default().push(span);
     }
-    overlaps(by_records, at_end, STAMP_SLACK_MS, Evidence::Records, found);
+    overlaps(by_records, at_end, CLOCK_SKEW_TOLERANCE_MS, Evidence::Records, found);
 }
 
 /// Reports each interval that begins during others, unless their riders share the car and fit into it.
@@ -510,12 +515,12 @@ fn overlaps(
 }
 
 fn no_booking_has_two_drivers(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>) {
-    let called_off = |trip: TripId| {
+    let cancelled_trip = |trip: TripId| {
         let record = at_end.trips.get(&trip).and_then(Read::is);
         record.is_some_and(|record| record.status == TripStatus::Cancelled)
     };
     let mut by_acks: BTreeMap<BookingId, Vec<(DriverId, TripId)>> = BTreeMap::new();
-    for accept in index.accepts.iter().filter(|accept| !called_off(accept.trip)) {
+    for accept in index.accepts.iter().filter(|accept| !cancelled_trip(accept.trip)) {
         by_acks.entry(accept.booking).or_default().push((accept.driver, accept.trip));
     }
     let mut by_records: BTreeMap<BookingId, Vec<(DriverId, TripId)>> = BTreeMap::new();
@@ -541,7 +546,7 @@ fn no_booking_has_two_drivers(index: &Index, at_end: &AtEnd, found: &mut Vec<Vio
 
 /// Checks that a booking changes drivers only while the first is on the way, and only at the moment
 /// in which the next trip begins. Both records are in one partition, so their times agree.
-fn nobody_is_left_for_nobody(at_end: &AtEnd, found: &mut Vec<Violation>) {
+fn a_reassigned_booking_has_a_new_driver(at_end: &AtEnd, found: &mut Vec<Violation>) {
     let trips = || at_end.trips.iter().filter_map(|(id, read)| Some((id, read.is()?)));
     for (trip, left) in trips().filter(|(_, record)| record.reassigned) {
         let on_the_way = [TripStatus::DriverAssigned, TripStatus::Cancelled];
@@ -580,7 +585,7 @@ fn every_booking_ends(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>)
     }
 }
 
-fn nobody_is_left_behind(at_end: &AtEnd, found: &mut Vec<Violation>) {
+fn no_driver_stays_bound_to_an_ended_ride(at_end: &AtEnd, found: &mut Vec<Violation>) {
     for (driver, read) in &at_end.drivers {
         if let Some(trip) = read.is().and_then(|record| record.trip)
             && is_stuck(read, &at_end.trips)

@@ -65,9 +65,9 @@ impl PaymentInvariant {
 const SLACK_MS: u64 = 100;
 
 /// Collects violations.
-struct Found(Vec<Violation>);
+struct Violations(Vec<Violation>);
 
-impl Found {
+impl Violations {
     fn add(&mut self, rule: PaymentInvariant, what: impl Into<String>) {
         self.0.push(Violation::Payment { rule, what: what.into() });
     }
@@ -75,14 +75,14 @@ impl Found {
 
 /// Checks the payments of a run. Returns the violations sorted, without duplicates.
 pub fn check_payments(observations: &[Observation], at_end: &PaymentsAtEnd) -> Vec<Violation> {
-    let mut found = Found(Vec::new());
+    let mut found = Violations(Vec::new());
     charges_are_owed_and_made_once(observations, at_end, &mut found);
     cluster_and_provider_agree(observations, at_end, &mut found);
     refunds_are_those_confirmed(observations, at_end, &mut found);
     accounts_are_balanced(observations, at_end, &mut found);
     drivers_have_what_they_earned(at_end, &mut found);
     debtors_do_not_book(observations, at_end, &mut found);
-    let Found(mut found) = found;
+    let Violations(mut found) = found;
     found.sort_unstable();
     found.dedup();
     found
@@ -98,7 +98,7 @@ fn payments(observations: &[Observation]) -> impl Iterator<Item = (u64, &Payment
 fn charges_are_owed_and_made_once(
     observations: &[Observation],
     at_end: &PaymentsAtEnd,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     let mut told: BTreeMap<PaymentId, &Money> = BTreeMap::new();
     for (_, what) in payments(observations) {
@@ -145,7 +145,7 @@ fn charges_are_owed_and_made_once(
 fn cluster_and_provider_agree(
     observations: &[Observation],
     at_end: &PaymentsAtEnd,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     let charged: BTreeSet<PaymentId> =
         at_end.statement.charges.iter().filter_map(|line| line.payment).collect();
@@ -198,7 +198,7 @@ fn cluster_and_provider_agree(
 fn refunds_are_those_confirmed(
     observations: &[Observation],
     at_end: &PaymentsAtEnd,
-    found: &mut Found,
+    found: &mut Violations,
 ) {
     let mut made: BTreeMap<(PaymentId, u16), &RefundLine> = BTreeMap::new();
     for line in &at_end.statement.refunds {
@@ -264,7 +264,11 @@ fn refunds_are_those_confirmed(
     }
 }
 
-fn accounts_are_balanced(observations: &[Observation], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn accounts_are_balanced(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Violations,
+) {
     for (at_ms, what) in payments(observations) {
         if let PaymentObservation::Unbalanced { what } = what {
             found.add(PaymentInvariant::Balanced, format!("{what}, at {at_ms} ms"));
@@ -300,7 +304,7 @@ fn accounts_are_balanced(observations: &[Observation], at_end: &PaymentsAtEnd, f
     }
 }
 
-fn drivers_have_what_they_earned(at_end: &PaymentsAtEnd, found: &mut Found) {
+fn drivers_have_what_they_earned(at_end: &PaymentsAtEnd, found: &mut Violations) {
     for (driver, read) in &at_end.drivers {
         let Some(money) = read.is() else {
             found.0.push(Violation::Unreadable { record: format!("the balance of {driver}") });
@@ -321,7 +325,11 @@ struct Debt {
     until_ms: u64,
 }
 
-fn debtors_do_not_book(observations: &[Observation], at_end: &PaymentsAtEnd, found: &mut Found) {
+fn debtors_do_not_book(
+    observations: &[Observation],
+    at_end: &PaymentsAtEnd,
+    found: &mut Violations,
+) {
     let mut charged: BTreeMap<PaymentId, u64> = BTreeMap::new();
     for line in &at_end.statement.charges {
         charged.extend(line.payment.map(|payment| (payment, line.at_ms)));

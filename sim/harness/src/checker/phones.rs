@@ -38,7 +38,7 @@ impl PhoneInvariant {
         }
     }
 
-    pub(super) fn violations(self, what: String) -> Violation {
+    pub(super) fn violation(self, what: String) -> Violation {
         Violation::Phone { rule: self, what }
     }
 }
@@ -57,7 +57,7 @@ pub(super) fn no_trip_is_behind_its_copy(
         };
         if *readable {
             let operation = format!("a copy of trip {trip} has the rider's name in plain text");
-            found.push(PhoneInvariant::Sealed.violations(operation));
+            found.push(PhoneInvariant::Sealed.violation(operation));
         }
         let Some(record) = at_end.trips.get(trip).and_then(Read::is) else { continue };
         let steps = record.path.len() as u64;
@@ -67,7 +67,7 @@ pub(super) fn no_trip_is_behind_its_copy(
                 "trip {trip} {copy} after {step} steps on a phone, but is {:?} after {steps}",
                 record.status
             );
-            found.push(PhoneInvariant::Current.violations(operation));
+            found.push(PhoneInvariant::Current.violation(operation));
         }
     }
 }

@@ -23,7 +23,7 @@ struct Run {
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, operation: Operation) {
+    fn observe(&mut self, at_ms: u64, operation: Operation) {
         self.seen.push(Observation { at_ms, operation });
     }
 
@@ -32,21 +32,24 @@ impl Run {
         let booking = booking(b);
         let trip = trip(t);
         let driver = driver(d);
-        self.see(at_ms, Operation::AcceptAcked { offer, booking, trip, driver });
+        self.observe(at_ms, Operation::AcceptAcked { offer, booking, trip, driver });
     }
 
     fn step(&mut self, sent_ms: u64, acked_ms: u64, t: u64, d: u64, step: Step) {
         let trip = trip(t);
         let driver = driver(d);
-        self.see(sent_ms, Operation::StepRequested { trip, driver, step });
-        self.see(acked_ms, Operation::StepAcked { trip, driver, step });
+        self.observe(sent_ms, Operation::StepRequested { trip, driver, step });
+        self.observe(acked_ms, Operation::StepAcked { trip, driver, step });
     }
 
     /// Adds booking `b`, which driver `d` serves as trip `t` from `from_ms` to `to_ms`.
     fn ride(&mut self, b: u64, t: u64, d: u64, from_ms: u64, to_ms: u64) {
-        self.see(0, Operation::DriverAcked { driver: driver(d) });
+        self.observe(0, Operation::DriverAcked { driver: driver(d) });
         let rider = RiderId::from_raw(b);
-        self.see(from_ms, Operation::BookingAcked { booking: booking(b), rider, sent_ms: from_ms });
+        self.observe(
+            from_ms,
+            Operation::BookingAcked { booking: booking(b), rider, sent_ms: from_ms },
+        );
         self.accept(from_ms + 10, b, t, d);
         self.step(from_ms + 20, from_ms + 21, t, d, Step::Arrive);
         self.step(from_ms + 30, from_ms + 31, t, d, Step::Start);
@@ -123,7 +126,7 @@ fn a_clean_run_has_no_violation() {
 }
 
 #[test]
-fn nothing_at_all_is_no_crime() {
+fn an_empty_history_has_no_violation() {
     assert_eq!(check(&[], &AtEnd::default()), vec![]);
 }
 
@@ -131,7 +134,7 @@ fn nothing_at_all_is_no_crime() {
 fn a_booking_that_was_acked_and_is_gone_is_lost() {
     let mut run = Run::default();
     let rider = RiderId::from_raw(1);
-    run.see(1, Operation::BookingAcked { booking: booking(1), rider, sent_ms: 0 });
+    run.observe(1, Operation::BookingAcked { booking: booking(1), rider, sent_ms: 0 });
     run.at_end.bookings.insert(booking(1), Read::Missing("404 BOOKING_NOT_FOUND".into()));
     run.is_guilty_of(&["lost", &booking(1).to_string(), &rider.to_string(), "404"]);
 }
@@ -139,7 +142,7 @@ fn a_booking_that_was_acked_and_is_gone_is_lost() {
 #[test]
 fn a_driver_who_was_registered_and_is_gone_is_lost() {
     let mut run = Run::default();
-    run.see(1, Operation::DriverAcked { driver: driver(4) });
+    run.observe(1, Operation::DriverAcked { driver: driver(4) });
     run.at_end.drivers.insert(driver(4), Read::Missing("404".into()));
     run.is_guilty_of(&["lost", &driver(4).to_string()]);
 }
@@ -206,9 +209,9 @@ fn an_end_that_was_acked_and_is_missing_is_lost_and_its_booking_has_not_ended() 
 fn a_cancellation_that_was_acked_and_undone_is_lost() {
     let mut run = clean();
     let rider = RiderId::from_raw(9);
-    run.see(1, Operation::BookingAcked { booking: booking(9), rider, sent_ms: 0 });
-    run.see(50, Operation::CancelRequested { booking: booking(9) });
-    run.see(60, Operation::CancelAcked { booking: booking(9) });
+    run.observe(1, Operation::BookingAcked { booking: booking(9), rider, sent_ms: 0 });
+    run.observe(50, Operation::CancelRequested { booking: booking(9) });
+    run.observe(60, Operation::CancelAcked { booking: booking(9) });
     run.keep_booking(9, BookingStatus::RequestExpired, None);
     run.is_guilty_of(&["lost", &booking(9).to_string(), "cancelled", "RequestExpired"]);
 }
@@ -257,7 +260,7 @@ fn an_end_whose_response_was_slow_is_no_overlap() {
     run.seen.retain(|seen| seen.at_ms != 1000);
     let trip_11 = trip(11);
     let driver_1 = driver(1);
-    run.see(6000, Operation::StepAcked { trip: trip_11, driver: driver_1, step: Step::End });
+    run.observe(6000, Operation::StepAcked { trip: trip_11, driver: driver_1, step: Step::End });
     run.ride(2, 12, 1, 1000, 9000);
     assert_eq!(run.verdict(), Vec::<String>::new());
 }
@@ -266,7 +269,7 @@ fn an_end_whose_response_was_slow_is_no_overlap() {
 fn stamps_of_two_partitions_may_cross_by_a_moment() {
     let mut run = clean();
     let path = vec![
-        (TripStatus::DriverAssigned, 995 - STAMP_SLACK_MS),
+        (TripStatus::DriverAssigned, 995 - CLOCK_SKEW_TOLERANCE_MS),
         (TripStatus::DriverArrived, 1020),
         (TripStatus::InProgress, 1030),
         (TripStatus::Completed, 1995),
@@ -292,7 +295,7 @@ fn a_booking_with_two_drivers_is_named() {
 }
 
 #[test]
-fn a_booking_given_on_after_its_trip_was_called_off_has_one_driver() {
+fn a_booking_reassigned_after_a_cancelled_trip_has_one_driver() {
     let mut run = Run::default();
     run.ride(1, 11, 1, 1000, 2000);
     run.accept(500, 1, 10, 2);
@@ -307,7 +310,7 @@ fn reassigned(told_ms: u64, until_ms: u64) -> Run {
     let mut run = Run::default();
     run.accept(told_ms, 1, 10, 2);
     let offer = OfferId::generate(Slot(1), WallMs(1), 11);
-    run.see(900, Operation::OfferSeen { offer, booking: booking(1), driver: driver(1) });
+    run.observe(900, Operation::OfferSeen { offer, booking: booking(1), driver: driver(1) });
     run.ride(1, 11, 1, 1000, 2000);
     run.ride(2, 12, 2, 1010, 3000);
     let path = vec![(TripStatus::DriverAssigned, 505), (TripStatus::Cancelled, until_ms)];
@@ -335,7 +338,7 @@ fn a_booking_may_leave_its_driver_in_the_moment_in_which_it_has_a_better_one() {
 fn a_driver_whose_accept_returns_after_an_offer_to_another_may_be_on_the_next_trip() {
     let mut run = reassigned(1200, 1005);
     let offer = OfferId::generate(Slot(1), WallMs(1), 10);
-    run.see(490, Operation::OfferSeen { offer, booking: booking(1), driver: driver(2) });
+    run.observe(490, Operation::OfferSeen { offer, booking: booking(1), driver: driver(2) });
     assert_eq!(run.verdict(), Vec::<String>::new());
 }
 
@@ -360,7 +363,7 @@ fn a_booking_that_still_waits_has_not_ended() {
 #[test]
 fn a_rider_who_got_no_response_is_named() {
     let mut run = clean();
-    run.see(7, Operation::BookingUnsettled { rider: RiderId::from_raw(77) });
+    run.observe(7, Operation::BookingUnsettled { rider: RiderId::from_raw(77) });
     run.is_guilty_of(&["no response", &RiderId::from_raw(77).to_string()]);
 }
 
@@ -418,7 +421,7 @@ fn a_next_ride_may_be_accepted_during_another_trip_but_not_begin() {
 }
 
 #[test]
-fn a_record_that_nobody_shows_is_no_acquittal() {
+fn an_unreadable_record_is_a_violation() {
     let mut run = clean();
     run.at_end.trips.insert(trip(13), Read::NoResponse);
     run.is_guilty_of(&["unreadable", &trip(13).to_string()]);
@@ -430,9 +433,9 @@ fn a_record_that_nobody_shows_is_no_acquittal() {
 #[test]
 fn a_booking_may_be_cheaper_than_shown_but_not_dearer() {
     let mut run = clean();
-    run.see(1, Operation::priced(booking(1), 1.5, 1.2));
-    run.see(1, Operation::priced(booking(2), 1.5, 1.5));
+    run.observe(1, Operation::priced(booking(1), 1.5, 1.2));
+    run.observe(1, Operation::priced(booking(2), 1.5, 1.5));
     assert_eq!(run.verdict(), Vec::<String>::new());
-    run.see(1, Operation::priced(booking(3), 1.2, 1.3));
+    run.observe(1, Operation::priced(booking(3), 1.2, 1.3));
     run.is_guilty_of(&["dearer than shown", &booking(3).to_string(), "13000", "12000"]);
 }

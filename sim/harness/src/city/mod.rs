@@ -2,11 +2,11 @@
 //! cars, and driving times. It comes from a seed ([`crate::city::synthetic`]) or from files
 //! (`roads::demand`).
 
-pub mod pace;
+pub mod clock;
 pub mod synthetic;
 pub mod travel;
 
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::travel::Routes;
 use crate::random::SeededRng;
 use h3o::{CellIndex, LatLng, Resolution};

@@ -3,7 +3,7 @@
 //! idle in others, as in a real city. Streets are straight lines with a detour factor, an invented
 //! grid, or those of a map.
 
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::random::SeededRng;
@@ -37,12 +37,12 @@ struct Shape {
     ride_m: (f64, f64),
 }
 
-const USUAL: Shape = Shape { radius_m: RADIUS_M, busy_share: BUSY_SHARE, ride_m: RIDE_M };
+const USUAL: Shape = Shape { radius_m: RADIUS_M, busy_share: HOTSPOT_SHARE, ride_m: RIDE_M };
 
 /// Speed along the road: 24 km/h.
 const SPEED_MPS: f64 = 6.7;
 /// Road metres for each straight metre.
-const DETOUR: f64 = 1.3;
+const DETOUR_FACTOR: f64 = 1.3;
 /// Distance from the centre of the town to its edge.
 const RADIUS_M: f64 = 3_000.0;
 /// The density of the fleet in the even town.
@@ -53,16 +53,16 @@ const COMPACT_CARS_PER_KM2: f64 = 10.0;
 /// Straight-line length of a ride in compact towns: 1 to 3 minutes of driving.
 const COMPACT_RIDE_M: (f64, f64) = (300.0, 700.0);
 /// The share of the riders who start at a busy place.
-const BUSY_SHARE: f64 = 2.0 / 3.0;
+const HOTSPOT_SHARE: f64 = 2.0 / 3.0;
 /// Radius of the busy places.
-const BUSY_M: f64 = 700.0;
+const HOTSPOT_RADIUS_M: f64 = 700.0;
 /// Straight-line length of a ride. It is 1 to 7 minutes of driving, so that the last ride does not
 /// delay the end of the run.
 const RIDE_M: (f64, f64) = (400.0, 2_200.0);
 /// The centre of the town.
-const MIDDLE: (f64, f64) = (12.97, 77.59);
+const CENTRE: (f64, f64) = (12.97, 77.59);
 /// The busy places, in metres north and east of the centre.
-const BUSY: [(f64, f64); 3] = [(0.0, 0.0), (1_500.0, 1_100.0), (-1_700.0, 400.0)];
+const HOTSPOTS: [(f64, f64); 3] = [(0.0, 0.0), (1_500.0, 1_100.0), (-1_700.0, 400.0)];
 
 /// Distance from the first town to the second one, in degrees of longitude: 12 km.
 const NEXT_TOWN_LNG: f64 = 0.11;
@@ -70,10 +70,10 @@ const NEXT_TOWN_LNG: f64 = 0.11;
 const METRES_PER_DEGREE: f64 = 111_195.0;
 
 /// Number of junctions along each side of the grid of one of the two towns.
-const SIDE: u32 = 25;
+const JUNCTIONS_PER_SIDE: u32 = 25;
 /// Distance between two junctions. With the times of the invented streets, cars are then as fast as
 /// on the straight lines of a single town.
-const BLOCK_M: f64 = 2.0 * RADIUS_M / (SIDE - 1) as f64;
+const BLOCK_M: f64 = 2.0 * RADIUS_M / (JUNCTIONS_PER_SIDE - 1) as f64;
 /// The row of the grid that the road between the towns continues. Every fifth street is no one-way
 /// street.
 const LINK_ROW: u32 = 10;
@@ -87,7 +87,7 @@ pub fn town(plan: Plan) -> City {
 
 /// Creates a town without busy places. Its area grows with the fleet, so a search finds as many cars
 /// in a large one as in a small one.
-pub fn even_town(plan: Plan) -> City {
+pub fn uniform_town(plan: Plan) -> City {
     let radius_m = radius_m(plan.fleet, CARS_PER_KM2);
     town_of_shape(plan, Shape { radius_m, busy_share: 0.0, ..USUAL })
 }
@@ -99,7 +99,8 @@ fn radius_m(cars: usize, per_km2: f64) -> f64 {
 
 fn town_of_shape(plan: Plan, shape: Shape) -> City {
     let mut rng = SeededRng::of(plan.seed, "town");
-    let fleet = (0..plan.fleet).map(|_| somewhere(&mut rng, (0.0, 0.0), shape.radius_m)).map(place);
+    let fleet =
+        (0..plan.fleet).map(|_| random_point(&mut rng, (0.0, 0.0), shape.radius_m)).map(place);
     let fleet = fleet.collect();
     let requests = (0..plan.bookings).map(|_| request(&mut rng, plan, shape));
     let mut requests: Vec<Request> = requests.collect();
@@ -108,7 +109,7 @@ fn town_of_shape(plan: Plan, shape: Shape) -> City {
         name: format!("synthetic town, seed {}", plan.seed),
         requests,
         fleet,
-        roads: Routes::straight(SPEED_MPS, DETOUR),
+        roads: Routes::straight(SPEED_MPS, DETOUR_FACTOR),
         references: Vec::new(),
     }
 }
@@ -123,11 +124,11 @@ fn two_towns_of_shape(plan: Plan, shape: Shape) -> City {
     let mut both = town_of_shape(plan, shape);
     both.name = format!("two synthetic towns, seed {}", plan.seed);
     for (number, car) in both.fleet.iter_mut().enumerate() {
-        *car = in_town(number % 2, onto_street(*car));
+        *car = in_town(number % 2, snap_to_street(*car));
     }
     for (number, request) in both.requests.iter_mut().enumerate() {
-        request.pickup = in_town(number % 2, onto_street(request.pickup));
-        request.dropoff = in_town(number % 2, onto_street(request.dropoff));
+        request.pickup = in_town(number % 2, snap_to_street(request.pickup));
+        request.dropoff = in_town(number % 2, snap_to_street(request.dropoff));
     }
     both
 }
@@ -152,17 +153,22 @@ fn with_streets(towns: City, seed: u64) -> Result<City, BuildError> {
 
 /// Returns the streets of both towns, and a road that connects them.
 fn two_grids(seed: u64) -> Map {
-    let all = SIDE * SIDE;
+    let all = JUNCTIONS_PER_SIDE * JUNCTIONS_PER_SIDE;
     let corner = |blocks: u32| f64::from(blocks) * BLOCK_M - RADIUS_M;
     // Junctions are numbered from west to east, and then from south to north.
     let junctions = (0..2).flat_map(|town| {
-        let at = move |i: u32| in_town(town, place((corner(i / SIDE), corner(i % SIDE))));
+        let at = move |i: u32| {
+            in_town(town, place((corner(i / JUNCTIONS_PER_SIDE), corner(i % JUNCTIONS_PER_SIDE))))
+        };
         (0..all).map(at)
     });
     let junctions: Vec<Point> = junctions.collect();
     let mut streets = Vec::new();
     for first in [0, all] {
-        let grid = Map::invented(SIDE, &mut ChaCha8Rng::seed_from_u64(seed ^ u64::from(first)));
+        let grid = Map::invented(
+            JUNCTIONS_PER_SIDE,
+            &mut ChaCha8Rng::seed_from_u64(seed ^ u64::from(first)),
+        );
         streets.extend(grid.roads().iter().map(|street| Road {
             from: first + street.from,
             to: first + street.to,
@@ -170,8 +176,8 @@ fn two_grids(seed: u64) -> Map {
             ms: street.ms,
         }));
     }
-    let west = LINK_ROW * SIDE + SIDE - 1;
-    let east = all + LINK_ROW * SIDE;
+    let west = LINK_ROW * JUNCTIONS_PER_SIDE + JUNCTIONS_PER_SIDE - 1;
+    let east = all + LINK_ROW * JUNCTIONS_PER_SIDE;
     let link_m = saturating_u32(metres(junctions[west as usize], junctions[east as usize]));
     for (from, to) in [(west, east), (east, west)] {
         streets.push(Road { from, to, metres: link_m, ms: link_m * LINK_MS_PER_M });
@@ -180,10 +186,10 @@ fn two_grids(seed: u64) -> Map {
 }
 
 /// Moves a place of the town to the nearest street of the grid.
-fn onto_street(at: Point) -> Point {
+fn snap_to_street(at: Point) -> Point {
     let within = |m: f64| m.clamp(-RADIUS_M, RADIUS_M);
-    let north_m = within((at.lat() - MIDDLE.0) * METRES_PER_DEGREE);
-    let east_m = within((at.lng() - MIDDLE.1) * METRES_PER_DEGREE * MIDDLE.0.to_radians().cos());
+    let north_m = within((at.lat() - CENTRE.0) * METRES_PER_DEGREE);
+    let east_m = within((at.lng() - CENTRE.1) * METRES_PER_DEGREE * CENTRE.0.to_radians().cos());
     let street = |m: f64| ((m + RADIUS_M) / BLOCK_M).round() * BLOCK_M - RADIUS_M;
     if (north_m - street(north_m)).abs() < (east_m - street(east_m)).abs() {
         place((street(north_m), east_m))
@@ -194,12 +200,12 @@ fn onto_street(at: Point) -> Point {
 
 /// Returns the latitude and longitude of the middle of each of the two towns.
 pub(crate) fn middles() -> [(f64, f64); 2] {
-    [MIDDLE, (MIDDLE.0, MIDDLE.1 + NEXT_TOWN_LNG)]
+    [CENTRE, (CENTRE.0, CENTRE.1 + NEXT_TOWN_LNG)]
 }
 
 /// Returns which of the two towns a place is in, 1 or 2.
 pub(crate) fn town_of(place: Point) -> u16 {
-    if place.lng() < MIDDLE.1 + NEXT_TOWN_LNG / 2.0 { 1 } else { 2 }
+    if place.lng() < CENTRE.1 + NEXT_TOWN_LNG / 2.0 { 1 } else { 2 }
 }
 
 /// Returns the same place of the first town (0) or the second one (1).
@@ -213,11 +219,11 @@ pub fn on_streets(plan: Plan, roads: Roads) -> City {
     let mut rng = SeededRng::of(plan.seed, "streets");
     let mut places = Places::new(&roads, plan.seed);
     let fleet = (0..plan.fleet).map(|_| places.draw()).collect();
-    let busy: Vec<Point> = (0..BUSY.len()).map(|_| places.draw()).collect();
+    let busy: Vec<Point> = (0..HOTSPOTS.len()).map(|_| places.draw()).collect();
     let mut new_booking = |_| {
         let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
-        let crowd = rng.chance(BUSY_SHARE).then(|| busy[rng.below(busy.len())]);
-        let pickup = crowd.and_then(|busy| places.near(busy, BUSY_M));
+        let crowd = rng.chance(HOTSPOT_SHARE).then(|| busy[rng.below(busy.len())]);
+        let pickup = crowd.and_then(|busy| places.near(busy, HOTSPOT_RADIUS_M));
         let pickup = pickup.unwrap_or_else(|| places.draw());
         let dropoff = places.near(pickup, RIDE_M.1).unwrap_or_else(|| places.draw());
         Request { at, pickup, dropoff }
@@ -232,11 +238,11 @@ fn request(rng: &mut SeededRng, plan: Plan, shape: Shape) -> Request {
     let Shape { radius_m, busy_share, ride_m } = shape;
     let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
     let from = if rng.chance(busy_share) {
-        let busy = BUSY[rng.below(BUSY.len())];
+        let busy = HOTSPOTS[rng.below(HOTSPOTS.len())];
         let scale = radius_m / RADIUS_M;
-        somewhere(rng, (busy.0 * scale, busy.1 * scale), BUSY_M * scale)
+        random_point(rng, (busy.0 * scale, busy.1 * scale), HOTSPOT_RADIUS_M * scale)
     } else {
-        somewhere(rng, (0.0, 0.0), radius_m)
+        random_point(rng, (0.0, 0.0), radius_m)
     };
     let length_m = rng.between(ride_m.0, ride_m.1);
     let angle = rng.between(0.0, std::f64::consts::TAU);
@@ -248,15 +254,15 @@ fn request(rng: &mut SeededRng, plan: Plan, shape: Shape) -> Request {
 }
 
 /// Returns a random point of a disk, uniformly distributed, in metres north and east.
-fn somewhere(rng: &mut SeededRng, middle: (f64, f64), radius_m: f64) -> (f64, f64) {
+fn random_point(rng: &mut SeededRng, middle: (f64, f64), radius_m: f64) -> (f64, f64) {
     let out_m = radius_m * rng.between(0.0, 1.0).sqrt();
     let angle = rng.between(0.0, std::f64::consts::TAU);
     (middle.0 + out_m * angle.sin(), middle.1 + out_m * angle.cos())
 }
 
 fn place((north_m, east_m): (f64, f64)) -> Point {
-    let lat = MIDDLE.0 + north_m / METRES_PER_DEGREE;
-    let lng = MIDDLE.1 + east_m / (METRES_PER_DEGREE * MIDDLE.0.to_radians().cos());
+    let lat = CENTRE.0 + north_m / METRES_PER_DEGREE;
+    let lng = CENTRE.1 + east_m / (METRES_PER_DEGREE * CENTRE.0.to_radians().cos());
     // A few kilometres from the centre of the town are valid coordinates.
     Point::from_degrees(lat, lng).expect("a valid point near the centre")
 }
@@ -279,7 +285,7 @@ mod tests {
     fn the_even_town_has_the_same_density_of_cars_and_riders_at_any_size() {
         let middle = place((0.0, 0.0));
         for fleet in [3_000, 12_000] {
-            let town = even_town(Plan { fleet, bookings: fleet, ..PLAN });
+            let town = uniform_town(Plan { fleet, bookings: fleet, ..PLAN });
             let is_near = |at: &Point| metres(*at, middle) < 1_000.0;
             let cars = town.fleet.iter().copied().filter(is_near).count();
             let riders = town.requests.iter().map(|it| it.pickup).filter(is_near).count();

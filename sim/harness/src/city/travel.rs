@@ -15,7 +15,7 @@ pub struct Leg {
 
 impl Leg {
     /// Creates a drive of a car that stays at one place.
-    pub fn at_rest(here: Point) -> Self {
+    pub fn stationary(here: Point) -> Self {
         Self { stops: vec![(0, here)] }
     }
 
@@ -39,14 +39,14 @@ impl Leg {
 
 /// The assumption behind straight-line estimates. Nodes use it where they have no roads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub struct Assumption {
+pub struct StraightLineModel {
     /// Speed along the road, in centimetres a second of city time.
     pub speed_cms: u32,
     /// Length of a road compared with a straight line, in percent.
     pub detour_pct: u32,
 }
 
-impl Assumption {
+impl StraightLineModel {
     /// Converts from metres a second along the road, and road metres for each straight metre, at
     /// least 1.
     pub fn of(speed_mps: f64, detour: f64) -> Self {
@@ -65,7 +65,7 @@ impl Assumption {
 #[derive(Debug, Clone)]
 pub struct Routes {
     streets: Option<Arc<Roads>>,
-    straight: Assumption,
+    straight: StraightLineModel,
 }
 
 /// Pairs of places that are tried for the mean drive. The standard error is then below 1 %.
@@ -74,19 +74,19 @@ const MEAN_DRIVE_SAMPLES: usize = 600;
 /// pickup are this long.
 const MEAN_DRIVE_M: std::ops::Range<f64> = 200.0..2_000.0;
 /// Used if all streets are too short to measure: 20 km/h, and a detour of a third.
-const UNMEASURED: (f64, f64) = (5.6, 1.3);
+const FALLBACK_MODEL: (f64, f64) = (5.6, 1.3);
 
 impl Routes {
     /// Creates straight routes at one speed, in metres a second along the road, with a detour
     /// factor.
     pub fn straight(speed_mps: f64, detour: f64) -> Self {
-        Self { streets: None, straight: Assumption::of(speed_mps, detour) }
+        Self { streets: None, straight: StraightLineModel::of(speed_mps, detour) }
     }
 
     /// Creates routes on streets.
     pub fn streets(roads: Roads) -> Self {
-        let (speed_mps, detour) = mean_drive(&roads).unwrap_or(UNMEASURED);
-        Self { streets: Some(Arc::new(roads)), straight: Assumption::of(speed_mps, detour) }
+        let (speed_mps, detour) = mean_drive(&roads).unwrap_or(FALLBACK_MODEL);
+        Self { streets: Some(Arc::new(roads)), straight: StraightLineModel::of(speed_mps, detour) }
     }
 
     /// The streets, if there are any.
@@ -111,7 +111,7 @@ impl Routes {
 
     /// The speed and detour for straight-line estimates. They are right on average for drives as
     /// long as those to a pickup.
-    pub fn assumption(&self) -> Assumption {
+    pub fn assumption(&self) -> StraightLineModel {
         self.straight
     }
 }
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(leg.position(250), point(0.0, 0.25));
         assert_eq!(leg.position(1250), point(0.5, 1.0));
         assert_eq!(leg.position(99_999), point(1.0, 1.0));
-        assert_eq!(Leg::at_rest(point(3.0, 3.0)).position(5), point(3.0, 3.0));
+        assert_eq!(Leg::stationary(point(3.0, 3.0)).position(5), point(3.0, 3.0));
     }
 
     #[test]
@@ -194,12 +194,12 @@ mod tests {
         let from = point(40.0, -73.0);
         let to = point(40.01, -73.0);
         assert_eq!(ways.leg(from, to).duration_ms(), 166_793);
-        assert_eq!(ways.assumption(), Assumption { speed_cms: 1000, detour_pct: 150 });
+        assert_eq!(ways.assumption(), StraightLineModel { speed_cms: 1000, detour_pct: 150 });
     }
 
     #[test]
     fn the_assumed_speed_is_the_one_driven() {
-        let Assumption { speed_cms, detour_pct } = town().assumption();
+        let StraightLineModel { speed_cms, detour_pct } = town().assumption();
         // 200 m in 24 to 60 s, with faster streets preferred. The mean detour of a grid is 4 / pi.
         assert!((333..=833).contains(&speed_cms), "{speed_cms}");
         assert!((110..=170).contains(&detour_pct), "{detour_pct}");

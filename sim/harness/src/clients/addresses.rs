@@ -44,7 +44,7 @@ impl NodeAddresses {
     }
 
     /// Changes the address of a node index, because another node has it now.
-    pub fn moved(&self, node_index: usize, to: SocketAddr) {
+    pub fn set_address(&self, node_index: usize, to: SocketAddr) {
         self.0.write()[node_index] = to;
     }
 }

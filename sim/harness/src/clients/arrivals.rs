@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// How often a rate of 0 is checked again.
-const PAUSE: Duration = Duration::from_millis(20);
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Arrivals in riders a second, as the bits of a float. It can change at any time.
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ pub(crate) async fn arrive(
     let began = context.client.mono();
     for number in 0usize.. {
         while rate.get() <= 0.0 {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(IDLE_POLL_INTERVAL).await;
             due_ms = context.client.mono().since(began) as f64;
         }
         due_ms += 1_000.0 / rate.get();
@@ -67,7 +67,7 @@ pub(crate) async fn arrive(
         if early_ms > 0.0 {
             tokio::time::sleep(Duration::from_secs_f64(early_ms / 1_000.0)).await;
         }
-        context.counters.rides.up();
+        context.counters.rides.inc();
         // All riders are still busy with earlier rides, so this arrival is counted but not served.
         let Ok(rider) = at_home.try_recv() else { continue };
         let rng = SeededRng::of(seed, &format!("ride {number}"));

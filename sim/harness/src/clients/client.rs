@@ -21,7 +21,8 @@ use std::sync::Arc;
 /// The retry limits of calls without an end of their own, such as the steps of a ride. A minute is
 /// several times as long as a killed node's partitions do not serve. Pauses of half a second and
 /// more leave no time for this many tries.
-const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 200, within_ms: 60_000, try_ms: 2_500 };
+const RETRY_POLICY: RetryPolicy =
+    RetryPolicy { tries: 200, timeout_ms: 60_000, attempt_timeout_ms: 2_500 };
 
 /// The status of a try that a node refused because of overload or a rate limit.
 const NOT_EXECUTED: u16 = 429;
@@ -44,19 +45,30 @@ impl Client {
         counters: Arc<ClientCounters>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, BuildError> {
-        Self::over(Arc::new(Tcp), RETRY_POLICY.try_ms, addresses, counters, clock)
+        Self::with_network(
+            Arc::new(Tcp),
+            RETRY_POLICY.attempt_timeout_ms,
+            addresses,
+            counters,
+            clock,
+        )
     }
 
-    /// The same on any network, with another timeout for each try.
-    pub(crate) fn over(
+    /// Creates a client on any network, with its own timeout for each try.
+    pub(crate) fn with_network(
         network: Arc<dyn Network>,
         try_ms: u64,
         addresses: NodeAddresses,
         counters: Arc<ClientCounters>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, BuildError> {
-        let retry_policy = RetryPolicy { try_ms, ..RETRY_POLICY };
-        let api = client_over(&network, addresses.clone(), retry_policy, Arc::clone(&clock))?;
+        let retry_policy = RetryPolicy { attempt_timeout_ms: try_ms, ..RETRY_POLICY };
+        let api = build_client_with_transport(
+            &network,
+            addresses.clone(),
+            retry_policy,
+            Arc::clone(&clock),
+        )?;
         Ok(Self { api, network, addresses, counters, clock })
     }
 
@@ -77,49 +89,55 @@ impl Client {
         call: Call<'_, T>,
         rng: &mut SeededRng,
     ) -> Result<T, Failure> {
-        self.send_keyed(call.keyed(rng.key())).await
+        self.send_keyed(call.with_key(rng.key())).await
     }
 
-    /// The same under the call's own key, to learn the outcome of an earlier call.
+    /// Sends a request under the call's own key, to learn the outcome of an earlier call.
     pub(crate) async fn send_keyed<T: DeserializeOwned + Send>(
         &self,
         call: Call<'_, T>,
     ) -> Result<T, Failure> {
-        self.counters.requested.up();
+        self.counters.requested.inc();
         let name = call.name();
         let node_index = None;
         let stable = self.counters.is_stable();
-        let era = self.counters.era();
-        let left = self.mono();
+        let quorum_epoch = self.counters.quorum_epoch();
+        let sent_at = self.mono();
         let mut watch = AttemptCounter {
             client: self,
             name,
             node_index,
             stable,
-            left,
-            era,
+            sent_at,
+            quorum_epoch,
             failed: Some(Vec::new()),
         };
-        let response = call.watched(&mut watch).await;
+        let response = call.send_observed(&mut watch).await;
         match &response {
             Err(failure) if is_overload(failure) => self.counters.outcome("refused to the end"),
             Err(Failure::OutcomeUnknown(_)) => self.counters.outcome("gave up"),
-            Ok(_) | Err(Failure::Refused(_) | Failure::Unreadable(_)) => self.counters.settled.up(),
+            Ok(_) | Err(Failure::Refused(_) | Failure::Unreadable(_)) => {
+                self.counters.settled.inc()
+            }
         }
-        if self.counters.met_apart(era) {
-            self.counters.requested_apart.up();
+        if self.counters.overlaps_quorum_loss(quorum_epoch) {
+            self.counters.requested_apart.inc();
         }
         response
     }
 
     /// Reads a text such as `/metrics` or `/readyz` from one node, without retries. The error has
     /// the other response, or the reason why there was none.
-    pub(crate) async fn text_of(&self, node_index: usize, path: &str) -> Result<String, String> {
-        self.text_at(self.addresses.at(node_index), path).await
+    pub(crate) async fn get_text(&self, node_index: usize, path: &str) -> Result<String, String> {
+        self.get_text_at(self.addresses.at(node_index), path).await
     }
 
-    /// The same for the node at an address.
-    pub(crate) async fn text_at(&self, address: SocketAddr, path: &str) -> Result<String, String> {
+    /// Reads a text from the node at an address.
+    pub(crate) async fn get_text_at(
+        &self,
+        address: SocketAddr,
+        path: &str,
+    ) -> Result<String, String> {
         let read = self.api.text_of(&address.to_string(), path).await;
         match read.map_err(|none| none.to_string())? {
             (200, text) => Ok(text),
@@ -130,16 +148,21 @@ impl Client {
 
 /// Creates the client that all parts of the simulation use. The addresses of nodes may change. All
 /// idempotency keys come from the run's seed.
-pub(crate) fn client_of(
+pub(crate) fn build_client(
     addresses: impl Seeds + 'static,
     retry_policy: RetryPolicy,
     clock: Arc<dyn Clock>,
 ) -> Result<api::client::Client, BuildError> {
-    client_over(&(Arc::new(Tcp) as Arc<dyn Network>), addresses, retry_policy, clock)
+    build_client_with_transport(
+        &(Arc::new(Tcp) as Arc<dyn Network>),
+        addresses,
+        retry_policy,
+        clock,
+    )
 }
 
-/// The same on any network.
-pub(crate) fn client_over(
+/// Creates an API client on any network.
+pub(crate) fn build_client_with_transport(
     network: &Arc<dyn Network>,
     addresses: impl Seeds + 'static,
     retry_policy: RetryPolicy,
@@ -147,7 +170,7 @@ pub(crate) fn client_over(
 ) -> Result<api::client::Client, BuildError> {
     let transport = Arc::clone(network).transport();
     let config =
-        Config { way: Routing::AnySeed, retry_policy, transport, ..Config::new(addresses, 0) };
+        Config { routing: Routing::AnySeed, retry_policy, transport, ..Config::new(addresses, 0) };
     api::client::Client::new(config, clock)
 }
 
@@ -160,33 +183,34 @@ struct AttemptCounter<'a> {
     node_index: Option<usize>,
     stable: bool,
     /// When the last try was sent.
-    left: MonoMs,
+    sent_at: MonoMs,
     /// The period of the run in which the call began.
-    era: u64,
+    quorum_epoch: u64,
     /// Why each try failed. `None` once the call is counted as late.
     failed: Option<Vec<String>>,
 }
 
 impl CallObserver for AttemptCounter<'_> {
-    fn leaves(&mut self, to: &str) {
+    fn on_send(&mut self, to: &str) {
         self.node_index = self.client.addresses.index_of(to);
         self.stable = self.client.counters.is_stable();
-        self.left = self.client.mono();
+        self.sent_at = self.client.mono();
     }
 
-    fn tried(&mut self, tried: &CallAttempt<'_>) {
-        let why = self.count(&tried.came);
+    fn on_result(&mut self, tried: &CallAttempt<'_>) {
+        let why = self.count(&tried.result);
         if let (Some(why), Some(failed)) = (why, &mut self.failed) {
             let node_index = self.node_index.map_or(0, |node_index| node_index + 1);
             failed.push(format!("{} ms node {node_index} {why}", tried.after_ms));
         }
         // With its default settings, the client would give up here.
-        let RetryPolicy { tries, within_ms, try_ms: _ } = RetryPolicy::default();
+        let RetryPolicy { tries, timeout_ms: within_ms, attempt_timeout_ms: _ } =
+            RetryPolicy::default();
         let late =
             |failed: &Vec<String>| failed.len() >= tries as usize || tried.after_ms > within_ms;
         if self.failed.as_ref().is_some_and(late) {
             let tries = self.failed.take().unwrap_or_default().join(", ");
-            self.client.counters.late(format!("{}: {tries}", self.name), self.era);
+            self.client.counters.late(format!("{}: {tries}", self.name), self.quorum_epoch);
         }
     }
 }
@@ -197,29 +221,32 @@ impl AttemptCounter<'_> {
         let counters = &self.client.counters;
         match came {
             AttemptResult::Nothing(none) => {
-                counters.no_response.up();
+                counters.no_response.inc();
                 counters.outcome(none.as_str());
                 Some(none.to_string())
             }
-            AttemptResult::Response { status, code, detail, served_by, hops, settles } => {
+            AttemptResult::Response { status, code, detail, served_by, hops, is_final } => {
                 if let Some(node_index) = self.node_index {
-                    counters.taken[node_index].up();
+                    counters.taken[node_index].inc();
                 }
                 let outcome = format!("{status} {code}");
                 counters.outcome(outcome.trim_end());
                 // The number of hops of a refusal means little: a node that cannot reach the owner
                 // has forwarded nothing.
                 if let (true, Some(hops), Some(by)) = (code.is_empty(), hops, served_by) {
-                    counters.way((*hops).into(), &by.to_string(), self.stable);
+                    counters.record_hops((*hops).into(), &by.to_string(), self.stable);
                 }
-                if !settles {
+                if !is_final {
                     let is_refusal = *status == NOT_EXECUTED;
-                    let took =
-                        if is_refusal { &counters.refusal_took } else { &counters.retry_took };
-                    took.add(self.client.mono().since(self.left));
-                    counters.retries.up();
+                    let took = if is_refusal {
+                        &counters.refusal_latency
+                    } else {
+                        &counters.retry_latency
+                    };
+                    took.add(self.client.mono().since(self.sent_at));
+                    counters.retries.inc();
                 }
-                (!settles).then(|| format!("{outcome} ({detail})"))
+                (!is_final).then(|| format!("{outcome} ({detail})"))
             }
         }
     }
@@ -268,14 +295,14 @@ mod tests {
 
     fn counter(client: &Client) -> AttemptCounter<'_> {
         let name = "GET /x".to_owned();
-        let left = client.mono();
+        let sent_at = client.mono();
         AttemptCounter {
             client,
             name,
             node_index: None,
             stable: true,
-            left,
-            era: 0,
+            sent_at,
+            quorum_epoch: 0,
             failed: Some(Vec::new()),
         }
     }
@@ -284,9 +311,9 @@ mod tests {
     fn a_call_is_late_once_after_eight_failed_tries_or_five_seconds() {
         let client = client();
         let tried = |counter: &mut AttemptCounter<'_>, after_ms| {
-            counter.leaves("127.0.0.1:2");
+            counter.on_send("127.0.0.1:2");
             let came = AttemptResult::Nothing(NoResponse::Timeout);
-            counter.tried(&CallAttempt { node: "127.0.0.1:2", after_ms, came });
+            counter.on_result(&CallAttempt { node: "127.0.0.1:2", after_ms, result: came });
             client.counters.late.get()
         };
         let mut many = counter(&client);
@@ -302,9 +329,9 @@ mod tests {
     #[test]
     fn a_node_counts_for_the_index_that_it_has_taken_over() {
         let client = client();
-        client.addresses.moved(1, ([127, 0, 0, 1], 3).into());
+        client.addresses.set_address(1, ([127, 0, 0, 1], 3).into());
         let mut counter = counter(&client);
-        counter.leaves("127.0.0.1:3");
+        counter.on_send("127.0.0.1:3");
         let served_by = Some(NodeId(9));
         let hops = Some(1);
         let came = AttemptResult::Response {
@@ -313,9 +340,9 @@ mod tests {
             detail: "",
             served_by,
             hops,
-            settles: true,
+            is_final: true,
         };
-        counter.tried(&CallAttempt { node: "127.0.0.1:3", after_ms: 1, came });
+        counter.on_result(&CallAttempt { node: "127.0.0.1:3", after_ms: 1, result: came });
         assert_eq!((client.counters.taken[0].get(), client.counters.taken[1].get()), (0, 1));
         assert_eq!((client.counters.served()["n9"], client.counters.hops().0), (1, [0, 1, 0, 0]));
         assert_eq!(client.counters.outcomes()["200"], 1);

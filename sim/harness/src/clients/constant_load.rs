@@ -3,7 +3,7 @@
 //! requests a second. The number of bookings and trips follows from the rides, and polls make up
 //! the rest.
 
-use crate::city::pace::Pace;
+use crate::city::clock::CityClock;
 use crate::random::SeededRng;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,10 +19,10 @@ pub struct ConstantLoad {
 
 /// First pause between two polls: five seconds of city time. In wall time it is at least a second,
 /// because four thousand riders poll at once.
-const LOOK_CITY_MS: u64 = 5_000;
-const LOOK_MIN: Duration = Duration::from_secs(1);
+const POLL_INTERVAL_CITY_MS: u64 = 5_000;
+const POLL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Longest pause. Each pause is one and a half times as long as the one before.
-const LOOK_MAX: Duration = Duration::from_secs(6);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(6);
 
 /// How often riders poll their bookings.
 #[derive(Debug)]
@@ -43,13 +43,15 @@ impl PollInterval {
     pub(crate) fn next(
         &self,
         last: Option<Duration>,
-        pace: &Pace,
+        city_clock: &CityClock,
         rng: &mut SeededRng,
     ) -> Duration {
         match self {
             Self::Growing => match last {
-                None => pace.wall_of(LOOK_CITY_MS).clamp(LOOK_MIN, LOOK_MAX),
-                Some(last) => last.mul_f64(1.5).min(LOOK_MAX),
+                None => city_clock
+                    .to_wall_duration(POLL_INTERVAL_CITY_MS)
+                    .clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
+                Some(last) => last.mul_f64(1.5).min(POLL_INTERVAL_MAX),
             },
             // Random, so that riders who booked at the same time do not always poll at the same
             // time.
@@ -68,7 +70,7 @@ impl PollInterval {
     }
 
     /// Returns the pause after a cancellation, whose result the rider needs soon.
-    pub(crate) fn soon(last: Duration) -> Duration {
-        last.min(LOOK_MIN)
+    pub(crate) fn after_cancellation(last: Duration) -> Duration {
+        last.min(POLL_INTERVAL_MIN)
     }
 }

@@ -1,13 +1,13 @@
 //! What all clients of a city share: addresses, clocks, habits, and counters.
 
-use crate::city::pace::Pace;
+use crate::city::clock::CityClock;
 use crate::city::travel::Routes;
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::client::Client;
 use crate::clients::constant_load::PollInterval;
 use crate::clients::counters::ClientCounters;
 use crate::clients::payments::Payments;
-use crate::clients::region::RegionInUse;
+use crate::clients::region::ActiveRegion;
 use crate::history::History;
 use api::client::{BuildError, Failure};
 use parking_lot::Mutex;
@@ -21,7 +21,7 @@ use tokio::sync::{Semaphore, watch};
 /// information.
 pub(crate) const PING_PERIOD_MIN_S: f64 = 0.25;
 
-/// The most pings a second that one process should send if it shares two cores with the cluster.
+/// Maximum number of pings a second that one process should send if it shares two cores with the cluster.
 pub(crate) const PINGS_PER_SECOND_MAX: f64 = 3_000.0;
 
 /// What all clients share.
@@ -31,15 +31,15 @@ pub(crate) struct ClientContext {
     pub(crate) addresses: NodeAddresses,
     pub(crate) history: Arc<History>,
     pub(crate) counters: Arc<ClientCounters>,
-    pub(crate) pace: Pace,
+    pub(crate) city_clock: CityClock,
     pub(crate) roads: Routes,
     pub(crate) habits: Habits,
     pub(crate) ping_period: Duration,
-    pub(crate) looks: PollInterval,
+    pub(crate) poll_interval: PollInterval,
     /// How riders pay. `None` if their rides are paid elsewhere.
     pub(crate) payments: Option<Arc<Payments>>,
     /// The region that all clients use.
-    pub(crate) region: Arc<RegionInUse>,
+    pub(crate) region: Arc<ActiveRegion>,
     /// One permit for each phone that may exchange copies of trips now. `None` if phones store
     /// none.
     pub(crate) exchanges: Option<Semaphore>,

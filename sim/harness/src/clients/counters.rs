@@ -10,15 +10,15 @@ pub const HOPS: usize = 4;
 
 /// A counter that many clients share.
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Counter(AtomicU64);
 
-impl Count {
+impl Counter {
     /// Adds one.
-    pub fn up(&self) {
+    pub fn inc(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
     /// Subtracts one, for counts of current things.
-    pub fn down(&self) {
+    pub fn dec(&self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
     /// Adds `n`.
@@ -30,12 +30,12 @@ impl Count {
         self.0.load(Ordering::Relaxed)
     }
     /// Raises the counter to `n` if it is lower.
-    pub fn at_least(&self, n: u64) {
+    pub fn raise_to(&self, n: u64) {
         self.0.fetch_max(n, Ordering::Relaxed);
     }
 }
 
-/// The most values that [`Samples`] keeps. A second of the busiest benchmark has some thousands,
+/// Maximum number of values that [`Samples`] keeps. A second of the busiest benchmark has some thousands,
 /// and most runs never read them.
 const SAMPLES_MAX: usize = 1 << 16;
 
@@ -69,123 +69,123 @@ struct Responses {
 }
 
 /// How many late requests are described. If the whole cluster is down, all requests are late.
-const LATE_SHOWN: usize = 200;
+const LATE_CALLS_SHOWN_MAX: usize = 200;
 
 /// All counters of a run.
 #[derive(Debug)]
 pub struct ClientCounters {
     /// Registered drivers.
-    pub drivers: Count,
+    pub drivers: Counter,
     /// Registered riders.
-    pub riders: Count,
+    pub riders: Counter,
     /// WebSockets that are open now.
-    pub sockets: Count,
+    pub sockets: Counter,
     /// WebSockets that dropped.
-    pub sockets_lost: Count,
+    pub sockets_lost: Counter,
     /// Pings sent.
-    pub pings: Count,
+    pub pings: Counter,
     /// Acknowledged bookings.
-    pub booked: Count,
+    pub booked: Counter,
     /// Bookings that have ended, as their riders observed.
-    pub ended: Count,
+    pub ended: Counter,
     /// Acknowledged accepts.
-    pub assigned: Count,
+    pub assigned: Counter,
     /// Current trips, as their drivers observe them.
-    pub on_trip: Count,
+    pub on_trip: Counter,
     /// Riders who are booking or waiting for a driver.
-    pub searching: Count,
+    pub searching: Counter,
     /// Riders whose booking has a driver and has not ended.
-    pub riding: Count,
+    pub riding: Counter,
     /// Trips that their drivers had accepted during another one.
-    pub next_rides: Count,
+    pub next_rides: Counter,
     /// Shared rides that joined another one.
-    pub joined_rides: Count,
+    pub joined_rides: Counter,
     /// Trips that their driver ended.
-    pub completed: Count,
+    pub completed: Counter,
     /// Offers received by drivers.
-    pub offers: Count,
+    pub offers: Counter,
     /// Booking requests of riders.
-    pub rides: Count,
+    pub rides: Counter,
     /// Requests begun. Retries do not count.
-    pub requested: Count,
+    pub requested: Counter,
     /// Requests that got a final response.
-    pub settled: Count,
+    pub settled: Counter,
     /// Requests without a final response after eight tries or five seconds.
-    pub late: Count,
+    pub late: Counter,
     /// Requests begun that overlap with a period which is [counted
-    /// separately](ClientCounters::set_apart).
-    pub requested_apart: Count,
+    /// separately](ClientCounters::set_quorum_lost).
+    pub requested_apart: Counter,
     /// Late requests of such periods. They are not in `late`.
-    pub late_apart: Count,
+    pub late_apart: Counter,
     /// Tries whose response said to retry.
-    pub retries: Count,
+    pub retries: Counter,
     /// Tries without a response: refused, reset, or timed out.
-    pub no_response: Count,
+    pub no_response: Counter,
     /// Largest delay of a booking request behind the plan, in wall milliseconds. It shows how slow
     /// the load generator itself is.
-    pub late_ms: Count,
+    pub late_ms: Counter,
     /// Requests received, by node.
-    pub taken: Vec<Count>,
+    pub taken: Vec<Counter>,
     /// Pings sent, by node.
-    pub pings_to: Vec<Count>,
+    pub pings_to: Vec<Counter>,
     /// Time from the creation of an offer until the driver's phone receives it.
-    pub offer_way: Samples,
+    pub offer_delivery: Samples,
     /// Time from a driver's accept to the response with the trip.
-    pub decision_took: Samples,
+    pub decision_latency: Samples,
     /// Duration of the calls that arrive, start and end a trip, in microseconds.
-    pub step_took_us: Samples,
+    pub step_latency_us: Samples,
     /// Duration of tries that a node refused to execute, because of overload.
-    pub refusal_took: Samples,
+    pub refusal_latency: Samples,
     /// Duration of other tries whose response said to retry. Most of them reached the
     /// time limit of a node, so their result is unknown.
-    pub retry_took: Samples,
+    pub retry_latency: Samples,
     stable: AtomicBool,
     /// Odd while requests are counted separately. So a request can detect whether it overlaps with
     /// such a period.
-    era: AtomicU64,
-    hops_stable: [Count; HOPS],
-    hops_changing: [Count; HOPS],
+    quorum_epoch: AtomicU64,
+    hops_stable: [Counter; HOPS],
+    hops_changing: [Counter; HOPS],
     responses: Mutex<Responses>,
 }
 
 impl ClientCounters {
     /// Creates counters for a cluster of this many nodes.
     pub fn new(nodes: usize) -> Self {
-        let per_node = || (0..nodes).map(|_| Count::default()).collect();
+        let per_node = || (0..nodes).map(|_| Counter::default()).collect();
         Self {
-            drivers: Count::default(),
-            riders: Count::default(),
-            sockets: Count::default(),
-            sockets_lost: Count::default(),
-            pings: Count::default(),
-            booked: Count::default(),
-            ended: Count::default(),
-            assigned: Count::default(),
-            on_trip: Count::default(),
-            searching: Count::default(),
-            riding: Count::default(),
-            next_rides: Count::default(),
-            joined_rides: Count::default(),
-            completed: Count::default(),
-            offers: Count::default(),
-            rides: Count::default(),
-            requested: Count::default(),
-            settled: Count::default(),
-            late: Count::default(),
-            requested_apart: Count::default(),
-            late_apart: Count::default(),
-            retries: Count::default(),
-            no_response: Count::default(),
-            late_ms: Count::default(),
+            drivers: Counter::default(),
+            riders: Counter::default(),
+            sockets: Counter::default(),
+            sockets_lost: Counter::default(),
+            pings: Counter::default(),
+            booked: Counter::default(),
+            ended: Counter::default(),
+            assigned: Counter::default(),
+            on_trip: Counter::default(),
+            searching: Counter::default(),
+            riding: Counter::default(),
+            next_rides: Counter::default(),
+            joined_rides: Counter::default(),
+            completed: Counter::default(),
+            offers: Counter::default(),
+            rides: Counter::default(),
+            requested: Counter::default(),
+            settled: Counter::default(),
+            late: Counter::default(),
+            requested_apart: Counter::default(),
+            late_apart: Counter::default(),
+            retries: Counter::default(),
+            no_response: Counter::default(),
+            late_ms: Counter::default(),
             taken: per_node(),
             pings_to: per_node(),
-            offer_way: Samples::default(),
-            decision_took: Samples::default(),
-            step_took_us: Samples::default(),
-            refusal_took: Samples::default(),
-            retry_took: Samples::default(),
+            offer_delivery: Samples::default(),
+            decision_latency: Samples::default(),
+            step_latency_us: Samples::default(),
+            refusal_latency: Samples::default(),
+            retry_latency: Samples::default(),
             stable: AtomicBool::new(true),
-            era: AtomicU64::new(0),
+            quorum_epoch: AtomicU64::new(0),
             hops_stable: Default::default(),
             hops_changing: Default::default(),
             responses: Mutex::default(),
@@ -194,9 +194,9 @@ impl ClientCounters {
 
     /// Returns values that change whenever rides progress, or might progress. They distinguish a
     /// quiet city from a stuck one. Polls and pings do not count.
-    pub fn signs_of_life(&self) -> [u64; 6] {
+    pub fn progress_markers(&self) -> [u64; 6] {
         let Self { booked, ended, assigned, completed, retries, no_response, .. } = self;
-        [booked, ended, assigned, completed, retries, no_response].map(Count::get)
+        [booked, ended, assigned, completed, retries, no_response].map(Counter::get)
     }
 
     /// Sets whether the ring is stable. Forwards are counted separately while it changes.
@@ -211,29 +211,29 @@ impl ClientCounters {
 
     /// Sets whether requests are counted separately from now on. This is for periods in which the
     /// cluster cannot serve all requests, because more nodes are down than a majority allows.
-    pub fn set_apart(&self, apart: bool) {
-        if (self.era() % 2 == 1) != apart {
-            self.era.fetch_add(1, Ordering::Relaxed);
+    pub fn set_quorum_lost(&self, apart: bool) {
+        if (self.quorum_epoch() % 2 == 1) != apart {
+            self.quorum_epoch.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Returns the current period, for [`Self::met_apart`].
-    pub fn era(&self) -> u64 {
-        self.era.load(Ordering::Relaxed)
+    /// Returns the current period, for [`Self::overlaps_quorum_loss`].
+    pub fn quorum_epoch(&self) -> u64 {
+        self.quorum_epoch.load(Ordering::Relaxed)
     }
 
     /// Whether a request that began in period `era` overlaps with one that is counted separately.
-    pub fn met_apart(&self, era: u64) -> bool {
-        era % 2 == 1 || self.era() != era
+    pub fn overlaps_quorum_loss(&self, quorum_epoch: u64) -> bool {
+        quorum_epoch % 2 == 1 || self.quorum_epoch() != quorum_epoch
     }
 
     /// Counts the forwards of one response. `stable` says whether the ring was stable when the
     /// request was sent.
-    pub fn way(&self, hops: usize, served: &str, stable: bool) {
+    pub fn record_hops(&self, hops: usize, served: &str, stable: bool) {
         let hops = hops.min(HOPS - 1);
         let at_rest = stable && self.is_stable();
         let counts = if at_rest { &self.hops_stable } else { &self.hops_changing };
-        counts[hops].up();
+        counts[hops].inc();
         let mut responses = self.responses.lock();
         match responses.served.get_mut(served) {
             Some(n) => *n += 1,
@@ -255,14 +255,14 @@ impl ClientCounters {
     }
 
     /// Counts a late request that began in period `era`, and keeps a description of its tries.
-    pub fn late(&self, explanation: String, era: u64) {
-        if self.met_apart(era) {
-            self.late_apart.up();
+    pub fn late(&self, explanation: String, quorum_epoch: u64) {
+        if self.overlaps_quorum_loss(quorum_epoch) {
+            self.late_apart.inc();
             return;
         }
-        self.late.up();
+        self.late.inc();
         let mut responses = self.responses.lock();
-        if responses.late.len() < LATE_SHOWN {
+        if responses.late.len() < LATE_CALLS_SHOWN_MAX {
             responses.late.push(explanation);
         }
     }
@@ -284,7 +284,7 @@ impl ClientCounters {
 
     /// Returns the number of requests by forwards: while the ring was stable, and while it changed.
     pub fn hops(&self) -> ([u64; HOPS], [u64; HOPS]) {
-        let read = |counts: &[Count; HOPS]| [0, 1, 2, 3].map(|i| counts[i].get());
+        let read = |counts: &[Counter; HOPS]| [0, 1, 2, 3].map(|i| counts[i].get());
         (read(&self.hops_stable), read(&self.hops_changing))
     }
 }
@@ -294,18 +294,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_that_meets_a_time_apart_counts_apart() {
+    fn requests_during_quorum_loss_are_counted_separately() {
         let counters = ClientCounters::new(3);
-        let before = counters.era();
-        assert!(!counters.met_apart(before));
-        counters.set_apart(true);
-        counters.set_apart(true);
-        let within = counters.era();
-        assert!(counters.met_apart(before) && counters.met_apart(within));
-        counters.set_apart(false);
-        assert!(counters.met_apart(before) && counters.met_apart(within));
-        assert!(!counters.met_apart(counters.era()));
-        counters.late("after".into(), counters.era());
+        let before = counters.quorum_epoch();
+        assert!(!counters.overlaps_quorum_loss(before));
+        counters.set_quorum_lost(true);
+        counters.set_quorum_lost(true);
+        let within = counters.quorum_epoch();
+        assert!(counters.overlaps_quorum_loss(before) && counters.overlaps_quorum_loss(within));
+        counters.set_quorum_lost(false);
+        assert!(counters.overlaps_quorum_loss(before) && counters.overlaps_quorum_loss(within));
+        assert!(!counters.overlaps_quorum_loss(counters.quorum_epoch()));
+        counters.late("after".into(), counters.quorum_epoch());
         counters.late("within".into(), within);
         assert_eq!((counters.late.get(), counters.late_apart.get()), (1, 1));
         assert_eq!(counters.late_calls(), ["after"]);
@@ -314,13 +314,13 @@ mod tests {
     #[test]
     fn hops_are_counted_apart_while_the_ring_changes() {
         let counters = ClientCounters::new(3);
-        counters.way(0, "n1", true);
-        counters.way(1, "n2", true);
+        counters.record_hops(0, "n1", true);
+        counters.record_hops(1, "n2", true);
         counters.set_stable(false);
-        counters.way(2, "n2", true);
+        counters.record_hops(2, "n2", true);
         counters.set_stable(true);
         // The request was sent while the ring changed.
-        counters.way(9, "n1", false);
+        counters.record_hops(9, "n1", false);
         assert_eq!(counters.hops(), ([1, 1, 0, 0], [0, 0, 1, 1]));
         assert_eq!(counters.served().into_values().collect::<Vec<_>>(), [2, 2]);
     }

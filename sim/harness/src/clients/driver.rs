@@ -12,12 +12,12 @@ mod phone;
 mod tests;
 mod trips;
 
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::travel::Leg;
 use crate::clients::context::ClientContext;
 use crate::random::SeededRng;
 use api::{StopAction, Trip};
-use copies::Copies;
+use copies::TripBackups;
 use parking_lot::Mutex;
 use proto::units::Point;
 use proto::{DriverId, OfferId, TripId};
@@ -26,10 +26,10 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-/// The most trips that wait for the car. A correct cluster gives four. The others are room for the
+/// Maximum number of trips that wait for the car. A correct cluster gives four. The others are room for the
 /// bugs of a broken one, so that they are driven and recorded.
 const TRIPS_MAX: usize = 8;
-/// The most offers that are responded to at the same time, for the same reason.
+/// Maximum number of offers that are responded to at the same time, for the same reason.
 const RESPONSES_MAX: usize = 4;
 /// Number of remembered offers, so that a repeated one is not responded to again. A driver's record in
 /// the cluster remembers as many.
@@ -37,7 +37,7 @@ const OFFERS_MAX: usize = 32;
 
 /// The state that the tasks of a driver share.
 #[derive(Debug)]
-pub(crate) struct Me {
+pub(crate) struct DriverState {
     pub(crate) id: DriverId,
     car: Mutex<Car>,
     offers: Mutex<VecDeque<OfferId>>,
@@ -48,10 +48,10 @@ pub(crate) struct Me {
     order: watch::Sender<Vec<(TripId, StopAction)>>,
     responding: Arc<Semaphore>,
     /// The trip that was cancelled last.
-    called_off: watch::Sender<Option<TripId>>,
+    cancelled_trip: watch::Sender<Option<TripId>>,
     /// The trip that the car is on.
     current: Mutex<Option<TripId>>,
-    copies: Copies,
+    copies: TripBackups,
     /// The region in which the phone has arrived after a change. 0 before the first change.
     region: watch::Sender<u16>,
 }
@@ -63,19 +63,19 @@ struct Car {
     left: CityMs,
 }
 
-impl Me {
+impl DriverState {
     pub(crate) fn new(id: DriverId, stands_at: Point) -> Self {
         Self {
             id,
-            car: Mutex::new(Car { leg: Arc::new(Leg::at_rest(stands_at)), left: CityMs(0) }),
+            car: Mutex::new(Car { leg: Arc::new(Leg::stationary(stands_at)), left: CityMs(0) }),
             offers: Mutex::default(),
             trips: Mutex::default(),
             named: Mutex::default(),
             order: watch::Sender::default(),
             responding: Arc::new(Semaphore::new(RESPONSES_MAX)),
-            called_off: watch::Sender::new(None),
+            cancelled_trip: watch::Sender::new(None),
             current: Mutex::default(),
-            copies: Copies::new(),
+            copies: TripBackups::new(),
             region: watch::Sender::new(0),
         }
     }
@@ -120,7 +120,7 @@ impl Me {
     }
 
     /// Remembers the trip that a message names, if it is new.
-    fn hear_of(&self, trip: TripId) {
+    fn note_trip(&self, trip: TripId) {
         if !self.trips.lock().contains(&trip) {
             self.named.lock().insert(trip);
         }
@@ -136,7 +136,7 @@ impl Me {
 /// Starts the tasks of a driver. With `polls`, their app has no WebSocket.
 pub(crate) fn start(
     context: &Arc<ClientContext>,
-    me: &Arc<Me>,
+    me: &Arc<DriverState>,
     polls: bool,
     mut rng: SeededRng,
     tasks: &mut JoinSet<()>,
@@ -149,7 +149,7 @@ pub(crate) fn start(
     }
     match polls {
         true => tasks.spawn(phone::poll(Arc::clone(context), Arc::clone(me), rng, jobs)),
-        false => tasks.spawn(phone::carry(Arc::clone(context), Arc::clone(me), rng, jobs)),
+        false => tasks.spawn(phone::run_phone(Arc::clone(context), Arc::clone(me), rng, jobs)),
     };
-    tasks.spawn(trips::hold(Arc::clone(context), Arc::clone(me), wheel_rng, to_drive));
+    tasks.spawn(trips::serve_trips(Arc::clone(context), Arc::clone(me), wheel_rng, to_drive));
 }

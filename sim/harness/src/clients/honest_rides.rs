@@ -2,7 +2,7 @@
 //! for their bills to mean anything.
 
 use super::client::Client;
-use super::register::{must, sedan};
+use super::register::{sedan, send_expecting_success};
 use crate::history::honest_ride::HonestRide;
 use crate::random::SeededRng;
 use crate::rounding::saturating_u32;
@@ -73,36 +73,38 @@ impl Ride<'_> {
     ) -> Result<(DriverId, TripId)> {
         let (pickup, destination) = (self.place(0)?, self.place(STEPS)?);
         let (client, api, rng) = (self.client, &self.client.api, &mut self.rng);
-        let driver = must(client, api.register_driver(&sedan(name)), rng).await?.driver_id;
+        let driver =
+            send_expecting_success(client, api.register_driver(&sedan(name)), rng).await?.driver_id;
         let ping = || api.ping(driver, Fix::at(pickup, self.clock.wall()));
-        must(client, api.go_online(driver), rng).await?;
-        must(client, ping(), rng).await?;
-        let rider = must(client, api.register_rider(name), rng).await?.rider_id;
+        send_expecting_success(client, api.go_online(driver), rng).await?;
+        send_expecting_success(client, ping(), rng).await?;
+        let rider = send_expecting_success(client, api.register_rider(name), rng).await?.rider_id;
         sleep(POLL_INTERVAL).await;
         let mut new = NewBooking::sedan(pickup, destination);
         let route = NewQuote::direct(new.pickup.clone(), new.destination.clone());
-        let mut quotes = must(client, api.quote(rider, &route), rng).await?.rides.into_iter();
+        let mut quotes =
+            send_expecting_success(client, api.quote(rider, &route), rng).await?.rides.into_iter();
         new.quote = quotes.find(|it| it.vehicle_type == VehicleType::SEDAN).map(|it| it.quote);
         new.payment_method = payment_method.map(Into::into);
-        let booking = must(client, api.book(rider, &new), rng).await?.booking_id;
+        let booking = send_expecting_success(client, api.book(rider, &new), rng).await?.booking_id;
         for _ in 0..POLLS_MAX {
             sleep(POLL_INTERVAL).await;
-            let offers = must(client, api.offers(driver), rng).await?.offers;
+            let offers = send_expecting_success(client, api.offers(driver), rng).await?.offers;
             if let Some(offer) = offers.iter().find(|offer| offer.booking_id == booking)
                 && let Ok(trip) = client.send(api.accept(driver, offer.offer_id), rng).await
             {
                 return Ok((driver, trip.trip_id));
             }
-            must(client, ping(), rng).await?;
+            send_expecting_success(client, ping(), rng).await?;
         }
-        let now = must(client, api.booking(booking), rng).await?;
+        let now = send_expecting_success(client, api.booking(booking), rng).await?;
         Err(format!("driver {driver} did not get the booking: {now:?}").into())
     }
 
     async fn drive(&mut self, driver: DriverId, trip: TripId) -> Result<HonestRide> {
         let (client, api, clock) = (self.client, &self.client.api, self.clock);
         let sent_ms = clock.wall().0;
-        must(client, api.start(driver, trip, None), &mut self.rng).await?;
+        send_expecting_success(client, api.start(driver, trip, None), &mut self.rng).await?;
         let started = sent_ms..=clock.wall().0;
         let mut trail = Vec::new();
         for step in 0..=STEPS {
@@ -110,11 +112,13 @@ impl Ride<'_> {
             let (at, now) = (self.place(step)?, clock.wall());
             let position = json!({ "lat": at.lat(), "lng": at.lng(), "recorded_at_ms": now.0 });
             trail.push(serde_json::from_value(position)?);
-            must(client, api.ping(driver, Fix::at(at, now)), &mut self.rng).await?;
+            send_expecting_success(client, api.ping(driver, Fix::at(at, now)), &mut self.rng)
+                .await?;
         }
-        must(client, api.trail(driver, trip, trail), &mut self.rng).await?;
+        send_expecting_success(client, api.trail(driver, trip, trail), &mut self.rng).await?;
         let sent_ms = clock.wall().0;
-        let bill = must(client, api.end(driver, trip, None), &mut self.rng).await?;
+        let bill =
+            send_expecting_success(client, api.end(driver, trip, None), &mut self.rng).await?;
         let summary = bill.trip_summary.ok_or("the ended trip has no summary")?;
         Ok(HonestRide {
             trip,

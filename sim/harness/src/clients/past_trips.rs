@@ -11,7 +11,7 @@ pub(crate) async fn past_trips(client: &Client, driver: DriverId, seed: u64) -> 
     let mut trips = Vec::new();
     let mut cursor: Option<String> = None;
     loop {
-        let page = client.send(client.api.driven(driver, cursor.as_deref()), &mut rng).await;
+        let page = client.send(client.api.past_trips(driver, cursor.as_deref()), &mut rng).await;
         let Ok(page) = page else { return trips };
         trips.extend(page.bookings);
         cursor = page.next_cursor;

@@ -5,7 +5,7 @@ mod records;
 
 pub(crate) use records::read_payments;
 
-use crate::clients::client::{Client, client_over};
+use crate::clients::client::{Client, build_client_with_transport};
 use crate::history::{History, Operation, PaymentObservation};
 use crate::payments::records::Statement;
 use crate::payments::{ProviderServer, TestCard};
@@ -29,20 +29,21 @@ const CASH_ONE_IN: usize = 4;
 const REPORTS_MAX: usize = 5;
 /// How long a rider follows a payment after the ride, before they go on. The cluster continues
 /// without them.
-const FOLLOWED_MS: u64 = 5_000;
+const FOLLOW_TIMEOUT_MS: u64 = 5_000;
 /// How long a rider tries to pay a debt that prevents a booking.
-const DEBT_MS: u64 = 20_000;
+const DEBT_TIMEOUT_MS: u64 = 20_000;
 /// How long unpaid payments may take at the end of a run.
-const AT_END_MS: u64 = 30_000;
+const FINAL_PAYMENT_TIMEOUT_MS: u64 = 30_000;
 /// How often the status of a payment is read.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After so many reads without a result, the app asks the provider through a node. The bank may
 /// wait for the payer, and the response that said so may be lost.
-const REQUESTED_EVERY: u32 = 4;
+const POLLS_PER_REFRESH: u32 = 4;
 /// The limits of requests that wait for the provider. A node responds to them after 8 s at the latest.
-const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 50, within_ms: 60_000, try_ms: 10_000 };
-/// The most riders who pay at the same time at the end.
-const PAYERS: usize = 48;
+const RETRY_POLICY: RetryPolicy =
+    RetryPolicy { tries: 50, timeout_ms: 60_000, attempt_timeout_ms: 10_000 };
+/// Maximum number of riders who pay at the same time at the end.
+const PAYMENT_CONCURRENCY: usize = 48;
 
 /// The payment provider, as apps and the checker see it.
 pub trait PaymentProvider: std::fmt::Debug + Send + Sync {
@@ -87,7 +88,12 @@ impl Payments {
         clock: Arc<dyn Clock>,
         one_in: usize,
     ) -> Result<Self, BuildError> {
-        let slow = client_over(&client.network, client.addresses().clone(), RETRY_POLICY, clock)?;
+        let slow = build_client_with_transport(
+            &client.network,
+            client.addresses().clone(),
+            RETRY_POLICY,
+            clock,
+        )?;
         Ok(Self {
             client,
             slow,
@@ -153,14 +159,14 @@ impl Payments {
     ) {
         let payment = PaymentId::of(trip);
         self.open.lock().insert(payment, rider);
-        Box::pin(self.follow(payment, rider, FOLLOWED_MS, Some(next), rng)).await;
+        Box::pin(self.follow(payment, rider, FOLLOW_TIMEOUT_MS, Some(next), rng)).await;
     }
 
     /// Pays everything that a rider still owes.
     pub(crate) async fn pay_debts(&self, rider: RiderId, rng: &mut SeededRng) {
         let known = self.client.send(self.client.api.rider(rider), rng).await;
         for payment in known.map(|rider| rider.unpaid_payment_ids).unwrap_or_default() {
-            Box::pin(self.follow(payment, rider, DEBT_MS, None, rng)).await;
+            Box::pin(self.follow(payment, rider, DEBT_TIMEOUT_MS, None, rng)).await;
         }
     }
 
@@ -169,11 +175,12 @@ impl Payments {
         let open = self.open.lock().clone();
         let pay = |(payment, rider): (PaymentId, RiderId)| async move {
             let mut rng = SeededRng::of(seed, &format!("last look at {payment}"));
-            self.follow(payment, rider, AT_END_MS, None, &mut rng).await
+            self.follow(payment, rider, FINAL_PAYMENT_TIMEOUT_MS, None, &mut rng).await
         };
-        let paid = stream::iter(open).map(pay).buffer_unordered(PAYERS).count();
+        let paid = stream::iter(open).map(pay).buffer_unordered(PAYMENT_CONCURRENCY).count();
         // Payments that wait behind others have no more time than these.
-        let _late = tokio::time::timeout(Duration::from_millis(AT_END_MS), paid).await;
+        let _late =
+            tokio::time::timeout(Duration::from_millis(FINAL_PAYMENT_TIMEOUT_MS), paid).await;
     }
 
     /// Follows a payment until it is final. Returns false if that takes longer than `within_ms`.
@@ -186,7 +193,7 @@ impl Payments {
         rng: &mut SeededRng,
     ) -> bool {
         let began = self.client.mono();
-        let mut looks = 0;
+        let mut poll_interval = 0;
         loop {
             let read = self.client.send(self.client.api.payment(payment), rng).await;
             match read.as_ref().map(|payment| payment.status) {
@@ -200,9 +207,9 @@ impl Payments {
                     self.pay(payment, rider, rng).await;
                 }
                 Ok(PaymentStatus::Processing) => {
-                    looks += 1;
-                    if looks % REQUESTED_EVERY == 0 {
-                        let call = self.slow.look_up_payment(rider, payment).keyed(rng.key());
+                    poll_interval += 1;
+                    if poll_interval % POLLS_PER_REFRESH == 0 {
+                        let call = self.slow.look_up_payment(rider, payment).with_key(rng.key());
                         self.authenticate(call.send().await, rider, rng).await;
                     }
                 }
@@ -229,7 +236,7 @@ impl Payments {
             if self.client.mono().since(began) >= within_ms {
                 return false;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -251,7 +258,7 @@ impl Payments {
 
     /// Pays again, and authenticates if the bank asks for it.
     async fn pay(&self, payment: PaymentId, rider: RiderId, rng: &mut SeededRng) {
-        let call = self.slow.pay(rider, payment).keyed(rng.key());
+        let call = self.slow.pay(rider, payment).with_key(rng.key());
         self.authenticate(call.send().await, rider, rng).await;
     }
 
@@ -271,7 +278,7 @@ impl Payments {
         let path = format!("/v1/payment_intents/{intent}/authenticate");
         self.provider.post(&path, format!("client_secret={secret}"));
         // The next read shows the result, whatever this response is.
-        let look_up = self.slow.look_up_payment(rider, payment_id).keyed(rng.key());
+        let look_up = self.slow.look_up_payment(rider, payment_id).with_key(rng.key());
         let _shown_later = look_up.send().await;
     }
 
@@ -280,7 +287,7 @@ impl Payments {
         let payment = paid.payment_id;
         let half = rng.chance(0.5).then_some(paid.total_minor.div_ceil(2));
         let new_booking = NewRefund { amount_minor: half, reason: "the car was late".into() };
-        let call = self.slow.refund(payment, &new_booking).keyed(rng.key());
+        let call = self.slow.refund(payment, &new_booking).with_key(rng.key());
         match call.send().await {
             Ok(refund) if refund.status == RefundStatus::Refused => {}
             Ok(refund) => {

@@ -6,13 +6,13 @@ use super::client::Client;
 use super::constant_load::PollInterval;
 use super::context::{ClientContext, Habits, WorkloadError};
 use super::counters::ClientCounters;
-use super::driver::{self, Me};
+use super::driver::{self, DriverState};
 use super::network::Network;
 use super::payments::{PaymentProvider, Payments, read_payments};
-use super::region::RegionInUse;
+use super::region::ActiveRegion;
 use super::{honest_rides, readback, register, rider};
 use crate::city::Request;
-use crate::city::pace::Pace;
+use crate::city::clock::CityClock;
 use crate::city::travel::Routes;
 use crate::history::honest_ride::HonestRide;
 use crate::history::{AtEnd, History};
@@ -60,7 +60,7 @@ impl Population {
     /// Creates a population in which nobody acts yet.
     pub fn new(setup: Setup) -> Result<Self, WorkloadError> {
         let Setup { seed, addresses, network, clock, history, counters, habits, .. } = setup;
-        let client = Client::over(
+        let client = Client::with_network(
             network,
             setup.try_ms,
             addresses.clone(),
@@ -81,13 +81,13 @@ impl Population {
             addresses,
             history,
             counters,
-            pace: Pace::start(Arc::clone(&clock), habits.speed),
+            city_clock: CityClock::start(Arc::clone(&clock), habits.speed),
             roads: setup.routes,
             habits,
             ping_period: Duration::from_millis(habits.ping_ms),
-            looks: PollInterval::Paced(AtomicU64::new(POLL_MS)),
+            poll_interval: PollInterval::Paced(AtomicU64::new(POLL_MS)),
             payments: payments.transpose()?.map(Arc::new),
-            region: Arc::new(RegionInUse::new(0)),
+            region: Arc::new(ActiveRegion::new(0)),
             exchanges: setup.loses_region.then(|| Semaphore::new(Semaphore::MAX_PERMITS)),
             declined: parking_lot::Mutex::default(),
             winding_down: watch::Sender::new(false),
@@ -98,7 +98,7 @@ impl Population {
     /// Starts the tasks of a driver who is on duty. With `polls`, their app has no WebSocket.
     pub fn drive(&self, id: DriverId, stands_at: Point, polls: bool, tasks: &mut JoinSet<()>) {
         let rng = SeededRng::of(self.seed, &id.to_string());
-        driver::start(&self.context, &Arc::new(Me::new(id, stands_at)), polls, rng, tasks);
+        driver::start(&self.context, &Arc::new(DriverState::new(id, stands_at)), polls, rng, tasks);
     }
 
     /// Lets a rider save a card, if riders pay by card.

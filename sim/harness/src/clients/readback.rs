@@ -14,16 +14,16 @@ use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The most reads at the same time.
-const READERS: usize = 48;
+/// Maximum number of reads at the same time.
+const READ_CONCURRENCY: usize = 48;
 /// A driver is freed by a message that follows the acknowledged end of the trip. So a driver who
 /// seems stuck is read again this many times, with this pause.
-const LOOKS_AGAIN: u32 = 20;
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+const RETRIES_MAX: u32 = 20;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Reads all records that this history refers to.
 pub(crate) async fn read_back(client: &Client, observations: &[Observation], seed: u64) -> AtEnd {
-    let (booking_ids, mut trip_ids, driver_ids) = named(observations);
+    let (booking_ids, mut trip_ids, driver_ids) = referenced_ids(observations);
     let booking = |id| client.api.booking(id);
     let trip = |id| client.api.trip(id);
     let driver = |id| client.api.driver(id);
@@ -37,7 +37,7 @@ pub(crate) async fn read_back(client: &Client, observations: &[Observation], see
     let unknown = drivers.values().filter_map(|read| read.is()?.trip);
     let unknown: BTreeSet<TripId> = unknown.filter(|trip| !trips.contains_key(trip)).collect();
     trips.extend(read_all(client, seed, unknown, trip, |it| (&it).into()).await);
-    for _ in 0..LOOKS_AGAIN {
+    for _ in 0..RETRIES_MAX {
         let is_stuck = |read: &Read<DriverAtEnd>| {
             is_stuck(read, &trips) || is_bound_to_an_end(read, &bookings)
         };
@@ -46,7 +46,7 @@ pub(crate) async fn read_back(client: &Client, observations: &[Observation], see
         if stuck.is_empty() {
             break;
         }
-        tokio::time::sleep(LOOK_AGAIN_AFTER).await;
+        tokio::time::sleep(RETRY_DELAY).await;
         drivers.extend(read_all(client, seed, stuck, driver, driver_at_end).await);
     }
     AtEnd { bookings, trips, drivers }
@@ -82,7 +82,7 @@ fn driver_at_end(driver: Driver) -> DriverAtEnd {
 }
 
 /// Returns all ids in the history.
-fn named(
+fn referenced_ids(
     observations: &[Observation],
 ) -> (BTreeSet<BookingId>, BTreeSet<TripId>, BTreeSet<DriverId>) {
     let mut bookings = BTreeSet::new();
@@ -152,5 +152,5 @@ where
         };
         (id, read)
     };
-    stream::iter(ids).map(read).buffer_unordered(READERS).collect().await
+    stream::iter(ids).map(read).buffer_unordered(READ_CONCURRENCY).collect().await
 }

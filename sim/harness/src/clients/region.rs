@@ -22,13 +22,13 @@ const FIRST: u16 = 1;
 /// A phone leaves a region after this time without a response. Real ones wait 10 s.
 const LEAVE_AFTER_MS: u64 = 2_000;
 /// The pause between two requests of the phone that chooses.
-const REQUEST_EVERY: Duration = Duration::from_millis(50);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 /// How long riders wait until their trip appears in the next region. Real ones wait 60 s.
-const APPEARS_WITHIN_MS: u64 = 12_000;
+const RESTORE_TIMEOUT_MS: u64 = 12_000;
 /// Number of stages at which trips of a crowd wait.
 const STAGES: u128 = 3;
 /// How many trips of a crowd go on in each second.
-const GO_ON_PER_S: f64 = 50.0;
+const RESUMED_TRIPS_PER_S: f64 = 50.0;
 /// How many riders of a crowd poll their bookings in each second.
 const POLLS_PER_S: f64 = 200.0;
 /// How many cars of a crowd send their position in each second.
@@ -36,7 +36,7 @@ const PINGS_PER_S: f64 = 2_500.0;
 
 /// The region in use. It is always the first one in a run with a single region.
 #[derive(Debug)]
-pub(crate) struct RegionInUse {
+pub(crate) struct ActiveRegion {
     number: watch::Sender<u16>,
     /// Number of trips that wait until the region is lost, so that all are under way at once. 0 in
     /// other runs.
@@ -45,7 +45,7 @@ pub(crate) struct RegionInUse {
     with_driver: Mutex<BTreeSet<BookingId>>,
 }
 
-impl RegionInUse {
+impl ActiveRegion {
     /// Creates the region of a run in which a crowd of trips waits. `crowd` is 0 if none does.
     pub(crate) fn new(crowd: usize) -> Self {
         Self { number: watch::Sender::new(FIRST), crowd, with_driver: Mutex::default() }
@@ -62,7 +62,7 @@ impl RegionInUse {
     }
 
     /// Waits until clients use another region than this one.
-    pub(crate) async fn other_than(&self, region: u16) {
+    pub(crate) async fn wait_for_change(&self, region: u16) {
         let mut numbers = self.number.subscribe();
         // The sender lives as long as this value.
         let _number = numbers.wait_for(|number| *number != region).await;
@@ -92,18 +92,18 @@ impl RegionInUse {
     }
 
     /// How long a rider waits until their trip appears in the next region, in milliseconds.
-    pub(crate) fn appears_within_ms(&self) -> u64 {
-        APPEARS_WITHIN_MS + saturating_round(self.going_on_s() * 1_000.0)
+    pub(crate) fn restore_timeout_ms(&self) -> u64 {
+        RESTORE_TIMEOUT_MS + saturating_round(self.resume_duration_s() * 1_000.0)
     }
 
     /// Whether this trip waits at this stage, of three, until the region is lost.
-    pub(crate) fn keeps(&self, trip: TripId, stage: u128) -> bool {
+    pub(crate) fn pauses_trip(&self, trip: TripId, stage: u128) -> bool {
         self.crowd > 0 && self.number() == FIRST && trip.to_raw() % STAGES == stage
     }
 
     /// The time from the first trip of the crowd that goes on to the last one, in seconds.
-    pub(crate) fn going_on_s(&self) -> f64 {
-        self.crowd as f64 / GO_ON_PER_S
+    pub(crate) fn resume_duration_s(&self) -> f64 {
+        self.crowd as f64 / RESUMED_TRIPS_PER_S
     }
 
     /// The shortest pause between two polls of a rider who has a driver.
@@ -134,7 +134,7 @@ pub(crate) async fn left_by_phone(
     let phone = Client::new(Config::new(nodes, 0), clock)?.with_regions(policy);
     while phone.region().is_none_or(|region| region.get() == first) {
         let _response = phone.driver(driver).await;
-        tokio::time::sleep(REQUEST_EVERY).await;
+        tokio::time::sleep(REQUEST_INTERVAL).await;
     }
     Ok(())
 }
@@ -151,10 +151,10 @@ mod tests {
         let addresses = NodeAddresses::new(vec![address(1), address(2)]);
         let next = NodeAddresses::new(vec![address(3), address(4)]);
         let history = History::begin(Arc::new(SystemClock::new()));
-        let region = RegionInUse::new(0);
+        let region = ActiveRegion::new(0);
         assert!(!region.has_changed());
         region.move_on((&addresses, &next), &history);
-        region.other_than(FIRST).await;
+        region.wait_for_change(FIRST).await;
         assert_eq!(
             (region.number(), addresses.at(0), addresses.at(1)),
             (2, address(3), address(4))
@@ -168,13 +168,13 @@ mod tests {
     #[test]
     fn each_trip_of_a_crowd_waits_at_one_stage() {
         let trips = (0..30).map(|n| TripId::generate(Slot(1), WallMs(1), n));
-        let crowd = RegionInUse::new(10_000);
+        let crowd = ActiveRegion::new(10_000);
         for trip in trips.clone() {
-            assert_eq!((0..STAGES).filter(|stage| crowd.keeps(trip, *stage)).count(), 1);
+            assert_eq!((0..STAGES).filter(|stage| crowd.pauses_trip(trip, *stage)).count(), 1);
         }
-        let usual = RegionInUse::new(0);
-        assert!(trips.clone().all(|trip| (0..STAGES).all(|stage| !usual.keeps(trip, stage))));
-        assert_eq!((usual.appears_within_ms(), usual.poll_pause()), (12_000, Duration::ZERO));
+        let usual = ActiveRegion::new(0);
+        assert!(trips.clone().all(|trip| (0..STAGES).all(|stage| !usual.pauses_trip(trip, stage))));
+        assert_eq!((usual.restore_timeout_ms(), usual.poll_pause()), (12_000, Duration::ZERO));
         let second = Duration::from_secs(1);
         assert_eq!(usual.ping_period(second, 10_000), second);
         assert_eq!(crowd.ping_period(second, 10_000), second * 4);

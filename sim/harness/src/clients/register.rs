@@ -11,7 +11,7 @@ use proto::record::VehicleType;
 use proto::record::payments::WALLET;
 
 /// What a rider pays into their wallet, in minor units. It lasts for thousands of rides.
-const FUNDED_MINOR: u64 = 10_000_000;
+const TOP_UP_MINOR: u64 = 10_000_000;
 
 /// A driver with an ordinary car.
 pub(crate) fn sedan(name: &str) -> NewDriver {
@@ -26,9 +26,10 @@ pub(crate) async fn save_card(
     rider: RiderId,
     rng: &mut SeededRng,
 ) -> Result<(), WorkloadError> {
-    let setup = must(client, client.api.set_up_card(rider), rng).await?;
+    let setup = send_expecting_success(client, client.api.set_up_card(rider), rng).await?;
     payments.save_card(&setup, rng);
-    let _saved = must(client, client.api.use_card(rider, &setup.setup), rng).await?;
+    let _saved =
+        send_expecting_success(client, client.api.use_card(rider, &setup.setup), rng).await?;
     Ok(())
 }
 
@@ -43,11 +44,12 @@ pub(crate) async fn use_wallet(
     for currency in currencies {
         let credit = WalletChange {
             kind: WalletChangeKind::Credit,
-            amount_minor: Some(FUNDED_MINOR),
+            amount_minor: Some(TOP_UP_MINOR),
             currency: (*currency).to_owned(),
             reason: None,
         };
-        let _credited = must(client, client.api.change_wallet(rider, &credit), rng).await?;
+        let _credited =
+            send_expecting_success(client, client.api.change_wallet(rider, &credit), rng).await?;
     }
     payments.methods.lock().insert(rider, WALLET);
     Ok(())
@@ -60,12 +62,13 @@ pub(crate) async fn register_device(
     rng: &mut SeededRng,
 ) -> Result<(), WorkloadError> {
     let device = NewDevice { kind: PushService::Fcm, token: of.to_string(), app: None };
-    let _registered = must(client, client.api.set_device(of, "phone", &device), rng).await?;
+    let _registered =
+        send_expecting_success(client, client.api.set_device(of, "phone", &device), rng).await?;
     Ok(())
 }
 
 /// Sends a request that must not be refused.
-pub(crate) async fn must<T: serde::de::DeserializeOwned + Send>(
+pub(crate) async fn send_expecting_success<T: serde::de::DeserializeOwned + Send>(
     client: &Client,
     call: Call<'_, T>,
     rng: &mut SeededRng,

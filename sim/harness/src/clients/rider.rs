@@ -5,10 +5,10 @@ use crate::city::Request;
 use crate::clients::client::{is_overload, seen};
 use crate::clients::constant_load::PollInterval;
 use crate::clients::context::ClientContext;
-use crate::clients::counters::Count;
+use crate::clients::counters::Counter;
 use crate::clients::payments::is_debt;
 use crate::history::dispatch::{DispatchObservation, Searching};
-use crate::history::{Operation, Shown};
+use crate::history::{ObservedState, Operation};
 use crate::random::SeededRng;
 use api::client::{Failure, RetryPolicy};
 use api::{Booking, BookingStatus, NewBooking, NewQuote, RideQuote};
@@ -24,18 +24,18 @@ const PRICES_MAX: usize = 20;
 
 /// How long a rider's app asks for the outcome of a booking that the rider has given up. It is
 /// twice as long as nodes may take to restart, and on a full machine they take 20 s.
-const OUTCOME_WITHIN_MS: u64 = 60_000;
+const OUTCOME_TIMEOUT_MS: u64 = 60_000;
 
 /// How often a rider books again where no region serves them yet: for a hundred seconds.
 const BOOKINGS_MAX: usize = 200;
 /// The pause before that.
-const BOOK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+const REBOOK_DELAY: Duration = Duration::from_millis(500);
 
 /// When a rider who changes their mind cancels, in milliseconds after booking.
 const CANCELS_AFTER_MS: std::ops::Range<u64> = 100..3_500;
 
 /// How a booking went.
-enum Ride {
+enum RideOutcome {
     /// It has ended, or was refused.
     Ended,
     /// It was lost with its region, or the region does not serve the city yet.
@@ -52,26 +52,26 @@ pub(crate) async fn ride(
 ) {
     for _ in 0..BOOKINGS_MAX {
         match Box::pin(ride_once(&context, rider, request, &mut rng)).await {
-            Ride::Ended => return,
-            Ride::Lost => tokio::time::sleep(BOOK_AGAIN_AFTER).await,
+            RideOutcome::Ended => return,
+            RideOutcome::Lost => tokio::time::sleep(REBOOK_DELAY).await,
         }
     }
     context.history.note(Operation::BookingUnsettled { rider });
 }
 
 /// Counts a rider for as long as it lives.
-struct Counted<'a>(&'a Count);
+struct GaugeGuard<'a>(&'a Counter);
 
-impl<'a> Counted<'a> {
-    fn new(count: &'a Count) -> Self {
-        count.up();
+impl<'a> GaugeGuard<'a> {
+    fn new(count: &'a Counter) -> Self {
+        count.inc();
         Self(count)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
-        self.0.down();
+        self.0.dec();
     }
 }
 
@@ -80,11 +80,13 @@ async fn ride_once(
     rider: RiderId,
     request: Request,
     rng: &mut SeededRng,
-) -> Ride {
-    let ClientContext { client, counters, habits, history, looks, pace, region, .. } = context;
-    let mut counted = Counted::new(&counters.searching);
+) -> RideOutcome {
+    let ClientContext {
+        client, counters, habits, history, poll_interval, city_clock, region, ..
+    } = context;
+    let mut counted = GaugeGuard::new(&counters.searching);
     let began = client.mono();
-    let patience = pace.wall_of(habits.patience_ms);
+    let patience = city_clock.to_wall_duration(habits.patience_ms);
     let gives_up_ms = u64::try_from(patience.as_millis()).unwrap_or(u64::MAX);
     let mut booking = match book(context, rider, (request, gives_up_ms), began, rng).await {
         Ok(booking) => booking,
@@ -94,7 +96,7 @@ async fn ride_once(
     let mut cancels_after = rng.chance(habits.rider_cancels).then(|| rng.ms(CANCELS_AFTER_MS));
     let booked_in = region.number();
     let mut missing_since = None;
-    let mut pause = looks.next(None, pace, rng);
+    let mut pause = poll_interval.next(None, city_clock, rng);
     let mut assigned = false;
     let mut replaced = Vec::new();
     let mut wait_ended = None;
@@ -102,25 +104,25 @@ async fn ride_once(
         let left_ms = gives_up_ms.saturating_sub(client.mono().since(began));
         let left = Duration::from_millis(left_ms).max(Duration::from_millis(10));
         tokio::time::sleep(if assigned { pause } else { pause.min(left) }).await;
-        pause = looks.next(Some(pause), pace, rng);
+        pause = poll_interval.next(Some(pause), city_clock, rng);
         let sent_ms = history.now_ms();
-        let now = match look(context, booking, rng).await {
-            Polled::Is(now) => now,
-            Polled::NoResponse => continue,
+        let now = match poll_booking(context, booking, rng).await {
+            PollResult::Is(now) => now,
+            PollResult::NoResponse => continue,
             // The region was lost. If the booking had a driver, their phone brings the ride back.
-            Polled::Gone if region.number() != booked_in => {
+            PollResult::Gone if region.number() != booked_in => {
                 let now = client.mono();
                 if missing_since.is_none() {
-                    pause = PollInterval::soon(pause);
+                    pause = PollInterval::after_cancellation(pause);
                 }
                 let waited_ms = now.since(*missing_since.get_or_insert(now));
-                if !region.has_driver(booking) || waited_ms >= region.appears_within_ms() {
-                    return Ride::Lost;
+                if !region.has_driver(booking) || waited_ms >= region.restore_timeout_ms() {
+                    return RideOutcome::Lost;
                 }
                 continue;
             }
             // The booking was acknowledged, but is missing. The checker reports this.
-            Polled::Gone => return Ride::Ended,
+            PollResult::Gone => return RideOutcome::Ended,
         };
         note_search(context, &now, &replaced, sent_ms);
         let is_offered = !now.offers.is_empty();
@@ -141,25 +143,25 @@ async fn ride_once(
         }
         if now.status.is_terminal() {
             drop(counted);
-            counters.ended.up();
+            counters.ended.inc();
             if let (Some(payments), Some(trip)) = (&context.payments, now.trip_id) {
                 let next = NewBooking::sedan(request.pickup, request.dropoff);
                 payments.after_ride(rider, trip, &next, rng).await;
             }
-            return Ride::Ended;
+            return RideOutcome::Ended;
         }
         assigned = now.status == BookingStatus::Assigned;
-        counted = Counted::new(if assigned { &counters.riding } else { &counters.searching });
+        counted = GaugeGuard::new(if assigned { &counters.riding } else { &counters.searching });
         if assigned {
-            pause = looks.served(pause, habits.riding_poll).max(region.poll_pause());
+            pause = poll_interval.served(pause, habits.riding_poll).max(region.poll_pause());
         }
         let waited = Duration::from_millis(client.mono().since(booked_at));
         let cancels = cancels_after.take_if(|after| *after <= waited && context.may_cancel());
         if cancels.is_some() || !assigned && client.mono().since(began) >= gives_up_ms {
             // The booking is cancelled, has ended before, or gets a driver at this moment. The next
             // poll shows which.
-            call_off(context, rider, booking, rng).await;
-            pause = PollInterval::soon(pause);
+            cancel_ride(context, rider, booking, rng).await;
+            pause = PollInterval::after_cancellation(pause);
         }
     }
 }
@@ -177,7 +179,7 @@ async fn book(
     (request, gives_up_ms): (Request, u64),
     requested: MonoMs,
     rng: &mut SeededRng,
-) -> Result<BookingId, Ride> {
+) -> Result<BookingId, RideOutcome> {
     let region = context.region.number();
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
     let address = |place| Some(context.roads.roads()?.name_of(place)?.name);
@@ -209,13 +211,13 @@ async fn book(
             && context.region.number() == region
         {
             // The rider's patience is over, but their app must learn whether there is a booking.
-            let again = context.client.api.book(rider, &new_booking).keyed(unknown.key);
-            let again = again.within_ms(OUTCOME_WITHIN_MS);
+            let again = context.client.api.book(rider, &new_booking).with_key(unknown.key);
+            let again = again.within_ms(OUTCOME_TIMEOUT_MS);
             response = context.client.send_keyed(again).await;
         }
         let failure = match response {
             Ok(booked) => {
-                context.counters.booked.up();
+                context.counters.booked.inc();
                 let booking = booked.booking_id;
                 let sent_ms = context.history.ms(requested);
                 context.history.note(Operation::BookingAcked { booking, rider, sent_ms });
@@ -248,16 +250,16 @@ async fn book(
         // After a move, the last ride may have come back in the meantime.
         let is_back = failure.is(Code::RiderBusy) && context.region.has_changed();
         if failure.is(Code::WrongRegion) || moved || is_back {
-            return Err(Ride::Lost);
+            return Err(RideOutcome::Lost);
         }
         context.history.note(seen(name, &failure));
         if is_debt(&failure) || is_overload(&failure) {
-            return Err(Ride::Ended);
+            return Err(RideOutcome::Ended);
         }
         break;
     }
     context.history.note(Operation::BookingUnsettled { rider });
-    Err(Ride::Ended)
+    Err(RideOutcome::Ended)
 }
 
 /// Requests a quote. The rider then books at this price.
@@ -276,31 +278,35 @@ async fn price(
 }
 
 /// The result of polling a booking.
-enum Polled {
+enum PollResult {
     Is(Box<Booking>),
     NoResponse,
     Gone,
 }
 
-async fn look(context: &ClientContext, booking: BookingId, rng: &mut SeededRng) -> Polled {
+async fn poll_booking(
+    context: &ClientContext,
+    booking: BookingId,
+    rng: &mut SeededRng,
+) -> PollResult {
     let sent_ms = context.history.now_ms();
     // The usual time limit is enough, because the rider polls again anyway.
-    let call = context.client.api.booking(booking).within_ms(RetryPolicy::default().within_ms);
+    let call = context.client.api.booking(booking).within_ms(RetryPolicy::default().timeout_ms);
     match context.client.send(call, rng).await {
         Ok(now) => {
-            context.history.note(Operation::Shown(Shown::booking(
+            context.history.note(Operation::Shown(ObservedState::booking(
                 sent_ms,
                 booking,
                 &(&now).into(),
             )));
-            Polled::Is(Box::new(now))
+            PollResult::Is(Box::new(now))
         }
-        Err(Failure::Refused(_) | Failure::Unreadable(_)) => Polled::Gone,
-        Err(Failure::OutcomeUnknown(_)) => Polled::NoResponse,
+        Err(Failure::Refused(_) | Failure::Unreadable(_)) => PollResult::Gone,
+        Err(Failure::OutcomeUnknown(_)) => PollResult::NoResponse,
     }
 }
 
-async fn call_off(
+async fn cancel_ride(
     context: &ClientContext,
     rider: RiderId,
     booking: BookingId,
@@ -310,7 +316,11 @@ async fn call_off(
     context.history.note(Operation::CancelRequested { booking });
     let sent_ms = context.history.now_ms();
     let Ok(now) = context.client.send(call, rng).await else { return };
-    context.history.note(Operation::Shown(Shown::booking(sent_ms, booking, &(&now).into())));
+    context.history.note(Operation::Shown(ObservedState::booking(
+        sent_ms,
+        booking,
+        &(&now).into(),
+    )));
     if now.status == BookingStatus::Cancelled {
         context.history.note(Operation::CancelAcked { booking });
     }

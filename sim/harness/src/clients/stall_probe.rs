@@ -10,19 +10,19 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// The pause between two rounds.
-const PAUSE_MS: u64 = 100;
+const PROBE_INTERVAL_MS: u64 = 100;
 
 /// Asks all nodes whether they are ready, until it is dropped.
 pub(crate) async fn watch(client: &Client, history: &History) -> Infallible {
     // When the last round ended in which all nodes were ready.
     let mut since_ms = history.now_ms();
     loop {
-        sleep(Duration::from_millis(PAUSE_MS)).await;
+        sleep(Duration::from_millis(PROBE_INTERVAL_MS)).await;
         let nodes = 0..client.addresses().node_count();
-        let round = try_join_all(nodes.map(|node| client.text_of(node, "/readyz")));
+        let round = try_join_all(nodes.map(|node| client.get_text(node, "/readyz")));
         let are_ready = matches!(timeout(Duration::from_millis(STALL_MS), round).await, Ok(Ok(_)));
         let now_ms = history.now_ms();
-        if !are_ready || now_ms - since_ms >= PAUSE_MS + SLOW_MS {
+        if !are_ready || now_ms - since_ms >= PROBE_INTERVAL_MS + SLOW_MS {
             history.note_dispatch(DispatchObservation::Stalled { since_ms });
         }
         if are_ready {

@@ -6,7 +6,7 @@
 //! threads. Only the addresses of the nodes are known here.
 
 use super::{driver, rider};
-use crate::city::pace::Pace;
+use crate::city::clock::CityClock;
 use crate::city::{City, Request};
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::arrivals::{Arrivals, arrive};
@@ -14,10 +14,10 @@ use crate::clients::client::Client;
 use crate::clients::constant_load::{ConstantLoad, PollInterval};
 use crate::clients::context::{ClientContext, Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
-use crate::clients::driver::Me;
+use crate::clients::driver::DriverState;
 use crate::clients::payments::Payments;
-use crate::clients::region::RegionInUse;
-use crate::clients::register::{must, register_device, save_card, sedan};
+use crate::clients::region::ActiveRegion;
+use crate::clients::register::{register_device, save_card, sedan, send_expecting_success};
 use crate::history::{History, Operation};
 use crate::payments::ProviderServer;
 use crate::random::SeededRng;
@@ -34,30 +34,30 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 /// How often the pause is corrected.
-pub(crate) const CORRECT_EVERY: Duration = Duration::from_secs(1);
+pub(crate) const RATE_CONTROL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bounds of the pause under a constant load, in milliseconds.
-pub(crate) const PACED_MS: (f64, f64) = (50.0, 6_000.0);
+pub(crate) const POLL_INTERVAL_RANGE_MS: (f64, f64) = (50.0, 6_000.0);
 
 /// Time from the first rider of a constant load to the last.
-pub(crate) const ARRIVE_WITHIN_S: f64 = 5.0;
+pub(crate) const RAMP_UP_S: f64 = 5.0;
 
 /// A rider's pause between two rides, in wall time.
-pub(crate) const REST: Duration = Duration::from_millis(200);
+pub(crate) const PAUSE_BETWEEN_RIDES: Duration = Duration::from_millis(200);
 
-/// The most registrations at the same time.
-const BUILDERS: usize = 64;
-/// The most phones that exchange copies of trips at the same time. A node serves 1,024.
+/// Maximum number of registrations at the same time.
+const REGISTRATION_CONCURRENCY: usize = 64;
+/// Maximum number of phones that exchange copies of trips at the same time. A node serves 1,024.
 const EXCHANGES_MAX: usize = 256;
 /// How long the fleet may take to open its WebSockets, in wall time, and for each car.
-const SOCKETS_WITHIN_MS: u64 = 30_000;
+const SOCKETS_TIMEOUT_MS: u64 = 30_000;
 const SOCKET_MS: u64 = 10;
 /// The run counts as stuck if nothing happens for too long after the last request: no trip, no
 /// response, not even a retry. The limit is the maximum wait of a rider, in city time, plus this, in
 /// wall time. This is three times as long as the partitions of a killed node do not serve.
-const QUIET_MS: u64 = 15_000;
+const STALL_TIMEOUT_MS: u64 = 15_000;
 /// How often this is checked.
-const QUIET_LOOK: Duration = Duration::from_millis(250);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A city that has not opened yet: it can register its users.
 #[derive(Debug)]
@@ -72,7 +72,7 @@ pub struct Workload {
     /// Returns the number of the city in which a driver works, from their first position.
     city_of: fn(Point) -> u16,
     payments: Option<Arc<Payments>>,
-    region: Arc<RegionInUse>,
+    region: Arc<ActiveRegion>,
     /// Whether drivers' phones store copies of their trips.
     backs_up: bool,
     /// Whether users can get pushes, and riders SMS.
@@ -123,7 +123,7 @@ impl Workload {
             demand,
             city_of,
             payments: None,
-            region: Arc::new(RegionInUse::new(0)),
+            region: Arc::new(ActiveRegion::new(0)),
             backs_up: false,
             is_notified: false,
             seed,
@@ -132,22 +132,22 @@ impl Workload {
 
     /// Lets drivers' phones store copies of their trips, if `backs_up` is true. The nodes need seal
     /// keys for it.
-    pub(crate) fn backing_up(self, backs_up: bool) -> Self {
+    pub(crate) fn with_trip_backups(self, backs_up: bool) -> Self {
         Self { backs_up, ..self }
     }
 
     /// Registers all users for pushes, and riders with invented phone numbers for SMS.
-    pub(crate) fn notified(self) -> Self {
+    pub(crate) fn with_notifications(self) -> Self {
         Self { is_notified: true, ..self }
     }
 
     /// Lets all clients follow this region to the next one.
-    pub(crate) fn in_region(self, region: Arc<RegionInUse>) -> Self {
+    pub(crate) fn in_region(self, region: Arc<ActiveRegion>) -> Self {
         Self { region, ..self }
     }
 
     /// Lets riders pay by card at this provider, if one is given.
-    pub(crate) fn paying(
+    pub(crate) fn with_payments(
         self,
         provider: Option<Arc<ProviderServer>>,
     ) -> Result<Self, WorkloadError> {
@@ -180,7 +180,7 @@ impl Workload {
     }
 
     /// Replaces riders who book once by riders who arrive at a given rate.
-    pub(crate) fn arriving(self, arrivals: Arrivals) -> Self {
+    pub(crate) fn with_arrivals(self, arrivals: Arrivals) -> Self {
         Self { demand: Demand::Arrivals(arrivals), ..self }
     }
 
@@ -193,7 +193,7 @@ impl Workload {
     pub async fn register(&self, city: &City) -> Result<People, WorkloadError> {
         let drivers = stream::iter(0..city.fleet.len())
             .map(|i| self.register_driver(i, (self.city_of)(city.fleet[i])))
-            .buffered(BUILDERS)
+            .buffered(REGISTRATION_CONCURRENCY)
             .collect::<Vec<_>>()
             .await;
         let riders = match &self.demand {
@@ -203,7 +203,7 @@ impl Workload {
         };
         let riders = stream::iter(0..riders)
             .map(|i| self.register_rider(i))
-            .buffered(BUILDERS)
+            .buffered(REGISTRATION_CONCURRENCY)
             .collect::<Vec<_>>()
             .await;
         let drivers = drivers.into_iter().collect::<Result<_, _>>()?;
@@ -221,13 +221,14 @@ impl Workload {
             .extend((self.habits.sharing > 0.0).then(|| "shared".to_owned()));
         driver.vehicle.call_sign = Some((number + 1).to_string());
         let call = self.client.api.register_driver(&driver);
-        let id = must(&self.client, call, &mut rng).await?.driver_id;
-        let _on_duty = must(&self.client, self.client.api.go_online(id), &mut rng).await?;
+        let id = send_expecting_success(&self.client, call, &mut rng).await?.driver_id;
+        let _on_duty =
+            send_expecting_success(&self.client, self.client.api.go_online(id), &mut rng).await?;
         if self.is_notified {
             register_device(&self.client, Party::Driver(id), &mut rng).await?;
         }
         self.history.note(Operation::DriverAcked { driver: id });
-        self.counters.drivers.up();
+        self.counters.drivers.inc();
         Ok(id)
     }
 
@@ -238,14 +239,14 @@ impl Workload {
         let external_id = Some(name.clone());
         let rider = NewRider { name, external_id, phone, ..NewRider::default() };
         let call = self.client.api.register_rider_with(&rider);
-        let id = must(&self.client, call, &mut rng).await?.rider_id;
+        let id = send_expecting_success(&self.client, call, &mut rng).await?.rider_id;
         if let Some(payments) = &self.payments {
             save_card(&self.client, payments, id, &mut rng).await?;
         }
         if self.is_notified {
             register_device(&self.client, Party::Rider(id), &mut rng).await?;
         }
-        self.counters.riders.up();
+        self.counters.riders.inc();
         Ok(id)
     }
 
@@ -263,11 +264,11 @@ impl Workload {
             addresses: self.addresses,
             history: self.history,
             counters: self.counters,
-            pace: Pace::start(Arc::clone(&self.clock), self.habits.speed),
+            city_clock: CityClock::start(Arc::clone(&self.clock), self.habits.speed),
             roads: city.roads,
             habits: self.habits,
             ping_period,
-            looks: PollInterval::of(steady),
+            poll_interval: PollInterval::of(steady),
             payments: self.payments,
             region: self.region,
             exchanges: self.backs_up.then(|| Semaphore::new(EXCHANGES_MAX)),
@@ -276,12 +277,12 @@ impl Workload {
         });
         let mut fleet = JoinSet::new();
         for ((driver, stands_at), number) in people.drivers.iter().zip(&city.fleet).zip(0usize..) {
-            let me = Arc::new(Me::new(*driver, *stands_at));
+            let me = Arc::new(DriverState::new(*driver, *stands_at));
             let rng = SeededRng::of(self.seed, &format!("driver {number}"));
             driver::start(&context, &me, false, rng, &mut fleet);
         }
         let began = self.clock.mono();
-        let within_ms = SOCKETS_WITHIN_MS + SOCKET_MS * wanted as u64;
+        let within_ms = SOCKETS_TIMEOUT_MS + SOCKET_MS * wanted as u64;
         while context.counters.sockets.get() < wanted as u64 {
             if self.clock.mono().since(began) > within_ms {
                 return Err(WorkloadError::Sockets {
@@ -323,7 +324,7 @@ pub struct OpenCity {
 
 /// How the run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
-pub struct Ended {
+pub struct WorkloadOutcome {
     /// From the first request to the end, in wall milliseconds.
     pub wall_ms: u64,
     /// Riders who still waited when the run counted as stuck.
@@ -342,39 +343,40 @@ impl OpenCity {
     /// Runs all riders until their last booking has ended. Under a constant load or a given rate,
     /// new bookings stop when `closing` becomes true. All clients have stopped when this returns,
     /// so that the records no longer change.
-    pub async fn run(mut self, closing: watch::Receiver<bool>) -> Ended {
+    pub async fn run(mut self, closing: watch::Receiver<bool>) -> WorkloadOutcome {
         let begin = self.clock.mono();
         let requested = self.context.counters.requested.get();
         let pings = self.context.counters.pings.get();
         let mut riders = match self.demand.clone() {
-            Demand::Once => self.each_once().await,
-            Demand::ConstantLoad(steady) => self.again_and_again(steady, closing).await,
-            Demand::Arrivals(arrivals) => self.at_a_rate(&arrivals, closing).await,
+            Demand::Once => self.run_scheduled_riders().await,
+            Demand::ConstantLoad(steady) => self.run_closed_loop(steady, closing).await,
+            Demand::Arrivals(arrivals) => self.run_open_loop(&arrivals, closing).await,
         };
         let open_ms = self.clock.mono().since(begin);
         let operations = self.context.counters.requested.get() - requested;
         let pings = self.context.counters.pings.get() - pings;
-        let stuck_riders = self.last_home(&mut riders).await;
+        let stuck_riders = self.wait_for_last_riders(&mut riders).await;
         riders.shutdown().await;
-        self.last_cash().await;
+        self.wait_for_cash_reports().await;
         self.fleet.shutdown().await;
         let wall_ms = self.clock.mono().since(begin);
         let rides = self.context.counters.rides.get();
-        Ended { wall_ms, stuck_riders, rides, open_ms, operations, pings }
+        WorkloadOutcome { wall_ms, stuck_riders, rides, open_ms, operations, pings }
     }
 
     /// Starts each rider at their planned time. Returns after the last start.
-    async fn each_once(&self) -> JoinSet<()> {
+    async fn run_scheduled_riders(&self) -> JoinSet<()> {
         // The cars have been online since `open`, but the riders' time begins now.
-        let day = Pace::start(Arc::clone(&self.clock), self.context.habits.speed);
+        let day = CityClock::start(Arc::clone(&self.clock), self.context.habits.speed);
         let mut riders = JoinSet::new();
         let requests = self.requests.iter().zip(&self.riders);
         for ((request, rider), number) in requests.zip(0usize..) {
             day.until(request.at).await;
             let late_city_ms = day.now().0.saturating_sub(request.at.0);
-            let late = u64::try_from(day.wall_of(late_city_ms).as_millis()).unwrap_or(u64::MAX);
-            self.context.counters.late_ms.at_least(late);
-            self.context.counters.rides.up();
+            let late =
+                u64::try_from(day.to_wall_duration(late_city_ms).as_millis()).unwrap_or(u64::MAX);
+            self.context.counters.late_ms.raise_to(late);
+            self.context.counters.rides.inc();
             let rng = SeededRng::of(self.seed, &format!("rider {number}"));
             riders.spawn(rider::ride(Arc::clone(&self.context), *rider, *request, rng));
             // Removes finished tasks: thousands of riders have ended by the end of the hour.
@@ -384,7 +386,7 @@ impl OpenCity {
     }
 
     /// Runs a constant load. Returns when the city closes.
-    async fn again_and_again(
+    async fn run_closed_loop(
         &self,
         steady: ConstantLoad,
         mut closing: watch::Receiver<bool>,
@@ -395,18 +397,19 @@ impl OpenCity {
             let rng = SeededRng::of(self.seed, &format!("rider {number}"));
             let context = Arc::clone(&self.context);
             let place = (number, self.riders.len());
-            let stay = stay(context, *rider, Arc::clone(&pool), place, closing.clone(), rng);
+            let stay =
+                ride_repeatedly(context, *rider, Arc::clone(&pool), place, closing.clone(), rng);
             riders.spawn(stay);
         }
         tokio::select! {
             // An error means that the sender was dropped, which closes the city as well.
             _said = closing.wait_for(|closing| *closing) => riders,
-            never = regulate(&self.context, steady, &*self.clock) => match never {},
+            never = control_rate(&self.context, steady, &*self.clock) => match never {},
         }
     }
 
     /// Starts riders at a given rate. Returns when the city closes.
-    async fn at_a_rate(
+    async fn run_open_loop(
         &self,
         arrivals: &Arrivals,
         mut closing: watch::Receiver<bool>,
@@ -424,26 +427,29 @@ impl OpenCity {
 
     /// Waits until the last drivers have reported their cash. Otherwise they would stay bound to
     /// their trips.
-    async fn last_cash(&self) {
+    async fn wait_for_cash_reports(&self) {
         if self.context.payments.is_none() {
             return;
         }
         let began = self.clock.mono();
-        while self.context.counters.on_trip.get() > 0 && self.clock.mono().since(began) < QUIET_MS {
-            tokio::time::sleep(QUIET_LOOK).await;
+        while self.context.counters.on_trip.get() > 0
+            && self.clock.mono().since(began) < STALL_TIMEOUT_MS
+        {
+            tokio::time::sleep(STALL_CHECK_INTERVAL).await;
         }
     }
 
     /// Waits for the remaining riders. Returns how many still waited when the run counted as stuck.
-    async fn last_home(&self, riders: &mut JoinSet<()>) -> usize {
-        let patience = self.context.pace.wall_of(self.context.habits.patience_ms);
-        let quiet_ms = QUIET_MS + u64::try_from(patience.as_millis()).unwrap_or(u64::MAX / 2);
-        let mut signs = self.context.counters.signs_of_life();
+    async fn wait_for_last_riders(&self, riders: &mut JoinSet<()>) -> usize {
+        let patience = self.context.city_clock.to_wall_duration(self.context.habits.patience_ms);
+        let quiet_ms =
+            STALL_TIMEOUT_MS + u64::try_from(patience.as_millis()).unwrap_or(u64::MAX / 2);
+        let mut signs = self.context.counters.progress_markers();
         let mut since = self.clock.mono();
         while !riders.is_empty() && self.clock.mono().since(since) < quiet_ms {
             // A timeout has the same effect as a finished rider: the next check.
-            let _left = tokio::time::timeout(QUIET_LOOK, riders.join_next()).await;
-            let now = self.context.counters.signs_of_life();
+            let _left = tokio::time::timeout(STALL_CHECK_INTERVAL, riders.join_next()).await;
+            let now = self.context.counters.progress_markers();
             if now != signs || self.context.counters.on_trip.get() > 0 {
                 (signs, since) = (now, self.clock.mono());
             }
@@ -453,7 +459,7 @@ impl OpenCity {
 }
 
 /// Runs one rider of a constant load, from their first booking until the city closes.
-pub(crate) async fn stay(
+pub(crate) async fn ride_repeatedly(
     context: Arc<ClientContext>,
     rider: RiderId,
     pool: Arc<[Request]>,
@@ -461,7 +467,7 @@ pub(crate) async fn stay(
     mut closing: watch::Receiver<bool>,
     mut rng: SeededRng,
 ) {
-    let arrives = ARRIVE_WITHIN_S * number as f64 / riders.max(1) as f64;
+    let arrives = RAMP_UP_S * number as f64 / riders.max(1) as f64;
     tokio::time::sleep(Duration::from_secs_f64(arrives)).await;
     let requests =
         (number..).step_by(riders.max(1)).map(|new_booking| pool[new_booking % pool.len()]);
@@ -469,28 +475,30 @@ pub(crate) async fn stay(
         if *closing.borrow_and_update() {
             return;
         }
-        context.counters.rides.up();
+        context.counters.rides.inc();
         rider::ride(Arc::clone(&context), rider, new_booking, rng.fork()).await;
-        tokio::time::sleep(REST).await;
+        tokio::time::sleep(PAUSE_BETWEEN_RIDES).await;
     }
 }
 
 /// Keeps the load at the wanted value, without end.
-pub(crate) async fn regulate(
+pub(crate) async fn control_rate(
     context: &ClientContext,
     steady: ConstantLoad,
     clock: &dyn Clock,
 ) -> Infallible {
-    let PollInterval::Paced(pause) = &context.looks else { return std::future::pending().await };
+    let PollInterval::Paced(pause) = &context.poll_interval else {
+        return std::future::pending().await;
+    };
     let mut exact_ms = pause.load(Ordering::Relaxed) as f64;
     let mut requested = context.counters.requested.get();
     let mut since = clock.mono();
     loop {
-        tokio::time::sleep(CORRECT_EVERY).await;
+        tokio::time::sleep(RATE_CONTROL_INTERVAL).await;
         let requested_now = context.counters.requested.get();
         let now = clock.mono();
         let measured = (requested_now - requested) as f64 * 1000.0 / now.since(since).max(1) as f64;
-        exact_ms = corrected(exact_ms, measured, steady.operations);
+        exact_ms = adjusted_interval(exact_ms, measured, steady.operations);
         pause.store(crate::rounding::saturating_round(exact_ms), Ordering::Relaxed);
         (requested, since) = (requested_now, now);
     }
@@ -499,8 +507,9 @@ pub(crate) async fn regulate(
 /// Returns the pause for `target` requests a second, if `measured` requests a second were made with
 /// this one. Requests other than polls do not depend on the pause, so repeated corrections approach
 /// the right value.
-pub(crate) fn corrected(pause_ms: f64, measured: f64, target: f64) -> f64 {
-    (pause_ms * (measured / target).clamp(0.5, 2.0)).clamp(PACED_MS.0, PACED_MS.1)
+pub(crate) fn adjusted_interval(pause_ms: f64, measured: f64, target: f64) -> f64 {
+    (pause_ms * (measured / target).clamp(0.5, 2.0))
+        .clamp(POLL_INTERVAL_RANGE_MS.0, POLL_INTERVAL_RANGE_MS.1)
 }
 
 #[cfg(test)]

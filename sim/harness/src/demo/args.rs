@@ -3,17 +3,16 @@
 use super::machine::Capacity;
 use super::page::PageAddress;
 use super::regions::crowd;
-use super::script::{Orders, WIPE_NODES_MIN};
-use super::{DemoError, Open, Settings, osm};
-use crate::city::pace::CityMs;
+use super::schedule::{PlannedFaults, WIPE_NODES_MIN};
+use super::{DemoError, Settings, SteadyLoad, osm};
+use crate::city::clock::CityMs;
 use crate::city::synthetic::{self, Plan};
 use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::clients::constant_load::ConstantLoad;
 use crate::clients::context::Habits;
-use crate::nodes::flags::Policy;
 use crate::random::SeededRng;
-use crate::report::progress::say;
+use crate::report::progress::print_status;
 use crate::rounding::saturating_round;
 use indicatif::ProgressBar;
 use rand::SeedableRng;
@@ -37,7 +36,7 @@ use std::time::Duration;
 /// With flags that set load, speed, data or faults, it only reports that share. With --speed,
 /// --seconds, --bookings or --fleet-size, the towns are 6 km across on any machine, with longer rides.
 #[derive(Debug, Clone, clap::Args)]
-#[command(after_long_help = LAYOUT)]
+#[command(after_long_help = LONG_HELP)]
 pub struct Args {
     /// Number of node processes.
     #[arg(long, default_value_t = NODES, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
@@ -73,7 +72,7 @@ pub struct Args {
     /// Simulated cars drive on its streets in real time, and serve the rides that you book at the desk
     /// or on the rider's page. No node is killed, and nothing is checked.
     #[arg(long, value_name = "FILE", help_heading = "City from files", conflicts_with_all = [
-        "data", "demand", "fleet", "network", "roads", "policies", "seconds", "bookings", "kills",
+        "data", "demand", "fleet", "network", "roads", "seconds", "bookings", "kills",
         "kill_all", "regions", "riders", "operations", "no_page", "sink", "details", "json",
     ])]
     pub osm: Option<PathBuf>,
@@ -105,13 +104,6 @@ pub struct Args {
     #[arg(long, value_name = "FILE", conflicts_with = "network", help_heading = "City from files")]
     pub roads: Option<Option<PathBuf>>,
 
-    /// Run the city once for each of these policies, with the same random choices, and compare
-    /// them. `ours` is the shipped policy, and `first-come` the same without a claim window.
-    /// `straight` is the same with nodes that have no road data. `nearest` sends the nearest car at
-    /// once or none. No node is killed.
-    #[arg(long, value_name = "NAME,...", value_delimiter = ',', conflicts_with_all = ["kills", "kill_all", "riders", "operations"])]
-    pub policies: Vec<Policy>,
-
     /// How long a rider waits for a driver to be found, in seconds of city time. [default: 900 in
     /// towns sized for this machine, else 300]
     #[arg(long, value_name = "SECONDS")]
@@ -121,45 +113,45 @@ pub struct Args {
     #[arg(long, default_value_t = 1.0, value_name = "SHARE")]
     pub acceptance: f64,
 
-    /// Percent of riders who share a car [default: 30; 0 with --data, --policies or --regions].
+    /// Percent of riders who share a car [default: 30; 0 with --data or --regions].
     #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=100))]
     pub share_pct: Option<u8>,
 
     /// Do not kill nodes, and do not delete disks.
-    #[arg(long, conflicts_with_all = ["kills", "kill_all"], help_heading = "What is done to the nodes")]
+    #[arg(long, conflicts_with_all = ["kills", "kill_all"], help_heading = "Faults")]
     pub no_kill: bool,
 
     /// Do not delete disks. Otherwise, with three nodes or more, one node loses its disk late in
     /// the run: it is killed, its data is deleted, and a node with a new number replaces it.
-    #[arg(long, help_heading = "What is done to the nodes")]
+    #[arg(long, help_heading = "Faults")]
     pub no_wipe: bool,
 
     /// Instead, kill N nodes with SIGKILL one after the other, and measure how long their
     /// partitions do not serve. Each is restarted on its disk after 0 to 10 s. The next kill waits
     /// until every partition has all its replicas. Uses a constant load, see --riders, and takes as
     /// long as needed.
-    #[arg(long, value_name = "N", conflicts_with_all = ["seconds", "bookings", "data", "demand"], help_heading = "What is done to the nodes")]
+    #[arg(long, value_name = "N", conflicts_with_all = ["seconds", "bookings", "data", "demand"], help_heading = "Faults")]
     pub kills: Option<u32>,
 
     /// At the end, kill all nodes at once, restart them, and measure the time until every partition
     /// responds.
-    #[arg(long, help_heading = "What is done to the nodes")]
+    #[arg(long, help_heading = "Faults")]
     pub kill_all: bool,
 
     /// Run two regions: clusters of their own, of which the first copies its people to the second. After half
     /// of the bookings, the first one loses all nodes and disks. The second one gets the trips from
     /// the drivers' phones, and the rides go on.
-    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), help_heading = "What is done to the nodes")]
+    #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=2), help_heading = "Faults")]
     pub regions: u16,
 
     /// With --regions 2, let N trips wait until the first region is lost, so that all of them are
     /// under way then.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=20_000), conflicts_with_all = ["seconds", "bookings", "fleet_size", "data", "demand", "roads"], help_heading = "What is done to the nodes")]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=20_000), conflicts_with_all = ["seconds", "bookings", "fleet_size", "data", "demand", "roads"], help_heading = "Faults")]
     pub under_way: Option<u16>,
 
     /// With --regions 2, start the second region with a wrong seal key. The drill finds that it
     /// cannot read the phones' copies, and it gets the right key before the first region is lost.
-    #[arg(long, conflicts_with = "under_way", help_heading = "What is done to the nodes")]
+    #[arg(long, conflicts_with = "under_way", help_heading = "Faults")]
     pub wrong_seal_key: bool,
 
     /// Use a constant load: N riders who book again as soon as their last ride is over, instead of
@@ -175,7 +167,7 @@ pub struct Args {
 
     /// Address of the page that shows the run in a browser. It must be on this machine, because
     /// the page needs no password. [default: 127.0.0.1:8000, or a free port]
-    #[arg(long, value_name = "ADDR", conflicts_with = "policies", help_heading = "Page")]
+    #[arg(long, value_name = "ADDR", help_heading = "Page")]
     pub page: Option<SocketAddr>,
 
     /// Do not serve the page.
@@ -184,17 +176,17 @@ pub struct Args {
 
     /// Keep the nodes and the page after the report, until Ctrl-C. All drivers and some riders
     /// continue, and you can book rides yourself.
-    #[arg(long, conflicts_with_all = ["no_page", "policies"], help_heading = "Page")]
+    #[arg(long, conflicts_with = "no_page", help_heading = "Page")]
     pub stay: bool,
 
     /// Serve the page's files from this directory, such as node/console, instead of those in the
     /// binary. An edit then shows after a reload, without a build.
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["no_page", "policies"], help_heading = "Page")]
+    #[arg(long, value_name = "DIR", conflicts_with = "no_page", help_heading = "Page")]
     pub console_dir: Option<PathBuf>,
 
     /// Also send the events of the city to a NATS server with JetStream, as in
     /// nats://127.0.0.1:4222, and check what arrives there. The stream HANSOM_DEMO is replaced.
-    #[arg(long, value_name = "URL", conflicts_with = "policies")]
+    #[arg(long, value_name = "URL")]
     pub sink: Option<String>,
 
     /// Print all figures of the run instead of its summary: latencies, forwards between nodes, and
@@ -221,7 +213,7 @@ pub struct Args {
     pub seeded_bug: Option<String>,
 }
 
-const LAYOUT: &str = "\
+const LONG_HELP: &str = "\
 Layout of the files (each .csv or .csv.gz; columns by name, in any order, others ignored):
   demand     pickup_time (2013-11-18 16:00:00, or seconds), and for pickup and dropoff each
              pickup_node_lat, pickup_node_lon or else pickup_lat, pickup_lon
@@ -249,8 +241,7 @@ Examples:
   hansom demo --sink nats://127.0.0.1:4222
   hansom demo --seed 7 --json -
   hansom demo --data ./nyc_hour_20131118 --fleet-size 4500 --speed 30
-  hansom demo --data ./nyc_hour_20131118 --fleet-size 3000 --speed 30 --policies nearest,straight,ours
-  hansom demo --roads --policies nearest,ours --fleet-size 120
+  hansom demo --roads --fleet-size 120
   hansom demo --roads porto.roads --fleet-size 300 --bookings 900
   hansom demo --nodes 5 --kills 30 --kill-all
   hansom demo --riders 300 --operations 500 --seconds 60 --no-kill
@@ -274,7 +265,7 @@ const SIZED_RIDING_POLL: Duration = Duration::from_secs(3);
 /// seconds until the last ride ends. At the peak, three of four cars are busy.
 const TOWN_BOOKINGS: usize = 400;
 const TOWN_FLEET: usize = 240;
-const TOWN_OPEN: CityMs = CityMs(1_000_000);
+const TOWN_BOOKING_WINDOW: CityMs = CityMs(1_000_000);
 /// How long a car waits at each end of a ride while a visitor watches in real time.
 const VISITOR_BOARDING_MS: u64 = 8_000;
 /// The defaults of a constant load.
@@ -285,14 +276,14 @@ const STEADY_OPERATIONS: u32 = 500;
 /// requests may be repeated.
 const STEADY_REQUESTS: usize = 20_000;
 /// Number of junctions along each side of the invented streets, 200 m apart: a town of 6 km.
-const STREETS: u32 = 30;
+const JUNCTIONS_PER_SIDE: u32 = 30;
 /// Straight-line driving for files without a network: the median of an afternoon in Manhattan.
-const STRAIGHT: (f64, f64) = (16.0 / 3.6, 1.4);
+const STRAIGHT_LINE_MODEL: (f64, f64) = (16.0 / 3.6, 1.4);
 
 impl Args {
     /// Checks the flags, and creates the city. Starts nothing.
     pub(super) fn check(mut self, capacity: Capacity) -> Result<Settings, DemoError> {
-        let sized = self.leaves_size_open().then(|| capacity.size_towns(self.seed));
+        let sized = self.is_auto_sized().then(|| capacity.size_towns(self.seed));
         if self.speed.is_none() && self.osm.is_none() {
             self.speed = Some(sized.map_or_else(|| capacity.speed(), |(_, speed)| speed));
         }
@@ -322,11 +313,11 @@ impl Args {
         if self.wrong_seal_key && !has_two_regions {
             return usage("--wrong-seal-key needs --regions 2");
         }
-        let differs = self.kill_all || self.sink.is_some() || !self.policies.is_empty();
+        let differs = self.kill_all || self.sink.is_some();
         if has_two_regions && (differs || self.steady().is_some()) {
             return usage(
-                "--regions 2 does not go with --kills, --kill-all, --riders, --operations, \
-                 --policies and --sink",
+                "--regions 2 does not go with --kills, --kill-all, --riders, --operations \
+                 and --sink",
             );
         }
         if self.page.is_some_and(|page| !page.ip().is_loopback()) {
@@ -338,7 +329,7 @@ impl Args {
         if self.console_dir.as_ref().is_some_and(|dir| !dir.join("index.html").is_file()) {
             return usage("--console-dir must contain index.html, as node/console does");
         }
-        let orders = self.orders();
+        let planned_faults = self.planned_faults();
         let steady = self.steady();
         let two_towns = self.has_two_towns();
         let city = match sized {
@@ -370,9 +361,8 @@ impl Args {
             served_min: (sized.is_some() && !self.sets_habits_or_faults()).then_some(SERVED_MIN),
             nodes: usize::from(self.nodes),
             seed: self.seed,
-            orders,
+            planned_faults,
             steady,
-            policies: self.policies.clone(),
             keep: self.keep,
             details: self.details,
             page: self.page(),
@@ -391,7 +381,7 @@ impl Args {
     }
 
     /// Whether the demo chooses both the size and the speed of its towns.
-    fn leaves_size_open(&self) -> bool {
+    fn is_auto_sized(&self) -> bool {
         self.has_two_towns()
             && self.speed.is_none()
             && self.seconds.is_none()
@@ -423,39 +413,37 @@ impl Args {
             habits.patience_ms = seconds * 1000;
         }
         if self.under_way.is_some() {
-            habits.patience_ms = habits.patience_ms.max(crowd::TIMEOUT_MS);
+            habits.patience_ms = habits.patience_ms.max(crowd::RIDER_PATIENCE_MIN_MS);
         }
         habits.acceptance = self.acceptance;
         if self.osm.is_some() {
             habits.boarding_ms = VISITOR_BOARDING_MS;
         }
         // The published results that these runs are compared with have no shared rides.
-        let is_compared = self.data.is_some() || !self.policies.is_empty() || self.regions > 1;
+        let is_compared = self.data.is_some() || self.regions > 1;
         habits.sharing =
             f64::from(self.share_pct.unwrap_or(if is_compared { 0 } else { 30 })) / 100.0;
         habits
     }
 
-    /// Returns where the page is served. Runs that are compared have none, because a browser would
-    /// change their figures.
+    /// Returns where the page is served.
     fn page(&self) -> Option<PageAddress> {
-        let wanted = !self.no_page && self.policies.is_empty();
-        wanted.then(|| self.page.map_or(PageAddress::Usual, PageAddress::At))
+        (!self.no_page).then(|| self.page.map_or(PageAddress::Usual, PageAddress::At))
     }
 
-    fn orders(&self) -> Orders {
+    fn planned_faults(&self) -> PlannedFaults {
         let kills = self.kills.unwrap_or(0);
-        let kill = !self.no_kill && self.osm.is_none() && kills == 0 && self.policies.is_empty();
+        let kill = !self.no_kill && self.osm.is_none() && kills == 0;
         let wipe = kill && !self.no_wipe && usize::from(self.nodes) >= WIPE_NODES_MIN;
-        Orders { kill, wipe, kills, kill_all: self.kill_all }
+        PlannedFaults { kill, wipe, kills, kill_all: self.kill_all }
     }
 
-    fn steady(&self) -> Option<Open> {
+    fn steady(&self) -> Option<SteadyLoad> {
         let wanted = self.kills.is_some() || self.riders.is_some() || self.operations.is_some();
         let operations = f64::from(self.operations.unwrap_or(STEADY_OPERATIONS));
-        wanted.then(|| Open {
+        wanted.then(|| SteadyLoad {
             load: ConstantLoad { riders: self.riders.unwrap_or(STEADY_RIDERS), operations },
-            lasts: Duration::from_secs(self.seconds.unwrap_or(STEADY_SECONDS)),
+            duration: Duration::from_secs(self.seconds.unwrap_or(STEADY_SECONDS)),
         })
     }
 
@@ -471,7 +459,7 @@ impl Args {
             || self.demand.is_some()
             || self.roads.is_some()
             || self.osm.is_some();
-        !from_files && self.policies.is_empty() && self.steady().is_none() && self.regions == 1
+        !from_files && self.steady().is_none() && self.regions == 1
     }
 
     fn city(&self) -> Result<City, DemoError> {
@@ -515,7 +503,8 @@ impl Args {
             None => None,
             Some(Some(file)) => Some(Roads::open(file, &settings)?),
             Some(None) => {
-                let map = Map::invented(STREETS, &mut ChaCha8Rng::seed_from_u64(self.seed));
+                let map =
+                    Map::invented(JUNCTIONS_PER_SIDE, &mut ChaCha8Rng::seed_from_u64(self.seed));
                 Some(Roads::of_map(&map, &settings)?)
             }
         })
@@ -529,12 +518,12 @@ impl Args {
             seed: self.seed,
             fleet: self.fleet_size.unwrap_or(usual),
             bookings: self.bookings.unwrap_or(requests),
-            window: self.seconds.map_or(TOWN_OPEN, |wall_s| CityMs(self.city_ms(wall_s))),
+            window: self.seconds.map_or(TOWN_BOOKING_WINDOW, |wall_s| CityMs(self.city_ms(wall_s))),
         }
     }
 
     fn city_of_files(&self) -> Result<City, DemoError> {
-        let in_data = |name: &str| self.data.as_deref().map(|directory| either(directory, name));
+        let in_data = |name: &str| self.data.as_deref().map(|directory| csv_path(directory, name));
         let demand_file = self.demand.clone().or_else(|| in_data("requests_full_hour"));
         let Some(demand_file) = demand_file else {
             return Err(DemoError::Usage("the demand is missing: set --demand or --data".into()));
@@ -552,7 +541,7 @@ impl Args {
                 let map = Map::read(&self.junctions(&edges), &edges, &ProgressBar::hidden())?;
                 Routes::streets(Roads::of_map(&map, &roads::Settings::default())?)
             }
-            (None, None) => Routes::straight(STRAIGHT.0, STRAIGHT.1),
+            (None, None) => Routes::straight(STRAIGHT_LINE_MODEL.0, STRAIGHT_LINE_MODEL.1),
         };
         let all = (requests.len(), fleet.len());
         requests.retain(|it| is_near(&roads, it.pickup) && is_near(&roads, it.dropoff));
@@ -564,7 +553,7 @@ impl Args {
         }
         if left_out != (0, 0) {
             let (rides, cars) = left_out;
-            say(&format!("ignored, too far from the streets: {rides} rides, {cars} cars"));
+            print_status(&format!("ignored, too far from the streets: {rides} rides, {cars} cars"));
         }
         let references = in_data("our_python_baselines").filter(|file| file.is_file());
         let references = references.map_or(Ok(Vec::new()), |file| demand::published(&file))?;
@@ -576,7 +565,7 @@ impl Args {
     fn junctions(&self, edges: &Path) -> PathBuf {
         self.network_nodes
             .clone()
-            .unwrap_or_else(|| either(edges.parent().unwrap_or(Path::new("")), "nodes"))
+            .unwrap_or_else(|| csv_path(edges.parent().unwrap_or(Path::new("")), "nodes"))
     }
 
     fn cars_at_pickups(&self, requests: &[Request]) -> Result<Vec<proto::units::Point>, DemoError> {
@@ -598,7 +587,7 @@ fn is_near(roads: &Routes, place: proto::Point) -> bool {
 
 /// Returns the path of `name` in `directory`, with or without .gz, whichever exists. If neither
 /// does, the one with .gz.
-fn either(directory: &Path, name: &str) -> PathBuf {
+fn csv_path(directory: &Path, name: &str) -> PathBuf {
     let plain = directory.join(format!("{name}.csv"));
     if plain.is_file() { plain } else { directory.join(format!("{name}.csv.gz")) }
 }

@@ -3,7 +3,7 @@
 use crate::clients::client::Client;
 use crate::history::AtEnd;
 use crate::random::SeededRng;
-use crate::report::Bills;
+use crate::report::BillStats;
 use api::client::Party;
 use api::{DistanceSource, Receipt, TripStatus};
 use futures_util::stream::{self, StreamExt};
@@ -12,24 +12,24 @@ use proto::{BookingId, DriverId, TripId};
 /// The highest speed of a run whose bills are compared. Nodes measure a way every two seconds, and
 /// faster cars turn several corners in that time.
 pub(super) const SPEED_MAX: f64 = 8.0;
-/// The most bills that are compared. More would hardly change their share.
+/// Maximum number of bills that are compared. More would hardly change their share.
 const BILLS_MAX: usize = 1_000;
-/// The most bills that are read at the same time.
-const READERS: usize = 48;
+/// Maximum number of bills that are read at the same time.
+const READ_CONCURRENCY: usize = 48;
 /// Half of the width of a price range, in percent: the default of the policy.
 const RANGE_PCT: u64 = 15;
 
 /// Compares the bills of completed trips. Leaves out those that no node returns.
-pub(super) async fn compare(client: &Client, at_end: &AtEnd, seed: u64) -> Bills {
+pub(super) async fn compare(client: &Client, at_end: &AtEnd, seed: u64) -> BillStats {
     let trips = at_end.trips.iter().filter_map(|(trip, read)| Some((*trip, read.is()?)));
     let completed = trips.filter(|(_, trip)| trip.status == TripStatus::Completed);
     let chosen: Vec<(TripId, BookingId, DriverId)> =
         completed.map(|(id, trip)| (id, trip.booking, trip.driver)).take(BILLS_MAX).collect();
     let compared = |ids| compare_one(client, ids, seed);
     let all: Vec<Option<(bool, bool)>> =
-        stream::iter(chosen).map(compared).buffer_unordered(READERS).collect().await;
+        stream::iter(chosen).map(compared).buffer_unordered(READ_CONCURRENCY).collect().await;
     let all: Vec<(bool, bool)> = all.into_iter().flatten().collect();
-    Bills {
+    BillStats {
         compared: all.len(),
         within: all.iter().filter(|(within, _)| *within).count(),
         measured: all.iter().filter(|(_, measured)| *measured).count(),

@@ -1,13 +1,12 @@
 //! The two cities of the demo and of chaos, each with a currency and prices of its own. They are
 //! set as documents through the API, as an operator does.
 
-use super::READY_WITHIN_S;
-use super::nemesis::Nemesis;
 use crate::city::synthetic::{middles, town_of};
 use crate::clients::client::Client;
 use crate::clients::context::WorkloadError;
 use crate::clients::past_trips::past_trips;
-use crate::clients::register::must;
+use crate::clients::register::send_expecting_success;
+use crate::nodes::injector::{FaultInjector, READY_TIMEOUT_S};
 use crate::random::SeededRng;
 use crate::report::CityRides;
 use api::{PastTrip, PolicyAt, TripStatus};
@@ -18,11 +17,11 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// Distance from the middle of a city to its borders, in degrees. All places of a town are nearer.
-const REACH: f64 = 0.05;
-/// The most drivers whose trips are read at the same time.
-const READERS: usize = 48;
+const BORDER_DISTANCE: f64 = 0.05;
+/// Maximum number of drivers whose trips are read at the same time.
+const READ_CONCURRENCY: usize = 48;
 /// How often a node is queried for its configuration.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A city and its prices, in minor units of the currency.
 struct Town {
@@ -44,7 +43,12 @@ fn documents(classes: &[&str]) -> Vec<(String, Value)> {
     let mut documents = Vec::new();
     for ((town, (lat, lng)), id) in TOWNS.iter().zip(middles()).zip(1..) {
         let Town { name, currency, .. } = town;
-        let corners = [(-REACH, -REACH), (-REACH, REACH), (REACH, REACH), (REACH, -REACH)];
+        let corners = [
+            (-BORDER_DISTANCE, -BORDER_DISTANCE),
+            (-BORDER_DISTANCE, BORDER_DISTANCE),
+            (BORDER_DISTANCE, BORDER_DISTANCE),
+            (BORDER_DISTANCE, -BORDER_DISTANCE),
+        ];
         let ring = corners.map(|(north, east)| [lat + north, lng + east]);
         let city = json!({
             "name": name, "rings": [ring], "currency": currency, "languages": ["en"],
@@ -81,17 +85,17 @@ pub(crate) fn prices() -> Vec<Value> {
 /// without the second city refuses its drivers. The cities offer these vehicle classes, or all if there
 /// are none.
 pub(crate) async fn open(
-    nemesis: &Nemesis,
+    injector: &FaultInjector,
     client: &Client,
     classes: &[&str],
     seed: u64,
 ) -> Result<(), WorkloadError> {
-    set(nemesis, client, documents(classes), middles()[1], seed).await
+    set(injector, client, documents(classes), middles()[1], seed).await
 }
 
 /// Sets documents, and waits until all nodes have a rule of the policy for the place `(lat, lng)`.
 pub(super) async fn set(
-    nemesis: &Nemesis,
+    injector: &FaultInjector,
     client: &Client,
     documents: Vec<(String, Value)>,
     (lat, lng): (f64, f64),
@@ -99,15 +103,16 @@ pub(super) async fn set(
 ) -> Result<(), WorkloadError> {
     let mut rng = SeededRng::of(seed, "cities");
     for (name, body) in documents {
-        must(client, client.api.set_document(&name, 0, "", &body), &mut rng).await?;
+        send_expecting_success(client, client.api.set_document(&name, 0, "", &body), &mut rng)
+            .await?;
     }
     let path = format!("/v1/policy/at?lat={lat}&lng={lng}");
-    let began = nemesis.clock.mono();
-    for node_index in 0..nemesis.node_count() {
+    let began = injector.clock.mono();
+    for node_index in 0..injector.node_count() {
         while !has_prices(client, node_index, &path).await
-            && nemesis.clock.mono().since(began) < READY_WITHIN_S * 1000
+            && injector.clock.mono().since(began) < READY_TIMEOUT_S * 1000
         {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
     Ok(())
@@ -115,7 +120,7 @@ pub(super) async fn set(
 
 /// Whether a rule sets some value of the policy at this path.
 async fn has_prices(client: &Client, node_index: usize, path: &str) -> bool {
-    let text = client.text_of(node_index, path).await;
+    let text = client.get_text(node_index, path).await;
     let policy = text.ok().and_then(|text| serde_json::from_str::<PolicyAt>(&text).ok());
     policy.is_some_and(|policy| policy.settings.iter().any(|setting| setting.rule.is_some()))
 }
@@ -134,9 +139,9 @@ pub(super) async fn rides(
         (town, past_trips(client, driver, seed).await)
     };
     let all: Vec<(u16, Vec<PastTrip>)> =
-        stream::iter(homes).map(read).buffer_unordered(READERS).collect().await;
+        stream::iter(homes).map(read).buffer_unordered(READ_CONCURRENCY).collect().await;
     let of_town = |(town, id): (&Town, u16)| {
-        let trips = all.iter().filter(|(home, _)| *home == id).flat_map(|(_, trips)| trips);
+        let trips = all.iter().filter(|(run_dir, _)| *run_dir == id).flat_map(|(_, trips)| trips);
         let billed: Vec<u64> = trips
             .filter(|trip| trip.status == TripStatus::Completed)
             .filter(|trip| trip.currency.as_deref() == Some(town.currency))

@@ -1,11 +1,11 @@
 //! The dispatch centre of a run, and the emergencies of the demo. The centre runs in this process,
 //! so no fault of a node stops it.
 
-use super::nemesis::Nemesis;
 use super::{DemoError, millis};
 use crate::clients::context::WorkloadError;
 use crate::history::History;
-use crate::report::Harm;
+use crate::nodes::injector::FaultInjector;
+use crate::report::FaultReport;
 use crate::sos::Emergencies;
 use crate::sos::centre::{CentreServer, DispatchCentre};
 use crate::sos::records::IncidentsAtEnd;
@@ -20,14 +20,14 @@ use std::time::Duration;
 /// killed after a third of it, and is down for 5 s: during the third and the fourth emergency.
 const CALLS_PCT: [u64; 6] = [10, 22, 38, 46, 58, 70];
 
-fn file(home: &Path) -> PathBuf {
-    home.join("sos.json")
+fn file(run_dir: &Path) -> PathBuf {
+    run_dir.join("sos.json")
 }
 
 /// Starts the centre, and writes the nodes' settings for it to the run's directory.
 pub(crate) async fn start(
     at: IpAddr,
-    home: &Path,
+    run_dir: &Path,
     seed: u64,
     clock: &Arc<dyn Clock>,
 ) -> Result<Arc<CentreServer>, DemoError> {
@@ -35,28 +35,28 @@ pub(crate) async fn start(
     let centre = DispatchCentre::new(seed);
     let server = CentreServer::start(centre, (at, 0).into(), Arc::clone(clock), |_| {}).await;
     let server = server.map_err(|error| failed(std::io::Error::other(error)))?;
-    std::fs::write(file(home), server.settings()).map_err(failed)?;
+    std::fs::write(file(run_dir), server.settings()).map_err(failed)?;
     Ok(Arc::new(server))
 }
 
 /// The nodes' flags for the centre.
-pub(crate) fn flags(home: &Path) -> [String; 2] {
-    ["--set".to_owned(), format!("emergencies.json_file={}", file(home).display())]
+pub(crate) fn flags(run_dir: &Path) -> [String; 2] {
+    ["--set".to_owned(), format!("emergencies.json_file={}", file(run_dir).display())]
 }
 
 /// The emergencies of a demo. A run without a dispatch centre has none.
-pub(super) struct Calls(Option<Emergencies>);
+pub(super) struct EmergencyCalls(Option<Emergencies>);
 
-impl Calls {
+impl EmergencyCalls {
     pub(super) fn new(
         centre: Option<Arc<CentreServer>>,
-        nemesis: &Nemesis,
+        injector: &FaultInjector,
         history: &Arc<History>,
         clock: &Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Self, WorkloadError> {
         let Some(centre) = centre else { return Ok(Self(None)) };
-        let addresses = (nemesis.addresses(), nemesis.sos_addresses());
+        let addresses = (injector.addresses(), injector.sos_addresses());
         Ok(Self(Some(Emergencies::new(addresses, centre, history, clock, seed)?)))
     }
 
@@ -69,10 +69,10 @@ impl Calls {
     }
 
     /// Reads everything back.
-    pub(super) async fn records(&self, nemesis: &Nemesis) -> Option<IncidentsAtEnd> {
+    pub(super) async fn records(&self, injector: &FaultInjector) -> Option<IncidentsAtEnd> {
         let emergencies = self.0.as_ref()?;
-        let names = (0..nemesis.node_count())
-            .map(|node_index| nemesis.cluster().name(node_index))
+        let names = (0..injector.node_count())
+            .map(|node_index| injector.cluster().name(node_index))
             .collect();
         Some(Box::pin(emergencies.records(names)).await)
     }
@@ -80,7 +80,7 @@ impl Calls {
 
 /// Returns whether a node was missing at a time, in milliseconds of the run. The first rider booked
 /// at `began_ms`.
-pub(super) fn disturbed(harm: &Harm, began_ms: u64) -> impl Fn(u64) -> bool + use<> {
+pub(super) fn during_fault(harm: &FaultReport, began_ms: u64) -> impl Fn(u64) -> bool + use<> {
     let kill = harm.kill.as_ref().map(|kill| (kill.at_ms, kill.whole_after_ms));
     let disk = harm.disk.as_ref().map(|disk| (disk.at_ms, disk.whole_after_ms));
     let faults: Vec<_> = kill.into_iter().chain(disk).collect();

@@ -15,13 +15,13 @@ pub enum DemoError {
     #[error("{0}")]
     File(Box<dyn std::error::Error + Send + Sync>),
     /// The nodes or the clients failed.
-    #[error("{source}\nlogs are in {directory}\n{tails}", directory = directory.display())]
+    #[error("{source}\nlogs are in {directory}\n{log_tails}", directory = directory.display())]
     Failed {
         source: Box<Failure>,
         /// The directory with the logs.
         directory: PathBuf,
         /// The last lines of each log.
-        tails: String,
+        log_tails: String,
     },
     /// The operating system refused something.
     #[error("cannot {what}: {source}")]
@@ -76,9 +76,9 @@ pub enum Failure {
 }
 
 impl Failure {
-    pub(crate) fn with_logs(self, directory: &Path, tails: String) -> DemoError {
+    pub(crate) fn with_logs(self, directory: &Path, log_tails: String) -> DemoError {
         let source = Box::new(self);
         let directory = directory.to_path_buf();
-        DemoError::Failed { source, directory, tails }
+        DemoError::Failed { source, directory, log_tails }
     }
 }

@@ -1,7 +1,7 @@
 //! Chooses the size and the speed of a demo's city, by how much this build does on this machine. On a
 //! slow machine, a city that is too large or too fast shows an overloaded cluster instead of rides.
 
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::synthetic::Plan;
 use crate::rounding::saturating_u32;
 use proto::codec;

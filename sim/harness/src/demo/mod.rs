@@ -14,17 +14,15 @@
 mod args;
 mod bills;
 pub(crate) mod cities;
-mod compare;
 pub(crate) mod emergencies;
 mod error;
 mod machine;
-pub(crate) mod nemesis;
 mod osm;
 pub(crate) mod output;
 mod page;
 pub(crate) mod payments;
 mod regions;
-mod script;
+mod schedule;
 mod seal_keys;
 mod stay;
 
@@ -44,27 +42,29 @@ use crate::clients::payments::read_payments;
 use crate::clients::readback::read_back;
 use crate::clients::stall_probe;
 use crate::clients::workload::Workload;
-use crate::events::Bus;
+use crate::events::EventConsumer;
 use crate::history::History;
-use crate::nodes::flags::{self, Policy};
+use crate::nodes::flags;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::{Cluster, Plan};
-use crate::nodes::takeover::{By, Probes};
+use crate::nodes::takeover::{ProbeKind, Probes};
 use crate::payments::{Faults, ProviderServer};
 use crate::random::SeededRng;
-use crate::report::progress::{Progress, Voice, say};
-use crate::report::{Harm, IncidentFigures, PaymentFigures, PhoneFigures, Report, Run, Sources};
+use crate::report::faults::ReplicaHealth;
+use crate::report::progress::{Printer, Progress, print_status};
+use crate::report::{
+    FaultReport, IncidentStats, PaymentStats, PhoneBackupStats, Report, ReportInputs, RunSettings,
+};
 use crate::sos::centre::CentreServer;
-use emergencies::Calls;
+use emergencies::EmergencyCalls;
 use futures_util::future::LocalBoxFuture;
 use machine::Capacity;
-use nemesis::Nemesis;
-use output::{Home, print};
+use output::{RunDir, print};
 use page::timeline::Timeline;
 use page::{Page, PageAddress};
 use proto::RiderId;
 use proto::units::Clock;
-pub(crate) use script::whole_at_end;
-use script::{Orders, Stage};
+use schedule::{PlannedFaults, ScheduleRunner};
 pub(crate) use seal_keys::seal_keys;
 use stay::Town;
 use std::convert::Infallible;
@@ -98,34 +98,39 @@ async fn run_until_stopped(
         Some(at) => {
             let timeline = Timeline::new(Arc::clone(&clock));
             let page = Page::open(at, check, timeline).await?;
-            say(&page.url());
+            print_status(&page.url());
             Some(page)
         }
         None => None,
     };
     raise_file_limit();
     if settings.is_osm {
-        let (town, nemesis, _home) = tokio::select! {
+        let (town, injector, _run_dir) = tokio::select! {
             open = Box::pin(osm::open(settings, &clock, page.as_ref())) => open?,
-            stopped = stopped() => return Err(stopped),
+            stopped = shutdown_signal() => return Err(stopped),
         };
-        let stayed = Box::pin(town.stay(&nemesis, page.as_ref(), &clock)).await;
+        let stayed = Box::pin(town.run_until_interrupted(&injector, page.as_ref(), &clock)).await;
         // The nodes end before their directory is deleted.
-        drop(nemesis);
+        drop(injector);
         return stayed.map(|()| true);
     }
-    let (green, finished) = tokio::select! {
+    let finished = tokio::select! {
         ended = Box::pin(settings.run(&clock, page.as_ref())) => ended?,
-        stopped = stopped() => return Err(stopped),
+        stopped = shutdown_signal() => return Err(stopped),
     };
-    if let Some(finished) = finished.filter(|_| stays) {
-        Box::pin(finished.town.clone().stay(&finished.nemesis, page.as_ref(), &clock)).await?;
+    if stays {
+        Box::pin(finished.town.clone().run_until_interrupted(
+            &finished.injector,
+            page.as_ref(),
+            &clock,
+        ))
+        .await?;
     }
-    Ok(green)
+    Ok(finished.report.green)
 }
 
 /// Waits for ctrl-c or SIGTERM. Dropping the run then kills the nodes.
-pub(crate) async fn stopped() -> DemoError {
+pub(crate) async fn shutdown_signal() -> DemoError {
     let system = |source| DemoError::System { what: "listen for signals".into(), source };
     match signal(SignalKind::terminate()) {
         Err(error) => system(error),
@@ -140,10 +145,10 @@ pub(crate) async fn stopped() -> DemoError {
 
 /// A city that stays open under a constant load.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Open {
+pub(crate) struct SteadyLoad {
     pub(crate) load: ConstantLoad,
     /// Minimum duration. The run takes longer if the planned kills do.
-    pub(crate) lasts: Duration,
+    pub(crate) duration: Duration,
 }
 
 /// The settings of a run, computed from the flags.
@@ -165,10 +170,8 @@ pub(crate) struct Settings {
     pub(crate) sink: Option<String>,
     pub(crate) nodes: usize,
     pub(crate) seed: u64,
-    pub(crate) orders: Orders,
-    pub(crate) steady: Option<Open>,
-    /// The policies to compare. Empty for a normal run.
-    pub(crate) policies: Vec<Policy>,
+    pub(crate) planned_faults: PlannedFaults,
+    pub(crate) steady: Option<SteadyLoad>,
     pub(crate) keep: bool,
     pub(crate) details: bool,
     pub(crate) json: Option<PathBuf>,
@@ -189,19 +192,19 @@ pub(crate) struct Settings {
 }
 
 /// A finished run. Dropping it kills its nodes, and then deletes its directory unless that is kept.
-pub(crate) struct Finished {
+pub(crate) struct FinishedRun {
     report: Report,
     town: Town,
-    nemesis: Nemesis,
-    _home: Home,
+    injector: FaultInjector,
+    _run_dir: RunDir,
 }
 
 /// A run whose nodes were started.
-struct Started {
-    home: Home,
-    nemesis: Nemesis,
-    run: Run,
-    bus: Option<Bus>,
+struct StartedRun {
+    run_dir: RunDir,
+    injector: FaultInjector,
+    run: RunSettings,
+    consumer: Option<EventConsumer>,
 }
 
 /// The nodes' `--replace-after-ms` if a disk is deleted on purpose. It is longer than the killed
@@ -209,24 +212,19 @@ struct Started {
 const REPLACE_AFTER_MS: u64 = 7_000;
 /// The name of the nodes' file of sinks, in the directory of a run.
 const SINKS_FILE: &str = "sinks.json";
-/// How long nodes may take to become ready, in wall time.
-pub(crate) const READY_WITHIN_S: u64 = 30;
 
 impl Settings {
-    /// Returns whether the run is green, and the run if its nodes still live.
+    /// Runs the demo and prints its report. The nodes keep running.
     async fn run(
         self,
         clock: &Arc<dyn Clock>,
         page: Option<&Page>,
-    ) -> Result<(bool, Option<Finished>), DemoError> {
-        if !self.policies.is_empty() {
-            return Ok((compare::run(self, clock).await?, None));
-        }
+    ) -> Result<FinishedRun, DemoError> {
         let json = self.json.clone();
         let (details, stays) = (self.details, self.stays);
         let finished = match self.two_regions {
             true => Box::pin(regions::run(self, clock, page)).await?,
-            false => self.run_once(None, clock, page).await?,
+            false => self.run_once(clock, page).await?,
         };
         let report = &finished.report;
         if let Some(page) = page {
@@ -234,40 +232,39 @@ impl Settings {
         }
         print(report, details, json.as_deref())?;
         if let Some(page) = page {
-            page.timeline().delivered().await;
+            page.timeline().wait_delivered().await;
         }
-        Ok((report.green, Some(finished)))
+        Ok(finished)
     }
 
-    /// Runs the city once, with the given policy or the default one.
+    /// Runs the city once.
     async fn run_once(
         mut self,
-        policy: Option<Policy>,
         clock: &Arc<dyn Clock>,
         page: Option<&Page>,
-    ) -> Result<Finished, DemoError> {
-        let Started { mut home, nemesis, run, bus } = self.start(policy, clock, page).await?;
+    ) -> Result<FinishedRun, DemoError> {
+        let StartedRun { mut run_dir, injector, run, consumer } = self.start(clock, page).await?;
         let timeline = page
             .map_or_else(|| Timeline::new(Arc::clone(clock)), |page| Arc::clone(page.timeline()));
-        let played = Box::pin(self.play(&nemesis, run, clock, &timeline, bus.as_ref())).await;
+        let result =
+            Box::pin(self.run_scenario(&injector, run, clock, &timeline, consumer.as_ref())).await;
         let page_opened = page.map(|_| timeline.was_open());
-        let (report, town) = home.finish(played, || nemesis.tails(), page_opened)?;
-        Ok(Finished { report, town, nemesis, _home: home })
+        let (report, town) = run_dir.finish(result, || injector.log_tails(), page_opened)?;
+        Ok(FinishedRun { report, town, injector, _run_dir: run_dir })
     }
 
     /// Starts the nodes, and the services that they call.
     async fn start(
         &mut self,
-        policy: Option<Policy>,
         clock: &Arc<dyn Clock>,
         page: Option<&Page>,
-    ) -> Result<Started, DemoError> {
-        let mut home = Home::make("hansom-demo-")?;
+    ) -> Result<StartedRun, DemoError> {
+        let mut run_dir = RunDir::create("hansom-demo-")?;
         let requests = self.city.requests.len();
         let fleet = self.city.fleet.len();
         let assumption = self.city.roads.assumption();
         let split = self.city.busy_cells();
-        let run = Run {
+        let run = RunSettings {
             city: self.city.name.clone(),
             seed: self.seed,
             speed: self.habits.speed,
@@ -279,15 +276,10 @@ impl Settings {
             split_cells: split.iter().map(ToString::to_string).collect(),
             seeded: self.seeded_bug.clone(),
         };
-        let mut flags = match policy {
-            None => flags::flags(&self.habits, assumption, &split),
-            Some(policy) => policy.flags(&self.habits, assumption, &split),
-        };
-        if let Some(roads) = self.city.roads.roads()
-            && policy.is_none_or(Policy::knows_roads)
-        {
+        let mut flags = flags::flags(&self.habits, assumption, &split);
+        if let Some(roads) = self.city.roads.roads() {
             // Nodes use wall time, in which cars are faster by this factor.
-            let file = home.path.join("city.roads");
+            let file = run_dir.path.join("city.roads");
             let saved = roads.save_faster(&file, self.habits.speed);
             saved.map_err(|error| DemoError::System {
                 what: "write the streets for the nodes".into(),
@@ -300,36 +292,34 @@ impl Settings {
         }
         if self.two_towns {
             let at = Ipv4Addr::LOCALHOST.into();
-            self.provider = Some(payments::start(at, &home.path, self.seed, clock).await?);
-            flags.extend(payments::flags(&home.path));
-            self.centre = Some(emergencies::start(at, &home.path, self.seed, clock).await?);
-            flags.extend(emergencies::flags(&home.path));
+            self.provider = Some(payments::start(at, &run_dir.path, self.seed, clock).await?);
+            flags.extend(payments::flags(&run_dir.path));
+            self.centre = Some(emergencies::start(at, &run_dir.path, self.seed, clock).await?);
+            flags.extend(emergencies::flags(&run_dir.path));
         }
-        let bus = match &self.sink {
-            Some(address) => Some(open_bus(address, &home.path, clock).await?),
+        let consumer = match &self.sink {
+            Some(address) => Some(open_event_consumer(address, &run_dir.path, clock).await?),
             None => None,
         };
-        if bus.is_some() {
-            flags.extend(sink_flags(&home.path));
+        if consumer.is_some() {
+            flags.extend(sink_flags(&run_dir.path));
         }
-        if policy.is_none() {
-            flags.extend(seal_keys(&self.program, &home.path).await?);
-        }
-        if self.orders.wipe {
+        flags.extend(seal_keys(&self.program, &run_dir.path).await?);
+        if self.planned_faults.wipe {
             flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
         }
         if let Some(fault) = &self.seeded_bug {
             flags.extend(["--seeded-bug".to_owned(), fault.clone()]);
         }
         let nodes = self.nodes;
-        let directory = home.path.clone();
+        let directory = run_dir.path.clone();
         let program = self.program.clone();
-        let key = secret(self.seed);
+        let key = cluster_key(self.seed);
         let plan = Plan { program, nodes, directory, flags, key, edge: false };
         let demand = match self.steady {
             None if self.is_osm => "open to visitors".to_owned(),
             None => format!("{requests} requests"),
-            Some(Open { load: ConstantLoad { riders, operations }, .. }) => {
+            Some(SteadyLoad { load: ConstantLoad { riders, operations }, .. }) => {
                 format!("{riders} riders at {operations:.0} requests/s")
             }
         };
@@ -337,46 +327,52 @@ impl Settings {
             speed if speed == "1" => "in real time".to_owned(),
             speed => format!("{speed} times as fast as real ones"),
         };
-        say(&format!(
+        print_status(&format!(
             "{}: {demand}, {fleet} cars, {pace}; starting {nodes} nodes in {}",
             run.city,
-            home.path.display()
+            run_dir.path.display()
         ));
         if self.keep {
-            home.keep();
+            run_dir.keep();
         }
         let cluster = Cluster::start(plan);
         let cluster = cluster.map_err(|error| {
-            home.keep();
-            Failure::from(error).with_logs(&home.path, String::new())
+            run_dir.keep();
+            Failure::from(error).with_logs(&run_dir.path, String::new())
         })?;
-        let nemesis = Nemesis::new(cluster, Arc::clone(clock));
+        let injector = FaultInjector::new(cluster, Arc::clone(clock));
         if let Some(page) = page {
-            page.show(nemesis.addresses());
+            page.show(injector.addresses());
         }
-        Ok(Started { home, nemesis, run, bus })
+        Ok(StartedRun { run_dir, injector, run, consumer })
     }
 
     #[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
-    async fn play(
+    async fn run_scenario(
         self,
-        nemesis: &Nemesis,
-        mut run: Run,
+        injector: &FaultInjector,
+        mut run: RunSettings,
         clock: &Arc<dyn Clock>,
         timeline: &Timeline,
-        bus: Option<&Bus>,
+        consumer: Option<&EventConsumer>,
     ) -> Result<(Report, Arc<History>, Town), Failure> {
-        // Copies of trips would change the figures that policies are compared by.
-        let backs_up = self.policies.is_empty();
-        // The compared policies have another reach, and one of them does not wait for a car.
-        let limits =
-            self.policies.is_empty().then(|| flags::limits(&self.habits, &self.city.roads));
-        let Self { city, two_towns, provider, centre, habits, nodes, seed, orders, steady, .. } =
-            self;
+        let limits = flags::limits(&self.habits, &self.city.roads);
+        let Self {
+            city,
+            two_towns,
+            provider,
+            centre,
+            habits,
+            nodes,
+            seed,
+            planned_faults,
+            steady,
+            ..
+        } = self;
         let counters = Arc::new(ClientCounters::new(nodes));
         let history = Arc::new(History::begin(Arc::clone(clock)));
         let workload = Workload::new(
-            nemesis.addresses(),
+            injector.addresses(),
             Arc::clone(&history),
             Arc::clone(&counters),
             Arc::clone(clock),
@@ -385,28 +381,28 @@ impl Settings {
         )?
         .steady(steady.map(|open| open.load))
         .in_cities(if two_towns { synthetic::town_of } else { |_| 1 })
-        .backing_up(backs_up)
-        .paying(provider.clone())?;
+        .with_trip_backups(true)
+        .with_payments(provider.clone())?;
         let cards = workload.payments();
         let client = workload.client().clone();
         let names: Vec<String> =
-            (0..nodes).map(|node_index| nemesis.cluster().name(node_index)).collect();
+            (0..nodes).map(|node_index| injector.cluster().name(node_index)).collect();
         timeline.start(run.speed, &[names], &format!("{}, {} cars", run.city, run.fleet));
-        nemesis.all_ready(&client).await?;
-        say("nodes are ready; registering drivers and riders");
+        injector.all_ready(&client).await?;
+        print_status("nodes are ready; registering drivers and riders");
         let (people, probes) = tokio::select! {
             both = async {
                 if two_towns {
-                    cities::open(nemesis, &client, &["SEDAN"], seed).await?;
+                    cities::open(injector, &client, &["SEDAN"], seed).await?;
                 }
                 let people = workload.register(&city).await?;
-                let probes = place_probes(nemesis, &client, orders, &people.riders, seed).await?;
+                let probes = place_probes(injector, &client, planned_faults, &people.riders, seed).await?;
                 Ok::<_, Failure>((people, probes))
             } => both?,
-            died = nemesis.watch() => return Err(died.into()),
+            died = injector.wait_for_exit() => return Err(died.into()),
         };
         let closes = Duration::from_secs_f64(city.last_request().0 as f64 / 1000.0 / habits.speed);
-        let demand = steady.map_or(closes, |open| open.lasts);
+        let demand = steady.map_or(closes, |open| open.duration);
         let references = city.references.clone();
         let fleet = city.fleet.clone();
         let services = (provider.clone(), centre.clone());
@@ -415,20 +411,20 @@ impl Settings {
         let riders = steady.is_none().then_some(run.requests as u64);
         let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
         if let Some(provider) = &provider {
-            provider.notify(nemesis.addresses(), seed);
+            provider.notify(injector.addresses(), seed);
             provider.set_faults(Faults::LOST_RESPONSES);
             provider.emulator().set_response_ms(payments::RESPONSE_MS);
         }
-        say("riders start booking");
-        let calls = Calls::new(centre, nemesis, &history, clock, seed)?;
-        let voice = progress.voice();
+        print_status("riders start booking");
+        let calls = EmergencyCalls::new(centre, injector, &history, clock, seed)?;
+        let printer = progress.printer();
         let began = clock.mono();
         let (close, closing) = watch::channel(false);
-        let stage = Stage {
-            nemesis,
+        let runner = ScheduleRunner {
+            injector,
             client: &client,
             counters: &counters,
-            voice: &voice,
+            printer: &printer,
             timeline,
             probes: probes.as_ref(),
             demand,
@@ -439,10 +435,10 @@ impl Settings {
         let (ended, harm) = tokio::select! {
             both = async {
                 let over = AtomicBool::new(false);
-                let staged = async {
-                    let harm = Box::pin(stage.play(orders)).await;
+                let scheduled_faults = async {
+                    let harm = Box::pin(runner.run(planned_faults)).await;
                     let gone = Duration::from_millis(clock.mono().since(began));
-                    if harm.is_ok() && orders.kills == 0 {
+                    if harm.is_ok() && planned_faults.kills == 0 {
                         tokio::time::sleep(demand.saturating_sub(gone)).await;
                     }
                     close.send_replace(true);
@@ -450,18 +446,18 @@ impl Settings {
                     harm
                 };
                 let called = Box::pin(calls.run(demand, &over));
-                let (ended, (), harm) = tokio::join!(open.run(closing), called, staged);
+                let (ended, (), harm) = tokio::join!(open.run(closing), called, scheduled_faults);
                 (ended, harm)
             } => (both.0, both.1?),
-            died = nemesis.watch() => return Err(died.into()),
+            died = injector.wait_for_exit() => return Err(died.into()),
             never = stall_probe::watch(&client, &history) => match never {},
             never = progress.show() => match never {},
             never = timeline.follow(&counters, riders) => match never {},
-            never = show_events(bus, &voice) => match never {},
+            never = show_events(consumer, &printer) => match never {},
         };
         timeline.progress(&counters, riders);
         progress.clear();
-        say("all riders are done; reading all records back");
+        print_status("all riders are done; reading all records back");
         run.requests = usize::try_from(ended.rides).unwrap_or(usize::MAX);
         let seen = history.read();
         let (whole, at_end, paid) = tokio::select! {
@@ -469,15 +465,15 @@ impl Settings {
                 if let Some(cards) = &cards {
                     Box::pin(cards.finish(seed)).await;
                 }
-                let whole = whole_at_end(nemesis, &client).await;
+                let whole = ReplicaHealth::check(injector, &client).await;
                 let at_end = read_back(&client, &seen, seed).await;
                 let Some(cards) = &cards else { return (whole, at_end, None) };
                 let paid = read_payments(cards, &people.drivers, &**clock, seed);
                 (whole, at_end, Some(Box::pin(paid).await))
             } => all,
-            died = nemesis.watch() => return Err(died.into()),
+            died = injector.wait_for_exit() => return Err(died.into()),
         };
-        let node_counters = nemesis.counters(&client, nodes).await;
+        let node_counters = injector.counters(&client, nodes).await;
         let cities = match two_towns {
             true => cities::rides(&client, &people.drivers, &fleet, seed).await,
             false => Vec::new(),
@@ -486,31 +482,29 @@ impl Settings {
             true => Some(bills::compare(&client, &at_end, seed).await),
             false => None,
         };
-        let called = Box::pin(calls.records(nemesis)).await;
+        let called = Box::pin(calls.records(injector)).await;
         let mut violations = checker::check(&seen, &at_end);
-        let liveness = limits.map(|limits| {
-            // Each fault of the demo stops a node, so the probe has noted it.
-            let (coverage, found) =
-                liveness::check(&seen, &at_end, &limits, liveness::overloads(&seen));
-            violations.extend(found);
-            coverage
-        });
+        // Each fault of the demo stops a node, so the probe has noted it.
+        let (coverage, not_offered) =
+            liveness::check(&seen, &at_end, &limits, liveness::overloads(&seen));
+        violations.extend(not_offered);
+        let liveness = Some(coverage);
         violations.extend(called.iter().flat_map(|read| check_incidents(&history.read(), read)));
         let incidents = called.map(|read| {
-            let disturbed = emergencies::disturbed(&harm, history.ms(began));
-            IncidentFigures::of(&history.read(), &read.alarms, disturbed)
+            let disturbed = emergencies::during_fault(&harm, history.ms(began));
+            IncidentStats::of(&history.read(), &read.alarms, disturbed)
         });
         let mut events = None;
-        if let Some(bus) = bus {
-            let (figures, found) = bus.finish(&at_end).await;
+        if let Some(consumer) = consumer {
+            let (figures, found) = consumer.finish(&at_end).await;
             violations.extend(found);
             events = Some(figures);
         }
         violations.extend(paid.iter().flat_map(|paid| check_payments(&history.read(), paid)));
-        let report = Report::of(Sources {
+        let report = Report::of(ReportInputs {
             run,
             ended,
-            harm: Harm { whole: Some(whole), ..harm },
+            harm: FaultReport { whole: Some(whole), ..harm },
             habits,
             counters: &counters,
             seen: &seen,
@@ -519,57 +513,57 @@ impl Settings {
             references,
             violations,
         });
-        let payments = paid.as_ref().map(PaymentFigures::of);
-        let phones = backs_up.then(|| PhoneFigures::of(&seen));
+        let payments = paid.as_ref().map(PaymentStats::of);
+        let phones = Some(PhoneBackupStats::of(&seen));
         let report =
             Report { liveness, cities, bills, payments, incidents, events, phones, ..report };
-        Ok((report.requiring(self.served_min), history, town))
+        Ok((report.require_served_share(self.served_min), history, town))
     }
 }
 
 /// Prepares a NATS server for the events of a run, and writes the nodes' file of sinks.
-pub(crate) async fn open_bus(
+pub(crate) async fn open_event_consumer(
     address: &str,
-    home: &Path,
+    run_dir: &Path,
     clock: &Arc<dyn Clock>,
-) -> Result<Bus, DemoError> {
+) -> Result<EventConsumer, DemoError> {
     let failed = |source| DemoError::System { what: format!("use the sink {address}"), source };
-    let bus = Bus::open(address, clock).await.map_err(failed)?;
-    std::fs::write(home.join(SINKS_FILE), bus.settings()).map_err(failed)?;
-    Ok(bus)
+    let consumer = EventConsumer::open(address, clock).await.map_err(failed)?;
+    std::fs::write(run_dir.join(SINKS_FILE), consumer.settings()).map_err(failed)?;
+    Ok(consumer)
 }
 
 /// The nodes' flags for the file of sinks.
-pub(crate) fn sink_flags(home: &Path) -> [String; 2] {
-    ["--set".to_owned(), format!("sinks.json_file={}", home.join(SINKS_FILE).display())]
+pub(crate) fn sink_flags(run_dir: &Path) -> [String; 2] {
+    ["--set".to_owned(), format!("sinks.json_file={}", run_dir.join(SINKS_FILE).display())]
 }
 
 /// Prints the first event of each topic, until it is dropped.
-async fn show_events(bus: Option<&Bus>, voice: &Voice) -> Infallible {
-    match bus {
-        Some(bus) => bus.show(voice).await,
+async fn show_events(consumer: Option<&EventConsumer>, printer: &Printer) -> Infallible {
+    match consumer {
+        Some(consumer) => consumer.show(printer).await,
         None => std::future::pending().await,
     }
 }
 
 /// Chooses or registers a rider in each partition, if something is done to the nodes.
 async fn place_probes(
-    nemesis: &Nemesis,
+    injector: &FaultInjector,
     client: &Client,
-    orders: Orders,
+    planned_faults: PlannedFaults,
     riders: &[RiderId],
     seed: u64,
 ) -> Result<Option<Probes>, Failure> {
-    if !orders.is_any() {
+    if !planned_faults.is_any() {
         return Ok(None);
     }
-    let mut groups = nemesis.partitions(client).await.groups();
+    let mut groups = injector.partitions(client).await.groups();
     groups.remove(&0);
-    let clock = Arc::clone(&nemesis.clock);
-    let placed = if orders.all_partitions() {
-        Probes::place(client, (&groups, By::Reads), clock, seed).await?
+    let clock = Arc::clone(&injector.clock);
+    let placed = if planned_faults.probes_all_partitions() {
+        Probes::register(client, (&groups, ProbeKind::Reads), clock, seed).await?
     } else {
-        Probes::among(client, riders, &groups, clock)?
+        Probes::from_riders(client, riders, &groups, clock)?
     };
     Ok(Some(placed))
 }
@@ -579,7 +573,7 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 /// The cluster key of the nodes. It comes from the seed, which is enough for a minute on loopback.
-pub(crate) fn secret(seed: u64) -> String {
+pub(crate) fn cluster_key(seed: u64) -> String {
     SeededRng::of(seed, "cluster key").key().to_string()
 }
 

@@ -1,18 +1,18 @@
 //! `hansom demo --osm`: makes a city from an OpenStreetMap extract, and opens it to visitors at once. It
 //! runs in real time, no node is killed, and nothing is checked.
 
-use super::nemesis::Nemesis;
-use super::output::Home;
+use super::output::RunDir;
 use super::page::Page;
 use super::stay::Town;
-use super::{DemoError, Failure, Settings, Started, cities};
+use super::{DemoError, Failure, Settings, StartedRun, cities};
 use crate::city::City;
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::synthetic::{self, Plan};
 use crate::clients::counters::ClientCounters;
 use crate::clients::workload::{People, Workload};
 use crate::history::History;
-use crate::report::progress::say;
+use crate::nodes::injector::FaultInjector;
+use crate::report::progress::print_status;
 use indicatif::{ProgressBar, ProgressStyle};
 use jiff::tz::TimeZone;
 use proto::record::admin::map::MapBox;
@@ -35,14 +35,14 @@ const PICKUP_CAP_MS: u32 = 30 * 60_000;
 
 /// Builds the streets of an extract, and invents cars and rides on them.
 pub(super) fn city(extract: &Path, cars: Option<usize>, seed: u64) -> Result<City, DemoError> {
-    say(&format!("building the streets and the map of {}", extract.display()));
+    print_status(&format!("building the streets and the map of {}", extract.display()));
     let bar = ProgressBar::no_length();
     // The template is a valid constant. Without the style, the bar would work as well.
     if let Ok(style) = ProgressStyle::with_template("{elapsed_precise} [{bar:40}] {msg}") {
         bar.set_style(style.progress_chars("=> "));
     }
-    let home = Home::make("hansom-osm-")?;
-    let file = home.path.join("city.roads");
+    let run_dir = RunDir::create("hansom-osm-")?;
+    let file = run_dir.path.join("city.roads");
     let plan = roads::Plan { sources: vec![extract.to_owned()], ..roads::Plan::default() };
     let built = roads::build(&plan, &file, &bar);
     bar.finish_and_clear();
@@ -50,7 +50,7 @@ pub(super) fn city(extract: &Path, cars: Option<usize>, seed: u64) -> Result<Cit
     let roads = Roads::open(&file, &roads::Settings::default())?;
     let lacks = roads.lacks();
     if !lacks.is_empty() {
-        say(&format!("the extract has no {}; the demo runs without", lacks.join(", no ")));
+        print_status(&format!("the extract has no {}; the demo runs without", lacks.join(", no ")));
     }
     let usual = usize::try_from(km / KM_PER_CAR).unwrap_or(usize::MAX);
     let fleet = cars.unwrap_or(usual.clamp(*CARS.start(), *CARS.end()));
@@ -89,40 +89,40 @@ pub(super) async fn open(
     mut settings: Settings,
     clock: &Arc<dyn Clock>,
     page: Option<&Page>,
-) -> Result<(Town, Nemesis, Home), DemoError> {
-    let Started { mut home, nemesis, run, .. } = settings.start(None, clock, page).await?;
+) -> Result<(Town, FaultInjector, RunDir), DemoError> {
+    let StartedRun { mut run_dir, injector, run, .. } = settings.start(clock, page).await?;
     let registered = tokio::select! {
-        people = register(&settings, &nemesis, clock) => people,
-        died = nemesis.watch() => Err(died.into()),
+        people = register(&settings, &injector, clock) => people,
+        died = injector.wait_for_exit() => Err(died.into()),
     };
     let people = registered.map_err(|failure| {
-        home.keep();
-        failure.with_logs(&home.path, nemesis.tails())
+        run_dir.keep();
+        failure.with_logs(&run_dir.path, injector.log_tails())
     })?;
     if let Some(page) = page {
-        let names = (0..run.nodes).map(|node_index| nemesis.cluster().name(node_index)).collect();
+        let names = (0..run.nodes).map(|node_index| injector.cluster().name(node_index)).collect();
         page.timeline().start(run.speed, &[names], &format!("{}, {} cars", run.city, run.fleet));
         page.timeline().open(&format!("{} is open, with {} simulated cars.", run.city, run.fleet));
     }
     let Settings { city, habits, seed, .. } = settings;
-    Ok((Town { city, people, habits, seed, services: (None, None) }, nemesis, home))
+    Ok((Town { city, people, habits, seed, services: (None, None) }, injector, run_dir))
 }
 
 async fn register(
     Settings { city, habits, seed, nodes, .. }: &Settings,
-    nemesis: &Nemesis,
+    injector: &FaultInjector,
     clock: &Arc<dyn Clock>,
 ) -> Result<People, Failure> {
-    let history = Arc::new(History::of_nothing(Arc::clone(clock)));
+    let history = Arc::new(History::disabled(Arc::clone(clock)));
     let counters = Arc::new(ClientCounters::new(*nodes));
     let workload =
-        Workload::new(nemesis.addresses(), history, counters, Arc::clone(clock), *habits, *seed)?
+        Workload::new(injector.addresses(), history, counters, Arc::clone(clock), *habits, *seed)?
             .steady(Some(Town::load(city)));
-    nemesis.all_ready(workload.client()).await?;
-    say("nodes are ready; registering drivers and riders");
+    injector.all_ready(workload.client()).await?;
+    print_status("nodes are ready; registering drivers and riders");
     let bounds = city.roads.roads().map(Roads::bounds);
     let documents = bounds.map(|bounds| documents(&city.name, bounds)).unwrap_or_default();
     let inside = (city.fleet[0].lat(), city.fleet[0].lng());
-    cities::set(nemesis, workload.client(), documents, inside, *seed).await?;
+    cities::set(injector, workload.client(), documents, inside, *seed).await?;
     Ok(workload.register(city).await?)
 }

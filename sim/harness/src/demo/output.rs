@@ -4,21 +4,20 @@ use super::stay::Town;
 use super::{DemoError, Failure};
 use crate::history::History;
 use crate::report::Report;
-use crate::report::progress::say;
-use serde::Serialize;
+use crate::report::progress::print_status;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::TempDir;
 
 /// The directory of a run. It is deleted at the end unless it is kept.
-pub(crate) struct Home {
+pub(crate) struct RunDir {
     pub(crate) path: PathBuf,
     directory: Option<TempDir>,
 }
 
-impl Home {
-    pub(crate) fn make(prefix: &str) -> Result<Self, DemoError> {
+impl RunDir {
+    pub(crate) fn create(prefix: &str) -> Result<Self, DemoError> {
         let made = tempfile::Builder::new().prefix(prefix).tempdir();
         let directory =
             made.map_err(|source| DemoError::System { what: "create a directory".into(), source })?;
@@ -41,19 +40,19 @@ impl Home {
     /// returns the last lines of the logs, for the error.
     pub(super) fn finish(
         &mut self,
-        played: Result<(Report, Arc<History>, Town), Failure>,
-        tails: impl FnOnce() -> String,
+        result: Result<(Report, Arc<History>, Town), Failure>,
+        log_tails: impl FnOnce() -> String,
         page_opened: Option<bool>,
     ) -> Result<(Report, Town), DemoError> {
-        let (mut report, history, town) = played.map_err(|failure| {
+        let (mut report, history, town) = result.map_err(|failure| {
             self.keep();
-            failure.with_logs(&self.path, tails())
+            failure.with_logs(&self.path, log_tails())
         })?;
         report.page_opened = page_opened;
         if self.is_kept() || !report.green {
             write_history(&self.path.join("history.jsonl"), &history)?;
             self.keep();
-            say(&format!("logs, data and history are in {}", self.path.display()));
+            print_status(&format!("logs, data and history are in {}", self.path.display()));
         }
         Ok((report, town))
     }
@@ -75,25 +74,16 @@ pub(crate) fn write_history(path: &Path, history: &History) -> Result<(), DemoEr
 /// Prints the summary, or with `details` the table, to stdout, and writes the JSON to its file. If
 /// the JSON goes to stdout, the table goes to stderr.
 pub(crate) fn print(report: &Report, details: bool, json: Option<&Path>) -> Result<(), DemoError> {
-    let text = if details { report.table() } else { report.summary() };
-    print_both(&text, report, json)
-}
-
-/// The same for any text with a serializable value.
-pub(crate) fn print_both<T: Serialize>(
-    table: &str,
-    value: &T,
-    json: Option<&Path>,
-) -> Result<(), DemoError> {
+    let table = &if details { report.table() } else { report.summary() };
     let json_text = || -> std::io::Result<String> {
-        let mut text = serde_json::to_string_pretty(value)?;
+        let mut text = serde_json::to_string_pretty(report)?;
         text.push('\n');
         Ok(text)
     };
     let write = || -> std::io::Result<()> {
         match json {
             Some(path) if path == Path::new("-") => {
-                say(table);
+                print_status(table);
                 roads::print(&json_text()?)
             }
             Some(path) => {

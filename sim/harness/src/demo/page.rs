@@ -32,10 +32,10 @@ use tokio::task::JoinSet;
 
 /// The usual port.
 const PORT: u16 = 8_000;
-/// The most connections at once. Each has at most one request in progress. A browser opens six.
+/// Maximum number of connections at once. Each has at most one request in progress. A browser opens six.
 const CONNECTIONS_MAX: usize = 96;
 /// The pause after the operating system failed to accept a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Checks that a request comes from this machine, and not for a page of another origin. The error
 /// is the reason. Nodes have the same check.
@@ -53,13 +53,13 @@ pub(crate) enum PageAddress {
 #[derive(Debug)]
 pub(super) struct Page {
     address: SocketAddr,
-    site: Arc<Site>,
+    site: Arc<PageState>,
     _accepts: JoinSet<()>,
 }
 
 /// What the requests share.
 #[derive(Debug)]
-struct Site {
+struct PageState {
     check: LocalCheck,
     proxy: Proxy,
     timeline: Arc<Timeline>,
@@ -79,7 +79,7 @@ impl Page {
         let listener = listen(at).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         let proxy = Proxy::new().map_err(|error| failed(io::Error::other(error)))?;
-        let site = Arc::new(Site { check, proxy, timeline });
+        let site = Arc::new(PageState { check, proxy, timeline });
         let mut accepts = JoinSet::new();
         accepts
             .spawn(accept(listener, Router::new().fallback(serve).with_state(Arc::clone(&site))));
@@ -128,7 +128,7 @@ async fn accept(listener: TcpListener, endpoints: Router) {
     // The semaphore is never closed.
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         // Without this, each small event could wait for the acknowledgement of the last one.
@@ -142,7 +142,7 @@ async fn accept(listener: TcpListener, endpoints: Router) {
     }
 }
 
-async fn serve(State(site): State<Arc<Site>>, request: Request) -> Response {
+async fn serve(State(site): State<Arc<PageState>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     if let Err(why) = (site.check)(&parts) {
         return refusal(StatusCode::FORBIDDEN, Code::Forbidden, why);

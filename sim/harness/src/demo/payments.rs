@@ -13,14 +13,14 @@ use tokio::process::Command;
 /// How long the provider takes for a response, while riders book.
 pub(crate) const RESPONSE_MS: u64 = 100;
 
-fn file(home: &Path) -> PathBuf {
-    home.join("payments.json")
+fn file(run_dir: &Path) -> PathBuf {
+    run_dir.join("payments.json")
 }
 
 /// Starts the provider, and writes the nodes' settings for it to the run's directory.
 pub(crate) async fn start(
     at: IpAddr,
-    home: &Path,
+    run_dir: &Path,
     seed: u64,
     clock: &Arc<dyn Clock>,
 ) -> Result<Arc<ProviderServer>, DemoError> {
@@ -28,13 +28,13 @@ pub(crate) async fn start(
     let emulator = Emulator::new(seed, clock.wall());
     let server = ProviderServer::start(emulator, (at, 0).into(), Arc::clone(clock)).await;
     let server = server.map_err(|error| failed(std::io::Error::other(error)))?;
-    std::fs::write(file(home), server.settings()).map_err(failed)?;
+    std::fs::write(file(run_dir), server.settings()).map_err(failed)?;
     Ok(Arc::new(server))
 }
 
 /// The nodes' flags for the provider.
-pub(crate) fn flags(home: &Path) -> [String; 2] {
-    ["--set".to_owned(), format!("payments.json_file={}", file(home).display())]
+pub(crate) fn flags(run_dir: &Path) -> [String; 2] {
+    ["--set".to_owned(), format!("payments.json_file={}", file(run_dir).display())]
 }
 
 /// A difference that `hansom payments reconcile` has found.

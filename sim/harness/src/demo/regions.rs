@@ -15,31 +15,34 @@
 pub(super) mod crowd;
 mod keys;
 mod loss;
-mod office;
+mod operator;
 
-use super::nemesis::Nemesis;
-use super::output::Home;
+use super::output::RunDir;
 use super::page::Page;
 use super::page::timeline::Timeline;
 use super::stay::Town;
-use super::{DemoError, Failure, Finished, Settings, millis, secret, whole_at_end};
+use super::{DemoError, Failure, FinishedRun, Settings, cluster_key, millis};
 use crate::checker::lost_region::LostRegion;
 use crate::checker::{self, liveness};
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::client::Client;
 use crate::clients::counters::ClientCounters;
 use crate::clients::readback::read_back;
-use crate::clients::region::RegionInUse;
+use crate::clients::region::ActiveRegion;
 use crate::clients::stall_probe;
 use crate::clients::workload::Workload;
 use crate::history::{History, Observation, Operation};
 use crate::nodes::flags;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
-use crate::report::progress::{Progress, say};
-use crate::report::{Harm, PhoneFigures, RegionFigures, Report, Run, Sources};
+use crate::report::faults::ReplicaHealth;
+use crate::report::progress::{Progress, print_status};
+use crate::report::{
+    FaultReport, PhoneBackupStats, RegionLossStats, Report, ReportInputs, RunSettings,
+};
 use keys::SealKeys;
-use loss::Stage;
-use office::Office;
+use loss::RegionLossRunner;
+use operator::RegionOperator;
 use proto::units::Clock;
 use std::path::Path;
 use std::sync::Arc;
@@ -51,8 +54,8 @@ const PARTITIONS: u16 = 16;
 
 /// The nodes of both regions, and the addresses that clients use.
 struct Regions {
-    first: Nemesis,
-    second: Nemesis,
+    first: FaultInjector,
+    second: FaultInjector,
     /// The nodes of the region in use, by node index.
     addresses: NodeAddresses,
     keys: SealKeys,
@@ -63,30 +66,30 @@ impl Regions {
     async fn start(
         settings: &Settings,
         flags: &[String],
-        home: &Path,
+        run_dir: &Path,
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, DemoError> {
-        let keys = SealKeys::create(&settings.program, home, settings.wrong_seal_key).await?;
+        let keys = SealKeys::create(&settings.program, run_dir, settings.wrong_seal_key).await?;
         let plan = |region: u64, keys: &[String]| {
             let own = ["--region".to_owned(), region.to_string()];
             Plan {
                 program: settings.program.clone(),
                 nodes: settings.nodes,
-                directory: home.join(format!("region-{region}")),
+                directory: run_dir.join(format!("region-{region}")),
                 flags: [flags, keys, &own[..]].concat(),
                 // Regions share the phones' copies, but do not trust each other's nodes.
-                key: secret(settings.seed ^ region),
+                key: cluster_key(settings.seed ^ region),
                 edge: false,
             }
         };
-        let failed = |error: ClusterError| Failure::from(error).with_logs(home, String::new());
+        let failed = |error: ClusterError| Failure::from(error).with_logs(run_dir, String::new());
         let first = Cluster::start(plan(1, &keys.first)).map_err(failed)?;
-        let first = Nemesis::new(first, Arc::clone(clock));
+        let first = FaultInjector::new(first, Arc::clone(clock));
         // The first region uses its ports when it is ready, so the second one gets others.
-        ready(&first, home, clock).await?;
+        ready(&first, run_dir, clock).await?;
         let second = Cluster::start(plan(2, &keys.second));
-        let second = Nemesis::new(second.map_err(failed)?, Arc::clone(clock));
-        ready(&second, home, clock).await?;
+        let second = FaultInjector::new(second.map_err(failed)?, Arc::clone(clock));
+        ready(&second, run_dir, clock).await?;
         let addresses = first.addresses();
         let addresses = NodeAddresses::new(
             (0..addresses.node_count()).map(|node_index| addresses.at(node_index)).collect(),
@@ -97,17 +100,17 @@ impl Regions {
     /// Returns when a node has ended without having been killed.
     async fn watch(&self) -> ClusterError {
         tokio::select! {
-            ended = self.first.watch() => ended,
-            ended = self.second.watch() => ended,
+            ended = self.first.wait_for_exit() => ended,
+            ended = self.second.wait_for_exit() => ended,
         }
     }
 
-    fn tails(&self) -> String {
-        self.first.tails() + &self.second.tails()
+    fn log_tails(&self) -> String {
+        self.first.log_tails() + &self.second.log_tails()
     }
 
     /// The names of the nodes of region 1 or 2, such as `2/n1`. Each region has its own `n1`.
-    fn names(number: usize, region: &Nemesis) -> Vec<String> {
+    fn names(number: usize, region: &FaultInjector) -> Vec<String> {
         (0..region.node_count())
             .map(|node_index| format!("{number}/{}", region.cluster().name(node_index)))
             .collect()
@@ -115,17 +118,21 @@ impl Regions {
 }
 
 /// Waits until the nodes of a region are ready.
-async fn ready(region: &Nemesis, home: &Path, clock: &Arc<dyn Clock>) -> Result<(), DemoError> {
+async fn ready(
+    region: &FaultInjector,
+    run_dir: &Path,
+    clock: &Arc<dyn Clock>,
+) -> Result<(), DemoError> {
     let waited = async {
-        let client = operator_of(region, clock)?;
+        let client = operator_client(region, clock)?;
         region.all_ready(&client).await?;
         Ok::<_, Failure>(())
     };
-    waited.await.map_err(|failure| failure.with_logs(home, region.tails()))
+    waited.await.map_err(|failure| failure.with_logs(run_dir, region.log_tails()))
 }
 
 /// Creates a client that only uses the nodes of this region. Nothing counts its requests.
-fn operator_of(region: &Nemesis, clock: &Arc<dyn Clock>) -> Result<Client, Failure> {
+fn operator_client(region: &FaultInjector, clock: &Arc<dyn Clock>) -> Result<Client, Failure> {
     let counters = Arc::new(ClientCounters::new(region.node_count()));
     let client = Client::new(region.addresses(), counters, Arc::clone(clock));
     client.map_err(|error| Failure::Workload(error.into()))
@@ -136,10 +143,10 @@ pub(super) async fn run(
     settings: Settings,
     clock: &Arc<dyn Clock>,
     page: Option<&Page>,
-) -> Result<Finished, DemoError> {
-    let mut home = Home::make("hansom-demo-")?;
+) -> Result<FinishedRun, DemoError> {
+    let mut run_dir = RunDir::create("hansom-demo-")?;
     if settings.keep {
-        home.keep();
+        run_dir.keep();
     }
     let city = &settings.city;
     let split = city.busy_cells();
@@ -148,37 +155,37 @@ pub(super) async fn run(
     if let Some(fault) = &settings.seeded_bug {
         flags.extend(["--seeded-bug".to_owned(), fault.clone()]);
     }
-    say(&format!(
+    print_status(&format!(
         "{}: {} requests, {} cars; starting two regions of {} nodes in {}",
         city.name,
         city.requests.len(),
         city.fleet.len(),
         settings.nodes,
-        home.path.display()
+        run_dir.path.display()
     ));
-    let started = Box::pin(Regions::start(&settings, &flags, &home.path, clock)).await;
-    let regions = started.inspect_err(|_| home.keep())?;
+    let started = Box::pin(Regions::start(&settings, &flags, &run_dir.path, clock)).await;
+    let regions = started.inspect_err(|_| run_dir.keep())?;
     if let Some(page) = page {
         page.show(regions.addresses.clone());
     }
     let timeline =
         page.map_or_else(|| Timeline::new(Arc::clone(clock)), |page| Arc::clone(page.timeline()));
-    let played = Box::pin(play(settings, &regions, clock, &timeline)).await;
+    let result = Box::pin(run_scenario(settings, &regions, clock, &timeline)).await;
     let page_opened = page.map(|_| timeline.was_open());
-    let (report, town) = home.finish(played, || regions.tails(), page_opened)?;
-    Ok(Finished { report, town, nemesis: regions.second, _home: home })
+    let (report, town) = run_dir.finish(result, || regions.log_tails(), page_opened)?;
+    Ok(FinishedRun { report, town, injector: regions.second, _run_dir: run_dir })
 }
 
 #[expect(clippy::too_many_lines, reason = "the script of a run, in the order of its steps")]
-async fn play(
+async fn run_scenario(
     settings: Settings,
     regions: &Regions,
     clock: &Arc<dyn Clock>,
     timeline: &Timeline,
 ) -> Result<(Report, Arc<History>, Town), Failure> {
     let Settings { city, habits, nodes, seed, crowd, seeded_bug, .. } = settings;
-    let region = Arc::new(RegionInUse::new(crowd));
-    let run = Run {
+    let region = Arc::new(ActiveRegion::new(crowd));
+    let run = RunSettings {
         city: city.name.clone(),
         seed,
         speed: habits.speed,
@@ -202,7 +209,7 @@ async fn play(
         habits,
         seed,
     )?
-    .backing_up(true)
+    .with_trip_backups(true)
     .in_region(Arc::clone(&region));
     let client = workload.client().clone();
     let names = [Regions::names(1, &regions.first), Regions::names(2, &regions.second)];
@@ -211,15 +218,15 @@ async fn play(
         run.city, run.fleet,
     );
     timeline.start(run.speed, &names, &text);
-    say("the nodes of both regions are ready; registering drivers and riders in region 1");
-    let mut office = Office::new(seed)?;
+    print_status("the nodes of both regions are ready; registering drivers and riders in region 1");
+    let mut office = RegionOperator::new(seed)?;
     let (known, people) = tokio::select! {
         both = async {
             let known = office.connect([&regions.addresses, &regions.second.addresses()]).await?;
             let people = workload.register(&city).await?;
             if !regions.keys.differ() {
                 office.until_copied(&regions.second.addresses(), &people).await?;
-                say("region 2 has got all of them from region 1");
+                print_status("copied all drivers and riders from region 1 to region 2");
             }
             Ok::<_, Failure>((known, people))
         } => both?,
@@ -233,16 +240,16 @@ async fn play(
     let open = workload.open(city, &people).await?;
     let riders = Some(run.requests as u64);
     let mut progress = Progress::new(riders, Arc::clone(&counters), client.clone(), nodes);
-    say("riders start booking in region 1");
-    let voice = progress.voice();
+    print_status("riders start booking in region 1");
+    let printer = progress.printer();
     let began = clock.mono();
-    let stage = Stage {
+    let runner = RegionLossRunner {
         regions,
         region: &region,
         client: &client,
         counters: &counters,
         history: &history,
-        voice: &voice,
+        printer: &printer,
         timeline,
         people: &people,
         demand,
@@ -251,7 +258,7 @@ async fn play(
     // Riders book once, so nothing closes the city.
     let (_open, closing) = watch::channel(false);
     let (ended, loss) = tokio::select! {
-        both = async { tokio::join!(open.run(closing), Box::pin(stage.lose(known, office))) } => {
+        both = async { tokio::join!(open.run(closing), Box::pin(runner.lose(known, office))) } => {
             (both.0, both.1?)
         }
         died = regions.watch() => return Err(died.into()),
@@ -261,12 +268,12 @@ async fn play(
     };
     timeline.progress(&counters, riders);
     progress.clear();
-    say("all riders are done; reading all records back from region 2");
+    print_status("all riders are done; reading all records back from region 2");
     let seen = history.read();
-    let operator = operator_of(&regions.second, clock)?;
+    let operator = operator_client(&regions.second, clock)?;
     let (whole, at_end) = tokio::select! {
         both = async {
-            let whole = whole_at_end(&regions.second, &operator).await;
+            let whole = ReplicaHealth::check(&regions.second, &operator).await;
             (whole, read_back(&operator, &seen, seed).await)
         } => both,
         died = regions.watch() => return Err(died.into()),
@@ -280,15 +287,15 @@ async fn play(
     let (coverage, not_offered) = liveness::check(&seen, &at_end, &limits, excluded);
     violations.extend(not_offered);
     let times = (loss.lost.since(began), history.ms(loss.taken));
-    let figures = RegionFigures::of(&seen, &lost, &violations, times);
+    let figures = RegionLossStats::of(&seen, &lost, &violations, times);
     let unreadable = node_counters.labelled("hansom_drill_trips_total", "result", "unreadable");
     let drill_unreadable = unreadable.unwrap_or_default();
-    let figures = RegionFigures { drill: loss.drill, drill_unreadable, ..figures };
+    let figures = RegionLossStats { drill: loss.drill, drill_unreadable, ..figures };
     let requests = lost.kept.iter().filter(|one| is_booking(one)).count();
-    let report = Report::of(Sources {
-        run: Run { requests, ..run },
+    let report = Report::of(ReportInputs {
+        run: RunSettings { requests, ..run },
         ended,
-        harm: Harm { region_lost: true, whole: Some(whole), ..Harm::default() },
+        harm: FaultReport { region_lost: true, whole: Some(whole), ..FaultReport::default() },
         habits,
         counters: &counters,
         seen: &lost.kept,
@@ -297,7 +304,7 @@ async fn play(
         references,
         violations,
     });
-    let phones = Some(PhoneFigures::of(&seen));
+    let phones = Some(PhoneBackupStats::of(&seen));
     Ok((
         Report { liveness: Some(coverage), phones, regions: Some(figures), ..report },
         history,

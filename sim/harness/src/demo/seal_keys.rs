@@ -5,8 +5,8 @@ use std::path::Path;
 use tokio::process::Command;
 
 /// Creates the keys in the run's directory, and returns the nodes' flags for them.
-pub(crate) async fn seal_keys(program: &Path, home: &Path) -> Result<[String; 2], DemoError> {
-    let file = home.join("seal-keys.json");
+pub(crate) async fn seal_keys(program: &Path, run_dir: &Path) -> Result<[String; 2], DemoError> {
+    let file = run_dir.join("seal-keys.json");
     let failed = |source| DemoError::System { what: "create seal keys".into(), source };
     let mut command = Command::new(program);
     // Variables for another cluster do not apply here.

@@ -2,9 +2,8 @@
 //! some riders book again and again to keep the map alive. Nothing is checked, so a visitor can book at the
 //! desk or on the rider's page, and a simulated car serves the ride.
 
-use super::nemesis::Nemesis;
 use super::page::Page;
-use super::{DemoError, stopped};
+use super::{DemoError, shutdown_signal};
 use crate::city::City;
 use crate::clients::addresses::NodeAddresses;
 use crate::clients::constant_load::ConstantLoad;
@@ -12,15 +11,16 @@ use crate::clients::context::{Habits, WorkloadError};
 use crate::clients::counters::ClientCounters;
 use crate::clients::workload::{OpenCity, People, Workload};
 use crate::history::History;
+use crate::nodes::injector::FaultInjector;
 use crate::payments::{Faults, ProviderServer};
-use crate::report::progress::say;
+use crate::report::progress::print_status;
 use crate::sos::centre::CentreServer;
 use proto::units::Clock;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The most riders. A third of the load of the run leaves room for a browser on the same machine.
+/// Maximum number of riders. A third of the load of the run leaves room for a browser on the same machine.
 const RIDERS_MAX: usize = 40;
 
 /// A city with its registered users.
@@ -42,9 +42,9 @@ impl Town {
     }
 
     /// Keeps the city open until the process is interrupted.
-    pub(super) async fn stay(
+    pub(super) async fn run_until_interrupted(
         self,
-        nemesis: &Nemesis,
+        injector: &FaultInjector,
         page: Option<&Page>,
         clock: &Arc<dyn Clock>,
     ) -> Result<(), DemoError> {
@@ -52,17 +52,21 @@ impl Town {
         if let (Some(provider), _) = &services {
             provider.set_faults(Faults::default());
         }
-        say("the nodes and the page stay until Ctrl-C, and some riders continue to book");
+        print_status("the nodes and the page stay until Ctrl-C, and some riders continue to book");
         if let Some(origin) = page.map(Page::origin) {
-            say(&format!("book a ride yourself: {origin}/ride/ or {origin}/console/#/desk"));
+            print_status(&format!(
+                "book a ride yourself: {origin}/ride/ or {origin}/console/#/desk"
+            ));
         }
         let living = async {
-            let failed = self.live(nemesis.addresses(), clock).await;
-            say(&format!("the riders and drivers have stopped, the nodes stay: {failed}"));
+            let failed = self.run_clients(injector.addresses(), clock).await;
+            print_status(&format!(
+                "the simulated riders and drivers failed; the nodes keep running: {failed}"
+            ));
             std::future::pending::<Infallible>().await
         };
         tokio::select! {
-            stopped = stopped() => {
+            stopped = shutdown_signal() => {
                 if matches!(stopped, DemoError::Interrupted) { Ok(()) } else { Err(stopped) }
             }
             never = living => match never {},
@@ -70,7 +74,11 @@ impl Town {
     }
 
     /// Runs drivers and riders until the future is dropped. Returns only if they cannot start.
-    async fn live(mut self, addresses: NodeAddresses, clock: &Arc<dyn Clock>) -> WorkloadError {
+    async fn run_clients(
+        mut self,
+        addresses: NodeAddresses,
+        clock: &Arc<dyn Clock>,
+    ) -> WorkloadError {
         self.people.riders.truncate(Self::load(&self.city).riders);
         let (_open, closing) = watch::channel(false);
         match self.open(addresses, clock).await {
@@ -88,7 +96,7 @@ impl Town {
         clock: &Arc<dyn Clock>,
     ) -> Result<OpenCity, WorkloadError> {
         let Self { city, people, habits, seed, .. } = self;
-        let history = Arc::new(History::of_nothing(Arc::clone(clock)));
+        let history = Arc::new(History::disabled(Arc::clone(clock)));
         let counters = Arc::new(ClientCounters::new(addresses.node_count()));
         // The run has used the idempotency keys that come from its seed.
         let workload =

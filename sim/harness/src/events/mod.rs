@@ -11,11 +11,11 @@ pub(crate) use server::NatsServer;
 use crate::checker::Violation;
 use crate::checker::events::check_events;
 use crate::history::AtEnd;
-use crate::history::events::{Consumed, Received};
-use crate::report::EventFigures;
-use crate::report::progress::Voice;
+use crate::history::events::{ConsumedEvent, Received};
+use crate::report::EventStats;
+use crate::report::progress::Printer;
 use api::Event;
-use nats::Nats;
+use nats::NatsConnection;
 use parking_lot::Mutex;
 use proto::EventId;
 use proto::units::Clock;
@@ -31,34 +31,34 @@ use tokio::time::sleep;
 /// The stream of a run. It is deleted first, because two clusters use the same event ids.
 const STREAM: &str = "HANSOM_DEMO";
 /// How often a lost connection is opened again, and how often new topics are shown.
-const EVERY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// After the end of a run, the last messages may take this long. A cluster that has just lost nodes
 /// needs some seconds.
-const LAST_WITHIN: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A stream of events that is being read. Dropping it ends that.
 #[derive(Debug)]
-pub(crate) struct Bus {
+pub(crate) struct EventConsumer {
     address: String,
     received: Arc<Mutex<Received>>,
     reader: JoinHandle<()>,
 }
 
-impl Drop for Bus {
+impl Drop for EventConsumer {
     fn drop(&mut self) {
         self.reader.abort();
     }
 }
 
-impl Bus {
+impl EventConsumer {
     /// Creates the stream at a server, as in `127.0.0.1:4222`, and starts to read it.
     pub(crate) async fn open(address: &str, clock: &Arc<dyn Clock>) -> io::Result<Self> {
-        let mut nats = Nats::connect(address).await?;
+        let mut nats = NatsConnection::connect(address).await?;
         let _may_be_missing = nats.request(&format!("STREAM.DELETE.{STREAM}"), &json!({})).await?;
         let stream = json!({ "name": STREAM, "subjects": ["hansom.>"], "storage": "file" });
         let made = nats.request(&format!("STREAM.CREATE.{STREAM}"), &stream).await?;
         if let Some(error) = made.get("error") {
-            return Err(io::Error::other(format!("the server makes no stream: {error}")));
+            return Err(io::Error::other(format!("failed to create the NATS stream: {error}")));
         }
         let received = Arc::<Mutex<Received>>::default();
         let to = Arc::clone(&received);
@@ -68,7 +68,7 @@ impl Bus {
             let mut last = 0;
             loop {
                 let _lost = read(&from, &mut last, &to, &*clock).await;
-                sleep(EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         });
         Ok(Self { address: address.to_owned(), received, reader })
@@ -84,12 +84,13 @@ impl Bus {
     /// Returns when each event happened that has arrived, in milliseconds since 1970.
     pub(crate) fn times(&self) -> BTreeMap<EventId, f64> {
         let received = self.received.lock();
-        let time = |taken: &Consumed| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
+        let time =
+            |taken: &ConsumedEvent| (taken.event.event_id, taken.at_ms as f64 - taken.after_ms);
         received.taken.iter().map(time).collect()
     }
 
     /// Prints the first message of each topic as it arrives, until it is dropped.
-    pub(crate) async fn show(&self, voice: &Voice) -> Infallible {
+    pub(crate) async fn show(&self, printer: &Printer) -> Infallible {
         let mut shown = BTreeSet::new();
         let mut next = 0;
         loop {
@@ -101,23 +102,26 @@ impl Bus {
                 first
             };
             for event in new {
-                voice.say(&format!("event {}", serde_json::to_string(&event).unwrap_or_default()));
+                printer.print_status(&format!(
+                    "event {}",
+                    serde_json::to_string(&event).unwrap_or_default()
+                ));
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Waits for the last messages, and compares all with the records at the end.
-    pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventFigures, Vec<Violation>) {
-        let rounds = LAST_WITHIN.as_millis() / EVERY.as_millis();
+    pub(crate) async fn finish(&self, at_end: &AtEnd) -> (EventStats, Vec<Violation>) {
+        let rounds = DRAIN_TIMEOUT.as_millis() / POLL_INTERVAL.as_millis();
         for _ in 0..rounds {
             if check_events(&self.received.lock(), at_end).is_empty() {
                 break;
             }
-            sleep(EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         let received = self.received.lock();
-        (EventFigures::of(&received), check_events(&received, at_end))
+        (EventStats::of(&received), check_events(&received, at_end))
     }
 }
 
@@ -128,7 +132,7 @@ async fn read(
     to: &Mutex<Received>,
     clock: &dyn Clock,
 ) -> io::Result<Infallible> {
-    let mut nats = Nats::connect(address).await?;
+    let mut nats = NatsConnection::connect(address).await?;
     nats.consume(STREAM, *last + 1).await?;
     loop {
         let (sequence, body) = nats.next().await?;

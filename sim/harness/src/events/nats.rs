@@ -14,7 +14,7 @@ struct Frame {
 }
 
 /// A connection.
-pub(super) struct Nats {
+pub(super) struct NatsConnection {
     stream: BufReader<TcpStream>,
     /// The subject of responses. Messages come under `{inbox}.messages`. Each connection has its
     /// own: the server keeps the consumer of a lost one for a while, and would send its messages,
@@ -22,7 +22,7 @@ pub(super) struct Nats {
     inbox: String,
 }
 
-impl Nats {
+impl NatsConnection {
     /// Connects to a host and port.
     pub(super) async fn connect(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
@@ -68,11 +68,11 @@ impl Nats {
             if let Some(reply) = reply {
                 // $JS.ACK.stream.consumer.deliveries.sequence.and more
                 let sequence = reply.split('.').nth(5).and_then(|number| number.parse().ok());
-                return Ok((sequence.ok_or_else(|| broken(&reply))?, body));
+                return Ok((sequence.ok_or_else(|| protocol_error(&reply))?, body));
             }
             let response: Value = serde_json::from_slice(&body)?;
             if let Some(error) = response.get("error") {
-                return Err(broken(&error.to_string()));
+                return Err(protocol_error(&error.to_string()));
             }
         }
     }
@@ -89,14 +89,14 @@ impl Nats {
                     self.send("PONG\r\n").await?;
                     continue;
                 }
-                ["-ERR", ..] => return Err(broken(&line)),
+                ["-ERR", ..] => return Err(protocol_error(&line)),
                 ["MSG", _, _, length] => (None, "0", length),
                 ["MSG", _, _, reply, length] => (Some(reply), "0", length),
                 ["HMSG", _, _, headers, length] => (None, headers, length),
                 ["HMSG", _, _, reply, headers, length] => (Some(reply), headers, length),
                 _ => continue,
             };
-            let number = |text: &str| text.parse::<usize>().map_err(|_| broken(&line));
+            let number = |text: &str| text.parse::<usize>().map_err(|_| protocol_error(&line));
             let mut body = vec![0; number(length)? + 2];
             self.stream.read_exact(&mut body).await?;
             body.truncate(body.len() - 2);
@@ -106,6 +106,6 @@ impl Nats {
     }
 }
 
-fn broken(what: &str) -> io::Error {
-    io::Error::other(format!("the NATS server says {}", what.trim()))
+fn protocol_error(what: &str) -> io::Error {
+    io::Error::other(format!("unexpected message from the NATS server: {}", what.trim()))
 }

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 /// The name of the program.
 const PROGRAM: &str = "nats-server";
 /// How long a server may take to listen.
-const LISTENS_WITHIN: Duration = Duration::from_secs(20);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A server. Dropping it kills the process.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ impl NatsServer {
             Err(error) => return Err(error),
         };
         let server = Self { at: free, directory, process };
-        server.listens().await?;
+        server.wait_listening().await?;
         Ok(Some(server))
     }
 
@@ -48,18 +48,18 @@ impl NatsServer {
         self.at.to_string()
     }
 
-    async fn listens(&self) -> io::Result<()> {
+    async fn wait_listening(&self) -> io::Result<()> {
         let connect = async {
             while tokio::net::TcpStream::connect(self.at).await.is_err() {
                 sleep(Duration::from_millis(50)).await;
             }
         };
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the NATS server does not listen");
-        timeout(LISTENS_WITHIN, connect).await.map_err(late)
+        timeout(STARTUP_TIMEOUT, connect).await.map_err(late)
     }
 
     /// Kills and restarts the server at random times, until it is dropped.
-    pub(crate) async fn fail(&mut self, seed: u64) -> Infallible {
+    pub(crate) async fn crash_repeatedly(&mut self, seed: u64) -> Infallible {
         let mut rng = SeededRng::of(seed, "nats-server");
         loop {
             sleep(Duration::from_millis(5_000 + rng.below(15_000) as u64)).await;
@@ -72,11 +72,11 @@ impl NatsServer {
     }
 
     /// Starts the server again if it is down, so that the last messages arrive.
-    pub(crate) async fn calm(&mut self) -> io::Result<()> {
+    pub(crate) async fn ensure_running(&mut self) -> io::Result<()> {
         if self.process.try_wait()?.is_some() {
             self.process = spawn(&self.directory, self.at)?;
         }
-        self.listens().await
+        self.wait_listening().await
     }
 }
 

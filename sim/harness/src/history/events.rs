@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 /// A message that was taken.
 #[derive(Debug, Clone)]
-pub struct Consumed {
+pub struct ConsumedEvent {
     /// The message.
     pub event: Event,
     /// When it arrived, in milliseconds since 1970.
@@ -22,12 +22,12 @@ pub struct Received {
     /// The last message that was taken, by partition and topic.
     stored: BTreeMap<(u16, String), EventId>,
     /// The messages that were taken, in their order.
-    pub taken: Vec<Consumed>,
+    pub taken: Vec<ConsumedEvent>,
     /// The index in `taken` of each message.
     index_of: BTreeMap<EventId, usize>,
     /// Messages that were dropped, because they had been taken before.
     pub repeats: u64,
-    /// Those of them that say something else than the first time, each after the first one.
+    /// Duplicates whose content differs from the first delivery, each after the first one.
     pub changed: Vec<[Event; 2]>,
     /// Messages before which others are missing.
     pub gaps: Vec<EventId>,
@@ -51,7 +51,7 @@ impl Received {
         let at_ms = event.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
         let after_ms = now_ms as f64 - at_ms as f64;
         self.index_of.insert(event.event_id, self.taken.len());
-        self.taken.push(Consumed { event, at_ms: now_ms, after_ms });
+        self.taken.push(ConsumedEvent { event, at_ms: now_ms, after_ms });
     }
 
     /// Notes a repeat that differs from the first message in more than `previous_event_id`.

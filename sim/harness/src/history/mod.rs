@@ -41,12 +41,12 @@ impl Step {
     }
 }
 
-/// The most changes of driver that a policy allows a booking.
+/// Maximum number of changes of driver that a policy allows a booking.
 const CHANGES_MAX: u64 = 8;
 
 /// A response that showed the state of a record: to a read, or to a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Shown {
+pub struct ObservedState {
     pub record: String,
     /// When the request was first sent, in milliseconds of the run.
     pub sent_ms: u64,
@@ -56,7 +56,7 @@ pub struct Shown {
     pub state: String,
 }
 
-impl Shown {
+impl ObservedState {
     /// The state of a booking. It waits, is assigned, may change to better drivers, and ends.
     ///
     /// A completed booking may be shown as paid or not. The node adds that from another record, and
@@ -178,7 +178,7 @@ pub enum Operation {
         step: Step,
     },
     /// A response showed the state of a record.
-    Shown(Shown),
+    Shown(ObservedState),
     /// A request was finally refused. This is no violation, but helps readers of the history.
     Refused {
         /// Method and path.
@@ -394,7 +394,7 @@ impl History {
     }
 
     /// Creates a history that stays empty, for clients that run without end and are not checked.
-    pub(crate) fn of_nothing(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn disabled(clock: Arc<dyn Clock>) -> Self {
         Self { keeps: false, ..Self::begin(clock) }
     }
 

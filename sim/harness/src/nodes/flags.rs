@@ -5,7 +5,7 @@
 //! drivers' phones may back them up more often by the same factor.
 
 use crate::checker::liveness::{Limits, OFFER_WITHIN_MS};
-use crate::city::travel::{Assumption, Routes};
+use crate::city::travel::{Routes, StraightLineModel};
 use crate::clients::context::Habits;
 use crate::rounding::saturating_u32;
 use h3o::CellIndex;
@@ -18,14 +18,14 @@ const OFFER_SHOWN_MS: u64 = 10_000;
 /// Additional lifetime of an offer at any speed, in wall milliseconds. In a fast city drivers
 /// respond faster, but networks, disks and queues do not. Without it, offers expire on a busy
 /// machine while their responses are under way.
-const OFFER_WAY_MS: u32 = 3_000;
+const OFFER_ROUND_TRIP_MS: u32 = 3_000;
 /// How long one search radius is tried, in city milliseconds.
 const ATTEMPT_MS: u64 = 20_000;
 /// How long claims on a contended driver are collected, in city milliseconds.
 const CLAIM_WINDOW_MS: u64 = 300;
 /// The longest drive to a pickup, in city milliseconds.
 const PICKUP_CAP_MS: u64 = 1_200_000;
-/// The same while many bookings wait nearby.
+/// The longest drive to a pickup while many bookings wait nearby.
 pub(crate) const CROWDED_CAP_MS: u64 = 300_000;
 /// The defaults of next rides and of the change to a better driver, in city milliseconds.
 const NEXT_WITHIN_MS: u64 = 120_000;
@@ -57,99 +57,25 @@ const STRANDED_MS: u64 = 300_000;
 const PICKUP_SLACK_MS: u64 = 120_000;
 const DETOUR_MAX_MS: u64 = 300_000;
 
-/// A dispatch policy that can be compared, as far as the values of the policy can express it. Durations are in
-/// city time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Policy {
-    /// Sends the nearest idle car at once, or none.
-    ///
-    /// Claims do not wait for others. Waiting time, length of the ride and last chances do not
-    /// count. Busy cars are ignored. A booking that finds no car ends.
-    Nearest,
-    /// The shipped policy without a claim window: a driver goes to the first claim.
-    FirstCome,
-    /// The shipped policy, with nodes that have no road data.
-    Straight,
-    /// The shipped policy.
-    Ours,
-}
-
-/// How long a booking searches under [`Policy::Nearest`]: as long as a driver has to respond.
-const AT_ONCE_MS: u64 = OFFER_TTL_MS;
-/// How many drivers it chooses from: as many as a search returns at most. So it searches as far as
-/// a car can drive before the rider gives up.
-const AT_ONCE_DRIVERS: &str = "128";
-
-impl Policy {
-    /// The name for flags and tables.
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Nearest => "nearest",
-            Self::FirstCome => "first-come",
-            Self::Straight => "straight",
-            Self::Ours => "ours",
-        }
-    }
-
-    /// Whether its nodes have road data.
-    pub(crate) const fn knows_roads(self) -> bool {
-        match self {
-            Self::Straight => false,
-            Self::Nearest | Self::FirstCome | Self::Ours => true,
-        }
-    }
-
-    /// Returns the flags for `hansom node`. With every policy, no driver is sent who would arrive
-    /// after the rider has given up. Results count only riders who were reached in time.
-    pub(crate) fn flags(
-        self,
-        habits: &Habits,
-        roads: Assumption,
-        split: &[CellIndex],
-    ) -> Vec<String> {
-        let scaled = |city_ms: u64| wall_ms(habits, city_ms).to_string();
-        let mut pairs = usual(habits, roads);
-        pairs.insert("pickup_cap_ms", scaled(habits.patience_ms));
-        pairs.insert("crowded_cap_ms", scaled(habits.patience_ms.min(CROWDED_CAP_MS)));
-        pairs.insert("pickup_within_ms", scaled(habits.patience_ms));
-        match self {
-            Self::Ours | Self::Straight => {}
-            Self::FirstCome => {
-                pairs.insert("claim_window_ms", "0".into());
-            }
-            Self::Nearest => {
-                pairs.insert("claim_window_ms", "0".into());
-                pairs.insert("age_weight_pct", "0".into());
-                pairs.insert("ride_weight_pct", "0".into());
-                pairs.insert("last_chance_pct", "0".into());
-                pairs.insert("stranded_ms", "0".into());
-                pairs.insert("crowded_pct", "0".into());
-                pairs.insert("soon_ms", "0".into());
-                pairs.insert("next_within_ms", "0".into());
-                pairs.insert("reassign_max", "0".into());
-                pairs.insert("search_drivers", AT_ONCE_DRIVERS.into());
-                pairs.insert("booking_ttl_ms", scaled(AT_ONCE_MS));
-            }
-        }
-        line(pairs, habits, split)
-    }
-}
-
 /// Values of the policy by name.
-type Pairs = BTreeMap<&'static str, String>;
+type PolicyValues = BTreeMap<&'static str, String>;
 
-/// Returns the flags for `hansom node` in runs that compare no policies.
-pub(crate) fn flags(habits: &Habits, roads: Assumption, split: &[CellIndex]) -> Vec<String> {
-    line(usual(habits, roads), habits, split)
+/// Returns the flags for `hansom node`.
+pub(crate) fn flags(habits: &Habits, roads: StraightLineModel, split: &[CellIndex]) -> Vec<String> {
+    to_flags(scaled_policy(habits, roads), habits, split)
 }
 
-/// The same with smaller gains for next rides and for the change to a better driver, so that faults meet
+/// Like [`flags`], but with smaller gains for next rides and for the change to a better driver, so that faults meet
 /// many of them.
-pub(crate) fn eager_flags(habits: &Habits, roads: Assumption, split: &[CellIndex]) -> Vec<String> {
-    let mut pairs = usual(habits, roads);
+pub(crate) fn eager_flags(
+    habits: &Habits,
+    roads: StraightLineModel,
+    split: &[CellIndex],
+) -> Vec<String> {
+    let mut pairs = scaled_policy(habits, roads);
     pairs.insert("next_gain_ms", "0".into());
     pairs.insert("reassign_gain_ms", wall_ms(habits, EAGER_GAIN_MS).to_string());
-    line(pairs, habits, split)
+    to_flags(pairs, habits, split)
 }
 
 /// Returns what nodes with [`flags`] or [`eager_flags`] promise a searching booking.
@@ -160,8 +86,8 @@ pub(crate) fn limits(habits: &Habits, routes: &Routes) -> Limits {
         reach_ms: PICKUP_CAP_MS,
         idle_ms: wall_ms(habits, ATTEMPT_MS).into(),
         ending_ms: wall_ms(habits, SOON_MS + SOON_MARGIN_MS).into(),
-        offer_ttl_ms: (wall_ms(habits, OFFER_TTL_MS) + OFFER_WAY_MS).into(),
-        backoff_ms: (wall_ms(habits, OFFER_SHOWN_MS) + OFFER_WAY_MS).into(),
+        offer_ttl_ms: (wall_ms(habits, OFFER_TTL_MS) + OFFER_ROUND_TRIP_MS).into(),
+        backoff_ms: (wall_ms(habits, OFFER_SHOWN_MS) + OFFER_ROUND_TRIP_MS).into(),
         offers_per_minute_max: offers_per_minute(habits) as usize,
     }
 }
@@ -174,10 +100,11 @@ fn offers_per_minute(habits: &Habits) -> u32 {
     saturating_u32(OFFERS_PER_MINUTE * habits.speed).max(1)
 }
 
-fn usual(habits: &Habits, roads: Assumption) -> Pairs {
+fn scaled_policy(habits: &Habits, roads: StraightLineModel) -> PolicyValues {
     let scaled = |city_ms: u64| wall_ms(habits, city_ms).to_string();
-    let there_and_back = |city_ms: u64| (wall_ms(habits, city_ms) + OFFER_WAY_MS).to_string();
-    Pairs::from([
+    let there_and_back =
+        |city_ms: u64| (wall_ms(habits, city_ms) + OFFER_ROUND_TRIP_MS).to_string();
+    PolicyValues::from([
         ("offer_ttl_ms", there_and_back(OFFER_TTL_MS)),
         ("offer_shown_ms", there_and_back(OFFER_SHOWN_MS)),
         // A booking searches for a driver as long as its rider waits.
@@ -211,7 +138,7 @@ fn usual(habits: &Habits, roads: Assumption) -> Pairs {
     ])
 }
 
-fn line(pairs: Pairs, habits: &Habits, split: &[CellIndex]) -> Vec<String> {
+fn to_flags(pairs: PolicyValues, habits: &Habits, split: &[CellIndex]) -> Vec<String> {
     let mut flags: Vec<String> =
         pairs.into_iter().map(|(name, value)| format!("--set=policy.{name}={value}")).collect();
     let backups = saturating_u32(BACKUPS_PER_MINUTE * habits.speed).max(1);
@@ -229,7 +156,7 @@ mod tests {
 
     #[test]
     fn durations_shrink_and_speeds_grow_with_the_city() {
-        let roads = Assumption { speed_cms: 450, detour_pct: 140 };
+        let roads = StraightLineModel { speed_cms: 450, detour_pct: 140 };
         let text = flags(&Habits::usual(30.0), roads, &[]).join(" ");
         assert_eq!(
             text.replace("--set=policy.", ""),
@@ -241,22 +168,5 @@ mod tests {
              soon_margin_ms=1000 soon_ms=167 speed_cms=13500 stop_ms=1000 \
              stranded_ms=10000 top_speed_kmh=4500 --backups-per-minute=180"
         );
-    }
-
-    #[test]
-    fn nobody_is_sent_after_the_patience_and_the_nearest_is_sent_at_once() {
-        let roads = Assumption { speed_cms: 450, detour_pct: 150 };
-        let text = |policy: Policy| policy.flags(&Habits::usual(30.0), roads, &[]).join(" ");
-        for policy in [Policy::Nearest, Policy::FirstCome, Policy::Straight, Policy::Ours] {
-            assert!(text(policy).contains("policy.pickup_within_ms=10000"), "{policy:?}");
-        }
-        let nearest = text(Policy::Nearest);
-        for flag in
-            ["policy.booking_ttl_ms=500", "policy.claim_window_ms=0", "policy.search_drivers=128"]
-        {
-            assert!(nearest.contains(flag), "{flag}");
-        }
-        let ours = text(Policy::Ours);
-        assert!(ours.contains("policy.booking_ttl_ms=10000") && !ours.contains("search_drivers"));
     }
 }

@@ -1,6 +1,7 @@
 //! Node processes: start, kill, flags, metrics and partitions.
 
 pub(crate) mod flags;
+pub(crate) mod injector;
 pub mod metrics;
 pub mod partitions;
 pub(crate) mod ports;

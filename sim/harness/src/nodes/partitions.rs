@@ -4,7 +4,7 @@
 
 mod equal;
 
-pub(crate) use equal::Equality;
+pub(crate) use equal::ReplicaComparison;
 
 use crate::clients::client::Client;
 use futures_util::stream::{self, StreamExt};
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// Timeout for a node's report.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A voter that lacks at most this many of its leader's entries counts as caught up. The two
 /// reports are not made at the same time, and the load continues.
 const LAG_MAX: u64 = 128;
@@ -45,7 +45,7 @@ struct Response {
 /// Why a partition is incomplete.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Why {
+pub enum ReplicationProblem {
     /// It has no leader.
     NoLeader,
     /// Its voters are not the wanted ones.
@@ -70,23 +70,25 @@ pub enum Why {
 
 /// An incomplete partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub struct Lacking {
+pub struct UnderReplicated {
     pub group: u16,
-    pub why: Why,
+    pub why: ReplicationProblem,
 }
 
-impl fmt::Display for Lacking {
+impl fmt::Display for UnderReplicated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "partition {}: ", self.group)?;
         match &self.why {
-            Why::NoLeader => f.write_str("it has no leader"),
-            Why::Members { voters, wanted } => {
+            ReplicationProblem::NoLeader => f.write_str("it has no leader"),
+            ReplicationProblem::Members { voters, wanted } => {
                 write!(f, "voters are {}, wanted are {}", voters.join(" "), wanted.join(" "))
             }
-            Why::Few { wanted } => write!(f, "only {wanted} voters are planned"),
-            Why::Dead(node) => write!(f, "voter {node} is not running"),
-            Why::Silent(node) => write!(f, "voter {node} does not report the partition"),
-            Why::Lags(node) => write!(f, "voter {node} has not caught up"),
+            ReplicationProblem::Few { wanted } => write!(f, "only {wanted} voters are planned"),
+            ReplicationProblem::Dead(node) => write!(f, "voter {node} is not running"),
+            ReplicationProblem::Silent(node) => {
+                write!(f, "voter {node} does not report the partition")
+            }
+            ReplicationProblem::Lags(node) => write!(f, "voter {node} has not caught up"),
         }
     }
 }
@@ -95,37 +97,38 @@ impl fmt::Display for Lacking {
 #[derive(Debug, Default)]
 pub(crate) struct Partitions {
     /// The reports, by node and partition.
-    said: BTreeMap<String, BTreeMap<u16, Partition>>,
+    reports: BTreeMap<String, BTreeMap<u16, Partition>>,
 }
 
 impl Partitions {
     /// Requests the reports of these nodes at the same time.
     pub(crate) async fn request(client: &Client, nodes: &[(SocketAddr, String)]) -> Self {
-        let requested = stream::iter(nodes).map(|(address, name)| async move {
-            let text = timeout(RESPONSE_WITHIN, client.text_at(*address, "/v1/cluster/partitions"));
+        let reports_by_node = stream::iter(nodes).map(|(address, name)| async move {
+            let text =
+                timeout(RESPONSE_TIMEOUT, client.get_text_at(*address, "/v1/cluster/partitions"));
             let response: Response = serde_json::from_str(&text.await.ok()?.ok()?).ok()?;
             Some((name.clone(), response.partitions))
         });
-        let said: Vec<_> = requested.buffer_unordered(nodes.len().max(1)).collect().await;
-        Self::of(said.into_iter().flatten())
+        let reports: Vec<_> = reports_by_node.buffer_unordered(nodes.len().max(1)).collect().await;
+        Self::of(reports.into_iter().flatten())
     }
 
-    fn of(said: impl IntoIterator<Item = (String, Vec<Partition>)>) -> Self {
+    fn of(reports: impl IntoIterator<Item = (String, Vec<Partition>)>) -> Self {
         let by_group = |partitions: Vec<Partition>| {
             partitions.into_iter().map(|partition| (partition.group, partition)).collect()
         };
-        let said = said.into_iter().map(|(name, partitions)| (name, by_group(partitions)));
-        Self { said: said.collect() }
+        let reports = reports.into_iter().map(|(name, partitions)| (name, by_group(partitions)));
+        Self { reports: reports.collect() }
     }
 
     /// Returns all partitions that any node reported.
     pub(crate) fn groups(&self) -> BTreeSet<u16> {
-        self.said.values().flat_map(|partitions| partitions.keys().copied()).collect()
+        self.reports.values().flat_map(|partitions| partitions.keys().copied()).collect()
     }
 
     /// Returns the leader of a partition, and its report.
     fn leader(&self, group: u16) -> Option<(&str, &Partition)> {
-        let claims = self.said.iter().filter_map(|(name, partitions)| {
+        let claims = self.reports.iter().filter_map(|(name, partitions)| {
             let word = partitions.get(&group)?;
             (word.leader.as_deref() == Some(name)).then_some((name.as_str(), word))
         });
@@ -147,7 +150,7 @@ impl Partitions {
     }
 
     /// Whether a node votes in any partition, or should, by the reports of the leaders.
-    pub(crate) fn holds(&self, node: &str) -> bool {
+    pub(crate) fn has_replicas_on(&self, node: &str) -> bool {
         let is_it = |other: &String| other == node;
         self.groups().into_iter().filter_map(|group| self.leader(group)).any(|(_, word)| {
             word.wanted.iter().any(is_it) || word.voters.iter().flatten().any(is_it)
@@ -156,35 +159,47 @@ impl Partitions {
 
     /// Returns every partition that does not have exactly the wanted voters, `replicas` in number,
     /// all running and caught up. `living` has the names of the running nodes.
-    pub(crate) fn lacking(&self, living: &BTreeSet<String>, replicas: usize) -> Vec<Lacking> {
+    pub(crate) fn under_replicated(
+        &self,
+        living: &BTreeSet<String>,
+        replicas: usize,
+    ) -> Vec<UnderReplicated> {
         let groups = self.groups();
         if groups.is_empty() {
-            return vec![Lacking { group: 0, why: Why::NoLeader }];
+            return vec![UnderReplicated { group: 0, why: ReplicationProblem::NoLeader }];
         }
-        let lack = |group| Some(Lacking { group, why: self.why(group, living, replicas)? });
+        let lack = |group| {
+            Some(UnderReplicated { group, why: self.replication_problem(group, living, replicas)? })
+        };
         groups.into_iter().filter_map(lack).collect()
     }
 
-    fn why(&self, group: u16, living: &BTreeSet<String>, replicas: usize) -> Option<Why> {
-        let Some((_, word)) = self.leader(group) else { return Some(Why::NoLeader) };
+    fn replication_problem(
+        &self,
+        group: u16,
+        living: &BTreeSet<String>,
+        replicas: usize,
+    ) -> Option<ReplicationProblem> {
+        let Some((_, word)) = self.leader(group) else { return Some(ReplicationProblem::NoLeader) };
         let voters: BTreeSet<&String> = word.voters.iter().flatten().collect();
         if let Some(dead) = voters.iter().find(|voter| !living.contains(**voter)) {
-            return Some(Why::Dead((*dead).clone()));
+            return Some(ReplicationProblem::Dead((*dead).clone()));
         }
         if voters != word.wanted.iter().collect() {
             let voters = voters.into_iter().cloned().collect();
-            return Some(Why::Members { voters, wanted: word.wanted.clone() });
+            return Some(ReplicationProblem::Members { voters, wanted: word.wanted.clone() });
         }
         if voters.len() < replicas {
-            return Some(Why::Few { wanted: voters.len() });
+            return Some(ReplicationProblem::Few { wanted: voters.len() });
         }
         voters.into_iter().find_map(|voter| {
-            let own = self.said.get(voter).and_then(|partitions| partitions.get(&group));
+            let own = self.reports.get(voter).and_then(|partitions| partitions.get(&group));
             let Some(own) = own.filter(|own| own.voters.is_some()) else {
-                return Some(Why::Silent(voter.clone()));
+                return Some(ReplicationProblem::Silent(voter.clone()));
             };
             let behind = word.applied.unwrap_or(0).saturating_sub(own.applied.unwrap_or(0));
-            (behind > LAG_MAX || own.term < word.term).then(|| Why::Lags(voter.clone()))
+            (behind > LAG_MAX || own.term < word.term)
+                .then(|| ReplicationProblem::Lags(voter.clone()))
         })
     }
 }
@@ -198,7 +213,7 @@ mod tests {
     }
 
     /// A replica's report of partition 7.
-    fn says(leader: &str, term: u64, voters: &[&str], applied: u64) -> Vec<Partition> {
+    fn replica_report(leader: &str, term: u64, voters: &[&str], applied: u64) -> Vec<Partition> {
         vec![Partition {
             group: 7,
             leader: Some(leader.into()),
@@ -212,58 +227,68 @@ mod tests {
 
     const ALL: [&str; 3] = ["n1", "n2", "n3"];
 
-    fn checked(said: [(&str, Vec<Partition>); 3], living: &[&str]) -> Vec<Why> {
-        let said = Partitions::of(said.map(|(name, partitions)| (name.to_owned(), partitions)));
+    fn checked(reports: [(&str, Vec<Partition>); 3], living: &[&str]) -> Vec<ReplicationProblem> {
+        let reports =
+            Partitions::of(reports.map(|(name, partitions)| (name.to_owned(), partitions)));
         let living = names(living).into_iter().collect();
-        said.lacking(&living, 3).into_iter().map(|lacking| lacking.why).collect()
+        reports.under_replicated(&living, 3).into_iter().map(|lacking| lacking.why).collect()
     }
 
     fn healthy() -> [(&'static str, Vec<Partition>); 3] {
-        ALL.map(|node| (node, says("n2", 5, &ALL, 900)))
+        ALL.map(|node| (node, replica_report("n2", 5, &ALL, 900)))
     }
 
     #[test]
-    fn three_living_voters_who_agree_are_whole() {
+    fn three_live_voters_that_agree_are_fully_replicated() {
         assert_eq!(checked(healthy(), &ALL), []);
     }
 
     #[test]
-    fn each_lack_is_named() {
-        assert_eq!(checked(healthy(), &["n1", "n2"]), [Why::Dead("n3".into())]);
+    fn each_replication_problem_is_reported() {
+        assert_eq!(checked(healthy(), &["n1", "n2"]), [ReplicationProblem::Dead("n3".into())]);
         let mut lagging = healthy();
-        lagging[2].1 = says("n2", 5, &ALL, 900 - LAG_MAX - 1);
-        assert_eq!(checked(lagging, &ALL), [Why::Lags("n3".into())]);
+        lagging[2].1 = replica_report("n2", 5, &ALL, 900 - LAG_MAX - 1);
+        assert_eq!(checked(lagging, &ALL), [ReplicationProblem::Lags("n3".into())]);
         let mut silent = healthy();
         silent[0].1.clear();
-        assert_eq!(checked(silent, &ALL), [Why::Silent("n1".into())]);
-        let two = ALL.map(|node| (node, says("n2", 5, &ALL[..2], 900)));
-        assert!(matches!(checked(two, &ALL)[..], [Why::Members { .. }]));
-        let unled = ALL.map(|node| (node, says("n4", 5, &ALL, 900)));
-        assert_eq!(checked(unled, &ALL), [Why::NoLeader]);
+        assert_eq!(checked(silent, &ALL), [ReplicationProblem::Silent("n1".into())]);
+        let two = ALL.map(|node| (node, replica_report("n2", 5, &ALL[..2], 900)));
+        assert!(matches!(checked(two, &ALL)[..], [ReplicationProblem::Members { .. }]));
+        let unled = ALL.map(|node| (node, replica_report("n4", 5, &ALL, 900)));
+        assert_eq!(checked(unled, &ALL), [ReplicationProblem::NoLeader]);
         let nothing = ALL.map(|node| (node, vec![]));
-        assert_eq!(checked(nothing, &ALL), [Why::NoLeader], "no report means no leader");
+        assert_eq!(
+            checked(nothing, &ALL),
+            [ReplicationProblem::NoLeader],
+            "no report means no leader"
+        );
     }
 
     #[test]
-    fn fewer_voters_than_replicas_are_few_even_if_nobody_wants_more() {
-        let one = Partition { wanted: names(&["n2"]), ..says("n2", 5, &["n2"], 1).remove(0) };
-        let said = Partitions::of([("n2".to_owned(), vec![one])]);
+    fn too_few_voters_are_reported_even_if_no_more_are_planned() {
+        let one =
+            Partition { wanted: names(&["n2"]), ..replica_report("n2", 5, &["n2"], 1).remove(0) };
+        let reports = Partitions::of([("n2".to_owned(), vec![one])]);
         let living = names(&ALL).into_iter().collect();
-        assert_eq!(said.lacking(&living, 3)[0].why, Why::Few { wanted: 1 });
-        assert_eq!(said.lacking(&living, 1), []);
+        assert_eq!(
+            reports.under_replicated(&living, 3)[0].why,
+            ReplicationProblem::Few { wanted: 1 }
+        );
+        assert_eq!(reports.under_replicated(&living, 1), []);
     }
 
     #[test]
     fn a_deposed_leader_is_not_believed() {
-        let mut said = healthy();
-        said[0].1 = says("n1", 4, &ALL, 900);
-        assert_eq!(checked(said.clone(), &ALL), [Why::Lags("n1".into())]);
-        let said = Partitions::of(said.map(|(name, partitions)| (name.to_owned(), partitions)));
-        assert_eq!((said.led_by("n2"), said.led_by("n1")), (vec![7], vec![]));
+        let mut reports = healthy();
+        reports[0].1 = replica_report("n1", 4, &ALL, 900);
+        assert_eq!(checked(reports.clone(), &ALL), [ReplicationProblem::Lags("n1".into())]);
+        let reports =
+            Partitions::of(reports.map(|(name, partitions)| (name.to_owned(), partitions)));
+        assert_eq!((reports.led_by("n2"), reports.led_by("n1")), (vec![7], vec![]));
     }
 
     #[test]
-    fn the_contract_is_read() {
+    fn a_partition_report_is_parsed() {
         let text = r#"{"node":"n1","partitions":[
             {"group":1,"leader":"n2","term":5,"wanted":["n2"],"voters":["n2"],"learners":[]},
             {"group":2,"leader":null,"wanted":["n2"],"term":null,"voters":null,"learners":null}]}"#;

@@ -9,9 +9,9 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 
 /// Below the range of outgoing connections on Linux (from 32768), and above the ports of process
 /// tests.
-const FIRST: u32 = 22_000;
-const COUNT: u32 = 10_000;
-/// The most ports that are tried. With half of the range taken, all tries fail once in 10^30 cases.
+const FIRST_PORT: u32 = 22_000;
+const PORT_COUNT: u32 = 10_000;
+/// Maximum number of ports that are tried. With half of the range taken, all tries fail once in 10^30 cases.
 const TRIES_MAX: usize = 100;
 
 /// Returns a loopback address that was free a moment ago, and is not among `taken`.
@@ -20,7 +20,7 @@ pub(crate) fn free(taken: &[SocketAddr]) -> std::io::Result<SocketAddr> {
     for _ in 0..TRIES_MAX {
         // Not from the run's seed: two runs with the same seed must not choose the same port.
         let random = SysRng.try_next_u32().map_err(std::io::Error::other)?;
-        let Ok(port) = u16::try_from(FIRST + random % COUNT) else { continue };
+        let Ok(port) = u16::try_from(FIRST_PORT + random % PORT_COUNT) else { continue };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         if taken.contains(&address) {
             continue;

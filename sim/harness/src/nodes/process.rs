@@ -8,7 +8,7 @@ pub(crate) mod sandbox;
 
 pub use kill_on_drop::KillOnDrop;
 pub use node::Node;
-pub use sandbox::Place;
+pub use sandbox::NodeResources;
 pub(crate) use sandbox::Sandbox;
 
 use crate::clients::addresses::NodeAddresses;
@@ -19,7 +19,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
-/// The most lines that are shown of each log after a failure.
+/// Maximum number of lines that are shown of each log after a failure.
 const TAIL_LINES: usize = 12;
 
 /// What to start.
@@ -58,7 +58,7 @@ pub enum ClusterError {
         source: std::io::Error,
     },
     /// A node process ended by itself.
-    #[error("node {node} ended by itself ({status})")]
+    #[error("node {node} exited unexpectedly ({status})")]
     Ended {
         /// Name of the node.
         node: String,
@@ -83,7 +83,7 @@ pub struct Cluster {
     sandbox: Box<dyn Sandbox>,
     nodes: Vec<Node>,
     /// A node that has joined and does not have a node index yet.
-    guest: Option<Node>,
+    joiner: Option<Node>,
     addresses: NodeAddresses,
     sos_addresses: NodeAddresses,
     /// A cluster numbers its first nodes in the order of the seed list, and later ones in the order
@@ -93,7 +93,8 @@ pub struct Cluster {
 
 /// The value of `--seeds` that names these nodes.
 fn seed_list(nodes: &[Node]) -> String {
-    let peers: Vec<String> = nodes.iter().map(|node| node.place.reached().to_string()).collect();
+    let peers: Vec<String> =
+        nodes.iter().map(|node| node.place.advertised_address().to_string()).collect();
     peers.join(",")
 }
 
@@ -122,8 +123,8 @@ impl Cluster {
         let last_id = nodes.len();
         let addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.http).collect());
         let sos_addresses = NodeAddresses::new(nodes.iter().map(|node| node.place.sos).collect());
-        let guest = None;
-        let mut cluster = Self { plan, sandbox, nodes, guest, addresses, sos_addresses, last_id };
+        let joiner = None;
+        let mut cluster = Self { plan, sandbox, nodes, joiner, addresses, sos_addresses, last_id };
         for node_index in 0..cluster.nodes.len() {
             cluster.spawn(node_index)?;
         }
@@ -141,9 +142,9 @@ impl Cluster {
     }
 
     /// Gives a node index to another node.
-    fn node_index(&mut self, node_index: usize, node: Node) {
-        self.addresses.moved(node_index, node.place.http);
-        self.sos_addresses.moved(node_index, node.place.sos);
+    fn install_node(&mut self, node_index: usize, node: Node) {
+        self.addresses.set_address(node_index, node.place.http);
+        self.sos_addresses.set_address(node_index, node.place.sos);
         self.nodes[node_index] = node;
     }
 
@@ -183,15 +184,15 @@ impl Cluster {
     }
 
     fn all(&self) -> impl Iterator<Item = &Node> {
-        self.nodes.iter().chain(&self.guest)
+        self.nodes.iter().chain(&self.joiner)
     }
 
     /// The names of all nodes that have not been found dead.
-    pub fn living(&self) -> Vec<String> {
+    pub fn live_nodes(&self) -> Vec<String> {
         self.all().filter(|node| node.child.is_some()).map(Node::name).collect()
     }
 
-    /// The same nodes with their client addresses, with the one that has no node index yet.
+    /// The live nodes with their client addresses, including the one that has no node index yet.
     pub(crate) fn reachable(&self) -> Vec<(SocketAddr, String)> {
         let living = self.all().filter(|node| node.child.is_some());
         living.map(|node| (node.place.http, node.name())).collect()
@@ -201,59 +202,59 @@ impl Cluster {
     /// its own addresses, and gets a new id.
     pub fn replace(&mut self, node_index: usize) -> Result<(), ClusterError> {
         self.kill(node_index);
-        self.discard(node_index)?;
-        let new = self.newcomer(node_index)?;
-        self.node_index(node_index, new);
+        self.delete_disk(node_index)?;
+        let new = self.prepare_node(node_index)?;
+        self.install_node(node_index, new);
         self.spawn(node_index)
     }
 
     /// Starts an additional node, which will get this node index later. Returns its name.
-    pub(crate) fn welcome(&mut self, node_index: usize) -> Result<String, ClusterError> {
-        let mut guest = self.newcomer(node_index)?;
-        guest.launch(&self.plan, &*self.sandbox)?;
-        let name = guest.name();
-        self.guest = Some(guest);
+    pub(crate) fn start_joiner(&mut self, node_index: usize) -> Result<String, ClusterError> {
+        let mut joiner = self.prepare_node(node_index)?;
+        joiner.launch(&self.plan, &*self.sandbox)?;
+        let name = joiner.name();
+        self.joiner = Some(joiner);
         Ok(name)
     }
 
     /// The client address of the node that has no node index yet.
-    pub(crate) fn guest(&self) -> Option<SocketAddr> {
-        self.guest.as_ref().map(|guest| guest.place.http)
+    pub(crate) fn joiner(&self) -> Option<SocketAddr> {
+        self.joiner.as_ref().map(|joiner| joiner.place.http)
     }
 
     /// Gives the node index to the additional node. Kills the old node, and deletes its disk.
-    pub(crate) fn promote_guest(&mut self, node_index: usize) -> Result<(), ClusterError> {
+    pub(crate) fn promote_joiner(&mut self, node_index: usize) -> Result<(), ClusterError> {
         self.kill(node_index);
-        self.discard(node_index)?;
-        if let Some(guest) = self.guest.take() {
-            self.node_index(node_index, guest);
+        self.delete_disk(node_index)?;
+        if let Some(joiner) = self.joiner.take() {
+            self.install_node(node_index, joiner);
         }
         Ok(())
     }
 
     /// Kills the additional node and deletes its disk, because it could not join.
-    pub(crate) fn dismiss_guest(&mut self) {
-        if let Some(mut guest) = self.guest.take() {
-            guest.end();
-            let _gone = std::fs::remove_dir_all(&guest.data);
-            self.sandbox.leave(guest.id);
+    pub(crate) fn remove_joiner(&mut self) {
+        if let Some(mut joiner) = self.joiner.take() {
+            joiner.end();
+            let _gone = std::fs::remove_dir_all(&joiner.data);
+            self.sandbox.release(joiner.id);
         }
     }
 
-    fn newcomer(&mut self, node_index: usize) -> Result<Node, ClusterError> {
+    fn prepare_node(&mut self, node_index: usize) -> Result<Node, ClusterError> {
         self.last_id += 1;
         let node = Node::new((self.last_id, node_index), &self.plan.directory, &mut *self.sandbox)?;
         Ok(Node { own_flags: seed_flag(&self.nodes), ..node })
     }
 
     /// Deletes the disk of the node at a node index.
-    fn discard(&mut self, node_index: usize) -> Result<(), ClusterError> {
+    fn delete_disk(&mut self, node_index: usize) -> Result<(), ClusterError> {
         let Node { id, data, .. } = &self.nodes[node_index];
         std::fs::remove_dir_all(data).map_err(|source| {
             let what = format!("delete {}", data.display());
             ClusterError::Prepare { what, source }
         })?;
-        self.sandbox.leave(*id);
+        self.sandbox.release(*id);
         Ok(())
     }
 
@@ -286,7 +287,7 @@ impl Cluster {
     }
 
     /// Kills several nodes at once, so that none can react to the death of another.
-    pub(crate) fn kill_these(&mut self, node_indexes: &[usize]) {
+    pub(crate) fn kill_many(&mut self, node_indexes: &[usize]) {
         for node_index in node_indexes {
             if let Some(child) = &mut self.nodes[*node_index].child {
                 // This fails only if the process has already ended.
@@ -300,20 +301,20 @@ impl Cluster {
 
     /// Kills all nodes at once.
     pub fn kill_all(&mut self) {
-        self.kill_these(&(0..self.nodes.len()).collect::<Vec<_>>());
-        if let Some(guest) = &mut self.guest {
-            guest.end();
+        self.kill_many(&(0..self.nodes.len()).collect::<Vec<_>>());
+        if let Some(joiner) = &mut self.joiner {
+            joiner.end();
         }
     }
 
     /// Kills all nodes at once, and deletes their disks.
-    pub(crate) fn lose_all(&mut self) -> Result<(), ClusterError> {
+    pub(crate) fn wipe_all(&mut self) -> Result<(), ClusterError> {
         self.kill_all();
-        (0..self.nodes.len()).try_for_each(|node_index| self.discard(node_index))
+        (0..self.nodes.len()).try_for_each(|node_index| self.delete_disk(node_index))
     }
 
     /// Fails if a node ended without having been killed.
-    pub fn ended(&mut self) -> Result<(), ClusterError> {
+    pub fn check_running(&mut self) -> Result<(), ClusterError> {
         match self.reap().into_iter().next() {
             Some((node, status)) => Err(ClusterError::Ended { node, status }),
             None => Ok(()),
@@ -323,7 +324,7 @@ impl Cluster {
     /// Returns the nodes that ended by themselves since the last call, with their exit status.
     pub(crate) fn reap(&mut self) -> Vec<(String, ExitStatus)> {
         let mut ended = Vec::new();
-        for node in self.nodes.iter_mut().chain(&mut self.guest) {
+        for node in self.nodes.iter_mut().chain(&mut self.joiner) {
             if let Some(child) = &mut node.child
                 && let Ok(Some(status)) = child.try_wait()
             {
@@ -340,7 +341,7 @@ impl Cluster {
     }
 
     /// The last lines of all logs, for failure messages.
-    pub fn tails(&self) -> String {
+    pub fn log_tails(&self) -> String {
         let mut text = String::new();
         for node in self.all() {
             let tail = node.tail(TAIL_LINES).unwrap_or_else(|error| error.to_string());

@@ -3,9 +3,9 @@
 //! succeeds. Only a leader with a majority can respond to them.
 
 use crate::clients::addresses::OneAddress;
-use crate::clients::client::{Client, client_of};
+use crate::clients::client::{Client, build_client};
 use crate::clients::context::WorkloadError;
-use crate::clients::register::{must, sedan};
+use crate::clients::register::{sedan, send_expecting_success};
 use crate::random::SeededRng;
 use api::client::{BuildError, RetryPolicy};
 use futures_util::stream::{self, StreamExt};
@@ -18,24 +18,25 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 
 /// Pause between two tries of one partition.
-const PAUSE: Duration = Duration::from_millis(25);
+const FAST_RETRY_DELAY: Duration = Duration::from_millis(25);
 /// The limits of one try. It is not repeated by the client, because the repetition is what is
 /// measured.
-const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 300, try_ms: 300 };
+const NO_RETRY: RetryPolicy = RetryPolicy { tries: 1, timeout_ms: 300, attempt_timeout_ms: 300 };
 /// A partition that has not responded for this long gets longer and fewer tries.
-const QUICK_FOR_MS: u64 = 2_000;
+const FAST_PHASE_MS: u64 = 2_000;
 /// The limits of one of the later tries. A busy cluster responds, but needs longer than a quick try
 /// waits.
-const LATER_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
+const SLOW_ATTEMPT: RetryPolicy =
+    RetryPolicy { tries: 1, timeout_ms: 1_000, attempt_timeout_ms: 1_000 };
 /// The pause between later tries. Quick tries of twenty partitions are 60 requests per second, as
 /// many as a small city makes, and would keep a busy cluster busy.
-const LATER_PAUSE: Duration = Duration::from_millis(250);
-/// The most tries at the same time. More would load the machine that is being measured.
-const TRIES_MAX: usize = 32;
+const SLOW_RETRY_DELAY: Duration = Duration::from_millis(250);
+/// Maximum number of tries at the same time. More would load the machine that is being measured.
+const CONCURRENCY: usize = 32;
 /// When to give up on a partition, far beyond an acceptable time.
-const GIVE_UP_MS: u64 = 30_000;
+const RECOVERY_TIMEOUT_MS: u64 = 30_000;
 /// Number of users that are registered at the same time.
-const BUILDERS: usize = 64;
+const REGISTRATION_CONCURRENCY: usize = 64;
 /// Average number of users that are registered for each partition before an empty one is an error.
 /// By chance, this happens once in e^40 cases.
 const TRIES_PER_GROUP: usize = 40;
@@ -50,7 +51,7 @@ pub struct FirstSuccess {
 
 /// The kind of request that is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum By {
+pub(crate) enum ProbeKind {
     /// Reads of a rider.
     Reads,
     /// Writes to a driver, who goes online again.
@@ -59,14 +60,14 @@ pub(crate) enum By {
 
 /// The user of a partition.
 #[derive(Debug, Clone, Copy)]
-enum Who {
+enum ProbeUser {
     Rider(RiderId),
     Driver(DriverId),
 }
 
 /// How requests to a partition are repeated.
 #[derive(Debug)]
-struct Tries {
+struct ProbeClients {
     /// For each node index, a client that uses only its node.
     apis: Vec<api::client::Client>,
     pause: Duration,
@@ -75,17 +76,17 @@ struct Tries {
 /// One user in each partition.
 #[derive(Debug)]
 pub(crate) struct Probes {
-    quick: Tries,
-    later: Tries,
+    quick: ProbeClients,
+    later: ProbeClients,
     clock: Arc<dyn Clock>,
-    people: BTreeMap<u16, Who>,
+    people: BTreeMap<u16, ProbeUser>,
 }
 
 impl Probes {
     /// Registers users until each of these partitions has one.
-    pub(crate) async fn place(
+    pub(crate) async fn register(
         client: &Client,
-        (groups, by): (&BTreeSet<u16>, By),
+        (groups, by): (&BTreeSet<u16>, ProbeKind),
         clock: Arc<dyn Clock>,
         seed: u64,
     ) -> Result<Self, WorkloadError> {
@@ -93,7 +94,7 @@ impl Probes {
         let most = groups.len() * TRIES_PER_GROUP;
         let mut found = stream::iter(0..most)
             .map(|number| register(client, by, number, seed))
-            .buffer_unordered(BUILDERS);
+            .buffer_unordered(REGISTRATION_CONCURRENCY);
         while people.len() < groups.len()
             && let Some(placed) = found.next().await
         {
@@ -110,40 +111,35 @@ impl Probes {
 
     /// Chooses one of these riders for each partition. By chance, a few partitions have none.
     /// Nothing is sent.
-    pub(crate) fn among(
+    pub(crate) fn from_riders(
         client: &Client,
         riders: &[RiderId],
         groups: &BTreeSet<u16>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, WorkloadError> {
         let slots = SlotMap::even(u16::try_from(groups.len()).unwrap_or(u16::MAX).max(1));
-        let placed = |rider: &RiderId| (slots.group(rider.slot()).0, Who::Rider(*rider));
+        let placed = |rider: &RiderId| (slots.group(rider.slot()).0, ProbeUser::Rider(*rider));
         Self::of(client, riders.iter().map(placed).collect(), clock)
     }
 
     fn of(
         client: &Client,
-        people: BTreeMap<u16, Who>,
+        people: BTreeMap<u16, ProbeUser>,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, WorkloadError> {
         // These clients have their own connections, so that waiting for a connection does not count
         // as time of the cluster.
         let addresses = client.addresses().clone();
-        let tries = |limits: RetryPolicy, pause: Duration| -> Result<Tries, BuildError> {
+        let tries = |limits: RetryPolicy, pause: Duration| -> Result<ProbeClients, BuildError> {
             let api = |node_index| {
-                client_of(OneAddress(addresses.clone(), node_index), limits, Arc::clone(&clock))
+                build_client(OneAddress(addresses.clone(), node_index), limits, Arc::clone(&clock))
             };
             let apis = (0..addresses.node_count()).map(api).collect::<Result<_, _>>()?;
-            Ok(Tries { apis, pause })
+            Ok(ProbeClients { apis, pause })
         };
-        let quick = tries(ONE_TRY, PAUSE)?;
-        let later = tries(LATER_TRY, LATER_PAUSE)?;
+        let quick = tries(NO_RETRY, FAST_RETRY_DELAY)?;
+        let later = tries(SLOW_ATTEMPT, SLOW_RETRY_DELAY)?;
         Ok(Self { quick, later, clock, people })
-    }
-
-    /// Returns true if a partition has a user.
-    pub(crate) fn knows(&self, group: u16) -> bool {
-        self.people.contains_key(&group)
     }
 
     /// Returns all partitions that have a user.
@@ -160,11 +156,11 @@ impl Probes {
         since: MonoMs,
         rng: &mut SeededRng,
     ) -> Vec<FirstSuccess> {
-        self.each_success(groups, node_indexes, since, rng, &|_| {}).await
+        self.first_successes_with(groups, node_indexes, since, rng, &|_| {}).await
     }
 
-    /// The same. Also calls `seen` with each result at once.
-    pub(crate) async fn each_success(
+    /// Like [`Self::first_successes`], but also calls `seen` with each result at once.
+    pub(crate) async fn first_successes_with(
         &self,
         groups: &[u16],
         node_indexes: &[usize],
@@ -172,12 +168,12 @@ impl Probes {
         rng: &mut SeededRng,
         seen: &(dyn Fn(&FirstSuccess) + Sync),
     ) -> Vec<FirstSuccess> {
-        let room = Semaphore::new(TRIES_MAX);
-        let requested = groups.iter().map(|group| {
+        let permits = Semaphore::new(CONCURRENCY);
+        let attempts = groups.iter().map(|group| {
             let rng = rng.fork();
-            self.first_success(*group, node_indexes, since, rng, &room)
+            self.first_success(*group, node_indexes, since, rng, &permits)
         });
-        stream::iter(requested.collect::<Vec<_>>())
+        stream::iter(attempts.collect::<Vec<_>>())
             .buffer_unordered(groups.len().max(1))
             .inspect(seen)
             .collect()
@@ -190,26 +186,28 @@ impl Probes {
         node_indexes: &[usize],
         since: MonoMs,
         mut rng: SeededRng,
-        room: &Semaphore,
+        permits: &Semaphore,
     ) -> FirstSuccess {
         let elapsed = || self.clock.mono().since(since);
         let Some(who) = self.people.get(&group) else {
             return FirstSuccess { group, after_ms: None };
         };
-        while elapsed() < GIVE_UP_MS {
+        while elapsed() < RECOVERY_TIMEOUT_MS {
             // The semaphore is never closed.
-            let turn = room.acquire().await;
+            let turn = permits.acquire().await;
             let node_index = node_indexes[rng.below(node_indexes.len())];
             let key = rng.key();
-            let tries = if elapsed() < QUICK_FOR_MS { &self.quick } else { &self.later };
+            let tries = if elapsed() < FAST_PHASE_MS { &self.quick } else { &self.later };
             let api = &tries.apis[node_index];
             let served = match who {
-                Who::Rider(rider) => api.rider(*rider).keyed(key).send().await.is_ok(),
-                Who::Driver(driver) => api.go_online(*driver).keyed(key).send().await.is_ok(),
+                ProbeUser::Rider(rider) => api.rider(*rider).with_key(key).send().await.is_ok(),
+                ProbeUser::Driver(driver) => {
+                    api.go_online(*driver).with_key(key).send().await.is_ok()
+                }
             };
             drop(turn);
             if served {
-                let after_ms = Some(elapsed()).filter(|after_ms| *after_ms <= GIVE_UP_MS);
+                let after_ms = Some(elapsed()).filter(|after_ms| *after_ms <= RECOVERY_TIMEOUT_MS);
                 return FirstSuccess { group, after_ms };
             }
             tokio::time::sleep(tries.pause).await;
@@ -221,24 +219,28 @@ impl Probes {
 /// Registers a user, and finds out the user's partition.
 async fn register(
     client: &Client,
-    by: By,
+    by: ProbeKind,
     number: usize,
     seed: u64,
-) -> Result<(u16, Who), WorkloadError> {
+) -> Result<(u16, ProbeUser), WorkloadError> {
     let name = format!("probe {number}");
     let mut rng = SeededRng::of(seed, &name);
     let (who, id) = match by {
-        By::Reads => {
-            let rider = must(client, client.api.register_rider(&name), &mut rng).await?.rider_id;
-            (Who::Rider(rider), rider.to_string())
+        ProbeKind::Reads => {
+            let rider = send_expecting_success(client, client.api.register_rider(&name), &mut rng)
+                .await?
+                .rider_id;
+            (ProbeUser::Rider(rider), rider.to_string())
         }
-        By::Writes => {
-            let driver = must(client, client.api.register_driver(&sedan(&name)), &mut rng).await?;
-            (Who::Driver(driver.driver_id), driver.driver_id.to_string())
+        ProbeKind::Writes => {
+            let driver =
+                send_expecting_success(client, client.api.register_driver(&sedan(&name)), &mut rng)
+                    .await?;
+            (ProbeUser::Driver(driver.driver_id), driver.driver_id.to_string())
         }
     };
     let lookup = client.api.lookup(&id);
-    let group = must(client, lookup, &mut rng).await?.group;
+    let group = send_expecting_success(client, lookup, &mut rng).await?.group;
     // A node that serves requests can name the partition, so the default is not used.
     Ok((group.unwrap_or_default(), who))
 }
@@ -271,11 +273,11 @@ mod tests {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let counters = Arc::new(ClientCounters::new(1));
         let client = Client::new(addresses, counters, Arc::clone(&clock)).unwrap();
-        let people = BTreeMap::from([(1, Who::Rider(rider))]);
+        let people = BTreeMap::from([(1, ProbeUser::Rider(rider))]);
         let probes = Probes::of(&client, people, Arc::clone(&clock)).unwrap();
         let mut rng = SeededRng::of(1, "probes");
         let first = probes.first_successes(&[1], &[0], clock.mono(), &mut rng).await;
         let after_ms = first[0].after_ms;
-        assert!(after_ms.is_some_and(|ms| (QUICK_FOR_MS..10_000).contains(&ms)), "{after_ms:?}");
+        assert!(after_ms.is_some_and(|ms| (FAST_PHASE_MS..10_000).contains(&ms)), "{after_ms:?}");
     }
 }

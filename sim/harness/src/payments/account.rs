@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// Texts that the merchant attaches to an object.
 pub type Metadata = BTreeMap<String, String>;
 
-/// The most objects of an account, about a gigabyte. An emulator that has more must be restarted.
+/// Maximum number of objects of an account, about a gigabyte. An emulator that has more must be restarted.
 const OBJECTS_MAX: u64 = 2_000_000;
 /// The largest amount of a payment, in minor units.
 const AMOUNT_MAX: u64 = 99_999_999;
@@ -211,7 +211,7 @@ pub struct Account {
 }
 
 /// Returns an object, or refuses its id.
-fn known<'a, T>(objects: &'a BTreeMap<String, T>, id: &str) -> Result<&'a T, Refusal> {
+fn require<'a, T>(objects: &'a BTreeMap<String, T>, id: &str) -> Result<&'a T, Refusal> {
     objects.get(id).ok_or_else(|| Refusal::Unknown { id: id.to_owned() })
 }
 
@@ -260,7 +260,7 @@ impl Account {
         now: WallMs,
     ) -> Result<&Setup, Refusal> {
         if let Some(customer) = &customer {
-            known(&self.customers, customer)?;
+            require(&self.customers, customer)?;
         }
         let id = self.id("seti")?;
         let setup = Setup {
@@ -283,7 +283,7 @@ impl Account {
         card: Option<TestCard>,
         now: WallMs,
     ) -> Result<&Setup, Refusal> {
-        let setup = known(&self.setups, id)?;
+        let setup = require(&self.setups, id)?;
         if setup.secret != secret {
             return Err(Refusal::Unauthorized);
         }
@@ -330,7 +330,7 @@ impl Account {
             return Err(Refusal::Invalid { name: "currency", why: "not three letters" });
         }
         if let Some(customer) = &customer {
-            known(&self.customers, customer)?;
+            require(&self.customers, customer)?;
         }
         if let Some(card) = &card {
             self.card_of(card, customer.as_deref())?;
@@ -360,7 +360,7 @@ impl Account {
 
     /// Returns a card, if it belongs to this customer.
     fn card_of(&self, id: &str, customer: Option<&str>) -> Result<&SavedCard, Refusal> {
-        let card = known(&self.cards, id)?;
+        let card = require(&self.cards, id)?;
         match card.customer.as_deref() == customer {
             true => Ok(card),
             false => Err(Refusal::Invalid { name: "payment_method", why: "of another customer" }),
@@ -369,7 +369,7 @@ impl Account {
 
     /// Returns an intent that can still succeed.
     fn open(&self, id: &str) -> Result<&Intent, Refusal> {
-        let intent = known(&self.intents, id)?;
+        let intent = require(&self.intents, id)?;
         if intent.status.is_final() {
             let status = intent.status.as_str();
             return Err(Refusal::State { intent: id.to_owned(), status });
@@ -412,7 +412,7 @@ impl Account {
             return Err(Refusal::State { intent: id.to_owned(), status });
         }
         let first = intent.declines == 0;
-        let card = known(&self.cards, intent.card.as_deref().unwrap_or_default())?.card;
+        let card = require(&self.cards, intent.card.as_deref().unwrap_or_default())?.card;
         match card {
             TestCard::Pays | TestCard::RefundFails | TestCard::Disputed => self.charge(id, now),
             TestCard::DeclinedAtFirst if first => self.decline(id, Decline::InsufficientFunds),
@@ -437,7 +437,7 @@ impl Account {
         success: bool,
         now: WallMs,
     ) -> Result<&Intent, Refusal> {
-        let intent = known(&self.intents, id)?;
+        let intent = require(&self.intents, id)?;
         if intent.secret != secret {
             return Err(Refusal::Unauthorized);
         }
@@ -492,7 +492,7 @@ impl Account {
         metadata: Metadata,
         now: WallMs,
     ) -> Result<&Refund, Refusal> {
-        let charged = known(&self.intents, intent)?;
+        let charged = require(&self.intents, intent)?;
         if charged.status != IntentStatus::Succeeded {
             let status = charged.status.as_str();
             return Err(Refusal::State { intent: intent.to_owned(), status });
@@ -551,7 +551,7 @@ impl Account {
 
     /// Ends an open dispute.
     pub fn end_dispute(&mut self, id: &str, status: DisputeStatus) -> Result<Dispute, Refusal> {
-        if known(&self.disputes, id)?.status != DisputeStatus::NeedsResponse {
+        if require(&self.disputes, id)?.status != DisputeStatus::NeedsResponse {
             return Err(Refusal::Invalid { name: "dispute", why: "it is closed" });
         }
         let dispute = self.disputes.get_mut(id).ok_or(Refusal::Internal)?;
@@ -566,22 +566,22 @@ impl Account {
 
     /// Returns a setup intent.
     pub fn setup(&self, id: &str) -> Result<&Setup, Refusal> {
-        known(&self.setups, id)
+        require(&self.setups, id)
     }
 
     /// Returns a saved card.
     pub fn card(&self, id: &str) -> Result<&SavedCard, Refusal> {
-        known(&self.cards, id)
+        require(&self.cards, id)
     }
 
     /// Returns a payment intent.
     pub fn intent(&self, id: &str) -> Result<&Intent, Refusal> {
-        known(&self.intents, id)
+        require(&self.intents, id)
     }
 
     /// Returns a refund.
     pub fn refunded(&self, id: &str) -> Result<&Refund, Refusal> {
-        known(&self.refunds, id)
+        require(&self.refunds, id)
     }
 
     /// Returns all payment intents, newest first.

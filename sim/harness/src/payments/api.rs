@@ -27,13 +27,14 @@ pub struct Request {
 }
 
 /// The result of a request: the JSON, and the type of the event that reports it.
-type Done = (Value, Option<&'static str>);
+type ApiResult = (Value, Option<&'static str>);
 
 /// Parameters without an effect here.
-const OF_CUSTOMERS: &[&str] = &["name", "description", "email", "phone", "preferred_locales"];
-const OF_SETUPS: &[&str] =
+const IGNORED_CUSTOMER_PARAMS: &[&str] =
+    &["name", "description", "email", "phone", "preferred_locales"];
+const IGNORED_SETUP_PARAMS: &[&str] =
     &["payment_method_types", "automatic_payment_methods", "usage", "description", "expand"];
-const OF_INTENTS: &[&str] = &[
+const IGNORED_INTENT_PARAMS: &[&str] = &[
     "payment_method_types",
     "automatic_payment_methods",
     "capture_method",
@@ -42,12 +43,12 @@ const OF_INTENTS: &[&str] = &[
     "expand",
     "statement_descriptor_suffix",
 ];
-const OF_CONFIRMATIONS: &[&str] = &["return_url", "use_stripe_sdk", "mandate_data", "expand"];
-const OF_APPS: &[&str] = &["key", "use_stripe_sdk", "payment_method_data", "expand"];
-const OF_REFUNDS: &[&str] = &["reason", "expand"];
+const IGNORED_CONFIRM_PARAMS: &[&str] = &["return_url", "use_stripe_sdk", "mandate_data", "expand"];
+const IGNORED_APP_PARAMS: &[&str] = &["key", "use_stripe_sdk", "payment_method_data", "expand"];
+const IGNORED_REFUND_PARAMS: &[&str] = &["reason", "expand"];
 
 /// Number of objects in a list, by default and at most.
-const PAGE: u64 = 10;
+const DEFAULT_PAGE_SIZE: u64 = 10;
 const PAGE_MAX: u64 = 100;
 
 /// Executes a request.
@@ -56,44 +57,44 @@ pub(super) fn execute(
     account: &mut Account,
     request: &Request,
     now: WallMs,
-) -> Result<Done, Refusal> {
+) -> Result<ApiResult, Refusal> {
     let mut form = Form::parse(&request.form);
     let path = request.path.strip_prefix("/v1/").unwrap_or_default();
     let path: Vec<&str> = path.split('/').collect();
     match (request.method.as_str(), &path[..]) {
         ("POST", ["customers"]) => {
             let metadata = form.object("metadata");
-            form.end(OF_CUSTOMERS)?;
-            Ok((of_customer(account.create_customer(metadata, now)?), None))
+            form.end(IGNORED_CUSTOMER_PARAMS)?;
+            Ok((customer_json(account.create_customer(metadata, now)?), None))
         }
         ("POST", ["setup_intents"]) => {
             let metadata = form.object("metadata");
             let customer = form.text("customer");
-            form.end(OF_SETUPS)?;
-            Ok((of_setup(account.create_setup(customer, metadata, now)?), None))
+            form.end(IGNORED_SETUP_PARAMS)?;
+            Ok((setup_json(account.create_setup(customer, metadata, now)?), None))
         }
         ("GET", ["setup_intents", id]) => {
             let setup = account.setup(id)?;
-            let mut body = of_setup(setup);
+            let mut body = setup_json(setup);
             let expanded = ["expand[]", "expand[0]"].into_iter().filter_map(|it| form.text(it));
             if let (true, Some(card)) = (expanded.count() > 0, &setup.card) {
-                body["payment_method"] = of_card(account.card(card)?);
+                body["payment_method"] = card_json(account.card(card)?);
             }
             Ok((body, None))
         }
         ("POST", ["setup_intents", id, "confirm"]) => {
             let secret = form.text("client_secret").unwrap_or_default();
             let card = test_card(&mut form)?;
-            form.end(OF_APPS)?;
-            Ok((of_setup(account.save_card((id, &secret), card, now)?), None))
+            form.end(IGNORED_APP_PARAMS)?;
+            Ok((setup_json(account.save_card((id, &secret), card, now)?), None))
         }
         ("POST", ["checkout", "sessions"]) => Ok((checkout::create(account, form, now)?, None)),
         ("GET", ["checkout", "sessions", id]) => Ok((checkout::read(account, id)?, None)),
-        ("GET", ["payment_methods", id]) => Ok((of_card(account.card(id)?), None)),
+        ("GET", ["payment_methods", id]) => Ok((card_json(account.card(id)?), None)),
         ("POST", ["payment_intents"]) => {
             let new = new_intent(&mut form)?;
-            form.end(OF_INTENTS)?;
-            Ok((of_intent(account.create_intent(new, now)?), None))
+            form.end(IGNORED_INTENT_PARAMS)?;
+            Ok((intent_json(account.create_intent(new, now)?), None))
         }
         ("GET", ["payment_intents"]) => {
             let page = Page::of(&mut form)?;
@@ -101,20 +102,20 @@ pub(super) fn execute(
             form.end(&["expand"])?;
             let of_them = |it: &&Intent| customer.is_none() || customer == it.customer;
             let intents = account.intents().filter(of_them);
-            let intents = intents.map(|it| (&*it.id, it.created, of_intent(it)));
+            let intents = intents.map(|it| (&*it.id, it.created, intent_json(it)));
             Ok((page.list(&request.path, intents), None))
         }
-        ("GET", ["payment_intents", id]) => Ok((of_intent(account.intent(id)?), None)),
+        ("GET", ["payment_intents", id]) => Ok((intent_json(account.intent(id)?), None)),
         ("POST", ["payment_intents", id]) => {
             let card = form.text("payment_method");
             let metadata = form.object("metadata");
-            form.end(OF_INTENTS)?;
-            Ok((of_intent(account.update_intent(id, card, metadata)?), None))
+            form.end(IGNORED_INTENT_PARAMS)?;
+            Ok((intent_json(account.update_intent(id, card, metadata)?), None))
         }
         ("POST", ["payment_intents", id, "confirm"]) => {
             let off_session = form.text("off_session").is_some_and(|text| text == "true");
             let card = form.text("payment_method");
-            form.end(OF_CONFIRMATIONS)?;
+            form.end(IGNORED_CONFIRM_PARAMS)?;
             if card.is_some() {
                 account.update_intent(id, card, Default::default())?;
             }
@@ -126,24 +127,24 @@ pub(super) fn execute(
                 | IntentStatus::RequiresAction
                 | IntentStatus::Canceled => "payment_intent.requires_action",
             };
-            Ok((of_intent(intent), Some(event)))
+            Ok((intent_json(intent), Some(event)))
         }
         ("POST", ["payment_intents", id, "authenticate" | "_authenticate"]) => {
             let secret = form.text("client_secret").unwrap_or_default();
             let success = form.text("success").is_none_or(|text| text == "true");
-            form.end(OF_APPS)?;
+            form.end(IGNORED_APP_PARAMS)?;
             let intent = account.authenticate((id, &secret), success, now)?;
-            Ok((of_intent(intent), Some("payment_intent.succeeded")))
+            Ok((intent_json(intent), Some("payment_intent.succeeded")))
         }
         ("POST", ["payment_intents", id, "cancel"]) => {
             form.end(&["cancellation_reason", "expand"])?;
-            Ok((of_intent(account.cancel(id)?), Some("payment_intent.canceled")))
+            Ok((intent_json(account.cancel(id)?), Some("payment_intent.canceled")))
         }
         ("GET", ["charges"]) => {
             let page = Page::of(&mut form)?;
             form.end(&["expand"])?;
             let charges = account.charges();
-            let charges = charges.map(|(it, of)| (&*it.id, it.at, of_charge(it, of)));
+            let charges = charges.map(|(it, of)| (&*it.id, it.at, charge_json(it, of)));
             Ok((page.list(&request.path, charges), None))
         }
         ("POST", ["refunds"]) => {
@@ -151,9 +152,9 @@ pub(super) fn execute(
             let intent = form.text("payment_intent").ok_or(missing)?;
             let amount = form.number("amount")?;
             let metadata = form.object("metadata");
-            form.end(OF_REFUNDS)?;
+            form.end(IGNORED_REFUND_PARAMS)?;
             let refund = account.refund(&intent, amount, metadata, now)?;
-            Ok((of_refund(refund), Some("refund.created")))
+            Ok((refund_json(refund), Some("refund.created")))
         }
         ("GET", ["refunds"]) => {
             let page = Page::of(&mut form)?;
@@ -161,10 +162,10 @@ pub(super) fn execute(
             form.end(&["expand"])?;
             let of_it = |refund: &&Refund| intent.as_ref().is_none_or(|it| *it == refund.intent);
             let refunds = account.refunds().filter(of_it);
-            let refunds = refunds.map(|it| (&*it.id, it.created, of_refund(it)));
+            let refunds = refunds.map(|it| (&*it.id, it.created, refund_json(it)));
             Ok((page.list(&request.path, refunds), None))
         }
-        ("GET", ["refunds", id]) => Ok((of_refund(account.refunded(id)?), None)),
+        ("GET", ["refunds", id]) => Ok((refund_json(account.refunded(id)?), None)),
         ("GET", ["disputes"]) => {
             let page = Page::of(&mut form)?;
             let intent = form.text("payment_intent");
@@ -173,7 +174,7 @@ pub(super) fn execute(
             let of_it = |dispute: &&Dispute| intent.as_ref().is_none_or(|it| *it == dispute.intent);
             let disputes = account.disputes().filter(of_it);
             let disputes =
-                disputes.map(|it| (&*it.id, it.created, of_dispute(account, it, is_expanded)));
+                disputes.map(|it| (&*it.id, it.created, dispute_json(account, it, is_expanded)));
             Ok((page.list(&request.path, disputes), None))
         }
         ("POST", ["disputes", id, rest @ ..]) => {
@@ -181,7 +182,7 @@ pub(super) fn execute(
             let is_won = rest.is_empty() && evidence.as_deref() == Some("winning_evidence");
             let status = if is_won { DisputeStatus::Won } else { DisputeStatus::Lost };
             let dispute = account.end_dispute(id, status)?;
-            Ok((of_dispute(account, &dispute, false), Some("charge.dispute.closed")))
+            Ok((dispute_json(account, &dispute, false), Some("charge.dispute.closed")))
         }
         (method, _) => {
             let path = request.path.clone();
@@ -210,12 +211,12 @@ fn test_card(form: &mut Form) -> Result<Option<TestCard>, Refusal> {
 }
 
 /// Returns the body of a refusal. Those about a payment intent contain it.
-pub(super) fn of_refusal(account: &Account, refusal: &Refusal) -> Value {
+pub(super) fn refusal_json(account: &Account, refusal: &Refusal) -> Value {
     let mut error = refusal.body();
     if let Refusal::Declined { intent: Some(id), .. } | Refusal::State { intent: id, .. } = refusal
         && let Ok(intent) = account.intent(id)
     {
-        error["payment_intent"] = of_intent(intent);
+        error["payment_intent"] = intent_json(intent);
     }
     json!({ "error": error })
 }
@@ -241,7 +242,7 @@ struct Page {
 
 impl Page {
     fn of(form: &mut Form) -> Result<Self, Refusal> {
-        let limit = form.number("limit")?.unwrap_or(PAGE);
+        let limit = form.number("limit")?.unwrap_or(DEFAULT_PAGE_SIZE);
         if !(1..=PAGE_MAX).contains(&limit) {
             return Err(Refusal::Invalid { name: "limit", why: "not 1 to 100" });
         }
@@ -274,7 +275,7 @@ pub(super) const fn seconds(at: WallMs) -> u64 {
     at.0 / 1_000
 }
 
-fn of_customer(customer: &Customer) -> Value {
+fn customer_json(customer: &Customer) -> Value {
     let Customer { id, metadata, created } = customer;
     json!({
         "id": id, "object": "customer", "metadata": metadata, "created": seconds(*created),
@@ -282,7 +283,7 @@ fn of_customer(customer: &Customer) -> Value {
     })
 }
 
-fn of_card(saved: &SavedCard) -> Value {
+fn card_json(saved: &SavedCard) -> Value {
     let SavedCard { id, customer, card, created } = saved;
     json!({
         "id": id, "object": "payment_method", "type": "card", "customer": customer,
@@ -298,7 +299,7 @@ fn next_action(required: bool) -> Value {
     }
 }
 
-fn of_setup(setup: &Setup) -> Value {
+fn setup_json(setup: &Setup) -> Value {
     let Setup { id, secret, customer, card, status, metadata, created } = setup;
     let name = match status {
         SetupStatus::RequiresPaymentMethod => "requires_payment_method",
@@ -313,7 +314,7 @@ fn of_setup(setup: &Setup) -> Value {
     })
 }
 
-pub(super) fn of_intent(intent: &Intent) -> Value {
+pub(super) fn intent_json(intent: &Intent) -> Value {
     let Intent { id, secret, amount, currency, customer, card, status, metadata, .. } = intent;
     let charge = intent.charge.as_ref();
     let error = intent.declined.map(|why| {
@@ -330,7 +331,7 @@ pub(super) fn of_intent(intent: &Intent) -> Value {
     })
 }
 
-fn of_charge(charge: &Charge, intent: &Intent) -> Value {
+fn charge_json(charge: &Charge, intent: &Intent) -> Value {
     let Intent { id, amount, currency, customer, refunded, metadata, .. } = intent;
     json!({
         "id": charge.id, "object": "charge", "payment_intent": id, "amount": amount,
@@ -340,7 +341,7 @@ fn of_charge(charge: &Charge, intent: &Intent) -> Value {
     })
 }
 
-fn of_refund(refund: &Refund) -> Value {
+fn refund_json(refund: &Refund) -> Value {
     let Refund { id, intent, amount, currency, metadata, created, has_failed } = refund;
     let status = if *has_failed { "failed" } else { "succeeded" };
     json!({
@@ -351,9 +352,9 @@ fn of_refund(refund: &Refund) -> Value {
 }
 
 /// A dispute does not have the metadata of its payment intent, unless the request expands that.
-pub(super) fn of_dispute(account: &Account, dispute: &Dispute, is_expanded: bool) -> Value {
+pub(super) fn dispute_json(account: &Account, dispute: &Dispute, is_expanded: bool) -> Value {
     let Dispute { id, intent, status, created } = dispute;
-    let charged = account.intent(intent).map(of_intent).unwrap_or_default();
+    let charged = account.intent(intent).map(intent_json).unwrap_or_default();
     let status = match status {
         DisputeStatus::NeedsResponse => "needs_response",
         DisputeStatus::Lost => "lost",

@@ -30,7 +30,7 @@ pub(super) fn create(account: &mut Account, mut form: Form, now: WallMs) -> Resu
         .append_pair("success_url", &success_url)
         .append_pair("cancel_url", &cancel_url)
         .finish();
-    let mut session = of_session(setup);
+    let mut session = session_json(setup);
     session["url"] = json!(format!("{PATH}#{fragment}"));
     Ok(session)
 }
@@ -38,10 +38,10 @@ pub(super) fn create(account: &mut Account, mut form: Form, now: WallMs) -> Resu
 /// Returns a session, without its `url`.
 pub(super) fn read(account: &Account, id: &str) -> Result<Value, Refusal> {
     let setup = id.strip_prefix("cs_").ok_or_else(|| Refusal::Unknown { id: id.to_owned() })?;
-    account.setup(setup).map(of_session)
+    account.setup(setup).map(session_json)
 }
 
-fn of_session(setup: &Setup) -> Value {
+fn session_json(setup: &Setup) -> Value {
     let status = if setup.status == SetupStatus::Succeeded { "complete" } else { "open" };
     json!({
         "id": format!("cs_{}", setup.id), "object": "checkout.session", "mode": "setup",

@@ -2,8 +2,8 @@
 //! are given, so a seed repeats everything.
 
 use super::account::{Account, REFUND_FAILS_AFTER_MS};
-use super::api::{Request, execute, is_for_apps, of_dispute, of_intent, of_refusal};
-use super::faults::{Fate, Fates, Faults, SLOW_MS};
+use super::api::{Request, dispute_json, execute, intent_json, is_for_apps, refusal_json};
+use super::faults::{FaultGenerator, Faults, RequestFault, SLOW_MS};
 use super::refusal::Refusal;
 use super::webhook::{Webhook, deliveries};
 use crate::random::SeededRng;
@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How long responses are kept for their idempotency keys, without and with the fault.
-const KEPT_MS: u64 = 24 * 60 * 60 * 1_000;
-const FORGOTTEN_MS: u64 = 30_000;
-/// The most responses that are kept, about 200 MB. The oldest are forgotten first.
+const IDEMPOTENCY_TTL_MS: u64 = 24 * 60 * 60 * 1_000;
+const SHORT_IDEMPOTENCY_TTL_MS: u64 = 30_000;
+/// Maximum number of responses that are kept, about 200 MB. The oldest are forgotten first.
 const RESPONSES_MAX: usize = 200_000;
 
 /// The secrets of the merchant's account.
@@ -77,7 +77,7 @@ pub struct Handled {
 
 /// A response that is kept for its idempotency key.
 #[derive(Debug, Clone)]
-struct Kept {
+struct CachedResponse {
     /// The hash of path and parameters.
     request: u64,
     status: u16,
@@ -89,10 +89,10 @@ struct Kept {
 pub struct Emulator {
     keys: Keys,
     account: Account,
-    fates: Fates,
+    fault_generator: FaultGenerator,
     /// How long a response takes without a fault.
     response_ms: u64,
-    kept: BTreeMap<String, Kept>,
+    kept: BTreeMap<String, CachedResponse>,
     /// The keys in `kept`, oldest first.
     order: VecDeque<(WallMs, String)>,
     events: u64,
@@ -108,7 +108,7 @@ impl Emulator {
         Self {
             keys: Keys::of(seed),
             account: Account::new(u32::from_be_bytes([a, b, c, d])),
-            fates: Fates::new(SeededRng::of(seed, "provider")),
+            fault_generator: FaultGenerator::new(SeededRng::of(seed, "provider")),
             response_ms: 0,
             kept: BTreeMap::new(),
             order: VecDeque::new(),
@@ -129,7 +129,7 @@ impl Emulator {
 
     /// Changes the faults from now on. [`Faults::default`] ends all.
     pub fn set_faults(&mut self, faults: Faults, now: WallMs) {
-        self.fates.set(faults, now);
+        self.fault_generator.set(faults, now);
     }
 
     /// Sets how long a response takes from now on, in milliseconds.
@@ -158,28 +158,29 @@ impl Emulator {
         if request.api_key.as_ref() != Some(&self.keys.secret) {
             return self.refuse(&Refusal::Unauthorized);
         }
-        let fate = self.fates.next(now);
-        if fate != Fate::Fine {
+        let fate = self.fault_generator.next(now);
+        if fate != RequestFault::NoFault {
             self.disturbed.extend(self.payment_of(request));
         }
         match fate {
-            Fate::TooMany => self.refuse(&Refusal::TooMany),
-            Fate::RequestLost { silent } => lost(silent, Vec::new()),
-            Fate::ResponseLost { silent } => {
-                let (.., webhooks) = self.once(request, now);
+            RequestFault::TooMany => self.refuse(&Refusal::TooMany),
+            RequestFault::RequestLost { silent } => lost(silent, Vec::new()),
+            RequestFault::ResponseLost { silent } => {
+                let (.., webhooks) = self.execute_idempotently(request, now);
                 lost(silent, webhooks)
             }
-            Fate::Error { executed } => self.fail(request, executed, now),
-            Fate::Proxy { status, executed } => {
-                let webhooks = if executed { self.once(request, now).3 } else { Vec::new() };
+            RequestFault::Error { executed } => self.fail(request, executed, now),
+            RequestFault::Proxy { status, executed } => {
+                let webhooks =
+                    if executed { self.execute_idempotently(request, now).3 } else { Vec::new() };
                 let body = format!("<html><body><h1>{status}</h1></body></html>");
                 let reply =
                     Reply::Response { status, body, replayed: false, after_ms: self.response_ms };
                 Handled { reply, webhooks }
             }
-            Fate::Fine | Fate::Slow => {
-                let (status, body, replayed, webhooks) = self.once(request, now);
-                let after_ms = if fate == Fate::Slow { SLOW_MS } else { self.response_ms };
+            RequestFault::NoFault | RequestFault::Slow => {
+                let (status, body, replayed, webhooks) = self.execute_idempotently(request, now);
+                let after_ms = if fate == RequestFault::Slow { SLOW_MS } else { self.response_ms };
                 Handled { reply: Reply::Response { status, body, replayed, after_ms }, webhooks }
             }
         }
@@ -187,7 +188,7 @@ impl Emulator {
 
     fn refuse(&self, refusal: &Refusal) -> Handled {
         let status = refusal.status();
-        let body = of_refusal(&self.account, refusal).to_string();
+        let body = refusal_json(&self.account, refusal).to_string();
         let after_ms = self.response_ms;
         let reply = Reply::Response { status, body, replayed: false, after_ms };
         Handled { reply, webhooks: Vec::new() }
@@ -202,15 +203,19 @@ impl Emulator {
         let webhooks = if executed { self.run(request, now).2 } else { Vec::new() };
         let failed = self.refuse(&Refusal::Internal);
         if let Reply::Response { status, body, .. } = &failed.reply {
-            self.keep(request, *status, body, now);
+            self.cache_response(request, *status, body, now);
         }
         Handled { webhooks, ..failed }
     }
 
     /// Executes a request once for each idempotency key. Returns status, body, whether the response
     /// is a repetition, and the webhooks.
-    fn once(&mut self, request: &Request, now: WallMs) -> (u16, String, bool, Vec<Webhook>) {
-        self.forget(now);
+    fn execute_idempotently(
+        &mut self,
+        request: &Request,
+        now: WallMs,
+    ) -> (u16, String, bool, Vec<Webhook>) {
+        self.expire_responses(now);
         let known = request.idempotency_key.as_ref().and_then(|key| self.kept.get(key));
         match known {
             Some(kept) if kept.request == fingerprint(request) => {
@@ -218,30 +223,35 @@ impl Emulator {
             }
             Some(_) => {
                 let refusal = Refusal::KeyReused;
-                let body = of_refusal(&self.account, &refusal).to_string();
+                let body = refusal_json(&self.account, &refusal).to_string();
                 (refusal.status(), body, false, Vec::new())
             }
             None => {
                 let (status, body, webhooks) = self.run(request, now);
-                self.keep(request, status, &body, now);
+                self.cache_response(request, status, &body, now);
                 (status, body, false, webhooks)
             }
         }
     }
 
-    fn keep(&mut self, request: &Request, status: u16, body: &str, now: WallMs) {
+    fn cache_response(&mut self, request: &Request, status: u16, body: &str, now: WallMs) {
         // Reads have no effect, so their keys are ignored.
         if let Some(key) = request.idempotency_key.clone()
             && request.method != "GET"
         {
-            let kept = Kept { request: fingerprint(request), status, body: body.to_owned() };
+            let kept =
+                CachedResponse { request: fingerprint(request), status, body: body.to_owned() };
             self.kept.insert(key.clone(), kept);
             self.order.push_back((now, key));
         }
     }
 
-    fn forget(&mut self, now: WallMs) {
-        let kept_ms = if self.fates.faults().forgets_keys { FORGOTTEN_MS } else { KEPT_MS };
+    fn expire_responses(&mut self, now: WallMs) {
+        let kept_ms = if self.fault_generator.faults().forgets_keys {
+            SHORT_IDEMPOTENCY_TTL_MS
+        } else {
+            IDEMPOTENCY_TTL_MS
+        };
         while let Some((at, key)) = self.order.front()
             && (now.since(*at) > kept_ms || self.order.len() > RESPONSES_MAX)
         {
@@ -256,13 +266,13 @@ impl Emulator {
             Ok((body, event)) => (200, body.to_string(), event.map(|event| (event, body))),
             Err(refusal) => {
                 let event = self.decline(&refusal);
-                (refusal.status(), of_refusal(&self.account, &refusal).to_string(), event)
+                (refusal.status(), refusal_json(&self.account, &refusal).to_string(), event)
             }
         };
         let Some((kind, object)) = event else { return (status, body, Vec::new()) };
-        let mut webhooks = self.report(kind, &object, now);
-        if let Some((after_ms, kind, object)) = self.sequel(kind, object) {
-            let late = self.report(kind, &object, now).into_iter();
+        let mut webhooks = self.webhooks_for(kind, &object, now);
+        if let Some((after_ms, kind, object)) = self.follow_up_event(kind, object) {
+            let late = self.webhooks_for(kind, &object, now).into_iter();
             webhooks
                 .extend(late.map(|hook| Webhook { after_ms: hook.after_ms + after_ms, ..hook }));
         }
@@ -270,14 +280,14 @@ impl Emulator {
     }
 
     /// Returns the webhooks of an event.
-    fn report(&mut self, kind: &str, object: &Value, now: WallMs) -> Vec<Webhook> {
+    fn webhooks_for(&mut self, kind: &str, object: &Value, now: WallMs) -> Vec<Webhook> {
         self.events += 1;
-        let faults = *self.fates.faults();
-        deliveries((self.events, kind, object), &faults, self.fates.rng(), now)
+        let faults = *self.fault_generator.faults();
+        deliveries((self.events, kind, object), &faults, self.fault_generator.rng(), now)
     }
 
     /// Returns the event that a test card lets follow another, and after how many milliseconds.
-    fn sequel(&self, kind: &str, mut object: Value) -> Option<(u64, &'static str, Value)> {
+    fn follow_up_event(&self, kind: &str, mut object: Value) -> Option<(u64, &'static str, Value)> {
         if kind == "refund.created"
             && self.account.fails_refunds(object["payment_intent"].as_str()?)
         {
@@ -287,14 +297,14 @@ impl Emulator {
         let newest = self.account.disputes().next();
         let dispute =
             newest.filter(|it| kind == "payment_intent.succeeded" && object["id"] == *it.intent)?;
-        Some((0, "charge.dispute.created", of_dispute(&self.account, dispute, false)))
+        Some((0, "charge.dispute.created", dispute_json(&self.account, dispute, false)))
     }
 
     /// The event that reports a declined payment.
     fn decline(&self, refusal: &Refusal) -> Option<(&'static str, Value)> {
         let Refusal::Declined { intent: Some(intent), .. } = refusal else { return None };
         let intent = self.account.intent(intent).ok()?;
-        Some(("payment_intent.payment_failed", of_intent(intent)))
+        Some(("payment_intent.payment_failed", intent_json(intent)))
     }
 
     /// The merchant's name for the payment that a request is about.

@@ -68,9 +68,9 @@ impl Faults {
 
 /// What happens to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum RequestFault {
     /// It is executed and gets a response.
-    Fine,
+    NoFault,
     /// It has no effect and no response.
     RequestLost { silent: bool },
     /// It is executed, and gets no response.
@@ -95,13 +95,13 @@ struct Outage {
 
 /// Draws the fate of each request from a seed.
 #[derive(Debug)]
-pub(crate) struct Fates {
+pub(crate) struct FaultGenerator {
     faults: Faults,
     rng: SeededRng,
     outage: Option<Outage>,
 }
 
-impl Fates {
+impl FaultGenerator {
     pub(crate) fn new(rng: SeededRng) -> Self {
         Self { faults: Faults::default(), rng, outage: None }
     }
@@ -126,13 +126,17 @@ impl Fates {
         Outage { from, refuses: self.rng.chance(0.5) }
     }
 
-    pub(crate) fn next(&mut self, now: WallMs) -> Fate {
+    pub(crate) fn next(&mut self, now: WallMs) -> RequestFault {
         while let Some(Outage { from, refuses }) = self.outage
             && now >= from
         {
             let to = from.plus_ms(OUTAGE_MS);
             if now < to {
-                return if refuses { Fate::TooMany } else { Fate::RequestLost { silent: true } };
+                return if refuses {
+                    RequestFault::TooMany
+                } else {
+                    RequestFault::RequestLost { silent: true }
+                };
             }
             self.outage = Some(self.next_outage(to, BETWEEN_OUTAGES_MS));
         }
@@ -143,19 +147,19 @@ impl Fates {
             drawn < 0.0
         };
         if is(request_lost) {
-            Fate::RequestLost { silent: self.rng.chance(silent) }
+            RequestFault::RequestLost { silent: self.rng.chance(silent) }
         } else if is(response_lost) {
-            Fate::ResponseLost { silent: self.rng.chance(silent) }
+            RequestFault::ResponseLost { silent: self.rng.chance(silent) }
         } else if is(error) {
-            Fate::Error { executed: self.rng.chance(0.5) }
+            RequestFault::Error { executed: self.rng.chance(0.5) }
         } else if is(proxy) {
             let statuses = if self.rng.chance(0.5) { [404, 408] } else { [502, 504] };
             let status = statuses[usize::from(self.rng.chance(0.5))];
-            Fate::Proxy { status, executed: self.rng.chance(0.5) }
+            RequestFault::Proxy { status, executed: self.rng.chance(0.5) }
         } else if is(slow) {
-            Fate::Slow
+            RequestFault::Slow
         } else {
-            Fate::Fine
+            RequestFault::NoFault
         }
     }
 }
@@ -164,33 +168,44 @@ impl Fates {
 mod tests {
     use super::*;
 
-    fn fates(faults: Faults) -> Fates {
-        let mut fates = Fates::new(SeededRng::of(1, "provider"));
-        fates.set(faults, WallMs(0));
-        fates
+    fn fault_generator(faults: Faults) -> FaultGenerator {
+        let mut fault_generator = FaultGenerator::new(SeededRng::of(1, "provider"));
+        fault_generator.set(faults, WallMs(0));
+        fault_generator
     }
 
     #[test]
     fn without_faults_every_request_is_fine() {
-        let mut fates = fates(Faults::default());
-        assert!((0..1_000).all(|n| fates.next(WallMs(n * 1_000)) == Fate::Fine));
+        let mut fault_generator = fault_generator(Faults::default());
+        assert!(
+            (0..1_000).all(|n| fault_generator.next(WallMs(n * 1_000)) == RequestFault::NoFault)
+        );
     }
 
     #[test]
     fn faults_are_as_frequent_as_set() {
-        let mut fates = fates(Faults::LOST_RESPONSES);
-        let drawn: Vec<Fate> = (0..2_000).map(|n| fates.next(WallMs(n))).collect();
-        let lost =
-            drawn.iter().filter(|fate| **fate == Fate::ResponseLost { silent: false }).count();
+        let mut fault_generator = fault_generator(Faults::LOST_RESPONSES);
+        let drawn: Vec<RequestFault> =
+            (0..2_000).map(|n| fault_generator.next(WallMs(n))).collect();
+        let lost = drawn
+            .iter()
+            .filter(|fate| **fate == RequestFault::ResponseLost { silent: false })
+            .count();
         assert!((150..250).contains(&lost), "{lost}");
-        assert!(drawn.iter().all(|fate| matches!(fate, Fate::Fine | Fate::ResponseLost { .. })));
+        assert!(
+            drawn.iter().all(|fate| matches!(
+                fate,
+                RequestFault::NoFault | RequestFault::ResponseLost { .. }
+            ))
+        );
     }
 
     #[test]
     fn outages_last_half_a_minute_and_come_again() {
-        let mut fates = fates(Faults { outages: true, ..Faults::default() });
-        let down: Vec<u64> =
-            (0..3_600).filter(|s| fates.next(WallMs(s * 1_000)) != Fate::Fine).collect();
+        let mut fault_generator = fault_generator(Faults { outages: true, ..Faults::default() });
+        let down: Vec<u64> = (0..3_600)
+            .filter(|s| fault_generator.next(WallMs(s * 1_000)) != RequestFault::NoFault)
+            .collect();
         let begins = down.iter().filter(|s| !down.contains(&(**s - 1))).count();
         assert!((15..40).contains(&begins), "{begins}");
         // The last one may end after the hour.

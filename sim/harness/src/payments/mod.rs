@@ -34,7 +34,7 @@ pub use card::TestCard;
 pub use command::{EmulateArgs, EmulateError, emulate};
 pub use emulator::{Emulator, Handled, Keys, PROVIDER, Reply};
 pub use faults::Faults;
-pub(crate) use faults::{Fate, Fates};
+pub(crate) use faults::{FaultGenerator, RequestFault};
 pub use refusal::{Decline, Refusal};
 pub use server::{ProviderServer, ServerError};
 pub(crate) use server::{read, respond};

@@ -6,7 +6,7 @@ use super::checkout;
 use super::emulator::{Emulator, Handled, PROVIDER, Reply};
 use super::faults::Faults;
 use super::webhook::Webhook;
-use crate::http_server::{Lost, SILENCE, serve};
+use crate::http_server::{HANG_DURATION, ResponseDropped, serve};
 use crate::random::SeededRng;
 use api::client::Seeds;
 use axum::body::{Body, to_bytes};
@@ -24,10 +24,10 @@ use tokio::task::JoinSet;
 
 /// The longest body of a request, in bytes.
 const BODY_MAX: usize = 64 << 10;
-/// The most webhooks that wait or are being sent. More are lost, as real ones may be.
+/// Maximum number of webhooks that wait or are being sent. More are lost, as real ones may be.
 const WEBHOOKS_MAX: usize = 4_096;
 /// Timeout for sending a webhook.
-const WEBHOOK_WITHIN: Duration = Duration::from_secs(5);
+const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The emulator at an address, until it is dropped.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl ProviderServer {
             emulator: Mutex::new(emulator),
             clock,
             nodes: Mutex::default(),
-            http: reqwest::Client::builder().no_proxy().timeout(WEBHOOK_WITHIN).build()?,
+            http: reqwest::Client::builder().no_proxy().timeout(WEBHOOK_TIMEOUT).build()?,
             webhooks: Arc::new(Semaphore::new(WEBHOOKS_MAX)),
         });
         let mut task = JoinSet::new();
@@ -126,11 +126,11 @@ impl Shared {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
-    ) -> Result<Response<Body>, Lost> {
+    ) -> Result<Response<Body>, ResponseDropped> {
         let request = read(request).await?;
         if request.path == checkout::PATH {
             let page = Response::builder().header(CONTENT_TYPE, "text/html; charset=utf-8");
-            return page.body(Body::from(checkout::PAGE)).map_err(|_| Lost);
+            return page.body(Body::from(checkout::PAGE)).map_err(|_| ResponseDropped);
         }
         respond(self.handle(&request)).await
     }
@@ -175,12 +175,12 @@ impl Shared {
 }
 
 /// Reads a request.
-pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, Lost> {
+pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, ResponseDropped> {
     let (parts, body) = request.into_parts();
     let form = match parts.method {
         Method::GET => parts.uri.query().unwrap_or_default().to_owned(),
         _ => {
-            let body = to_bytes(Body::new(body), BODY_MAX).await.map_err(|_| Lost)?;
+            let body = to_bytes(Body::new(body), BODY_MAX).await.map_err(|_| ResponseDropped)?;
             String::from_utf8_lossy(&body).into_owned()
         }
     };
@@ -195,23 +195,23 @@ pub(crate) async fn read(request: hyper::Request<Incoming>) -> Result<Request, L
 }
 
 /// Gives the caller a reply, when its time has come.
-pub(crate) async fn respond(reply: Reply) -> Result<Response<Body>, Lost> {
+pub(crate) async fn respond(reply: Reply) -> Result<Response<Body>, ResponseDropped> {
     let (status, body, replayed, after_ms) = match reply {
         Reply::Response { status, body, replayed, after_ms } => (status, body, replayed, after_ms),
-        Reply::Closed => return Err(Lost),
+        Reply::Closed => return Err(ResponseDropped),
         Reply::Silence => {
-            tokio::time::sleep(SILENCE).await;
-            return Err(Lost);
+            tokio::time::sleep(HANG_DURATION).await;
+            return Err(ResponseDropped);
         }
     };
     tokio::time::sleep(Duration::from_millis(after_ms)).await;
     let mut response = Response::builder()
-        .status(StatusCode::from_u16(status).map_err(|_| Lost)?)
+        .status(StatusCode::from_u16(status).map_err(|_| ResponseDropped)?)
         .header(CONTENT_TYPE, "application/json");
     if replayed {
         response = response.header("idempotent-replayed", "true");
     }
-    response.body(Body::from(body)).map_err(|_| Lost)
+    response.body(Body::from(body)).map_err(|_| ResponseDropped)
 }
 
 #[cfg(test)]

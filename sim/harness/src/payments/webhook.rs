@@ -11,15 +11,15 @@ use sha2::Sha256;
 use std::fmt::Write as _;
 
 /// How long after an event its webhook is sent, in milliseconds.
-const AFTER_MS: u64 = 50;
-/// The same if webhooks are late. Two events of one payment then arrive in any order.
+const DELAY_MS: u64 = 50;
+/// The delay if webhooks are late. Two events of one payment then arrive in any order.
 const LATE_MS: f64 = 2_000.0;
 const VERY_LATE_MS: u64 = 60_000;
 /// Probabilities of the faults of webhooks.
-const LOST: f64 = 0.2;
-const REPEATED: f64 = 0.2;
-const VERY_LATE: f64 = 0.1;
-const FORGED: f64 = 0.1;
+const LOSS_PROBABILITY: f64 = 0.2;
+const DUPLICATE_PROBABILITY: f64 = 0.2;
+const VERY_LATE_PROBABILITY: f64 = 0.1;
+const FORGERY_PROBABILITY: f64 = 0.1;
 
 /// One delivery of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,18 +66,18 @@ pub(super) fn deliveries(
     });
     let body = event.to_string();
     if !faults.webhooks {
-        return vec![Webhook { after_ms: AFTER_MS, body, forged: false }];
+        return vec![Webhook { after_ms: DELAY_MS, body, forged: false }];
     }
-    if rng.chance(LOST) {
+    if rng.chance(LOSS_PROBABILITY) {
         return Vec::new();
     }
-    let copies = if rng.chance(REPEATED) { 2 } else { 1 };
+    let copies = if rng.chance(DUPLICATE_PROBABILITY) { 2 } else { 1 };
     let delivery = |_| {
-        let after_ms = match rng.chance(VERY_LATE) {
+        let after_ms = match rng.chance(VERY_LATE_PROBABILITY) {
             true => VERY_LATE_MS,
             false => saturating_round(rng.between(0.0, LATE_MS)),
         };
-        Webhook { after_ms, body: body.clone(), forged: rng.chance(FORGED) }
+        Webhook { after_ms, body: body.clone(), forged: rng.chance(FORGERY_PROBABILITY) }
     };
     (0..copies).map(delivery).collect()
 }

@@ -3,7 +3,7 @@
 //! for cars.
 
 use crate::history::{Observation, Operation, Step};
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use proto::{BookingId, DriverId};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -11,19 +11,19 @@ use std::collections::btree_map::Entry;
 
 /// The parts of the decision latency.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Decisions {
+pub struct DecisionLatencies {
     /// From the rider's POST to the first offer received by a driver, for bookings that had one. If
     /// cars are scarce, this is mostly the time until one became free.
-    pub first_offer: Spread,
+    pub first_offer: Distribution,
     /// To the same offer, but from when the rider had booked and the last trip of that driver had
     /// ended. This is the time that the cluster itself needs.
-    pub both_there: Spread,
+    pub both_there: Distribution,
     /// From one offer of a booking received by a driver to the next, received by another. It
     /// contains the first driver's time to respond, and one decision.
-    pub next_offer: Spread,
+    pub next_offer: Distribution,
 }
 
-impl Decisions {
+impl DecisionLatencies {
     pub(super) fn of(observations: &[Observation]) -> Self {
         let mut requested: BTreeMap<BookingId, u64> = BTreeMap::new();
         let mut offered: BTreeMap<BookingId, u64> = BTreeMap::new();
@@ -56,7 +56,7 @@ impl Decisions {
                 }
             }
         }
-        let [first_offer, both_there, next_offer] = [first, both, next].map(Spread::of);
+        let [first_offer, both_there, next_offer] = [first, both, next].map(Distribution::of);
         Self { first_offer, both_there, next_offer }
     }
 
@@ -67,7 +67,7 @@ impl Decisions {
             ("decision, from booked and driver free", self.both_there),
             ("decision, from one offer to the next", self.next_offer),
         ] {
-            let Spread { n, p50, p95, max, .. } = spread;
+            let Distribution { n, p50, p95, max, .. } = spread;
             row(name, format!("p50 {p50:.0} ms, p95 {p95:.0} ms, max {max:.0} ms; {n} offers"));
         }
     }
@@ -97,7 +97,8 @@ mod tests {
                 Operation::OfferSeen { offer: offer(2), booking, driver: DriverId::from_raw(2) },
             ),
         ];
-        let Decisions { first_offer, both_there, next_offer } = Decisions::of(&history);
+        let DecisionLatencies { first_offer, both_there, next_offer } =
+            DecisionLatencies::of(&history);
         assert_eq!((first_offer.p50, both_there.p50, next_offer.p50), (850.0, 50.0, 30.0));
         assert_eq!((first_offer.n, both_there.n, next_offer.n), (1, 1, 1));
     }

@@ -1,7 +1,7 @@
 //! What a consumer of events has received, in figures.
 
 use crate::history::events::Received;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use api::TripStepped;
 use proto::record::pricing::fare::{Currency, money};
 use serde::Serialize;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// The events of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct EventFigures {
+pub struct EventStats {
     /// Messages by topic, each counted once.
     pub by_topic: BTreeMap<String, usize>,
     /// Messages that arrived again.
@@ -17,18 +17,18 @@ pub struct EventFigures {
     /// Messages before which others were missing.
     pub gaps: usize,
     /// Time from the change until the message arrived, in milliseconds.
-    pub after_ms: Spread,
+    pub after_ms: Distribution,
     /// The sum of the fares in the messages, in minor units, by currency.
     pub fares_minor: BTreeMap<String, u64>,
 }
 
-impl EventFigures {
+impl EventStats {
     /// Computes the figures.
     pub fn of(received: &Received) -> Self {
         let mut figures = Self {
             repeats: received.repeats,
             gaps: received.gaps.len(),
-            after_ms: Spread::of(received.taken.iter().map(|taken| taken.after_ms).collect()),
+            after_ms: Distribution::of(received.taken.iter().map(|taken| taken.after_ms).collect()),
             ..Self::default()
         };
         for taken in &received.taken {
@@ -46,7 +46,7 @@ impl EventFigures {
     pub(crate) fn rows(&self) -> [[String; 2]; 3] {
         let Self { by_topic, repeats, gaps, after_ms, fares_minor } = self;
         let topics: Vec<String> = by_topic.iter().map(|(name, n)| format!("{name} {n}")).collect();
-        let Spread { n, p50, p99, max, .. } = after_ms;
+        let Distribution { n, p50, p99, max, .. } = after_ms;
         let fares: Vec<String> = fares_minor
             .iter()
             .map(|(currency, minor)| {

@@ -2,14 +2,14 @@
 
 use crate::history::{IncidentObservation, Observation, Operation};
 use crate::sos::records::AlarmLine;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use proto::IncidentId;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The emergencies of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct IncidentFigures {
+pub struct IncidentStats {
     /// Number of emergencies.
     pub raised: usize,
     /// How many of them the dispatch centre got.
@@ -19,15 +19,15 @@ pub struct IncidentFigures {
     /// How many were closed by an agent.
     pub closed: usize,
     /// Time from a tap to its first response, in milliseconds, for taps while no fault was active.
-    pub response_ms: Spread,
-    /// The same for all other taps.
-    pub response_in_faults_ms: Spread,
+    pub response_ms: Distribution,
+    /// Like `response_ms`, for taps during faults.
+    pub response_in_faults_ms: Distribution,
     /// Time from the first tap to the request at the dispatch centre, in milliseconds, while no
     /// fault was active.
-    pub report_ms: Spread,
+    pub report_ms: Distribution,
 }
 
-impl IncidentFigures {
+impl IncidentStats {
     /// Computes the figures. `disturbed` says whether a fault was active at a time, in milliseconds
     /// of the run.
     pub fn of(
@@ -69,8 +69,8 @@ impl IncidentFigures {
             let sent_ms = *taps.get(&(*incident, 0))?;
             (!disturbed(sent_ms)).then(|| at_ms.saturating_sub(sent_ms) as f64)
         });
-        let report_ms = Spread::of(reports.collect());
-        let [response_ms, response_in_faults_ms] = responses.map(Spread::of);
+        let report_ms = Distribution::of(reports.collect());
+        let [response_ms, response_in_faults_ms] = responses.map(Distribution::of);
         Self {
             raised: raised.len(),
             reported: first.count(),
@@ -85,7 +85,7 @@ impl IncidentFigures {
     /// Returns the rows of a table.
     pub(crate) fn rows(&self) -> Vec<[String; 2]> {
         let Self { raised, reported, called, closed, .. } = self;
-        let spread = |Spread { n, p50, p99, max, .. }: &Spread| {
+        let spread = |Distribution { n, p50, p99, max, .. }: &Distribution| {
             format!("p50 {p50:.0} ms, p99 {p99:.0} ms, max {max:.0} ms ({n})")
         };
         let mut rows = vec![[
@@ -124,7 +124,7 @@ mod tests {
             seen(9_000, IncidentObservation::CloseAcked { incident: id(1), taps: 1 }),
         ];
         let alarms = [AlarmLine { incident: id(1), round: 0, at_ms: 160 }];
-        let figures = IncidentFigures::of(&history, &alarms, |at_ms| at_ms >= 500);
+        let figures = IncidentStats::of(&history, &alarms, |at_ms| at_ms >= 500);
         assert_eq!((figures.response_ms.max, figures.response_in_faults_ms.max), (30.0, 400.0));
         assert_eq!((figures.report_ms.n, figures.report_ms.max), (1, 60.0));
         let rows = figures.rows();

@@ -4,7 +4,7 @@
 
 mod decisions;
 mod events;
-pub(crate) mod harm;
+pub(crate) mod faults;
 mod incidents;
 mod payments;
 mod phones;
@@ -13,23 +13,23 @@ mod regions;
 mod summary;
 mod table;
 
-pub use decisions::Decisions;
-pub use events::EventFigures;
-pub use harm::Harm;
-pub use incidents::IncidentFigures;
-pub use payments::PaymentFigures;
-pub use phones::PhoneFigures;
-pub use regions::RegionFigures;
+pub use decisions::DecisionLatencies;
+pub use events::EventStats;
+pub use faults::FaultReport;
+pub use incidents::IncidentStats;
+pub use payments::PaymentStats;
+pub use phones::PhoneBackupStats;
+pub use regions::RegionLossStats;
 
 use crate::checker::Violation;
 use crate::checker::liveness::Coverage;
-use crate::city::travel::Assumption;
+use crate::city::travel::StraightLineModel;
 use crate::clients::context::Habits;
-use crate::clients::counters::{ClientCounters, Count, HOPS};
-use crate::clients::workload::Ended;
+use crate::clients::counters::{ClientCounters, Counter, HOPS};
+use crate::clients::workload::WorkloadOutcome;
 use crate::history::{AtEnd, Observation, Operation, Read, Step};
 use crate::nodes::metrics::Counters;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use proto::{BookingId, TripId};
 use roads::demand::Published;
 use serde::Serialize;
@@ -40,7 +40,7 @@ pub const NEVER_DECIDED_MS: u64 = 60_000;
 
 /// The settings of a run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Run {
+pub struct RunSettings {
     /// The city's name.
     pub city: String,
     /// The seed of all random choices.
@@ -56,7 +56,7 @@ pub struct Run {
     /// Wall milliseconds between two pings of a car.
     pub ping_period_ms: u64,
     /// The nodes' assumption for straight-line estimates.
-    pub assumption: Assumption,
+    pub assumption: StraightLineModel,
     /// The cells that were split, as text.
     pub split_cells: Vec<String>,
     /// The seeded bug.
@@ -65,18 +65,18 @@ pub struct Run {
 
 /// Decision latency, waiting times, and the share of riders served.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Service {
+pub struct ServiceStats {
     /// Requests by the final state of their booking. `NEVER_ACKED` counts those without a booking.
     pub by_state: BTreeMap<String, usize>,
     /// From the rider's POST to the first offer received by a driver, in wall milliseconds.
-    pub decision_ms: Spread,
+    pub decision_ms: Distribution,
     /// The parts of the decision latency.
-    pub decisions: Decisions,
+    pub decisions: DecisionLatencies,
     /// Bookings that never had an offer. `decision_ms` counts each with a minute.
     pub never_offered: usize,
     /// From the rider's POST until the car is at the pickup, in city seconds. Counts only riders
     /// whom a car reached.
-    pub wait_s: Spread,
+    pub wait_s: Distribution,
     /// Mean wait over all requests, in city seconds. A rider who was not picked up in time counts
     /// with their maximum wait.
     pub penalised_s: f64,
@@ -88,7 +88,7 @@ pub struct Service {
 
 /// How requests were distributed over the nodes.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct Traffic {
+pub struct TrafficStats {
     /// Tries by outcome.
     pub outcomes: BTreeMap<String, u64>,
     /// Tries that were told to retry (503, 429).
@@ -97,7 +97,7 @@ pub struct Traffic {
     pub no_response: u64,
     /// Requests by number of forwards (0, 1, 2, more), while the ring was stable.
     pub hops_stable: [u64; HOPS],
-    /// The same while the ring changed: from a kill until the node was back.
+    /// Like `hops_stable`, while the ring changed: from a kill until the node was back.
     pub hops_changing: [u64; HOPS],
     /// Share of the requests that each node received, in percent.
     pub taken_pct: Vec<f64>,
@@ -127,7 +127,7 @@ pub struct CityRides {
 
 /// Bills of completed rides beside the prices that were shown before.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
-pub struct Bills {
+pub struct BillStats {
     /// Number of bills.
     pub compared: usize,
     /// Bills within the shown price range.
@@ -139,7 +139,7 @@ pub struct Bills {
 
 /// Figures that only nodes can count.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
-pub struct Nodes {
+pub struct NodeStats {
     /// Holds that a driver's record refused.
     pub holds_refused: Option<f64>,
     /// Bookings that got a driver.
@@ -154,7 +154,7 @@ pub struct Nodes {
     pub forwards: Option<f64>,
 }
 
-impl Nodes {
+impl NodeStats {
     /// Reads the figures from the sum of all nodes' counters.
     pub fn of(counters: &Counters) -> Self {
         let kind = |kind: &str| {
@@ -181,33 +181,33 @@ impl Nodes {
 /// The results of a run.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Report {
-    pub run: Run,
+    pub run: RunSettings,
     /// How the run ended, and how long it took.
-    pub ended: Ended,
+    pub ended: WorkloadOutcome,
     /// What was done to the nodes.
-    pub harm: Harm,
+    pub harm: FaultReport,
     /// How riders were served.
-    pub service: Service,
+    pub service: ServiceStats,
     /// How many bookings the liveness invariant covered. `None` in a comparison of policies.
     pub liveness: Option<Coverage>,
     /// The rides of each city. Empty if the run has no city with a document.
     pub cities: Vec<CityRides>,
     /// How riders paid. `None` if no ride was paid by card.
-    pub payments: Option<PaymentFigures>,
+    pub payments: Option<PaymentStats>,
     /// The emergencies. `None` if the run has none.
-    pub incidents: Option<IncidentFigures>,
+    pub incidents: Option<IncidentStats>,
     /// The events that a consumer received. `None` if there was none.
-    pub events: Option<EventFigures>,
+    pub events: Option<EventStats>,
     /// The copies of trips on phones. `None` if phones store none.
-    pub phones: Option<PhoneFigures>,
+    pub phones: Option<PhoneBackupStats>,
     /// The loss of a region. `None` if the run has one region.
-    pub regions: Option<RegionFigures>,
+    pub regions: Option<RegionLossStats>,
     /// The bills of the rides. `None` if they were not compared.
-    pub bills: Option<Bills>,
+    pub bills: Option<BillStats>,
     /// How requests were distributed.
-    pub traffic: Traffic,
+    pub traffic: TrafficStats,
     /// The nodes' own counters.
-    pub nodes: Nodes,
+    pub nodes: NodeStats,
     /// Refused holds for each assignment.
     pub refused_holds_per_assignment: Option<f64>,
     /// Published results of others for this demand, with the fleet size nearest to this one.
@@ -228,12 +228,12 @@ pub struct Report {
 
 /// Everything that a report is computed from.
 #[derive(Debug)]
-pub struct Sources<'a> {
-    pub run: Run,
+pub struct ReportInputs<'a> {
+    pub run: RunSettings,
     /// How the run ended, and how long it took.
-    pub ended: Ended,
+    pub ended: WorkloadOutcome,
     /// What was done to the nodes.
-    pub harm: Harm,
+    pub harm: FaultReport,
     /// How riders and drivers behaved.
     pub habits: Habits,
     pub counters: &'a ClientCounters,
@@ -251,11 +251,12 @@ pub struct Sources<'a> {
 
 impl Report {
     /// Computes the figures.
-    pub fn of(sources: Sources<'_>) -> Self {
-        let Sources { run, ended, harm, habits, counters, seen, at_end, node_counters, .. } =
-            sources;
+    pub fn of(sources: ReportInputs<'_>) -> Self {
+        let ReportInputs {
+            run, ended, harm, habits, counters, seen, at_end, node_counters, ..
+        } = sources;
         let service = service(run.requests, &habits, seen, at_end);
-        let nodes = Nodes::of(node_counters);
+        let nodes = NodeStats::of(node_counters);
         let violations = sources.violations;
         let void = if run.requests == 0 || service.served_share == 0.0 {
             Some("no ride was completed, so there was nothing to check".into())
@@ -263,7 +264,7 @@ impl Report {
             None
         };
         let is_clean = violations.is_empty() && void.is_none() && ended.stuck_riders == 0;
-        let green = is_clean && harm.wrongs().is_empty();
+        let green = is_clean && harm.problems().is_empty();
         Self {
             service,
             liveness: None,
@@ -277,7 +278,7 @@ impl Report {
             traffic: traffic(counters),
             refused_holds_per_assignment: nodes.refused_per_assignment(),
             nodes,
-            references: beside(sources.references, run.fleet),
+            references: nearest_references(sources.references, run.fleet),
             page_opened: None,
             run,
             ended,
@@ -290,7 +291,7 @@ impl Report {
     }
 
     /// Makes the run RED if it served less than this share of its riders.
-    pub(crate) fn requiring(mut self, served_min: Option<f64>) -> Self {
+    pub(crate) fn require_served_share(mut self, served_min: Option<f64>) -> Self {
         self.served_min = served_min;
         self.green &= self.shortfall().is_none();
         self
@@ -306,7 +307,7 @@ impl Report {
 }
 
 /// Keeps the references with the nearest fleet size.
-fn beside(references: Vec<Published>, fleet: usize) -> Vec<Published> {
+fn nearest_references(references: Vec<Published>, fleet: usize) -> Vec<Published> {
     let apart = |reference: &Published| (reference.fleet as usize).abs_diff(fleet);
     let nearest = references.iter().map(apart).min();
     references.into_iter().filter(|reference| Some(apart(reference)) == nearest).collect()
@@ -317,7 +318,7 @@ fn service(
     habits: &Habits,
     observations: &[Observation],
     at_end: &AtEnd,
-) -> Service {
+) -> ServiceStats {
     let mut requested: BTreeMap<BookingId, u64> = BTreeMap::new();
     let mut offered: BTreeMap<BookingId, u64> = BTreeMap::new();
     // If the response to an accept was lost, only the trip's record names its booking.
@@ -375,13 +376,13 @@ fn service(
     let share = |n: usize| n as f64 / requests.max(1) as f64;
     let by_state = by_state(requests, requested.keys(), at_end);
     let served = ["COMPLETED", "PAID"].iter().filter_map(|state| by_state.get(*state)).sum();
-    Service {
+    ServiceStats {
         by_state,
-        decision_ms: Spread::of(decision_ms),
-        decisions: Decisions::of(observations),
+        decision_ms: Distribution::of(decision_ms),
+        decisions: DecisionLatencies::of(observations),
         penalised_s,
         never_offered,
-        wait_s: Spread::of(wait_s),
+        wait_s: Distribution::of(wait_s),
         served_share: share(served),
         in_time_share: share(in_time),
     }
@@ -413,16 +414,16 @@ fn by_state<'a>(
     by_state
 }
 
-fn traffic(counters: &ClientCounters) -> Traffic {
-    let percent = |counts: &[Count]| -> Vec<f64> {
-        let total = counts.iter().map(Count::get).sum::<u64>().max(1) as f64;
+fn traffic(counters: &ClientCounters) -> TrafficStats {
+    let percent = |counts: &[Counter]| -> Vec<f64> {
+        let total = counts.iter().map(Counter::get).sum::<u64>().max(1) as f64;
         counts.iter().map(|count| count.get() as f64 * 100.0 / total).collect()
     };
     let served = counters.served();
     let total = served.values().sum::<u64>().max(1) as f64;
     let served_pct = served.into_iter().map(|(node, n)| (node, n as f64 * 100.0 / total));
     let (hops_stable, hops_changing) = counters.hops();
-    Traffic {
+    TrafficStats {
         outcomes: counters.outcomes(),
         retries: counters.retries.get(),
         no_response: counters.no_response.get(),
@@ -443,7 +444,7 @@ mod tests {
 
     #[test]
     fn refused_holds_are_counted_for_each_assignment() {
-        let of = |text: &str| Nodes::of(&Counters::parse(text)).refused_per_assignment();
+        let of = |text: &str| NodeStats::of(&Counters::parse(text)).refused_per_assignment();
         assert_eq!(of("hansom_holds_refused_total 3\nhansom_assignments_total 30\n"), Some(0.1));
         assert_eq!(of("hansom_holds_refused_total 3\nhansom_assignments_total 0\n"), None);
     }

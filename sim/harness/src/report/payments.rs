@@ -1,7 +1,7 @@
 //! How riders paid, and how long it took.
 
 use crate::payments::records::PaymentsAtEnd;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use api::PaymentStatus;
 use proto::PaymentId;
 use serde::Serialize;
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 /// The payments of a run.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct PaymentFigures {
+pub struct PaymentStats {
     /// Payments whose card was charged.
     pub paid: usize,
     pub cash: usize,
@@ -19,12 +19,12 @@ pub struct PaymentFigures {
     pub declines: u64,
     pub refunds: usize,
     /// Time from the end of a trip until its payment was paid, in milliseconds.
-    pub paid_after_ms: Spread,
-    /// The same for payments without a fault of the provider and without a decline.
-    pub smooth_ms: Spread,
+    pub paid_after_ms: Distribution,
+    /// Like `paid_after_ms`, for payments without a fault of the provider and without a decline.
+    pub smooth_ms: Distribution,
 }
 
-impl PaymentFigures {
+impl PaymentStats {
     /// Computes the figures.
     pub fn of(at_end: &PaymentsAtEnd) -> Self {
         let smooth = at_end.statement.charges.iter().filter(|line| line.smooth);
@@ -59,8 +59,8 @@ impl PaymentFigures {
             unpaid,
             declines: at_end.statement.declines,
             refunds: at_end.statement.refunds.len(),
-            paid_after_ms: Spread::of(all_ms),
-            smooth_ms: Spread::of(smooth_ms),
+            paid_after_ms: Distribution::of(all_ms),
+            smooth_ms: Distribution::of(smooth_ms),
         }
     }
 
@@ -69,7 +69,7 @@ impl PaymentFigures {
         let Self { paid, cash, unpaid, declines, refunds, paid_after_ms, smooth_ms } = self;
         let unpaid = if *unpaid > 0 { format!(", {unpaid} not paid") } else { String::new() };
         let s = |ms: f64| ms / 1000.0;
-        let Spread { p50, p99, max, .. } = paid_after_ms;
+        let Distribution { p50, p99, max, .. } = paid_after_ms;
         [
             [
                 "payments".to_owned(),
@@ -136,7 +136,7 @@ mod tests {
             let line = ChargeLine { payment, intent: String::new(), money, at_ms: 1, smooth };
             at_end.statement.charges.push(line);
         }
-        let figures = PaymentFigures::of(&at_end);
+        let figures = PaymentStats::of(&at_end);
         assert_eq!((figures.paid, figures.cash, figures.unpaid), (2, 1, 1));
         assert_eq!((figures.paid_after_ms.max, figures.smooth_ms.max), (9_000.0, 300.0));
         let [payments, times] = figures.rows();

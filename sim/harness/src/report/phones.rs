@@ -1,24 +1,24 @@
 //! How well drivers' phones stored their trips.
 
 use crate::history::{Observation, Operation, PhoneObservation, Step};
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use proto::TripId;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// The copies of trips on phones.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct PhoneFigures {
+pub struct PhoneBackupStats {
     /// Steps of trips that were confirmed to drivers. The acceptance is one.
     pub steps: usize,
-    /// Those of them that reached the phone in a copy.
+    /// Confirmed steps that reached the phone in a copy.
     pub stored: usize,
     /// Share of the time of trips under way in which the phone had a copy, in percent.
     pub covered_pct: f64,
     /// Time from the response to a step until the phone had stored it, in milliseconds.
-    pub after_ms: Spread,
+    pub after_ms: Distribution,
     /// The length of a copy. There is one for each step.
-    pub bytes: Spread,
+    pub bytes: Distribution,
 }
 
 /// A trip, in milliseconds of the run.
@@ -50,7 +50,7 @@ fn step_of(what: &Operation) -> Option<(TripId, u32)> {
     Some((*trip, number))
 }
 
-impl PhoneFigures {
+impl PhoneBackupStats {
     /// Computes the figures.
     pub fn of(observations: &[Observation]) -> Self {
         let mut rides: BTreeMap<TripId, Ride> = BTreeMap::new();
@@ -101,8 +101,8 @@ impl PhoneFigures {
         Self {
             stored: after_ms.len(),
             covered_pct: covered_ms as f64 * 100.0 / under_way_ms.max(1) as f64,
-            after_ms: Spread::of(after_ms),
-            bytes: Spread::of(bytes),
+            after_ms: Distribution::of(after_ms),
+            bytes: Distribution::of(bytes),
             ..figures
         }
     }
@@ -157,7 +157,7 @@ mod tests {
             (2_000, Operation::StepAcked { trip, driver, step: Step::End }),
         ];
         let seen = seen.map(|(at_ms, operation)| Observation { at_ms, operation });
-        let figures = PhoneFigures::of(&seen);
+        let figures = PhoneBackupStats::of(&seen);
         assert_eq!((figures.steps, figures.stored, figures.covered_pct), (4, 3, 90.0));
         assert_eq!((figures.after_ms.p50, figures.after_ms.max), (20.0, 100.0));
         assert_eq!((figures.bytes.n, figures.bytes.mean), (2, 800.0));

@@ -2,7 +2,7 @@
 //! a line every few seconds. So a run of minutes is never silent.
 
 use crate::clients::client::Client;
-use crate::clients::counters::{ClientCounters, Count};
+use crate::clients::counters::{ClientCounters, Counter};
 use api::Addresses;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::convert::Infallible;
@@ -11,12 +11,12 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// How often the progress is updated.
-const EVERY: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 /// Without a terminal, one line is printed for this many updates.
-const LINE_EVERY: u32 = 10;
+const UPDATES_PER_LOG_LINE: u32 = 10;
 /// How long to wait for a node's member list. Without a response, the last number of members is
 /// shown.
-const MEMBERS_WITHIN: Duration = Duration::from_millis(300);
+const MEMBERS_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The progress display.
 #[derive(Debug)]
@@ -46,13 +46,13 @@ impl Progress {
     }
 
     /// Returns a handle for printing messages while the display is active.
-    pub(crate) fn voice(&self) -> Voice {
-        Voice(self.bar.clone())
+    pub(crate) fn printer(&self) -> Printer {
+        Printer(self.bar.clone())
     }
 
     /// Updates the display until it is dropped.
     pub(crate) async fn show(&mut self) -> Infallible {
-        let mut ticks = tokio::time::interval(EVERY);
+        let mut ticks = tokio::time::interval(REFRESH_INTERVAL);
         let mut round = 0u32;
         loop {
             ticks.tick().await;
@@ -61,15 +61,15 @@ impl Progress {
             let message = self.message();
             self.bar.set_position(self.counters.ended.get());
             self.bar.set_message(message.clone());
-            if self.bar.is_hidden() && round.is_multiple_of(LINE_EVERY) {
-                say(&format!("{} ended | {message}", self.counters.ended.get()));
+            if self.bar.is_hidden() && round.is_multiple_of(UPDATES_PER_LOG_LINE) {
+                print_status(&format!("{} ended | {message}", self.counters.ended.get()));
             }
         }
     }
 
     async fn probe_members(&mut self, node: usize) {
-        let requested = timeout(MEMBERS_WITHIN, self.client.text_of(node, "/v1/cluster")).await;
-        if let Ok(Ok(text)) = requested
+        let response = timeout(MEMBERS_TIMEOUT, self.client.get_text(node, "/v1/cluster")).await;
+        if let Ok(Ok(text)) = response
             && let Ok(cluster) = serde_json::from_str::<Addresses>(&text)
         {
             self.alive = cluster.members.len();
@@ -78,10 +78,10 @@ impl Progress {
 
     fn message(&self) -> String {
         let counters = &self.counters;
-        let requested = &counters.taken;
-        let total: u64 = requested.iter().map(Count::get).sum::<u64>().max(1);
-        let share = |count: &Count| format!("{}", count.get() * 100 / total);
-        let load: Vec<String> = requested.iter().map(share).collect();
+        let per_node = &counters.taken;
+        let total: u64 = per_node.iter().map(Counter::get).sum::<u64>().max(1);
+        let share = |count: &Counter| format!("{}", count.get() * 100 / total);
+        let load: Vec<String> = per_node.iter().map(share).collect();
         format!(
             "booked {} assigned {} on trip {} completed {} | RETRY {} | alive {}/{} | load % {}",
             counters.booked.get(),
@@ -103,12 +103,12 @@ impl Progress {
 
 /// Prints single messages above the bar.
 #[derive(Debug)]
-pub(crate) struct Voice(pub(crate) ProgressBar);
+pub(crate) struct Printer(pub(crate) ProgressBar);
 
-impl Voice {
-    pub(crate) fn say(&self, sentence: &str) {
+impl Printer {
+    pub(crate) fn print_status(&self, sentence: &str) {
         if self.0.is_hidden() {
-            say(sentence);
+            print_status(sentence);
         } else {
             self.0.println(sentence);
         }
@@ -116,6 +116,6 @@ impl Voice {
 }
 
 /// Prints a line to stderr. Ignores errors, because such messages are not essential.
-pub(crate) fn say(line: &str) {
+pub(crate) fn print_status(line: &str) {
     roads::print_message(line);
 }

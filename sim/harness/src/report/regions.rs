@@ -2,22 +2,22 @@
 
 use crate::checker::Violation;
 use crate::checker::lost_region::LostRegion;
-use crate::history::{Observation, Operation, PhoneObservation, Shown};
-use crate::stats::Spread;
+use crate::history::{Observation, ObservedState, Operation, PhoneObservation};
+use crate::stats::Distribution;
 use api::Drill;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// The loss of a region, and what the next one restored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct RegionFigures {
+pub struct RegionLossStats {
     /// When the region lost all nodes and disks, in milliseconds after the first request.
     pub lost_at_ms: u64,
     /// Trips that were under way then.
     pub under_way: usize,
-    /// Those of which a phone had a copy.
+    /// Trips under way of which a phone had a copy.
     pub stored: usize,
-    /// Those of the stored ones that the next region has restored.
+    /// Stored trips that the next region has restored.
     pub restored: usize,
     /// How often a driver had two trips, or a booking two drivers.
     pub twice: usize,
@@ -27,14 +27,14 @@ pub struct RegionFigures {
     pub booked_again: usize,
     /// Time from the operator's order to take over the city until a restored trip was readable, in
     /// milliseconds.
-    pub readable_ms: Spread,
+    pub readable_ms: Distribution,
     /// The result of a drill before the loss. `None` if there was none.
     pub drill: Option<Drill>,
     /// Trips of the drill whose copies did not open, as the metrics of the nodes count them.
     pub drill_unreadable: f64,
 }
 
-impl RegionFigures {
+impl RegionLossStats {
     /// Computes the figures. `lost_at_ms` and `taken_ms` are when the region was lost, in
     /// milliseconds after the first request, and when the next one took over, in milliseconds of
     /// the run.
@@ -49,7 +49,7 @@ impl RegionFigures {
         };
         let mut shown: BTreeMap<&str, u64> = BTreeMap::new();
         for Observation { at_ms, operation } in observations.iter().skip_while(moved) {
-            if let Operation::Shown(Shown { record, .. }) = operation {
+            if let Operation::Shown(ObservedState { record, .. }) = operation {
                 shown.entry(record).or_insert(*at_ms);
             }
         }
@@ -68,7 +68,7 @@ impl RegionFigures {
             twice: violations.iter().filter(twice).count(),
             came_back: lost.came_back.len(),
             booked_again: lost.booked_again.len(),
-            readable_ms: Spread::of(readable.collect()),
+            readable_ms: Distribution::of(readable.collect()),
             drill: None,
             drill_unreadable: 0.0,
         }
@@ -78,7 +78,7 @@ impl RegionFigures {
     pub(crate) fn rows(&self) -> Vec<[String; 2]> {
         let Self { lost_at_ms, under_way, stored, restored, twice, came_back, .. } = self;
         let restored_pct = *restored as f64 * 100.0 / (*stored).max(1) as f64;
-        let Spread { p50, p99, max, .. } = self.readable_ms;
+        let Distribution { p50, p99, max, .. } = self.readable_ms;
         let mut rows = vec![
             [
                 "region 1 lost all nodes and disks".to_owned(),
@@ -126,7 +126,7 @@ mod tests {
     fn a_trip_is_readable_when_the_next_region_first_shows_it() {
         let trip = TripId::generate(Slot(1), WallMs(1), 1);
         let shown = || {
-            Operation::Shown(Shown {
+            Operation::Shown(ObservedState {
                 record: format!("trip {trip}"),
                 sent_ms: 0,
                 step: 1,
@@ -142,7 +142,7 @@ mod tests {
         let seen = seen.map(|(at_ms, operation)| Observation { at_ms, operation });
         let trips = std::collections::BTreeSet::from([trip]);
         let lost = LostRegion { stored: trips.clone(), restored: trips, ..LostRegion::default() };
-        let figures = RegionFigures::of(&seen, &lost, &[], (2_000, 3_000));
+        let figures = RegionLossStats::of(&seen, &lost, &[], (2_000, 3_000));
         assert_eq!((figures.readable_ms.n, figures.readable_ms.p50), (1, 2_500.0));
         assert!(figures.rows()[1][1].starts_with("1 trips (100.00 %), 0 twice; 0 finished"));
     }

@@ -2,8 +2,8 @@
 //! what was broken on purpose, how soon service returned, what riders experienced, and what the
 //! checker proved. `hansom demo --details` prints the whole table.
 
-use super::harm::{Harm, times};
-use super::{CityRides, IncidentFigures, PaymentFigures, RegionFigures, Report};
+use super::faults::{FaultReport, failover_times};
+use super::{CityRides, IncidentStats, PaymentStats, RegionLossStats, Report};
 use crate::nodes::takeover::FirstSuccess;
 use proto::record::pricing::fare::{Currency, money};
 
@@ -15,21 +15,21 @@ fn seconds(ms: f64) -> String {
 }
 
 /// Says how soon the partitions that a failed node led were served again.
-fn service_back<'a>(led: impl IntoIterator<Item = &'a FirstSuccess>) -> String {
-    match times(led) {
+fn recovery_text<'a>(led: impl IntoIterator<Item = &'a FirstSuccess>) -> String {
+    match failover_times(led) {
         (_, never @ 1..) => format!("{never} of its partitions were NOT served again"),
         (spread, _) if spread.n == 0 => "it led no partition that was watched".to_owned(),
         (spread, _) => format!("service was back within {}", seconds(spread.max)),
     }
 }
 
-fn faults(harm: &Harm, regions: Option<&RegionFigures>) -> Vec<String> {
+fn faults(harm: &FaultReport, regions: Option<&RegionLossStats>) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(kill) = &harm.kill {
-        lines.push(format!("node {} was killed: {}", kill.node, service_back(&kill.led)));
+        lines.push(format!("node {} was killed: {}", kill.node, recovery_text(&kill.led)));
     }
     if let Some(disk) = &harm.disk {
-        let back = service_back(&disk.led);
+        let back = recovery_text(&disk.led);
         lines.push(format!("node {} lost its disk: {back}", disk.node));
         lines.push(match disk.whole_after_ms {
             Some(ms) => {
@@ -43,7 +43,7 @@ fn faults(harm: &Harm, regions: Option<&RegionFigures>) -> Vec<String> {
         });
     }
     if let Some(kills) = &harm.kills {
-        let back = service_back(kills.each.iter().flat_map(|kill| &kill.led));
+        let back = recovery_text(kills.each.iter().flat_map(|kill| &kill.led));
         lines.push(format!("{} nodes were killed, one after another: {back}", kills.each.len()));
     }
     if let Some(all) = &harm.all {
@@ -52,7 +52,7 @@ fn faults(harm: &Harm, regions: Option<&RegionFigures>) -> Vec<String> {
             "all nodes were killed at once: service was back {back} after their start"
         ));
     }
-    if let Some(RegionFigures { under_way, stored, restored, readable_ms, .. }) = regions {
+    if let Some(RegionLossStats { under_way, stored, restored, readable_ms, .. }) = regions {
         lines.push(format!("region 1 lost all nodes and disks, with {under_way} trips under way"));
         lines.push(format!(
             "region 2 restored {restored} of the {stored} trips that phones had stored, within {}",
@@ -86,14 +86,14 @@ impl Report {
             self.ended.wall_ms as f64 / 1_000.0,
             run.seed
         );
-        let mut violations = faults(&self.harm, self.regions.as_ref());
-        violations
+        let mut injected = faults(&self.harm, self.regions.as_ref());
+        injected
             .extend(run.seeded.iter().map(|bug| format!("the nodes have the seeded bug {bug}")));
         let sections: [Section; 4] = [
             ("The run", vec![setting]),
-            ("Broken on purpose", violations),
+            ("Broken on purpose", injected),
             ("Riders", self.riders()),
-            ("The checker", self.proved()),
+            ("The checker", self.check_lines()),
         ];
         let rows = sections.into_iter().flat_map(|(heading, lines)| {
             let headings = std::iter::once(heading).chain(std::iter::repeat(""));
@@ -114,7 +114,7 @@ impl Report {
             format!("{} {currency} in {city}", money(*total_minor, decimals))
         };
         let revenue: Vec<String> = self.cities.iter().map(revenue).collect();
-        if let Some(PaymentFigures { paid, cash, unpaid, .. }) = &self.payments {
+        if let Some(PaymentStats { paid, cash, unpaid, .. }) = &self.payments {
             let unpaid = if *unpaid > 0 { format!(", {unpaid} did not") } else { String::new() };
             let sums = if revenue.is_empty() {
                 revenue.concat()
@@ -123,7 +123,7 @@ impl Report {
             };
             lines.push(format!("{paid} paid by card, {cash} in cash{unpaid}{sums}"));
         }
-        if let Some(IncidentFigures { raised: raised @ 1.., reported, .. }) = &self.incidents {
+        if let Some(IncidentStats { raised: raised @ 1.., reported, .. }) = &self.incidents {
             lines.push(format!(
                 "{raised} pressed the emergency button; {reported} reached the dispatch centre"
             ));
@@ -131,7 +131,7 @@ impl Report {
         lines
     }
 
-    fn proved(&self) -> Vec<String> {
+    fn check_lines(&self) -> Vec<String> {
         if !self.green {
             return vec![self.verdict()];
         }

@@ -1,11 +1,11 @@
 //! The table at the end of a run. It is readable in a log, and every row is a figure with its unit.
 
 use super::{
-    Bills, CityRides, EventFigures, IncidentFigures, Nodes, PaymentFigures, PhoneFigures,
-    RegionFigures, Report, Run, Service, Traffic,
+    BillStats, CityRides, EventStats, IncidentStats, NodeStats, PaymentStats, PhoneBackupStats,
+    RegionLossStats, Report, RunSettings, ServiceStats, TrafficStats,
 };
 use crate::checker::Violation;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use comfy_table::{ContentArrangement, Table, presets};
 use proto::record::pricing::fare::{Currency, money};
 use std::collections::BTreeMap;
@@ -61,7 +61,7 @@ impl Report {
         let mut rows = Vec::new();
         let mut row = |name: &str, value: String| rows.push([name.to_owned(), value]);
         self.run_rows(&mut row);
-        for [name, value] in self.regions.iter().flat_map(RegionFigures::rows) {
+        for [name, value] in self.regions.iter().flat_map(RegionLossStats::rows) {
             row(&name, value);
         }
         self.service.rows(&mut row);
@@ -73,19 +73,19 @@ impl Report {
             let revenue = money(*total_minor, decimals);
             row(&format!("rides in {city}"), format!("{rides}, revenue {revenue} {currency}"));
         }
-        for [name, value] in self.payments.iter().flat_map(PaymentFigures::rows) {
+        for [name, value] in self.payments.iter().flat_map(PaymentStats::rows) {
             row(&name, value);
         }
-        for [name, value] in self.incidents.iter().flat_map(IncidentFigures::rows) {
+        for [name, value] in self.incidents.iter().flat_map(IncidentStats::rows) {
             row(&name, value);
         }
-        for [name, value] in self.events.iter().flat_map(EventFigures::rows) {
+        for [name, value] in self.events.iter().flat_map(EventStats::rows) {
             row(&name, value);
         }
-        for [name, value] in self.phones.iter().flat_map(PhoneFigures::rows) {
+        for [name, value] in self.phones.iter().flat_map(PhoneBackupStats::rows) {
             row(&name, value);
         }
-        if let Some(Bills { compared, within, measured }) = self.bills {
+        if let Some(BillStats { compared, within, measured }) = self.bills {
             let within = within as f64 * 100.0 / compared.max(1) as f64;
             let value = format!("{within:.1} % of {compared}; {measured} with a measured distance");
             row("bills within the shown price range", value);
@@ -112,7 +112,7 @@ impl Report {
     }
 
     fn run_rows(&self, row: &mut impl FnMut(&str, String)) {
-        let Run {
+        let RunSettings {
             city,
             seed,
             speed,
@@ -186,12 +186,12 @@ impl Report {
         }
         why.extend(self.void.clone());
         why.extend(self.shortfall());
-        why.extend(self.harm.wrongs());
+        why.extend(self.harm.problems());
         format!("RED: {}", why.join("; "))
     }
 }
 
-impl Service {
+impl ServiceStats {
     fn rows(&self, row: &mut impl FnMut(&str, String)) {
         let states: Vec<String> =
             self.by_state.iter().map(|(state, n)| format!("{state} {n}")).collect();
@@ -204,7 +204,7 @@ impl Service {
                 self.in_time_share * 100.0
             ),
         );
-        let Spread { n: _, mean: _, p50, p95, p99, max } = self.decision_ms;
+        let Distribution { n: _, mean: _, p50, p95, p99, max } = self.decision_ms;
         row(
             "decision, POST to first offer received",
             format!(
@@ -214,7 +214,7 @@ impl Service {
             ),
         );
         self.decisions.rows(row);
-        let Spread { n, mean, p50, p95, .. } = self.wait_s;
+        let Distribution { n, mean, p50, p95, .. } = self.wait_s;
         row(
             "wait, POST to car at pickup",
             format!(
@@ -226,7 +226,7 @@ impl Service {
     }
 }
 
-impl Nodes {
+impl NodeStats {
     fn rows(&self, row: &mut impl FnMut(&str, String)) {
         let count = |n: Option<f64>| n.map_or("not counted".into(), |n| format!("{n:.0}"));
         let share = self.refused_per_assignment();
@@ -248,7 +248,7 @@ impl Nodes {
     }
 }
 
-impl Traffic {
+impl TrafficStats {
     fn rows(&self, row: &mut impl FnMut(&str, String)) {
         let hops = |[none, one, two, more]: [u64; 4]| {
             let beyond = if more > 0 { format!(", MORE {more}") } else { String::new() };

@@ -11,13 +11,13 @@ use proto::units::MonoMs;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long an agent takes until they take over an incident.
-const READS_MS: u64 = 1_000;
+const ACKNOWLEDGE_DELAY_MS: u64 = 1_000;
 /// How long an incident stays open at least. By then, the dispatch centre must have it.
-const OPEN_MS: u64 = 12_000;
+const OPEN_MIN_MS: u64 = 12_000;
 /// How long an agent thinks before they close an incident.
-const THINKS_MS: u64 = 1_000;
+const CLOSE_DELAY_MS: u64 = 1_000;
 /// The pause after a failed request.
-const PAUSE_MS: u64 = 500;
+const RETRY_DELAY_MS: u64 = 500;
 /// The task of calling the emergency number.
 const CALL_CENTRE: u8 = 3;
 
@@ -71,7 +71,7 @@ const fn rank(state: IncidentState) -> u8 {
 #[derive(Debug, Default)]
 pub struct Agent {
     cases: BTreeMap<IncidentId, Case>,
-    hurries: bool,
+    winding_down: bool,
     seen: Vec<IncidentObservation>,
 }
 
@@ -87,7 +87,7 @@ impl Agent {
 
     /// Lets the agent close everything at once, because the run ends.
     pub const fn hurry(&mut self) {
-        self.hurries = true;
+        self.winding_down = true;
     }
 
     /// Returns true if the agent knows no incident that is not closed.
@@ -121,10 +121,10 @@ impl Agent {
 
     /// Returns the next request, if one is due. [`Self::ended`] must follow.
     pub fn next(&mut self, now: MonoMs) -> Option<(IncidentId, Act)> {
-        let hurries = self.hurries;
+        let winding_down = self.winding_down;
         let due = self.cases.iter_mut().find_map(|(incident, case)| {
             case.next_at.filter(|at| *at <= now)?;
-            let act = case.next(now, hurries)?;
+            let act = case.next(now, winding_down)?;
             case.next_at = None;
             Some((*incident, act))
         });
@@ -146,7 +146,7 @@ impl Agent {
                 self.read(*row, now);
             }
             Outcome::Failed => {
-                case.next_at = Some(now.plus_ms(PAUSE_MS));
+                case.next_at = Some(now.plus_ms(RETRY_DELAY_MS));
                 if let Act::Close(_) = act {
                     // The agent reads it again.
                     case.read = None;
@@ -162,17 +162,17 @@ impl Case {
         Self { row, since: now, next_at, read: None, must_call: false, done: BTreeSet::new() }
     }
 
-    fn next(&mut self, now: MonoMs, hurries: bool) -> Option<Act> {
+    fn next(&mut self, now: MonoMs, winding_down: bool) -> Option<Act> {
         let open_ms = now.since(self.since);
         if self.row.state == IncidentState::Closed {
             return None;
         }
-        if hurries || open_ms >= OPEN_MS {
+        if winding_down || open_ms >= OPEN_MIN_MS {
             let (at, taps) = *self.read.get_or_insert((now, self.row.taps));
-            let thinks_ms = if hurries { 0 } else { THINKS_MS };
+            let thinks_ms = if winding_down { 0 } else { CLOSE_DELAY_MS };
             return (now.since(at) >= thinks_ms).then_some(Act::Close(taps));
         }
-        if self.row.state == IncidentState::Open && open_ms >= READS_MS {
+        if self.row.state == IncidentState::Open && open_ms >= ACKNOWLEDGE_DELAY_MS {
             return Some(Act::Acknowledge);
         }
         let mut tasks = self.row.tasks.iter().map(|task| task.task);

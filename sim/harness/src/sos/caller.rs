@@ -9,11 +9,11 @@ use proto::{IncidentId, TripId};
 use std::collections::BTreeSet;
 
 /// How long a phone records positions.
-const MOVES_MS: u64 = 10_000;
+const TRACKING_DURATION_MS: u64 = 10_000;
 /// When some callers press the button again, after the first time. Agents close incidents then.
-const AGAIN_MS: std::ops::Range<usize> = 9_000..15_000;
+const SECOND_TAP_DELAY_MS: std::ops::Range<usize> = 9_000..15_000;
 /// One of this many callers does.
-const AGAIN_IN: usize = 4;
+const SECOND_TAP_ONE_IN: usize = 4;
 /// How far a caller moves north between two positions, in ten-millionths of a degree: 5 m.
 const STEP_E7: i32 = 450;
 /// The shortest pause, if there is nothing to do at once.
@@ -44,9 +44,10 @@ impl CallerPlan {
     /// `below` returns a random number below the given one.
     pub fn random(number: usize, mut below: impl FnMut(usize) -> usize) -> Self {
         let breaks = number.is_multiple_of(2);
-        let is_again = below(AGAIN_IN) == 0 && !breaks;
-        let again_ms = is_again.then(|| (AGAIN_MS.start + below(AGAIN_MS.len())) as u64);
-        Self { moves_ms: MOVES_MS, again_ms, breaks }
+        let is_again = below(SECOND_TAP_ONE_IN) == 0 && !breaks;
+        let again_ms =
+            is_again.then(|| (SECOND_TAP_DELAY_MS.start + below(SECOND_TAP_DELAY_MS.len())) as u64);
+        Self { moves_ms: TRACKING_DURATION_MS, again_ms, breaks }
     }
 }
 
@@ -71,7 +72,7 @@ pub struct Caller {
     next_position: MonoMs,
     /// The taps that no response has confirmed, by the numbers of their entries.
     waiting: BTreeSet<u32>,
-    hurries: bool,
+    winding_down: bool,
     broke: bool,
     /// What happened since it was last taken.
     seen: Vec<IncidentObservation>,
@@ -95,7 +96,7 @@ impl Caller {
             began: now,
             next_position: now,
             waiting: BTreeSet::new(),
-            hurries: false,
+            winding_down: false,
             broke: false,
             seen: Vec::new(),
         }
@@ -114,10 +115,10 @@ impl Caller {
     /// Ends the positions, because the run ends. The phone sends a last one at once, so it soon
     /// learns that support has closed the incident.
     pub fn hurry(&mut self, wall: WallMs) {
-        if self.hurries || self.log.entries().is_empty() {
+        if self.winding_down || self.log.entries().is_empty() {
             return;
         }
-        self.hurries = true;
+        self.winding_down = true;
         self.plan.moves_ms = 0;
         self.plan.again_ms = None;
         self.walk();
@@ -139,7 +140,7 @@ impl Caller {
         }
         while self.next_position <= now && self.next_position.since(self.began) < self.plan.moves_ms
         {
-            self.next_position = self.next_position.plus_ms(self.log.position_every_ms(now));
+            self.next_position = self.next_position.plus_ms(self.log.position_interval_ms(now));
             self.walk();
             self.log.position(wall, self.at.into());
         }
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_told_to_hurry_only_sends_what_is_left() {
+    fn a_caller_who_winds_down_sends_only_pending_entries() {
         let mut caller =
             caller(CallerPlan { moves_ms: 10_000, again_ms: Some(9_000), breaks: false });
         act(&mut caller, 1_000, &receipt(2, IncidentState::Open));

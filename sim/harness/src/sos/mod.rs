@@ -30,9 +30,9 @@ use parking_lot::Mutex;
 use phone::Phones;
 use proto::units::{Clock, MonoMs, Point};
 use proto::{IncidentId, TripId};
-use reach::ReachWatch;
+use reach::ReachabilityProber;
 use readback::read_nodes;
-use rides::{Rides, spy};
+use rides::{Rides, check_driver_view};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,12 +43,12 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// How often to check whether the run ends.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long phones and agents may take to finish when the run ends.
-const FINISH_WITHIN_MS: u64 = 20_000;
+const FINISH_TIMEOUT_MS: u64 = 20_000;
 /// All nodes show the same this long after the last change.
-const MERGED_WITHIN_MS: u64 = 5_000;
-/// The most callers, and drivers whose apps are checked, at the same time. Each caller takes some
+const CONVERGENCE_TIMEOUT_MS: u64 = 5_000;
+/// Maximum number of callers, and drivers whose apps are checked, at the same time. Each caller takes some
 /// 20 s.
 const TASKS_MAX: usize = 1_024;
 
@@ -60,7 +60,7 @@ pub(crate) struct Emergencies {
     centre: Arc<CentreServer>,
     phones: Arc<Phones>,
     support: Support,
-    reach: ReachWatch,
+    reach: ReachabilityProber,
     http: reqwest::Client,
     history: Arc<History>,
     clock: Arc<dyn Clock>,
@@ -83,7 +83,7 @@ impl Emergencies {
         Ok(Self {
             phones: Arc::new(phones),
             support: Support::new(&listeners, Arc::clone(history), Arc::clone(clock), seed)?,
-            reach: ReachWatch::new(addresses.clone(), Arc::clone(history))?,
+            reach: ReachabilityProber::new(addresses.clone(), Arc::clone(history))?,
             http: reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(2)).build()?,
             addresses,
             listeners,
@@ -108,14 +108,14 @@ impl Emergencies {
     }
 
     async fn callers(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
-        let (hurry, hurries) = watch::channel(false);
+        let (hurry, winding_down) = watch::channel(false);
         let mut rng = SeededRng::of(self.seed, "emergencies");
         let mut rides = Rides::default();
         let mut tasks = JoinSet::new();
         let began = self.clock.mono();
         for (number, at_ms) in times_ms.enumerate() {
             while !over.load(Ordering::Relaxed) && self.clock.mono().since(began) < at_ms {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
             if over.load(Ordering::Relaxed) {
                 break;
@@ -123,15 +123,15 @@ impl Emergencies {
             while tasks.try_join_next().is_some() {}
             if tasks.len() < TASKS_MAX {
                 rides.update(&self.history);
-                self.raise(number, &mut rides, &mut rng, &hurries, &mut tasks);
+                self.raise(number, &mut rides, &mut rng, &winding_down, &mut tasks);
             }
         }
         while !over.load(Ordering::Relaxed) {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.support.hurry();
         let hurried = self.clock.mono();
-        while self.clock.mono().since(hurried) < FINISH_WITHIN_MS {
+        while self.clock.mono().since(hurried) < FINISH_TIMEOUT_MS {
             while tasks.try_join_next().is_some() {}
             if self.support.is_idle() {
                 hurry.send_replace(true);
@@ -139,7 +139,7 @@ impl Emergencies {
                     return;
                 }
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -149,7 +149,7 @@ impl Emergencies {
         number: usize,
         rides: &mut Rides,
         rng: &mut SeededRng,
-        hurries: &watch::Receiver<bool>,
+        winding_down: &watch::Receiver<bool>,
         tasks: &mut JoinSet<()>,
     ) {
         let ride = rides.take(rng);
@@ -161,11 +161,17 @@ impl Emergencies {
         let listeners = (self.listeners.node_count(), number);
         let caller = Caller::new(incident, listeners, (at, trip), plan, self.clock.mono());
         let rider = ride.map(|ride| ride.rider);
-        tasks.spawn(Arc::clone(&self.phones).call(caller, rider, hurries.clone()));
+        tasks.spawn(Arc::clone(&self.phones).call(caller, rider, winding_down.clone()));
         if let Some(ride) = ride {
             let history = Arc::clone(&self.history);
             let about = (ride, incident);
-            tasks.spawn(spy(self.http.clone(), self.addresses.clone(), history, about, rng.fork()));
+            tasks.spawn(check_driver_view(
+                self.http.clone(),
+                self.addresses.clone(),
+                history,
+                about,
+                rng.fork(),
+            ));
         }
     }
 
@@ -174,15 +180,15 @@ impl Emergencies {
     pub(crate) async fn records(&self, names: Vec<String>) -> IncidentsAtEnd {
         let finished = *self.finished.lock();
         let gone_ms = finished.map_or(0, |at| self.clock.mono().since(at));
-        sleep(Duration::from_millis(MERGED_WITHIN_MS.saturating_sub(gone_ms))).await;
-        let incidents = tapped(&self.history.read());
+        sleep(Duration::from_millis(CONVERGENCE_TIMEOUT_MS.saturating_sub(gone_ms))).await;
+        let incidents = raised_incidents(&self.history.read());
         let unread: BTreeMap<_, _> =
             names.iter().map(|name| (name.clone(), Read::NoResponse)).collect();
         let nodes = read_nodes(&self.listeners, names, &incidents, &self.clock).await;
         IncidentsAtEnd {
             nodes: nodes.unwrap_or(unread),
             alarms: self.alarms(),
-            reach: self.reach.so_far(),
+            reach: self.reach.snapshot(),
         }
     }
 
@@ -199,7 +205,7 @@ impl Emergencies {
 }
 
 /// Returns all incidents of a history.
-fn tapped(seen: &[Observation]) -> BTreeSet<IncidentId> {
+fn raised_incidents(seen: &[Observation]) -> BTreeSet<IncidentId> {
     let taps = seen.iter().filter_map(|Observation { operation, .. }| {
         let Operation::Incident(IncidentObservation::Tapped { incident, .. }) = operation else {
             return None;

@@ -17,8 +17,8 @@ use tokio::time::sleep;
 
 /// How long a phone waits for a connection, and for a response. Long before, it tries the next
 /// node.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
-const RESPONSE_WITHIN: Duration = Duration::from_millis(2_500);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// What all phones of callers share.
 #[derive(Debug)]
@@ -38,8 +38,8 @@ impl Phones {
         let http = reqwest::Client::builder()
             .no_proxy()
             .tcp_nodelay(true)
-            .connect_timeout(CONNECT_WITHIN)
-            .timeout(RESPONSE_WITHIN)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(RESPONSE_TIMEOUT)
             .build()?;
         Ok(Self { http, listeners, history, clock })
     }
@@ -49,11 +49,11 @@ impl Phones {
         self: Arc<Self>,
         mut caller: Caller,
         rider: Option<RiderId>,
-        hurries: watch::Receiver<bool>,
+        winding_down: watch::Receiver<bool>,
     ) {
         let mut responses: JoinSet<(SosRequest, SosResponse)> = JoinSet::new();
         loop {
-            if *hurries.borrow() {
+            if *winding_down.borrow() {
                 caller.hurry(self.clock.wall());
             }
             let step = caller.step(self.clock.mono(), self.clock.wall());

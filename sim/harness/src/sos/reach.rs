@@ -12,27 +12,27 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// The pause between two checks of a node. A killed node takes longer to come back.
-const PAUSE: Duration = Duration::from_millis(200);
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// A node that takes longer does not serve.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks all nodes.
 #[derive(Debug)]
-pub(super) struct ReachWatch {
+pub(super) struct ReachabilityProber {
     http: reqwest::Client,
     addresses: NodeAddresses,
     history: Arc<History>,
     reach: Mutex<Reach>,
 }
 
-impl ReachWatch {
+impl ReachabilityProber {
     pub(super) fn new(addresses: NodeAddresses, history: Arc<History>) -> reqwest::Result<Self> {
-        let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE_WITHIN).build()?;
+        let http = reqwest::Client::builder().no_proxy().timeout(RESPONSE_TIMEOUT).build()?;
         Ok(Self { http, addresses, history, reach: Mutex::default() })
     }
 
     /// Returns the results so far.
-    pub(super) fn so_far(&self) -> Reach {
+    pub(super) fn snapshot(&self) -> Reach {
         self.reach.lock().clone()
     }
 
@@ -58,7 +58,7 @@ impl ReachWatch {
                 let mut reach = self.reach.lock();
                 reach.served(node_index, from_ms, sent_ms);
             }
-            sleep(PAUSE).await;
+            sleep(PROBE_INTERVAL).await;
         }
     }
 }

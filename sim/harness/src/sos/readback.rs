@@ -1,7 +1,7 @@
 //! Reads all incidents back from each node.
 
 use crate::clients::addresses::{NodeAddresses, OneAddress};
-use crate::clients::client::client_of;
+use crate::clients::client::build_client;
 use crate::history::Read;
 use crate::sos::records::IncidentAtEnd;
 use api::client::{BuildError, Client, Failure, RetryPolicy};
@@ -11,13 +11,14 @@ use proto::{Code, IncidentId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The most reads of a node at the same time.
-const READERS: usize = 16;
+/// Maximum number of reads of a node at the same time.
+const READ_CONCURRENCY: usize = 16;
 /// The limits of each read. All faults have ended.
-const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 20, within_ms: 20_000, try_ms: 5_000 };
+const RETRY_POLICY: RetryPolicy =
+    RetryPolicy { tries: 20, timeout_ms: 20_000, attempt_timeout_ms: 5_000 };
 
 /// The incidents that a node shows.
-pub(crate) type Shown = BTreeMap<IncidentId, IncidentAtEnd>;
+pub(crate) type NodeIncidents = BTreeMap<IncidentId, IncidentAtEnd>;
 
 /// Reads these incidents from the node at each node index. `names` has their names.
 pub(crate) async fn read_nodes(
@@ -25,21 +26,27 @@ pub(crate) async fn read_nodes(
     names: Vec<String>,
     incidents: &BTreeSet<IncidentId>,
     clock: &Arc<dyn Clock>,
-) -> Result<BTreeMap<String, Read<Shown>>, BuildError> {
+) -> Result<BTreeMap<String, Read<NodeIncidents>>, BuildError> {
     let mut nodes = BTreeMap::new();
     for (node_index, name) in names.into_iter().enumerate() {
-        let api =
-            client_of(OneAddress(addresses.clone(), node_index), RETRY_POLICY, Arc::clone(clock))?;
+        let api = build_client(
+            OneAddress(addresses.clone(), node_index),
+            RETRY_POLICY,
+            Arc::clone(clock),
+        )?;
         nodes.insert(name, read_node(&api, incidents).await);
     }
     Ok(nodes)
 }
 
-async fn read_node(api: &Client, incidents: &BTreeSet<IncidentId>) -> Read<Shown> {
+async fn read_node(api: &Client, incidents: &BTreeSet<IncidentId>) -> Read<NodeIncidents> {
     let read = |incident: IncidentId| async move { (incident, read_one(api, incident).await) };
-    let reads: Vec<_> =
-        stream::iter(incidents.iter().copied()).map(read).buffer_unordered(READERS).collect().await;
-    let mut shown = Shown::new();
+    let reads: Vec<_> = stream::iter(incidents.iter().copied())
+        .map(read)
+        .buffer_unordered(READ_CONCURRENCY)
+        .collect()
+        .await;
+    let mut shown = NodeIncidents::new();
     for (incident, read) in reads {
         match read {
             Ok(Some(at_end)) => drop(shown.insert(incident, at_end)),

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// How long after a tap a driver's app reads the ride.
-const LOOKS_AFTER: Duration = Duration::from_secs(1);
+const LEAK_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// A trip that is under way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,14 +61,14 @@ impl Rides {
 }
 
 /// Reads what the app of a driver shows, and records it if it mentions the emergency of the rider.
-pub(super) async fn spy(
+pub(super) async fn check_driver_view(
     http: reqwest::Client,
     addresses: NodeAddresses,
     history: Arc<History>,
     (ride, incident): (Ride, IncidentId),
     mut rng: SeededRng,
 ) {
-    sleep(LOOKS_AFTER).await;
+    sleep(LEAK_CHECK_DELAY).await;
     let Ride { driver, booking, trip, .. } = ride;
     let paths = [
         format!("/v1/trips/{trip}"),
@@ -78,9 +78,9 @@ pub(super) async fn spy(
     ];
     for path in paths {
         let url = format!("http://{}{path}", addresses.at(rng.below(addresses.node_count())));
-        let requested = http.get(url).header("x-driver-id", driver.to_string()).send().await;
+        let result = http.get(url).header("x-driver-id", driver.to_string()).send().await;
         // A node that does not respond tells nothing.
-        let Ok(response) = requested else { continue };
+        let Ok(response) = result else { continue };
         let text = response.text().await.unwrap_or_default();
         if text.contains(&incident.to_string()) || text.contains(CALLER_PHONE) {
             let what = format!("GET {path} shows driver {driver} the emergency of their rider");

@@ -3,7 +3,7 @@
 
 use super::agent::{Act, Agent, Outcome};
 use crate::clients::addresses::{NodeAddresses, OneAddress};
-use crate::clients::client::client_of;
+use crate::clients::client::build_client;
 use crate::history::{History, Operation};
 use crate::random::SeededRng;
 use api::Incident;
@@ -19,18 +19,20 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// How often the list of each node is read.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The limits of such a read.
-const ONE_TRY: RetryPolicy = RetryPolicy { tries: 1, within_ms: 1_000, try_ms: 1_000 };
+const NO_RETRY: RetryPolicy =
+    RetryPolicy { tries: 1, timeout_ms: 1_000, attempt_timeout_ms: 1_000 };
 /// The limits of a request of an agent. A node that waits for a second copy responds after 400 ms.
-const RETRY_POLICY: RetryPolicy = RetryPolicy { tries: 8, within_ms: 5_000, try_ms: 1_000 };
-/// The most pages of a list. A page has 100 incidents, and some dozens are open at a time.
+const RETRY_POLICY: RetryPolicy =
+    RetryPolicy { tries: 8, timeout_ms: 5_000, attempt_timeout_ms: 1_000 };
+/// Maximum number of pages of a list. A page has 100 incidents, and some dozens are open at a time.
 const PAGES_MAX: usize = 20;
 /// How often the agent looks for something to do, and the most requests at the same time.
-const ACT_EVERY: Duration = Duration::from_millis(50);
-const ACTS_MAX: usize = 32;
+const ACTION_INTERVAL: Duration = Duration::from_millis(50);
+const ACTIONS_MAX: usize = 32;
 /// The pause after a stream could not be opened.
-const PAUSE: Duration = Duration::from_millis(200);
+const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 
 /// The support team.
 #[derive(Debug)]
@@ -53,10 +55,10 @@ impl Support {
         seed: u64,
     ) -> Result<Self, BuildError> {
         let one = |node_index| {
-            client_of(OneAddress(addresses.clone(), node_index), ONE_TRY, Arc::clone(&clock))
+            build_client(OneAddress(addresses.clone(), node_index), NO_RETRY, Arc::clone(&clock))
         };
         let node_indexes = (0..addresses.node_count()).map(one).collect::<Result<_, _>>()?;
-        let api = client_of(addresses.clone(), RETRY_POLICY, Arc::clone(&clock))?;
+        let api = build_client(addresses.clone(), RETRY_POLICY, Arc::clone(&clock))?;
         Ok(Self { agent: Mutex::default(), node_indexes, api, history, clock, seed })
     }
 
@@ -81,7 +83,8 @@ impl Support {
 
     /// Works until it is dropped.
     pub(super) async fn work(&self) -> Infallible {
-        let looks = (0..self.node_indexes.len()).map(|node_index| Box::pin(self.look(node_index)));
+        let looks = (0..self.node_indexes.len())
+            .map(|node_index| Box::pin(self.poll_incidents(node_index)));
         tokio::select! {
             (never, ..) = select_all(looks) => never,
             never = self.follow() => never,
@@ -90,9 +93,9 @@ impl Support {
     }
 
     /// Reads the list of a node again and again.
-    async fn look(&self, node_index: usize) -> Infallible {
+    async fn poll_incidents(&self, node_index: usize) -> Infallible {
         loop {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             let mut cursor: Option<String> = None;
             for _ in 0..PAGES_MAX {
                 // Without a response, the next look shows more.
@@ -113,7 +116,7 @@ impl Support {
         loop {
             match changes.next().await {
                 Ok(incident) => self.read(incident),
-                Err(_no_node) => sleep(PAUSE).await,
+                Err(_no_node) => sleep(RECONNECT_DELAY).await,
             }
         }
     }
@@ -128,7 +131,7 @@ impl Support {
         let mut rng = SeededRng::of(self.seed, "support");
         let mut requests: JoinSet<(IncidentId, Act, Outcome)> = JoinSet::new();
         loop {
-            while requests.len() < ACTS_MAX
+            while requests.len() < ACTIONS_MAX
                 && let Some((incident, act)) =
                     self.with_agent(|agent| agent.next(self.clock.mono()))
             {
@@ -140,7 +143,7 @@ impl Support {
                         Act::Finish(task) => api.finish_task(incident, task),
                         Act::Close(taps) => api.close_incident(incident, taps, "the run ends"),
                     };
-                    let response = call.keyed(key).await;
+                    let response = call.with_key(key).await;
                     let done = |incident| Outcome::Done(Box::new(incident));
                     (incident, act, response.map_or(Outcome::Failed, done))
                 });
@@ -150,7 +153,7 @@ impl Support {
                     let now = self.clock.mono();
                     self.with_agent(|agent| agent.ended(incident, act, outcome, now));
                 }
-                () = sleep(ACT_EVERY) => {}
+                () = sleep(ACTION_INTERVAL) => {}
             }
         }
     }

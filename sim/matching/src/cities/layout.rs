@@ -7,9 +7,9 @@ use rand::rngs::ChaCha8Rng;
 use roads::{Map, Road};
 
 /// Metres of one degree of latitude.
-const DEGREE_M: f64 = 111_195.0;
+const METRES_PER_DEGREE: f64 = 111_195.0;
 /// Every so many streets, one is half as fast again.
-const FAST_EVERY: u32 = 5;
+const FAST_STREET_SPACING: u32 = 5;
 
 /// The shape of a city.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,8 +112,8 @@ impl Grid {
     /// Returns how many metres a place is north and east of the first junction.
     pub fn metres_of(&self, place: Point) -> (f64, f64) {
         let (south, west) = self.south_west;
-        let east_m = DEGREE_M * south.to_radians().cos();
-        ((place.lat() - south) * DEGREE_M, (place.lng() - west) * east_m)
+        let east_m = METRES_PER_DEGREE * south.to_radians().cos();
+        ((place.lat() - south) * METRES_PER_DEGREE, (place.lng() - west) * east_m)
     }
 
     /// Returns the streets between neighbours, in both directions. `kmh` returns the speed from one
@@ -121,7 +121,7 @@ impl Grid {
     pub fn map(&self, mut kmh: impl FnMut(u32, u32) -> u32) -> Map {
         let (south, west) = self.south_west;
         let block_m = f64::from(self.block_m);
-        let north = block_m / DEGREE_M;
+        let north = block_m / METRES_PER_DEGREE;
         let east = north / south.to_radians().cos();
         let place = |junction: u32| {
             let row = f64::from(junction / self.columns);
@@ -153,7 +153,7 @@ impl Grid {
     fn is_fast(&self, from: u32, to: u32) -> bool {
         let row = from / self.columns;
         let line = if row == to / self.columns { row } else { from % self.columns };
-        line.is_multiple_of(FAST_EVERY)
+        line.is_multiple_of(FAST_STREET_SPACING)
     }
 
     /// Returns the straight distance between two junctions, in metres.
@@ -195,7 +195,7 @@ impl Layout {
     }
 
     /// Returns a place where a ride may begin or end.
-    pub fn anywhere(&self, rng: &mut ChaCha8Rng) -> u32 {
+    pub fn random_junction(&self, rng: &mut ChaCha8Rng) -> u32 {
         if rng.random_range(0..100) < self.style.busy_pct { self.busy(rng) } else { self.home(rng) }
     }
 
@@ -228,7 +228,7 @@ impl Layout {
         let mut ends = (0, 0);
         for _ in 0..DRAWS_MAX {
             ends = match (is_directed, is_inward) {
-                (false, _) => (self.anywhere(rng), self.anywhere(rng)),
+                (false, _) => (self.random_junction(rng), self.random_junction(rng)),
                 (true, true) => (self.home(rng), self.busy(rng)),
                 (true, false) => (self.busy(rng), self.home(rng)),
             };

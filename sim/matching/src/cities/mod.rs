@@ -19,13 +19,13 @@ pub mod traces;
 pub mod trial;
 
 use crate::CompareError;
-use crate::args::{Args, Half};
+use crate::args::{Args, CitySplit};
 use proto::units::Clock;
 use set::CITIES;
 use town::Town;
 
 /// Runs the policies on half of the cities, and prints the results.
-pub fn run(args: &Args, half: Half, clock: &dyn Clock) -> Result<(), CompareError> {
+pub fn run(args: &Args, half: CitySplit, clock: &dyn Clock) -> Result<(), CompareError> {
     let contenders = trial::contenders(args)?;
     let specs = CITIES.iter().filter(|spec| spec.half == half);
     let cities = specs.clone().count() + usize::from(args.traces.is_some());
@@ -35,11 +35,11 @@ pub fn run(args: &Args, half: Half, clock: &dyn Clock) -> Result<(), CompareErro
     let mut places = Vec::new();
     for spec in specs {
         let town = Town::invent(spec, &step)?;
-        places.push(trial::place(&town, args, &contenders, clock, &bar));
+        places.push(trial::run_city(&town, args, &contenders, clock, &bar));
     }
     if let Some(directory) = &args.traces {
         let town = traces::town(directory, half, &step)?;
-        places.push(trial::place(&town, args, &contenders, clock, &bar));
+        places.push(trial::run_city(&town, args, &contenders, clock, &bar));
     }
     bar.finish_and_clear();
     let report = report::Report {

@@ -1,7 +1,7 @@
 //! The report on a half of the cities: a table for each policy, and the summary of all.
 
-use super::trial::{Place, Row, Summary};
-use crate::args::Half;
+use super::trial::{CityResults, Row, Summary};
+use crate::args::CitySplit;
 use crate::score::Difference;
 use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
@@ -12,7 +12,7 @@ use std::fmt::Write as _;
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
     /// The half of the cities.
-    pub half: Half,
+    pub half: CitySplit,
     /// Number of draws of riders and cars, the same for every policy.
     pub seeds: u64,
     /// How long riders wait, in seconds.
@@ -23,7 +23,7 @@ pub struct Report {
     /// The results of each policy over all cities.
     pub summaries: Vec<Summary>,
     /// The results in each city.
-    pub places: Vec<Place>,
+    pub places: Vec<CityResults>,
 }
 
 impl Report {
@@ -31,8 +31,8 @@ impl Report {
     pub fn markdown(&self) -> String {
         let Self { seeds, patience_s, policy_changes, command, .. } = self;
         let half = match self.half {
-            Half::Tune => "for choosing settings",
-            Half::Holdout => "held out",
+            CitySplit::Tune => "for choosing settings",
+            CitySplit::Holdout => "held out",
         };
         let mut out = format!(
             "# Cities {half}\n\nPatience {patience_s} s, {seeds} paired seeds. Differences are to \
@@ -59,7 +59,7 @@ impl Report {
             "searches in a crowd %",
         ]);
         let mut name = "";
-        for Place { city, cars, riders, rows } in &self.places {
+        for CityResults { city, cars, riders, rows } in &self.places {
             let Some(Row { policy, mean, served_points, penalised_pct }) = rows.get(policy) else {
                 continue;
             };
@@ -69,9 +69,9 @@ impl Report {
                 cars.to_string(),
                 riders.to_string(),
                 format!("{:.2}", mean.share * 100.0),
-                shown(served_points, 2),
+                format_difference(served_points, 2),
                 format!("{:.1}", mean.penalised_s),
-                shown(penalised_pct, 1),
+                format_difference(penalised_pct, 1),
                 format!("{:.0}", mean.crowded_share * 100.0),
             ]);
         }
@@ -108,7 +108,7 @@ impl Report {
 }
 
 /// Returns a difference with its interval.
-fn shown(difference: &Difference, digits: usize) -> String {
+fn format_difference(difference: &Difference, digits: usize) -> String {
     let Difference { mean, half } = *difference;
     match half {
         Some(half) => format!("{mean:+.digits$} +- {half:.digits$}"),

@@ -2,12 +2,12 @@
 //! choice, so it must not be looked at while settings are tried.
 
 use super::layout::Shape;
-use crate::args::Half;
+use crate::args::CitySplit;
 
 /// The time of a city's demand. Each slot has its share of the demand, and of the rides with a
 /// direction, the percentage that goes from home to a busy place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hours {
+pub enum DemandProfile {
     /// 40 minutes after work.
     Rush,
     /// Three hours: first people go out, then they go home.
@@ -45,7 +45,7 @@ const DAY: &[(u64, u32)] = &[
     (4, 30),
 ];
 
-impl Hours {
+impl DemandProfile {
     /// Returns the name for tables.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -76,11 +76,11 @@ impl Hours {
 
 /// A city of the set, before it is built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Spec {
+pub struct CitySpec {
     /// What the city is for.
-    pub half: Half,
+    pub half: CitySplit,
     pub shape: Shape,
-    pub hours: Hours,
+    pub hours: DemandProfile,
     /// Its width and height, in metres.
     pub size_m: (u32, u32),
     pub cars: usize,
@@ -90,44 +90,50 @@ pub struct Spec {
     pub load_pct: u64,
 }
 
-const fn tune(shape: Shape, hours: Hours, size_m: (u32, u32), cars: usize, load_pct: u64) -> Spec {
-    Spec { half: Half::Tune, shape, hours, size_m, cars, load_pct }
+const fn tune(
+    shape: Shape,
+    hours: DemandProfile,
+    size_m: (u32, u32),
+    cars: usize,
+    load_pct: u64,
+) -> CitySpec {
+    CitySpec { half: CitySplit::Tune, shape, hours, size_m, cars, load_pct }
 }
 
 const fn holdout(
     shape: Shape,
-    hours: Hours,
+    hours: DemandProfile,
     size_m: (u32, u32),
     cars: usize,
     load_pct: u64,
-) -> Spec {
-    Spec { half: Half::Holdout, shape, hours, size_m, cars, load_pct }
+) -> CitySpec {
+    CitySpec { half: CitySplit::Holdout, shape, hours, size_m, cars, load_pct }
 }
 
 /// All cities. Each half has every shape at all hours.
-pub const CITIES: [Spec; 24] = [
-    tune(Shape::Dense, Hours::Rush, (10_000, 7_000), 3_000, 115),
-    tune(Shape::Dense, Hours::Evening, (6_000, 5_000), 600, 95),
-    tune(Shape::Dense, Hours::Day, (5_000, 4_000), 150, 80),
-    tune(Shape::Linear, Hours::Rush, (20_000, 3_000), 800, 135),
-    tune(Shape::Linear, Hours::Evening, (15_000, 2_500), 300, 75),
-    tune(Shape::Linear, Hours::Day, (12_000, 2_500), 120, 95),
-    tune(Shape::Polycentric, Hours::Rush, (18_000, 16_000), 2_000, 110),
-    tune(Shape::Polycentric, Hours::Evening, (14_000, 14_000), 700, 120),
-    tune(Shape::Polycentric, Hours::Day, (12_000, 10_000), 200, 85),
-    tune(Shape::Suburban, Hours::Rush, (24_000, 22_000), 1_200, 110),
-    tune(Shape::Suburban, Hours::Evening, (18_000, 18_000), 400, 80),
-    tune(Shape::Suburban, Hours::Day, (12_000, 12_000), 100, 110),
-    holdout(Shape::Dense, Hours::Rush, (11_000, 8_000), 5_000, 100),
-    holdout(Shape::Dense, Hours::Evening, (5_000, 5_000), 400, 125),
-    holdout(Shape::Dense, Hours::Day, (4_000, 4_000), 100, 105),
-    holdout(Shape::Linear, Hours::Rush, (24_000, 3_000), 1_200, 90),
-    holdout(Shape::Linear, Hours::Evening, (12_000, 2_000), 200, 130),
-    holdout(Shape::Linear, Hours::Day, (14_000, 3_000), 180, 85),
-    holdout(Shape::Polycentric, Hours::Rush, (16_000, 16_000), 1_500, 135),
-    holdout(Shape::Polycentric, Hours::Evening, (14_000, 12_000), 500, 85),
-    holdout(Shape::Polycentric, Hours::Day, (10_000, 10_000), 130, 100),
-    holdout(Shape::Suburban, Hours::Rush, (20_000, 20_000), 700, 95),
-    holdout(Shape::Suburban, Hours::Evening, (16_000, 16_000), 250, 115),
-    holdout(Shape::Suburban, Hours::Day, (14_000, 12_000), 160, 75),
+pub const CITIES: [CitySpec; 24] = [
+    tune(Shape::Dense, DemandProfile::Rush, (10_000, 7_000), 3_000, 115),
+    tune(Shape::Dense, DemandProfile::Evening, (6_000, 5_000), 600, 95),
+    tune(Shape::Dense, DemandProfile::Day, (5_000, 4_000), 150, 80),
+    tune(Shape::Linear, DemandProfile::Rush, (20_000, 3_000), 800, 135),
+    tune(Shape::Linear, DemandProfile::Evening, (15_000, 2_500), 300, 75),
+    tune(Shape::Linear, DemandProfile::Day, (12_000, 2_500), 120, 95),
+    tune(Shape::Polycentric, DemandProfile::Rush, (18_000, 16_000), 2_000, 110),
+    tune(Shape::Polycentric, DemandProfile::Evening, (14_000, 14_000), 700, 120),
+    tune(Shape::Polycentric, DemandProfile::Day, (12_000, 10_000), 200, 85),
+    tune(Shape::Suburban, DemandProfile::Rush, (24_000, 22_000), 1_200, 110),
+    tune(Shape::Suburban, DemandProfile::Evening, (18_000, 18_000), 400, 80),
+    tune(Shape::Suburban, DemandProfile::Day, (12_000, 12_000), 100, 110),
+    holdout(Shape::Dense, DemandProfile::Rush, (11_000, 8_000), 5_000, 100),
+    holdout(Shape::Dense, DemandProfile::Evening, (5_000, 5_000), 400, 125),
+    holdout(Shape::Dense, DemandProfile::Day, (4_000, 4_000), 100, 105),
+    holdout(Shape::Linear, DemandProfile::Rush, (24_000, 3_000), 1_200, 90),
+    holdout(Shape::Linear, DemandProfile::Evening, (12_000, 2_000), 200, 130),
+    holdout(Shape::Linear, DemandProfile::Day, (14_000, 3_000), 180, 85),
+    holdout(Shape::Polycentric, DemandProfile::Rush, (16_000, 16_000), 1_500, 135),
+    holdout(Shape::Polycentric, DemandProfile::Evening, (14_000, 12_000), 500, 85),
+    holdout(Shape::Polycentric, DemandProfile::Day, (10_000, 10_000), 130, 100),
+    holdout(Shape::Suburban, DemandProfile::Rush, (20_000, 20_000), 700, 95),
+    holdout(Shape::Suburban, DemandProfile::Evening, (16_000, 16_000), 250, 115),
+    holdout(Shape::Suburban, DemandProfile::Day, (14_000, 12_000), 160, 75),
 ];

@@ -2,37 +2,23 @@
 
 use super::layout::{Grid, Shape};
 use super::report::Report;
-use super::set::{CITIES, Hours, Spec};
+use super::set::{CITIES, CitySpec, DemandProfile};
 use super::town::Town;
 use super::{traces, trial};
-use crate::args::{Args, Half};
+use crate::args::{Args, CitySplit};
 use crate::city::Request;
 use crate::compare::Draw;
 use crate::fleet::Fleet;
+use crate::frozen_clock::FrozenClock;
 use crate::score::{Difference, Score};
-use crate::shipped_policy::{self, Ours};
+use crate::shipped_policy::{self, ShippedPolicy};
 use clap::Parser;
 use domain::policy::Policy;
 use indicatif::ProgressBar;
-use proto::units::Clock;
-use proto::{MonoMs, WallMs};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use roads::Matrix;
 use std::collections::BTreeSet;
-
-/// A clock that stands still, since these tests do not measure decisions.
-#[derive(Debug)]
-struct Still;
-
-impl Clock for Still {
-    fn mono(&self) -> MonoMs {
-        MonoMs(0)
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(0)
-    }
-}
 
 #[derive(Parser)]
 struct Command {
@@ -41,11 +27,11 @@ struct Command {
 }
 
 /// How long riders wait, in milliseconds.
-const TIMEOUT_MS: u32 = 150_000;
+const PATIENCE_MS: u32 = 150_000;
 
 /// Returns a city with riders and cars everywhere. Rides have the same lengths in each city, so a
 /// car does not notice how large the city is.
-fn even(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
+fn uniform_city(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
     let grid = Grid { columns, rows, block_m: 200, south_west: (0.0, 0.0) };
     let network = Matrix::new(&grid.map(|_, _| 20), &|| {}).unwrap();
     let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -68,12 +54,12 @@ fn even(columns: u32, rows: u32, cars: usize, riders: usize) -> Town {
 /// Returns the mean results of the shipped policy.
 fn ours(town: &Town, seeds: u64) -> Score {
     let policy = Policy {
-        booking_ttl_ms: TIMEOUT_MS,
-        pickup_within_ms: TIMEOUT_MS,
-        pickup_cap_ms: TIMEOUT_MS,
+        booking_ttl_ms: PATIENCE_MS,
+        pickup_within_ms: PATIENCE_MS,
+        pickup_cap_ms: PATIENCE_MS,
         ..Policy::default()
     };
-    let ours = Ours {
+    let ours = ShippedPolicy {
         policy,
         boards: true,
         roads: true,
@@ -84,9 +70,9 @@ fn ours(town: &Town, seeds: u64) -> Score {
     };
     let run = |seed| {
         let Draw { requests, stands, draws } = town.draw(seed);
-        let mut street = Fleet::new(&town.city.network, &requests, &stands);
-        let took_us = shipped_policy::run(&mut street, &ours, draws, &Still);
-        Score::of(&street, TIMEOUT_MS.into(), None, took_us)
+        let mut fleet = Fleet::new(&town.city.network, &requests, &stands);
+        let took_us = shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        Score::of(&fleet, PATIENCE_MS.into(), None, took_us)
     };
     Score::mean(&(1..=seeds).map(run).collect::<Vec<_>>())
 }
@@ -96,8 +82,8 @@ fn ours(town: &Town, seeds: u64) -> Score {
 #[test]
 fn a_city_of_ten_times_the_size_gets_the_same_decisions() {
     // Half of the riders get no car.
-    let small = ours(&even(8, 10, 10, 40), 5);
-    let large = ours(&even(25, 32, 100, 400), 1);
+    let small = ours(&uniform_city(8, 10, 10, 40), 5);
+    let large = ours(&uniform_city(25, 32, 100, 400), 1);
     let shares = [small.crowded_share, large.crowded_share];
     assert!(shares.iter().all(|share| *share > 0.7), "{shares:?} of the searches in a crowd");
     let served = [small.share, large.share];
@@ -105,15 +91,15 @@ fn a_city_of_ten_times_the_size_gets_the_same_decisions() {
     let waits_s = [small.penalised_s, large.penalised_s];
     assert!((waits_s[0] / waits_s[1] - 1.0).abs() < 0.08, "{waits_s:?} s of waiting");
     // Cars are plentiful.
-    let small = ours(&even(8, 10, 10, 5), 5);
-    let large = ours(&even(25, 32, 100, 50), 1);
+    let small = ours(&uniform_city(8, 10, 10, 5), 5);
+    let large = ours(&uniform_city(25, 32, 100, 50), 1);
     let shares = [small.crowded_share, large.crowded_share];
     assert!(shares.iter().all(|share| *share < 0.3), "{shares:?} of the searches in a crowd");
 }
 
 #[test]
 fn both_halves_have_all_shapes_and_hours_and_no_city_twice() {
-    for half in [Half::Tune, Half::Holdout] {
+    for half in [CitySplit::Tune, CitySplit::Holdout] {
         let kinds = CITIES.iter().filter(|spec| spec.half == half);
         let kinds: BTreeSet<_> =
             kinds.map(|spec| (spec.shape.as_str(), spec.hours.as_str())).collect();
@@ -128,10 +114,10 @@ fn both_halves_have_all_shapes_and_hours_and_no_city_twice() {
 
 #[test]
 fn a_city_is_the_same_each_time_and_its_seeds_draw_other_riders() {
-    let spec = Spec {
-        half: Half::Tune,
+    let spec = CitySpec {
+        half: CitySplit::Tune,
         shape: Shape::Linear,
-        hours: Hours::Rush,
+        hours: DemandProfile::Rush,
         size_m: (4_000, 1_000),
         cars: 20,
         load_pct: 100,
@@ -154,15 +140,15 @@ fn every_policy_has_a_table_and_a_summary() {
         "compare --cities tune --seeds 2 --patience-s 150 --only batch,ours --try soon_ms=0";
     let args = Command::try_parse_from(words.split(' ')).unwrap().args;
     let contenders = trial::contenders(&args).unwrap();
-    let town = even(8, 10, 10, 20);
-    let place = trial::place(&town, &args, &contenders, &Still, &ProgressBar::hidden());
+    let town = uniform_city(8, 10, 10, 20);
+    let place = trial::run_city(&town, &args, &contenders, &FrozenClock, &ProgressBar::hidden());
     let batch = &place.rows[0];
     assert!(batch.served_points.mean.abs() < 1e-9 && batch.penalised_pct.mean.abs() < 1e-9);
     let places = vec![place];
     let summaries = trial::summaries(&places);
     let policies: Vec<&str> = summaries.iter().map(|it| it.policy.as_str()).collect();
     assert_eq!(policies, ["ours", "ours, soon_ms=0"]);
-    let half = Half::Tune;
+    let half = CitySplit::Tune;
     let command = String::new();
     let policy_changes = shipped_policy::PolicyChanges::default();
     let report =
@@ -205,7 +191,7 @@ fn traces_become_a_city_in_which_cars_are_as_fast() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("trips.csv.gz"), format!("TRIP_ID,POLYLINE\n{rows}"))
         .unwrap();
-    let [tune, holdout] = [Half::Tune, Half::Holdout]
+    let [tune, holdout] = [CitySplit::Tune, CitySplit::Holdout]
         .map(|half| traces::town(directory.path(), half, &|| {}).unwrap());
     assert_eq!((tune.cars, holdout.cars), (4, 4));
     let ends = |town: &Town| -> BTreeSet<(u32, u32)> {
@@ -216,6 +202,6 @@ fn traces_become_a_city_in_which_cars_are_as_fast() {
         let ms = tune.city.network.ms(from, to);
         assert!((240_000..360_000).contains(&ms), "{ms} ms instead of 300 s");
     }
-    let none = traces::town(&directory.path().join("none"), Half::Tune, &|| {}).unwrap_err();
+    let none = traces::town(&directory.path().join("none"), CitySplit::Tune, &|| {}).unwrap_err();
     assert!(none.to_string().contains("trips.csv.gz"), "{none}");
 }

@@ -2,19 +2,19 @@
 //! riders and cars that each seed draws from it.
 
 use super::layout::Layout;
-use super::set::{Hours, Spec};
-use crate::city::{City, LeftOut, Request};
+use super::set::{CitySpec, DemandProfile};
+use crate::city::{City, Request, SkippedRows};
 use crate::compare::Draw;
 use crate::fleet::DWELL_MS;
 use crate::random_draws::{Draws, Realism};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use roads::{Matrix, MatrixError, NEVER};
+use roads::{Matrix, MatrixError, UNREACHABLE};
 
 /// Size of the pools, as a multiple of what one seed draws. So two seeds share few riders.
-const POOL: usize = 4;
+const POOL_FACTOR: usize = 4;
 /// Number of rides from which the mean time of a ride is estimated.
-const SAMPLE: usize = 1_000;
+const SAMPLE_SIZE: usize = 1_000;
 
 /// A city with more rides and stands than one run has.
 #[derive(Debug)]
@@ -28,14 +28,14 @@ pub struct Town {
 
 impl Town {
     /// Builds a city of the set. Calls `step` once for each junction.
-    pub fn invent(spec: &Spec, step: &(dyn Fn() + Sync)) -> Result<Self, MatrixError> {
-        let Spec { shape, hours, size_m, cars, load_pct, .. } = *spec;
+    pub fn invent(spec: &CitySpec, step: &(dyn Fn() + Sync)) -> Result<Self, MatrixError> {
+        let CitySpec { shape, hours, size_m, cars, load_pct, .. } = *spec;
         // The number of cars differs between the cities, so each has its own streets.
         let mut rng = ChaCha8Rng::seed_from_u64(cars as u64);
         let layout = Layout::new(shape, size_m);
         let network = Matrix::new(&layout.map(&mut rng), step)?;
         let ride = |rng: &mut ChaCha8Rng| request(&layout, hours, rng);
-        let sample: Vec<Request> = (0..SAMPLE).map(|_| ride(&mut rng)).collect();
+        let sample: Vec<Request> = (0..SAMPLE_SIZE).map(|_| ride(&mut rng)).collect();
         // A run has as many riders as keep the cars busy for their share of the busiest slot.
         let slots = hours.slots();
         let busiest = slots.iter().map(|(weight, _)| *weight).max().unwrap_or(1);
@@ -43,8 +43,8 @@ impl Town {
         let slot_ms = hours.minutes() * 60_000 / slots.len() as u64;
         let in_busiest = cars as u64 * slot_ms * load_pct / 100 / mean_ms(&network, &sample);
         let riders = usize::try_from(in_busiest * all / busiest).unwrap_or_default();
-        let requests = (0..riders * POOL).map(|_| ride(&mut rng)).collect();
-        let stands = (0..cars * POOL).map(|_| layout.anywhere(&mut rng)).collect();
+        let requests = (0..riders * POOL_FACTOR).map(|_| ride(&mut rng)).collect();
+        let stands = (0..cars * POOL_FACTOR).map(|_| layout.random_junction(&mut rng)).collect();
         let name = format!("{}, {}", shape.as_str(), hours.as_str());
         Ok(Self::new(name, network, requests, stands, (riders, cars)))
     }
@@ -57,8 +57,8 @@ impl Town {
         stands: Vec<u32>,
         (riders, cars): (usize, usize),
     ) -> Self {
-        requests.retain(|it| it.from != it.to && network.ms(it.from, it.to) < NEVER);
-        let city = City { name, requests, stands, network, left_out: LeftOut::default() };
+        requests.retain(|it| it.from != it.to && network.ms(it.from, it.to) < UNREACHABLE);
+        let city = City { name, requests, stands, network, left_out: SkippedRows::default() };
         Self { city, riders, cars }
     }
 
@@ -77,13 +77,13 @@ impl Town {
 
 /// Returns the mean time that a rider spends in a car, in milliseconds, with getting in and out.
 pub fn mean_ms(network: &Matrix, rides: &[Request]) -> u64 {
-    let ms = rides.iter().map(|ride| network.ms(ride.from, ride.to)).filter(|ms| *ms < NEVER);
+    let ms = rides.iter().map(|ride| network.ms(ride.from, ride.to)).filter(|ms| *ms < UNREACHABLE);
     let sum_ms: u64 = ms.map(u64::from).sum();
     2 * DWELL_MS + sum_ms / rides.len().max(1) as u64
 }
 
 /// Draws a ride and its time.
-fn request(layout: &Layout, hours: Hours, rng: &mut ChaCha8Rng) -> Request {
+fn request(layout: &Layout, hours: DemandProfile, rng: &mut ChaCha8Rng) -> Request {
     let slots = hours.slots();
     let slot_ms = hours.minutes() * 60_000 / slots.len() as u64;
     let all: u64 = slots.iter().map(|(weight, _)| weight).sum();

@@ -4,7 +4,7 @@
 use super::layout::Grid;
 use super::town::{Town, mean_ms};
 use crate::CompareError;
-use crate::args::Half;
+use crate::args::CitySplit;
 use crate::city::Request;
 use proto::Point;
 use rand::rngs::ChaCha8Rng;
@@ -21,7 +21,7 @@ const BLOCK_M: u32 = 250;
 /// the GPS.
 const SIDE_MAX: f64 = 100.0;
 /// Positions from which the speed around a junction is known. With fewer, it has the mean speed.
-const KNOWN_FROM: u32 = 8;
+const SPEED_SAMPLES_MIN: u32 = 8;
 /// A taxi that moves farther between two positions has lost the GPS, in metres.
 const STEP_MAX_M: f64 = 500.0;
 /// Length of the demand, in milliseconds. The traces have about as much.
@@ -33,12 +33,12 @@ const COPIES: usize = 40;
 
 /// Metres and seconds that taxis drove around a junction.
 #[derive(Debug, Clone, Copy, Default)]
-struct Driven {
+struct SpeedSamples {
     metres: f64,
     steps: u32,
 }
 
-impl Driven {
+impl SpeedSamples {
     fn add(&mut self, metres: f64) {
         self.metres += metres;
         self.steps += 1;
@@ -53,11 +53,15 @@ impl Driven {
 }
 
 /// Reads the traces of a directory. Every second ride belongs to the half that tunes.
-pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<Town, CompareError> {
+pub fn town(
+    directory: &Path,
+    half: CitySplit,
+    step: &(dyn Fn() + Sync),
+) -> Result<Town, CompareError> {
     let lines = traces(&directory.join(FILE))?;
     let grid = grid(&lines);
-    let mut driven = vec![Driven::default(); grid.junctions() as usize];
-    let mut mean = Driven::default();
+    let mut driven = vec![SpeedSamples::default(); grid.junctions() as usize];
+    let mut mean = SpeedSamples::default();
     for pair in lines.iter().flat_map(|line| line.windows(2)) {
         let metres = metres(pair[0], pair[1]);
         if metres <= STEP_MAX_M
@@ -69,14 +73,14 @@ pub fn town(directory: &Path, half: Half, step: &(dyn Fn() + Sync)) -> Result<To
     }
     let kmh = |junction: u32| {
         let here = driven[junction as usize];
-        if here.steps < KNOWN_FROM { mean.kmh() } else { here.kmh() }
+        if here.steps < SPEED_SAMPLES_MIN { mean.kmh() } else { here.kmh() }
     };
     let network = Matrix::new(&grid.map(|from, to| kmh(from).midpoint(kmh(to))), step)?;
     let ends =
         |line: &Vec<Point>| Some((nearest(&grid, *line.first()?)?, nearest(&grid, *line.last()?)?));
     let rides: Vec<(u32, u32)> = lines
         .iter()
-        .skip(usize::from(half == Half::Holdout))
+        .skip(usize::from(half == CitySplit::Holdout))
         .step_by(2)
         .filter_map(ends)
         .filter(|(from, to)| from != to)

@@ -1,7 +1,7 @@
 //! The runs of all policies in a city, each compared with `batch` seed by seed.
 
 use super::town::Town;
-use crate::args::{Args, BadSetting, Who};
+use crate::args::{Args, ContenderName, InvalidSetting};
 use crate::compare::{self, Draw};
 use crate::contest::Contender;
 use crate::score::{Difference, Score, TIE_SHARE};
@@ -41,7 +41,7 @@ impl Row {
 
 /// The results of all policies in a city.
 #[derive(Debug, Clone, Serialize)]
-pub struct Place {
+pub struct CityResults {
     /// Name of the city.
     pub city: String,
     pub cars: usize,
@@ -69,15 +69,15 @@ pub struct Summary {
 
 /// Returns the policies: `batch`, the nearest car at once and in the order of requests, ours, and
 /// its variants. `--only` leaves out some of them, but never `batch`.
-pub fn contenders(args: &Args) -> Result<Vec<Contender>, BadSetting> {
+pub fn contenders(args: &Args) -> Result<Vec<Contender>, InvalidSetting> {
     let terms = args.terms();
     let mut all = vec![Contender::batch(terms)];
-    if args.runs(Who::Nearest) {
+    if args.runs(ContenderName::Nearest) {
         let mut nearest = Contender::greedy(terms);
         // The last cap is the riders' patience. There is one contender for each of two rules.
         all.extend(nearest.split_off(nearest.len() - 2));
     }
-    if args.runs(Who::Ours) {
+    if args.runs(ContenderName::Ours) {
         all.push(Contender::ours(&args.ours()?));
     }
     for (settings, ours) in args.variants()? {
@@ -87,20 +87,20 @@ pub fn contenders(args: &Args) -> Result<Vec<Contender>, BadSetting> {
 }
 
 /// Runs all policies in a city.
-pub fn place(
+pub fn run_city(
     town: &Town,
     args: &Args,
     contenders: &[Contender],
     clock: &dyn Clock,
     bar: &ProgressBar,
-) -> Place {
+) -> CityResults {
     let Town { city, riders, cars } = town;
     bar.set_message(format!("{}, {cars} cars", city.name));
     let draws: Vec<Draw> = (1..=args.seeds).map(|seed| town.draw(seed)).collect();
     let results = compare::runs(&city.network, contenders, &draws, args.terms(), clock, bar);
     let batch = results.first().cloned().unwrap_or_default();
     let rows = contenders.iter().zip(&results).map(|(it, runs)| row(it, runs, &batch)).collect();
-    Place { city: city.name.clone(), cars: *cars, riders: *riders, rows }
+    CityResults { city: city.name.clone(), cars: *cars, riders: *riders, rows }
 }
 
 fn row(contender: &Contender, runs: &[Score], batch: &[Score]) -> Row {
@@ -118,7 +118,7 @@ fn row(contender: &Contender, runs: &[Score], batch: &[Score]) -> Row {
 }
 
 /// Returns the results of each policy over all cities, except those of `batch`.
-pub fn summaries(places: &[Place]) -> Vec<Summary> {
+pub fn summaries(places: &[CityResults]) -> Vec<Summary> {
     let policies = places.first().map_or(0, |place| place.rows.len());
     let summary = |policy: usize| {
         let rows: Vec<&Row> = places.iter().filter_map(|place| place.rows.get(policy)).collect();

@@ -3,8 +3,8 @@
 mod plot;
 mod surge;
 
-use crate::city::LeftOut;
-use crate::compare::{Role, Row, Swept, Table};
+use crate::city::SkippedRows;
+use crate::compare::{Role, Row, SweepResult, Table};
 use crate::contest::FAMILIES;
 use crate::score::{Difference, Score, TIE_SHARE};
 use crate::shipped_policy::PolicyChanges;
@@ -24,7 +24,7 @@ pub struct Report {
     /// Number of riders.
     pub requests: usize,
     /// What the files contain, but the city leaves out.
-    pub left_out: LeftOut,
+    pub left_out: SkippedRows,
     /// Number of draws of fleet and randomness, the same for every policy.
     pub seeds: u64,
     /// How long riders wait, in seconds.
@@ -121,7 +121,7 @@ impl Report {
         }
         let _infallible = writeln!(out, "{grid}\n");
         if let Some(ours) = table.row(Role::Ours) {
-            against(table, ours, out);
+            write_comparison(table, ours, out);
         }
         for other in self.references.iter().filter(|it| it.fleet as usize == table.cars) {
             let Published { policy, served_share, wait_mean_s, .. } = other;
@@ -155,7 +155,7 @@ impl Report {
 }
 
 /// Writes how ours compares with each policy that it is compared with.
-fn against(table: &Table, ours: &Row, out: &mut String) {
+fn write_comparison(table: &Table, ours: &Row, out: &mut String) {
     for than in [Role::Batch, Role::QuickBatch, Role::Tuned, Role::Serving] {
         let Some(other) = table.row(than) else { continue };
         let (share, wait) = (&ours.share[&than], &ours.penalised[&than]);
@@ -266,7 +266,7 @@ fn sweep(table: &Table, out: &mut String) {
     let header = ["cap"].into_iter().chain(FAMILIES);
     grid.load_preset(ASCII_MARKDOWN).set_header(header);
     let mut caps: Vec<(&str, BTreeMap<&str, String>)> = Vec::new();
-    for Swept { family, name, share, penalised_s } in &table.swept {
+    for SweepResult { family, name, share, penalised_s } in &table.swept {
         let cap = name.rsplit_once("cap ").map_or("none", |(_, cap)| cap);
         let at = caps.iter().position(|(known, _)| *known == cap).unwrap_or_else(|| {
             caps.push((cap, BTreeMap::new()));

@@ -1,7 +1,7 @@
 //! The cells of the city as one node would have them: the index of each ring key, and the demand
 //! board.
 
-use domain::geo::{self, Flat};
+use domain::geo::{self, FlatProjection};
 use domain::policy::Policy;
 use domain::positions::board::{Board, WAKE_MAX};
 use domain::positions::crowd::CrowdCounter;
@@ -20,18 +20,18 @@ use std::collections::BTreeMap;
 
 /// How long the availability of a driver is valid, in milliseconds. It is longer than any run, so
 /// it is never looked up again.
-const BELIEVED_MS: u64 = 1 << 40;
+const AVAILABILITY_TTL_MS: u64 = 1 << 40;
 
 /// Upper bound of the distance from the middle of an r6 cell to a place in its r8 cells, in metres.
 const KEY_REACH_M: u32 = 5_000;
 
 /// When a free driver began to wait, and when they last got advice.
-pub(super) type Rest = (WallMs, Option<WallMs>);
+pub(super) type IdleTimes = (WallMs, Option<WallMs>);
 
 /// The drivers and the recent riders of one ring key.
 struct Area {
     /// The surroundings of the middle of the cell.
-    around: Flat,
+    around: FlatProjection,
     supply: Supply,
     riders: RecentRiders,
     crowd: CrowdCounter,
@@ -43,7 +43,12 @@ impl Area {
         let center = CellIndex::try_from(key).map_or(place, geo::center_of);
         let riders = RecentRiders::default();
         let crowd = CrowdCounter::default();
-        Self { around: Flat::around(center), supply: Supply::new(BELIEVED_MS), riders, crowd }
+        Self {
+            around: FlatProjection::around(center),
+            supply: Supply::new(AVAILABILITY_TTL_MS),
+            riders,
+            crowd,
+        }
     }
 
     /// Returns true if something in the area may be within `radius_m` of a place.
@@ -84,11 +89,11 @@ impl Cells {
     }
 
     /// Adds a free driver at a place. Returns the waiting bookings to wake, each with this driver.
-    pub(in crate::shipped_policy) fn appear(
+    pub(in crate::shipped_policy) fn add_free_driver(
         &mut self,
         driver: DriverId,
         point: Point,
-        rest: Rest,
+        rest: IdleTimes,
         policy: &Policy,
         now: MonoMs,
     ) -> Vec<(BookingId, Candidate)> {
@@ -103,16 +108,16 @@ impl Cells {
         &mut self,
         driver: DriverId,
         point: Point,
-        rest: Rest,
+        rest: IdleTimes,
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
-        self.vanish(driver);
-        self.stand(driver, point, DriverStatus::Free, (None, None), rest, now)
+        self.remove_driver(driver);
+        self.update_driver(driver, point, DriverStatus::Free, (None, None), rest, now)
     }
 
     /// Moves a driver with riders to a place on their way. `ends` is the end of the ride if it is their
     /// last one.
-    pub(in crate::shipped_policy) fn pass(
+    pub(in crate::shipped_policy) fn move_busy_driver(
         &mut self,
         driver: DriverId,
         point: Point,
@@ -121,9 +126,9 @@ impl Cells {
         now: MonoMs,
     ) {
         if self.seen.get(&driver).is_some_and(|key| *key != self.key(point)) {
-            self.vanish(driver);
+            self.remove_driver(driver);
         }
-        self.stand(
+        self.update_driver(
             driver,
             point,
             DriverStatus::Accepted,
@@ -138,13 +143,13 @@ impl Cells {
     }
 
     /// Handles a ping of a driver and the driver's availability.
-    fn stand(
+    fn update_driver(
         &mut self,
         driver: DriverId,
         point: Point,
         status: DriverStatus,
         (ends, itinerary): (Option<Point>, Option<Itinerary>),
-        (idle_since, advised_at): Rest,
+        (idle_since, advised_at): IdleTimes,
         now: MonoMs,
     ) -> (AvailabilityChange, DriverAvailability) {
         self.pings += 1;
@@ -176,7 +181,7 @@ impl Cells {
     }
 
     /// Removes a driver from the index.
-    pub(in crate::shipped_policy) fn vanish(&mut self, driver: DriverId) {
+    pub(in crate::shipped_policy) fn remove_driver(&mut self, driver: DriverId) {
         if let Some(key) = self.seen.remove(&driver)
             && let Some(area) = self.areas.get_mut(&key)
         {
@@ -237,7 +242,7 @@ impl Cells {
 
     /// Adds a booking to the demand board. Returns 1 if another one waits nearby, and the others
     /// that were made nearby within `within_ms`.
-    pub(in crate::shipped_policy) fn post(
+    pub(in crate::shipped_policy) fn post_demand(
         &mut self,
         demand: Demand,
         within_ms: u64,
@@ -270,7 +275,7 @@ impl Cells {
     }
 
     /// Stops the cells of a dead node from responding until `until_ms`.
-    pub(in crate::shipped_policy) fn silence(&mut self, node: usize, until_ms: u64) {
+    pub(in crate::shipped_policy) fn make_unresponsive(&mut self, node: usize, until_ms: u64) {
         self.silent.push((node, until_ms));
     }
 }

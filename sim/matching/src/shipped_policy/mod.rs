@@ -28,7 +28,9 @@ use crate::random_draws::Draws;
 use crate::surge::{self, Prices, Surge};
 use cells::Cells;
 use domain::matching::claim::{self, Claim, Claims};
-use domain::matching::dispatch::{AskedDrivers, Dispatch, Effect, Event, Origin, Ranked, Start};
+use domain::matching::dispatch::{
+    AskedDrivers, Dispatch, Effect, Event, Origin, RankedCandidate, Start,
+};
 use domain::policy::Policy;
 use domain::rides::booking::schedule;
 use proto::record::Offer;
@@ -53,7 +55,7 @@ const NODES: usize = 3;
 
 /// Settings of the shipped policy.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Ours {
+pub struct ShippedPolicy {
     /// The policy of the cores.
     pub policy: Policy,
     /// Whether a car that becomes free wakes the bookings that wait nearby.
@@ -71,7 +73,7 @@ pub struct Ours {
     pub follow_pct: u8,
 }
 
-impl Ours {
+impl ShippedPolicy {
     /// Returns the values of the policy that are not the shipped ones.
     pub fn changes(&self) -> PolicyChanges {
         let [own, shipped] = [&self.policy, &Policy::default()]
@@ -104,10 +106,10 @@ impl fmt::Display for PolicyChanges {
 }
 
 /// An event of a run.
-enum Due {
-    Rpc(usize),
+enum SimEvent {
+    Request(usize),
     /// The actor of a booking restarts after its node died.
-    TakeUp(usize),
+    Restart(usize),
     Step(usize, u32, Event),
     /// A timer of a booking.
     Tick(usize, u32, u64),
@@ -130,21 +132,21 @@ enum Due {
 
 #[derive(Clone, Copy)]
 struct ClaimRequest {
-    candidate: Ranked,
+    candidate: RankedCandidate,
     score_ms: i64,
     contended: bool,
 }
 
 /// The actor of one rider's booking.
 #[derive(Default)]
-struct BookingActor {
+struct DispatchActor {
     dispatch: Option<Dispatch>,
     /// Rises when the actor dies, so that late messages to it are recognised.
-    life: u32,
+    incarnation: u32,
     timer_ms: Option<u64>,
     messages: u64,
     /// The offers, each with the candidate that it was made of.
-    offers: BTreeMap<OfferId, (Offer, Ranked)>,
+    offers: BTreeMap<OfferId, (Offer, RankedCandidate)>,
     assigned: bool,
     /// Until when another car may replace the rider's, in milliseconds.
     reassign_until_ms: u64,
@@ -152,13 +154,13 @@ struct BookingActor {
 
 /// The actor of one driver.
 #[derive(Default)]
-struct Desk {
+struct DriverActor {
     claims: Claims,
     held: Option<OfferId>,
-    waiting: BTreeMap<u64, (usize, u32, Ranked)>,
+    waiting: BTreeMap<u64, (usize, u32, RankedCandidate)>,
     /// Rises when the driver gains or loses a job, like the version of their record.
     version: u64,
-    /// Whether a [`Due::Ping`] is in the queue.
+    /// Whether a [`SimEvent::Ping`] is in the queue.
     is_pinging: bool,
     advised_at: Option<WallMs>,
     /// The junction to which the driver follows advice.
@@ -166,18 +168,18 @@ struct Desk {
 }
 
 struct Run<'s, 'a> {
-    street: &'s mut Fleet<'a>,
-    ours: &'s Ours,
+    fleet: &'s mut Fleet<'a>,
+    ours: &'s ShippedPolicy,
     draws: Draws,
     clock: &'s dyn Clock,
-    queue: Queue<Due>,
-    actors: Vec<BookingActor>,
-    desks: Vec<Desk>,
+    queue: Queue<SimEvent>,
+    actors: Vec<DispatchActor>,
+    driver_actors: Vec<DriverActor>,
     cells: Cells,
     prices: Option<Prices>,
     numbers: BTreeMap<BookingId, usize>,
     tickets: u64,
-    to_come: usize,
+    remaining_requests: usize,
     /// When the partitions of each node have a leader again, in milliseconds.
     back_ms: [u64; NODES],
     took_us: Vec<u64>,
@@ -188,32 +190,37 @@ struct Run<'s, 'a> {
 }
 
 /// Runs the shipped policy to its end. Returns how long each search took, in microseconds.
-pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock) -> Vec<u64> {
+pub fn run(
+    fleet: &mut Fleet<'_>,
+    ours: &ShippedPolicy,
+    draws: Draws,
+    clock: &dyn Clock,
+) -> Vec<u64> {
     let mut queue = Queue::default();
-    for (rider, request) in street.requests.iter().enumerate() {
+    for (rider, request) in fleet.requests.iter().enumerate() {
         let is_scheduled =
             request.at_ms >= SCHEDULED_FROM_MS && draws.books_ahead(rider, ours.scheduled_pct);
-        street.riders[rider].is_scheduled = is_scheduled;
+        fleet.riders[rider].is_scheduled = is_scheduled;
         let lead_ms = if is_scheduled { ours.policy.schedule_lead_ms.into() } else { 0 };
-        queue.push(request.at_ms.saturating_sub(lead_ms), Due::Rpc(rider));
+        queue.push(request.at_ms.saturating_sub(lead_ms), SimEvent::Request(rider));
     }
-    let riders = street.requests.len();
-    let cars = street.cars.len();
+    let riders = fleet.requests.len();
+    let cars = fleet.cars.len();
     let numbers = (0..riders).map(|rider| (booking(rider), rider)).collect();
     let mut run = Run {
         queue,
-        actors: (0..riders).map(|_| BookingActor::default()).collect(),
-        desks: (0..cars).map(|_| Desk::default()).collect(),
-        cells: Cells::new(street.roads.junctions()),
-        prices: ours.surge.map(|surge| Prices::new(surge, draws, street.roads.junctions(), riders)),
+        actors: (0..riders).map(|_| DispatchActor::default()).collect(),
+        driver_actors: (0..cars).map(|_| DriverActor::default()).collect(),
+        cells: Cells::new(fleet.roads.junctions()),
+        prices: ours.surge.map(|surge| Prices::new(surge, draws, fleet.roads.junctions(), riders)),
         numbers,
         tickets: 0,
-        to_come: riders,
+        remaining_requests: riders,
         back_ms: [0; NODES],
         took_us: Vec::new(),
         searches: 0,
         crowded: 0,
-        street,
+        fleet,
         ours,
         draws,
         clock,
@@ -221,24 +228,24 @@ pub fn run(street: &mut Fleet<'_>, ours: &Ours, draws: Draws, clock: &dyn Clock)
     let follow_pct = usize::from(ours.follow_pct);
     for car in 0..cars {
         // Evenly spread: at 50 %, every second car.
-        run.street.cars[car].follows_advice = car * follow_pct % 100 < follow_pct;
-        run.appear(0, car);
+        run.fleet.cars[car].follows_advice = car * follow_pct % 100 < follow_pct;
+        run.add_free_driver(0, car);
     }
     if run.prices.is_some() {
-        run.queue.push(surge::COUNT_AT_MS, Due::Count);
+        run.queue.push(surge::COUNT_AT_MS, SimEvent::Count);
     }
     let kill_every_ms = draws.realism.kill_every_ms;
     if kill_every_ms > 0 {
-        run.queue.push(kill_every_ms, Due::Kill(0));
+        run.queue.push(kill_every_ms, SimEvent::Kill(0));
     }
     while let Some((now_ms, due)) = run.queue.pop() {
-        run.due(now_ms, due);
+        run.handle_event(now_ms, due);
     }
-    run.street.finish();
-    let served = |rider: usize| run.street.riders[rider].served;
-    let figures = run.prices.map(|prices| prices.figures(run.street.requests, served));
-    run.street.surge = figures;
-    run.street.crowded_share = run.crowded as f64 / run.searches.max(1) as f64;
+    run.fleet.finish();
+    let served = |rider: usize| run.fleet.riders[rider].served;
+    let figures = run.prices.map(|prices| prices.figures(run.fleet.requests, served));
+    run.fleet.surge = figures;
+    run.fleet.crowded_share = run.crowded as f64 / run.searches.max(1) as f64;
     run.took_us
 }
 
@@ -257,71 +264,85 @@ fn car_of(driver: DriverId) -> usize {
 }
 
 impl Run<'_, '_> {
-    fn due(&mut self, now_ms: u64, due: Due) {
+    fn handle_event(&mut self, now_ms: u64, due: SimEvent) {
         match due {
-            Due::Rpc(rider) => {
-                self.to_come -= 1;
+            SimEvent::Request(rider) => {
+                self.remaining_requests -= 1;
                 self.choose(rider);
-                let from = self.street.requests[rider].from;
+                let from = self.fleet.requests[rider].from;
                 let prices = self.prices.as_mut();
                 if prices.is_none_or(|prices| prices.show(now_ms, rider, from)) {
                     self.begin(now_ms, rider);
                 }
             }
-            Due::TakeUp(rider) => self.begin(now_ms, rider),
-            Due::Step(rider, life, event) => {
-                if self.actors[rider].life == life {
+            SimEvent::Restart(rider) => self.begin(now_ms, rider),
+            SimEvent::Step(rider, incarnation, event) => {
+                if self.actors[rider].incarnation == incarnation {
                     self.step(now_ms, rider, event);
                 }
             }
-            Due::Tick(rider, life, at_ms) => {
+            SimEvent::Tick(rider, incarnation, at_ms) => {
                 let actor = &mut self.actors[rider];
-                if actor.life == life && actor.timer_ms == Some(at_ms) {
+                if actor.incarnation == incarnation && actor.timer_ms == Some(at_ms) {
                     actor.timer_ms = None;
                     self.step(now_ms, rider, Event::Tick);
                 }
             }
-            Due::Search(rider, life, radius_m) => {
-                if self.actors[rider].life == life {
+            SimEvent::Search(rider, incarnation, radius_m) => {
+                if self.actors[rider].incarnation == incarnation {
                     let begun_us = self.clock.precise_us();
                     let found = self.search(now_ms, rider, radius_m);
                     let delay_ms = self.delay_ms(rider);
                     // Only the search is measured. The booking handles the result when the message
                     // arrives.
                     self.took_us.push(self.clock.precise_us().saturating_sub(begun_us));
-                    self.queue.push(now_ms + delay_ms, Due::Step(rider, life, Event::Found(found)));
+                    self.queue.push(
+                        now_ms + delay_ms,
+                        SimEvent::Step(rider, incarnation, Event::Found(found)),
+                    );
                 }
             }
-            Due::Claim(rider, life, request) => self.claim(now_ms, rider, life, request),
-            Due::CloseClaims(car) => {
-                let free = self.desks[car].waiting.values().all(|(.., it)| self.can_take(it));
+            SimEvent::Claim(rider, incarnation, request) => {
+                self.claim(now_ms, rider, incarnation, request)
+            }
+            SimEvent::CloseClaims(car) => {
+                let free =
+                    self.driver_actors[car].waiting.values().all(|(.., it)| self.can_take(it));
                 let mut out = Vec::new();
-                self.desks[car].claims.tick(MonoMs(now_ms), free, &self.ours.policy, &mut out);
+                self.driver_actors[car].claims.tick(
+                    MonoMs(now_ms),
+                    free,
+                    &self.ours.policy,
+                    &mut out,
+                );
                 self.decide_claims(now_ms, car, out);
             }
-            Due::Hold(rider, life, offer) => self.hold(now_ms, rider, life, *offer),
-            Due::Response(rider, car, offer) => self.responded(now_ms, rider, car, offer),
-            Due::Arrive(arrival) => self.arrive(arrival),
-            Due::Ping(car) => self.ping(now_ms, car),
-            Due::Improve(rider, swaps) => self.improve(now_ms, rider, swaps),
-            Due::Reposition(car, advised_at) => self.reposition(now_ms, car, advised_at),
-            Due::Kill(node) => self.kill(now_ms, node),
-            Due::Count => self.count(now_ms),
+            SimEvent::Hold(rider, incarnation, offer) => {
+                self.hold(now_ms, rider, incarnation, *offer)
+            }
+            SimEvent::Response(rider, car, offer) => self.on_response(now_ms, rider, car, offer),
+            SimEvent::Arrive(arrival) => self.arrive(arrival),
+            SimEvent::Ping(car) => self.ping(now_ms, car),
+            SimEvent::Improve(rider, swaps) => self.try_reassign(now_ms, rider, swaps),
+            SimEvent::Reposition(car, advised_at) => self.reposition(now_ms, car, advised_at),
+            SimEvent::Kill(node) => self.kill(now_ms, node),
+            SimEvent::Count => self.update_surge(now_ms),
         }
     }
 
     /// Starts the actor of a booking, in the state that its record has.
     fn begin(&mut self, now_ms: u64, rider: usize) {
-        let (age_ms, mut policy) = (now_ms - self.opens_ms(rider), self.policy(rider).into_owned());
+        let (age_ms, mut policy) =
+            (now_ms - self.search_start_ms(rider), self.policy(rider).into_owned());
         if self.ours.follow_pct == 0 {
             policy.advice_pickup_ms = 0;
         }
         let actor = &mut self.actors[rider];
         let offered = actor.offers.values().map(|(offer, _)| offer);
-        let is_scheduled = self.street.riders[rider].is_scheduled;
+        let is_scheduled = self.fleet.riders[rider].is_scheduled;
         let start = Start {
             age_ms,
-            ride_ms: self.street.ride_ms(rider),
+            ride_ms: self.fleet.ride_ms(rider),
             attempt: offered.clone().map(|offer| offer.attempt).max().unwrap_or_default(),
             asked: AskedDrivers::declined(offered.map(|offer| offer.driver)),
             pending: Vec::new(),
@@ -333,19 +354,19 @@ impl Run<'_, '_> {
         };
         let mut out = Vec::new();
         actor.dispatch = Some(Dispatch::begin(MonoMs(now_ms), policy, start, &mut out));
-        self.act(now_ms, rider, out);
+        self.apply_effects(now_ms, rider, out);
     }
 
     /// Returns when the search of a booking begins, in milliseconds.
-    fn opens_ms(&self, rider: usize) -> u64 {
+    fn search_start_ms(&self, rider: usize) -> u64 {
         let lead_ms = u64::from(self.ours.policy.schedule_lead_ms)
-            * u64::from(self.street.riders[rider].is_scheduled);
-        self.street.requests[rider].at_ms.saturating_sub(lead_ms)
+            * u64::from(self.fleet.riders[rider].is_scheduled);
+        self.fleet.requests[rider].at_ms.saturating_sub(lead_ms)
     }
 
     /// Returns the policy with which a booking searches.
     fn policy(&self, rider: usize) -> Cow<'_, Policy> {
-        match self.street.requests[rider].at_ms - self.opens_ms(rider) {
+        match self.fleet.requests[rider].at_ms - self.search_start_ms(rider) {
             0 => Cow::Borrowed(&self.ours.policy),
             lead_ms => Cow::Owned(schedule::policy(&self.ours.policy, lead_ms)),
         }
@@ -355,17 +376,17 @@ impl Run<'_, '_> {
         let Some(dispatch) = &mut self.actors[rider].dispatch else { return };
         let mut out = Vec::new();
         dispatch.step(MonoMs(now_ms), event, &mut out);
-        self.act(now_ms, rider, out);
+        self.apply_effects(now_ms, rider, out);
     }
 
     /// Carries out the effects of a booking's core.
-    fn act(&mut self, now_ms: u64, rider: usize, effects: Vec<Effect>) {
-        let life = self.actors[rider].life;
+    fn apply_effects(&mut self, now_ms: u64, rider: usize, effects: Vec<Effect>) {
+        let incarnation = self.actors[rider].incarnation;
         for effect in effects {
             let at_ms = now_ms + self.delay_ms(rider);
             match effect {
                 Effect::Search { radius_m } => {
-                    self.queue.push(at_ms, Due::Search(rider, life, radius_m));
+                    self.queue.push(at_ms, SimEvent::Search(rider, incarnation, radius_m));
                 }
                 Effect::Claim { candidate, priority_ms, contended } => {
                     self.send_claim((now_ms, at_ms), rider, candidate, priority_ms, contended);
@@ -375,22 +396,24 @@ impl Run<'_, '_> {
                     self.actors[rider].offers.insert(offer.id, (offer.clone(), candidate));
                     let started = Event::Started(candidate.driver, Some(offer));
                     let heard_ms = at_ms + self.delay_ms(rider);
-                    self.queue.push(heard_ms, Due::Step(rider, life, started));
+                    self.queue.push(heard_ms, SimEvent::Step(rider, incarnation, started));
                 }
-                Effect::Hold(offer) => self.queue.push(at_ms, Due::Hold(rider, life, offer)),
+                Effect::Hold(offer) => {
+                    self.queue.push(at_ms, SimEvent::Hold(rider, incarnation, offer))
+                }
                 Effect::Release(driver, offer) => {
-                    let desk = &mut self.desks[car_of(driver)];
-                    if desk.held == Some(offer) {
-                        desk.held = None;
-                        self.appear(now_ms, car_of(driver));
+                    let driver_actor = &mut self.driver_actors[car_of(driver)];
+                    if driver_actor.held == Some(offer) {
+                        driver_actor.held = None;
+                        self.add_free_driver(now_ms, car_of(driver));
                     }
                 }
                 Effect::Expire => {
-                    let settled = Due::Step(rider, life, Event::Settled(None));
+                    let settled = SimEvent::Step(rider, incarnation, Event::Settled(None));
                     self.queue.push(at_ms, settled);
                 }
                 Effect::Finish => {
-                    let pickup = self.place(self.street.requests[rider].from);
+                    let pickup = self.place(self.fleet.requests[rider].from);
                     self.cells.withdraw(booking(rider), pickup);
                     self.actors[rider].dispatch = None;
                 }
@@ -398,12 +421,14 @@ impl Run<'_, '_> {
                     let actor = &mut self.actors[rider];
                     if actor.timer_ms.is_none_or(|timer_ms| at_ms < timer_ms) {
                         actor.timer_ms = Some(at_ms);
-                        self.queue.push(at_ms.max(now_ms), Due::Tick(rider, life, at_ms));
+                        self.queue
+                            .push(at_ms.max(now_ms), SimEvent::Tick(rider, incarnation, at_ms));
                     }
                 }
                 Effect::RequestYield { within_ms, but_not } => {
-                    let requested = self.appeal(now_ms, rider, within_ms, &but_not);
-                    let appealed = Due::Step(rider, life, Event::YieldRequested(requested));
+                    let requested = self.rescue_stranded(now_ms, rider, within_ms, &but_not);
+                    let appealed =
+                        SimEvent::Step(rider, incarnation, Event::YieldRequested(requested));
                     self.queue.push(at_ms, appealed);
                 }
                 Effect::Advise { chosen } => self.advise(now_ms, rider, chosen),
@@ -416,42 +441,42 @@ impl Run<'_, '_> {
         &mut self,
         (now_ms, at_ms): (u64, u64),
         rider: usize,
-        candidate: Ranked,
+        candidate: RankedCandidate,
         priority_ms: i64,
         contended: bool,
     ) {
-        let Ranked { driver, cost_ms, .. } = candidate;
+        let RankedCandidate { driver, cost_ms, .. } = candidate;
         let score_ms = cost_ms - priority_ms;
         let car = car_of(driver);
         let actor = &mut self.actors[rider];
         actor.messages += 1;
         let message = actor.messages;
-        let life = actor.life;
-        if self.draws.lost(rider, message) || self.back_ms[car % NODES] > now_ms {
+        let incarnation = actor.incarnation;
+        if self.draws.is_claim_lost(rider, message) || self.back_ms[car % NODES] > now_ms {
             let late_ms = now_ms + u64::from(claim::timeout_ms(&self.ours.policy));
             let silent = Event::Claimed(driver, None);
-            self.queue.push(late_ms, Due::Step(rider, life, silent));
+            self.queue.push(late_ms, SimEvent::Step(rider, incarnation, silent));
             return;
         }
         let request = ClaimRequest { candidate, score_ms, contended };
-        self.queue.push(at_ms, Due::Claim(rider, life, request));
+        self.queue.push(at_ms, SimEvent::Claim(rider, incarnation, request));
     }
 
     /// A claim reaches the driver's actor.
-    fn claim(&mut self, now_ms: u64, rider: usize, life: u32, request: ClaimRequest) {
+    fn claim(&mut self, now_ms: u64, rider: usize, incarnation: u32, request: ClaimRequest) {
         let ClaimRequest { candidate, score_ms, contended } = request;
         let car = car_of(candidate.driver);
         self.tickets += 1;
         let ticket = self.tickets;
-        self.desks[car].waiting.insert(ticket, (rider, life, candidate));
+        self.driver_actors[car].waiting.insert(ticket, (rider, incarnation, candidate));
         let claim = Claim { ticket, booking: booking(rider), score_ms, contended };
         let free = self.can_take(&candidate);
         let mut out = Vec::new();
-        let claims = &mut self.desks[car].claims;
+        let claims = &mut self.driver_actors[car].claims;
         if candidate.soon {
             // If the driver has become free, the waiting bookings were woken. This booking searches
             // again.
-            let response = if self.street.is_ending(car) {
+            let response = if self.fleet.is_ending(car) {
                 claims.count_on(MonoMs(now_ms), claim)
             } else {
                 ClaimResponse::Busy(None)
@@ -467,46 +492,48 @@ impl Run<'_, '_> {
         for effect in effects {
             match effect {
                 claim::Effect::Response(ticket, response) => {
-                    let Some((rider, life, _)) = self.desks[car].waiting.remove(&ticket) else {
+                    let Some((rider, incarnation, _)) =
+                        self.driver_actors[car].waiting.remove(&ticket)
+                    else {
                         continue;
                     };
                     let claimed = Event::Claimed(driver(car), Some(response));
                     let at_ms = now_ms + self.delay_ms(rider);
-                    self.queue.push(at_ms, Due::Step(rider, life, claimed));
+                    self.queue.push(at_ms, SimEvent::Step(rider, incarnation, claimed));
                 }
                 claim::Effect::WakeAt(MonoMs(at_ms)) => {
-                    self.queue.push(at_ms, Due::CloseClaims(car));
+                    self.queue.push(at_ms, SimEvent::CloseClaims(car));
                 }
             }
         }
     }
 
     /// An offer reaches its driver.
-    fn hold(&mut self, now_ms: u64, rider: usize, life: u32, offer: Offer) {
+    fn hold(&mut self, now_ms: u64, rider: usize, incarnation: u32, offer: Offer) {
         let car = car_of(offer.driver);
-        self.desks[car].claims.settle(offer.booking);
+        self.driver_actors[car].claims.settle(offer.booking);
         let free = self.can_take(&self.actors[rider].offers[&offer.id].1);
         let response = if free { HoldResponse::Held } else { HoldResponse::Busy };
         if free {
-            self.desks[car].held = Some(offer.id);
-            self.desks[car].goal = None;
-            self.cells.vanish(driver(car));
+            self.driver_actors[car].held = Some(offer.id);
+            self.driver_actors[car].goal = None;
+            self.cells.remove_driver(driver(car));
             let (_, after_ms) = self.draws.respond(rider, car);
-            self.queue.push(now_ms + after_ms, Due::Response(rider, car, offer.id));
+            self.queue.push(now_ms + after_ms, SimEvent::Response(rider, car, offer.id));
         }
         let held = Event::Held(offer.id, Some(response));
         let heard_ms = now_ms + self.delay_ms(rider);
-        self.queue.push(heard_ms, Due::Step(rider, life, held));
+        self.queue.push(heard_ms, SimEvent::Step(rider, incarnation, held));
     }
 
     /// Returns whether a driver can get the offer of a candidate. An insertion fits only the jobs that
     /// the search has seen.
-    fn can_take(&self, candidate: &Ranked) -> bool {
+    fn can_take(&self, candidate: &RankedCandidate) -> bool {
         let car = car_of(candidate.driver);
-        let Desk { held, version, .. } = self.desks[car];
+        let DriverActor { held, version, .. } = self.driver_actors[car];
         match candidate.insertion {
             Some(_) => held.is_none() && version == candidate.version,
-            None if candidate.binds && self.street.is_ending(car) => {
+            None if candidate.binds && self.fleet.is_ending(car) => {
                 held.is_none() && !self.is_shared(car)
             }
             None => self.is_free(car),
@@ -515,7 +542,7 @@ impl Run<'_, '_> {
 
     /// Returns whether a driver is idle and has no open offer.
     fn is_free(&self, car: usize) -> bool {
-        self.street.is_free(car) && self.desks[car].held.is_none()
+        self.fleet.is_free(car) && self.driver_actors[car].held.is_none()
     }
 
     fn delay_ms(&mut self, rider: usize) -> u64 {
@@ -525,6 +552,6 @@ impl Run<'_, '_> {
     }
 
     fn place(&self, junction: u32) -> Point {
-        self.street.roads.junctions()[junction as usize]
+        self.fleet.roads.junctions()[junction as usize]
     }
 }

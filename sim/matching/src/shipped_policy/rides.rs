@@ -1,16 +1,17 @@
 //! The steps of a ride: search, offer, pickup, and replacement of the car. Nodes that die are also
 //! here.
 
-use super::{Due, NODES, PING_MS, REFILL_MS, Run, TAKEOVER_MS, booking, car_of, driver};
-use crate::fleet::{Arrival, DWELL_MS, Reached, Rider};
+use super::{NODES, PING_MS, REFILL_MS, Run, SimEvent, TAKEOVER_MS, booking, car_of, driver};
+use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
 use domain::geo;
 use domain::matching::dispatch::{
-    self, CANDIDATES_MAX, Event, Findings, Prospect, Ranked, SEARCH_RADII_M, WIDEST_M, cost,
+    self, CANDIDATES_MAX, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M, WIDEST_M,
+    cost,
 };
 use domain::matching::reassign;
 use domain::positions::index::Query;
-use proto::record::positions::cell::{Candidate, Demand, Ending, Seek};
+use proto::record::positions::cell::{Candidate, Demand, Ending, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Action, Insertion, JobSpec};
 use proto::record::{Offer, VehicleType};
@@ -18,8 +19,8 @@ use proto::rpc::OfferNews;
 use proto::{DriverId, MonoMs, OfferId, Slot, WallMs};
 use std::collections::BTreeSet;
 
-/// The most drivers that a search for a better one considers.
-const BETTER_MAX: u16 = 8;
+/// Maximum number of drivers that a search for a better one considers.
+const REASSIGN_SEARCH_LIMIT: u16 = 8;
 
 impl Run<'_, '_> {
     /// Searches the cells, and adds what the actor adds: driving times, and trips that end soon.
@@ -29,8 +30,8 @@ impl Run<'_, '_> {
         rider: usize,
         radius_m: u32,
     ) -> Findings {
-        let pickup = self.place(self.street.requests[rider].from);
-        let age_ms = now_ms - self.opens_ms(rider);
+        let pickup = self.place(self.fleet.requests[rider].from);
+        let age_ms = now_ms - self.search_start_ms(rider);
         let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
         let dispatch = self.actors[rider].dispatch.as_ref();
         let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
@@ -40,7 +41,7 @@ impl Run<'_, '_> {
             Demand { booking, pickup, need, age_ms, radius_m: radius_m.min(WIDEST_M), priority_ms };
         let policy = &self.ours.policy;
         let within_ms = self.policy(rider).booking_ttl_ms.into();
-        let (waiting, crowd) = self.cells.post(demand, within_ms, MonoMs(now_ms));
+        let (waiting, crowd) = self.cells.post_demand(demand, within_ms, MonoMs(now_ms));
         self.searches += 1;
         self.crowded += u64::from(cost::is_crowded(policy, crowd));
         let max = dispatch::candidates_max(policy, radius_m);
@@ -48,7 +49,7 @@ impl Run<'_, '_> {
         let (near, ending, partial) = self.near(now_ms, rider, radius_m, (max, ending_m));
         let mut candidates: Vec<Prospect> =
             near.into_iter().map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
-        candidates.extend(ending.into_iter().map(|it| self.ending(now_ms, rider, it)));
+        candidates.extend(ending.into_iter().map(|it| self.soon_free_driver(now_ms, rider, it)));
         if self.shares(rider) {
             candidates.extend(self.cars_to_share(now_ms, rider));
         }
@@ -62,9 +63,9 @@ impl Run<'_, '_> {
         radius_m: u32,
         (max, ending_m): (u16, u32),
     ) -> (Vec<Candidate>, Vec<Ending>, bool) {
-        let center = self.place(self.street.requests[rider].from);
+        let center = self.place(self.fleet.requests[rider].from);
         let need = Some(need());
-        let seek = Seek::Free;
+        let seek = StatusFilter::Free;
         let fresh_ms = u32::MAX;
         let query = Query {
             center,
@@ -84,25 +85,25 @@ impl Run<'_, '_> {
         let car = car_of(candidate.driver);
         let policy = &self.ours.policy;
         let drive_ms = match self.ours.roads {
-            true => self.street.eta_ms(car, rider),
+            true => self.fleet.eta_ms(car, rider),
             false => geo::eta_ms(candidate.distance_m, policy.speed_cms, policy.detour_pct),
         };
         let eta_ms = self.draws.estimate(rider, car, drive_ms);
-        let idle_ms = now_ms.saturating_sub(self.street.cars[car].idle_since_ms);
-        let eta_ms = eta_ms + self.street.ready_in_ms(car, now_ms);
+        let idle_ms = now_ms.saturating_sub(self.fleet.cars[car].idle_since_ms);
+        let eta_ms = eta_ms + self.fleet.ready_in_ms(car, now_ms);
         Prospect { idle_ms, ..Prospect::free(candidate, eta_ms, WallMs(0)) }
     }
 
     /// Returns a driver whose ride ends soon. The actor estimates the end from the driver's last
     /// ping.
-    fn ending(&self, now_ms: u64, rider: usize, it: Ending) -> Prospect {
+    fn soon_free_driver(&self, now_ms: u64, rider: usize, it: Ending) -> Prospect {
         let car = car_of(it.car.driver);
         // Phones do not all send their pings at the same time.
         let since_ms = (now_ms + driver(car).to_raw() * 1_237) % PING_MS;
         let pinged_ms = now_ms.saturating_sub(since_ms);
-        let left_ms = self.street.ready_in_ms(car, pinged_ms).saturating_sub(DWELL_MS);
+        let left_ms = self.fleet.ready_in_ms(car, pinged_ms).saturating_sub(DWELL_MS);
         let left_ms = self.draws.estimate(rider, car, left_ms);
-        let eta_ms = self.draws.estimate(rider, car, self.street.eta_ms(car, rider));
+        let eta_ms = self.draws.estimate(rider, car, self.fleet.eta_ms(car, rider));
         let candidate = Candidate { point: it.ends, ..it.car };
         // At least one millisecond, since the driver is not free yet.
         Prospect { free_in_ms: left_ms.max(1), ..Prospect::free(candidate, eta_ms, WallMs(0)) }
@@ -110,39 +111,39 @@ impl Run<'_, '_> {
 
     /// Handles a position from a car with riders. Its phone goes on while a booking may want the car.
     pub(in crate::shipped_policy) fn ping(&mut self, now_ms: u64, car: usize) {
-        self.desks[car].is_pinging = false;
-        if self.street.is_ending(car) || self.is_shared(car) {
-            self.show(now_ms, car);
+        self.driver_actors[car].is_pinging = false;
+        if self.fleet.is_ending(car) || self.is_shared(car) {
+            self.publish_position(now_ms, car);
             self.ping_at(now_ms + PING_MS, car);
         }
     }
 
     fn ping_at(&mut self, at_ms: u64, car: usize) {
-        if !std::mem::replace(&mut self.desks[car].is_pinging, true) {
-            self.queue.push(at_ms, Due::Ping(car));
+        if !std::mem::replace(&mut self.driver_actors[car].is_pinging, true) {
+            self.queue.push(at_ms, SimEvent::Ping(car));
         }
     }
 
     /// Tells the cells where a car with riders is, and where it goes.
-    fn show(&mut self, now_ms: u64, car: usize) {
-        if self.desks[car].held.is_none() {
-            let at = self.place(self.street.passes(car, now_ms).junction);
-            let ends = self.street.is_ending(car).then(|| self.place(self.street.free_at(car)));
+    fn publish_position(&mut self, now_ms: u64, car: usize) {
+        if self.driver_actors[car].held.is_none() {
+            let at = self.place(self.fleet.next_waypoint(car, now_ms).junction);
+            let ends = self.fleet.is_ending(car).then(|| self.place(self.fleet.free_at(car)));
             let itinerary = self.itinerary(car);
-            self.cells.pass(driver(car), at, ends, itinerary, MonoMs(now_ms));
+            self.cells.move_busy_driver(driver(car), at, ends, itinerary, MonoMs(now_ms));
         }
     }
 
     /// Adds a car to the index. If it is free, wakes the bookings that wait nearby.
-    pub(in crate::shipped_policy) fn appear(&mut self, now_ms: u64, car: usize) {
+    pub(in crate::shipped_policy) fn add_free_driver(&mut self, now_ms: u64, car: usize) {
         if !self.is_free(car) {
-            return self.show(now_ms, car);
+            return self.publish_position(now_ms, car);
         }
-        let point = self.place(self.street.cars[car].at);
-        let woken = self.cells.appear(
+        let point = self.place(self.fleet.cars[car].at);
+        let woken = self.cells.add_free_driver(
             driver(car),
             point,
-            self.rest(car),
+            self.idle_times(car),
             &self.ours.policy,
             MonoMs(now_ms),
         );
@@ -152,20 +153,23 @@ impl Run<'_, '_> {
         for (id, candidate) in woken {
             let Some(rider) = self.numbers.get(&id).copied() else { continue };
             let prospect = self.prospect(now_ms, rider, candidate);
-            let life = self.actors[rider].life;
+            let incarnation = self.actors[rider].incarnation;
             let delay_ms = self.delay_ms(rider);
-            self.queue.push(now_ms + delay_ms, Due::Step(rider, life, Event::Woken(prospect)));
+            self.queue.push(
+                now_ms + delay_ms,
+                SimEvent::Step(rider, incarnation, Event::Woken(prospect)),
+            );
         }
     }
 
     pub(in crate::shipped_policy) fn offer(
         &mut self,
         rider: usize,
-        candidate: Ranked,
+        candidate: RankedCandidate,
         attempt: u16,
     ) -> Offer {
         self.tickets += 1;
-        let request = self.street.requests[rider];
+        let request = self.fleet.requests[rider];
         Offer {
             id: OfferId::generate(Slot(0), WallMs(0), self.tickets),
             booking: booking(rider),
@@ -186,77 +190,77 @@ impl Run<'_, '_> {
     }
 
     /// Handles a driver's response, if the offer is still open.
-    pub(in crate::shipped_policy) fn responded(
+    pub(in crate::shipped_policy) fn on_response(
         &mut self,
         now_ms: u64,
         rider: usize,
         car: usize,
         offer: OfferId,
     ) {
-        if self.desks[car].held != Some(offer) {
+        if self.driver_actors[car].held != Some(offer) {
             return;
         }
-        self.desks[car].held = None;
-        let life = self.actors[rider].life;
+        self.driver_actors[car].held = None;
+        let incarnation = self.actors[rider].incarnation;
         let at_ms = now_ms + self.delay_ms(rider);
         let yes = self.draws.respond(rider, car).0;
-        let patient = self.opens_ms(rider)
+        let patient = self.search_start_ms(rider)
             + u64::from(self.policy(rider).booking_ttl_ms)
             + u64::from(self.ours.policy.offer_ttl_ms)
             >= now_ms;
         if yes && !self.actors[rider].assigned && patient {
             self.actors[rider].assigned = true;
             let candidate = self.actors[rider].offers[&offer].1;
-            self.street.riders[rider].by_ms = self.deadlines(now_ms, rider, &candidate);
+            self.fleet.riders[rider].by_ms = self.deadlines(now_ms, rider, &candidate);
             self.send(now_ms, rider, car, candidate.insertion.unwrap_or_default());
             let settled = Event::Settled(Some(offer));
-            self.queue.push(at_ms, Due::Step(rider, life, settled));
+            self.queue.push(at_ms, SimEvent::Step(rider, incarnation, settled));
         } else {
-            self.appear(now_ms, car);
+            self.add_free_driver(now_ms, car);
             let declined = Event::News(offer, OfferNews::Declined);
-            self.queue.push(at_ms, Due::Step(rider, life, declined));
+            self.queue.push(at_ms, SimEvent::Step(rider, incarnation, declined));
         }
     }
 
     fn send(&mut self, now_ms: u64, rider: usize, car: usize, place: Insertion) {
-        self.cells.vanish(driver(car));
-        self.desks[car].version += 1;
-        self.desks[car].goal = None;
-        let arrival = self.street.send(car, rider, place, now_ms);
-        self.queue.push(arrival.at_ms, Due::Arrive(arrival));
+        self.cells.remove_driver(driver(car));
+        self.driver_actors[car].version += 1;
+        self.driver_actors[car].goal = None;
+        let arrival = self.fleet.send(car, rider, place, now_ms);
+        self.queue.push(arrival.at_ms, SimEvent::Arrive(arrival));
         if self.is_shared(car) {
-            self.show(now_ms, car);
+            self.publish_position(now_ms, car);
             return self.ping_at(now_ms + PING_MS, car);
         }
-        let Rider { pickup_ms, swaps, .. } = self.street.riders[rider];
+        let Rider { pickup_ms, swaps, .. } = self.fleet.riders[rider];
         let policy = &self.ours.policy;
-        if self.street.fetches(car) != Some(rider) {
+        if self.fleet.pickup_target(car) != Some(rider) {
             return;
         }
         self.actors[rider].reassign_until_ms = now_ms + reassign::window_ms(policy, 0);
-        if let Some(in_ms) = reassign::look_in_ms(policy, pickup_ms - now_ms, swaps) {
+        if let Some(in_ms) = reassign::next_check_in_ms(policy, pickup_ms - now_ms, swaps) {
             let rest_ms = in_ms.max(policy.reassign_rest_ms.into());
-            self.queue.push(now_ms + rest_ms, Due::Improve(rider, swaps));
+            self.queue.push(now_ms + rest_ms, SimEvent::Improve(rider, swaps));
         }
     }
 
     /// Returns the rider that a car is on its way to, if another car may still replace it.
     fn replaceable_for(&self, now_ms: u64, car: usize) -> Option<usize> {
-        self.street.fetches(car).filter(|rider| now_ms < self.actors[*rider].reassign_until_ms)
+        self.fleet.pickup_target(car).filter(|rider| now_ms < self.actors[*rider].reassign_until_ms)
     }
 
     pub(in crate::shipped_policy) fn arrive(&mut self, arrival: Arrival) {
         let Arrival { car, at_ms: now_ms, .. } = arrival;
-        let (rider, action, next) = match self.street.reach(arrival) {
-            Some(Reached::Stop((rider, action), next)) => (rider, action, next),
-            Some(Reached::End) => return self.appear(now_ms, car),
+        let (rider, action, next) = match self.fleet.reach(arrival) {
+            Some(ArrivalKind::Stop((rider, action), next)) => (rider, action, next),
+            Some(ArrivalKind::End) => return self.add_free_driver(now_ms, car),
             None => return,
         };
-        self.queue.push(next.at_ms, Due::Arrive(next));
-        self.desks[car].version += u64::from(action == Action::Dropoff);
+        self.queue.push(next.at_ms, SimEvent::Arrive(next));
+        self.driver_actors[car].version += u64::from(action == Action::Dropoff);
         let soon_ms = u64::from(self.ours.policy.soon_ms.max(self.ours.policy.next_within_ms));
         if self.shares(rider) {
-            self.show(now_ms, car);
+            self.publish_position(now_ms, car);
         } else if action == Action::Pickup && soon_ms > 0 {
             // Before that time, no booking would use its position.
             let heard_ms = next.at_ms.saturating_sub(soon_ms + 2 * PING_MS);
@@ -267,22 +271,27 @@ impl Run<'_, '_> {
     /// Looks for a better driver for a rider whose car is on its way, and replaces the car. In a
     /// cluster this takes several commands: claim the new driver, assign the booking, and release
     /// the old driver.
-    pub(in crate::shipped_policy) fn improve(&mut self, now_ms: u64, rider: usize, swaps: u16) {
-        let known = self.street.riders[rider];
+    pub(in crate::shipped_policy) fn try_reassign(
+        &mut self,
+        now_ms: u64,
+        rider: usize,
+        swaps: u16,
+    ) {
+        let known = self.fleet.riders[rider];
         let Some(old) = known.car else { return };
         if known.swaps != swaps || self.replaceable_for(now_ms, old) != Some(rider) {
             return;
         }
         let left_ms = known.pickup_ms.saturating_sub(now_ms);
         let policy = &self.ours.policy;
-        let Some(in_ms) = reassign::look_in_ms(policy, left_ms, known.swaps) else { return };
-        let (near, ..) = self.near(now_ms, rider, SEARCH_RADII_M[1], (BETTER_MAX, 0));
+        let Some(in_ms) = reassign::next_check_in_ms(policy, left_ms, known.swaps) else { return };
+        let (near, ..) = self.near(now_ms, rider, SEARCH_RADII_M[1], (REASSIGN_SEARCH_LIMIT, 0));
         let free = near.into_iter().filter(|candidate| self.is_to_be_had(now_ms, candidate));
         let prospects: Vec<Prospect> =
             free.map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
-        let better = reassign::better(policy, (left_ms, known.swaps), &prospects);
+        let better = reassign::better_driver(policy, (left_ms, known.swaps), &prospects);
         let Some(new) = better.map(|prospect| car_of(prospect.candidate.driver)) else {
-            self.queue.push(now_ms + in_ms, Due::Improve(rider, swaps));
+            self.queue.push(now_ms + in_ms, SimEvent::Improve(rider, swaps));
             return;
         };
         self.swap(now_ms, rider, (old, new));
@@ -290,24 +299,23 @@ impl Run<'_, '_> {
 
     /// Gives a stranded booking the driver of another booking, if a free car can serve that other
     /// one. Returns the driver.
-    pub(in crate::shipped_policy) fn appeal(
+    pub(in crate::shipped_policy) fn rescue_stranded(
         &mut self,
         now_ms: u64,
         rider: usize,
         within_ms: u64,
         but_not: &BTreeSet<DriverId>,
     ) -> Option<DriverId> {
-        let mut in_time: Vec<(usize, usize, u64)> = (0..self.street.cars.len())
+        let mut in_time: Vec<(usize, usize, u64)> = (0..self.fleet.cars.len())
             .filter_map(|car| {
                 let of = self.replaceable_for(now_ms, car)?;
-                let next = self.street.passes(car, now_ms);
-                let drive_ms =
-                    self.street.roads.ms(next.junction, self.street.requests[rider].from);
+                let next = self.fleet.next_waypoint(car, now_ms);
+                let drive_ms = self.fleet.roads.ms(next.junction, self.fleet.requests[rider].from);
                 let way_ms = next.at_ms.saturating_sub(now_ms) + u64::from(drive_ms);
                 (way_ms <= within_ms).then_some((car, of, way_ms))
             })
             .collect();
-        if in_time.len() > reassign::FETCHING_MAX || self.shares(rider) {
+        if in_time.len() > reassign::YIELD_CANDIDATES_MAX || self.shares(rider) {
             return None;
         }
         in_time.retain(|(car, ..)| !but_not.contains(&driver(*car)));
@@ -316,15 +324,15 @@ impl Run<'_, '_> {
             near.into_iter().filter(|it| self.is_to_be_had(now_ms, it)).collect();
         let policy = &self.ours.policy;
         let losses = in_time.into_iter().filter_map(|(old, of, way_ms)| {
-            let Rider { pickup_ms, swaps, .. } = self.street.riders[of];
+            let Rider { pickup_ms, swaps, .. } = self.fleet.riders[of];
             let others = free.iter().map(|it| self.prospect(now_ms, of, *it)).collect::<Vec<_>>();
             let soonest_ms = others.iter().map(|it| it.eta_ms).min()?;
             let left_ms = pickup_ms.saturating_sub(now_ms);
             let loss_ms = reassign::loss_ms(policy, left_ms, soonest_ms, way_ms)?;
-            let age_ms = now_ms - self.street.requests[of].at_ms;
+            let age_ms = now_ms - self.fleet.requests[of].at_ms;
             let age_ms = u32::try_from(age_ms).unwrap_or(u32::MAX);
             let left = (left_ms, cost::within_ms(policy, age_ms), swaps);
-            let new = car_of(reassign::instead(policy, left, &others)?.candidate.driver);
+            let new = car_of(reassign::substitute_driver(policy, left, &others)?.candidate.driver);
             Some((loss_ms, old, of, new))
         });
         let (_, old, of, new) = losses.min()?;
@@ -335,32 +343,32 @@ impl Run<'_, '_> {
     /// Returns whether a driver is free and has not granted a claim.
     fn is_to_be_had(&self, now_ms: u64, candidate: &Candidate) -> bool {
         let car = car_of(candidate.driver);
-        self.is_free(car) && self.desks[car].claims.holder(MonoMs(now_ms)).is_none()
+        self.is_free(car) && self.driver_actors[car].claims.holder(MonoMs(now_ms)).is_none()
     }
 
     /// Sends another car to a rider. The car that was on its way becomes free.
     fn swap(&mut self, now_ms: u64, rider: usize, (old, new): (usize, usize)) {
-        self.street.call_off(old, now_ms);
-        self.street.riders[rider].swaps += 1;
+        self.fleet.cancel_pickup(old, now_ms);
+        self.fleet.riders[rider].swaps += 1;
         self.send(now_ms, rider, new, Insertion::default());
-        self.appear(now_ms, old);
+        self.add_free_driver(now_ms, old);
     }
 
     /// Counts riders and cars for the surge of the next minute.
-    pub(in crate::shipped_policy) fn count(&mut self, now_ms: u64) {
-        let all = 0..self.street.cars.len();
+    pub(in crate::shipped_policy) fn update_surge(&mut self, now_ms: u64) {
+        let all = 0..self.fleet.cars.len();
         let is_soon = |car: &usize| {
-            self.street.is_ending(*car) && self.street.ready_in_ms(*car, now_ms) <= surge::SOON_MS
+            self.fleet.is_ending(*car) && self.fleet.ready_in_ms(*car, now_ms) <= surge::SOON_MS
         };
-        let at = |car: usize| self.street.free_at(car);
+        let at = |car: usize| self.fleet.free_at(car);
         let free = all.clone().filter(|car| self.is_free(*car)).map(at).collect();
         let soon = all.filter(is_soon).map(at).collect();
         if let Some(prices) = &mut self.prices {
             let found = |rider: usize| self.actors[rider].assigned;
-            prices.count(now_ms, self.street.requests, found, &Cars { free, soon });
+            prices.count(now_ms, self.fleet.requests, found, &Cars { free, soon });
         }
-        if self.to_come > 0 {
-            self.queue.push(now_ms + surge::MINUTE_MS, Due::Count);
+        if self.remaining_requests > 0 {
+            self.queue.push(now_ms + surge::MINUTE_MS, SimEvent::Count);
         }
     }
 
@@ -369,28 +377,28 @@ impl Run<'_, '_> {
     pub(in crate::shipped_policy) fn kill(&mut self, now_ms: u64, node: usize) {
         let back_ms = now_ms + TAKEOVER_MS;
         self.back_ms[node] = back_ms;
-        self.cells.silence(node, now_ms + REFILL_MS);
+        self.cells.make_unresponsive(node, now_ms + REFILL_MS);
         for rider in (node..self.actors.len()).step_by(NODES) {
             let actor = &mut self.actors[rider];
             if actor.dispatch.take().is_some() {
-                (actor.life, actor.timer_ms) = (actor.life + 1, None);
+                (actor.incarnation, actor.timer_ms) = (actor.incarnation + 1, None);
                 if !actor.assigned {
-                    self.queue.push(back_ms, Due::TakeUp(rider));
+                    self.queue.push(back_ms, SimEvent::Restart(rider));
                 }
             }
         }
-        for car in (node..self.desks.len()).step_by(NODES) {
-            let desk = &mut self.desks[car];
-            desk.claims = domain::matching::claim::Claims::default();
-            let lost = std::mem::take(&mut desk.waiting);
-            for (rider, life, _) in lost.into_values() {
+        for car in (node..self.driver_actors.len()).step_by(NODES) {
+            let driver_actor = &mut self.driver_actors[car];
+            driver_actor.claims = domain::matching::claim::Claims::default();
+            let lost = std::mem::take(&mut driver_actor.waiting);
+            for (rider, incarnation, _) in lost.into_values() {
                 let silent = Event::Claimed(driver(car), None);
-                self.queue.push(back_ms, Due::Step(rider, life, silent));
+                self.queue.push(back_ms, SimEvent::Step(rider, incarnation, silent));
             }
         }
-        if self.to_come > 0 {
+        if self.remaining_requests > 0 {
             let next_ms = now_ms + self.draws.realism.kill_every_ms;
-            self.queue.push(next_ms, Due::Kill((node + 1) % NODES));
+            self.queue.push(next_ms, SimEvent::Kill((node + 1) % NODES));
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::rides::need;
 use super::{Run, car_of};
 use crate::fleet::{self, SEATS};
-use domain::matching::dispatch::{Prospect, Ranked, cost};
+use domain::matching::dispatch::{Prospect, RankedCandidate, cost};
 use domain::matching::insertion::{self, Limits, Waypoint};
 use proto::record::positions::cell::{Candidate, SharingQuery};
 use proto::record::rides::booking::Need;
@@ -20,28 +20,27 @@ const LEAD_MS: u64 = 2_000;
 impl Run<'_, '_> {
     /// Decides whether a rider books a shared ride. Larger parties may not.
     pub(super) fn choose(&mut self, rider: usize) {
-        self.street.riders[rider].shares = self.street.requests[rider].passengers
-            <= SHARED_SEATS_MAX
-            && !self.street.riders[rider].is_scheduled
+        self.fleet.riders[rider].shares = self.fleet.requests[rider].passengers <= SHARED_SEATS_MAX
+            && !self.fleet.riders[rider].is_scheduled
             && self.draws.is_willing(rider, self.ours.share_pct);
     }
 
     pub(super) fn shares(&self, rider: usize) -> bool {
-        self.street.riders[rider].shares
+        self.fleet.riders[rider].shares
     }
 
     /// Returns whether a car has jobs, and their riders share it.
     pub(super) fn is_shared(&self, car: usize) -> bool {
-        self.street.jobs(car).next().is_some_and(|rider| self.shares(rider))
+        self.fleet.jobs(car).next().is_some_and(|rider| self.shares(rider))
     }
 
     /// Returns the itinerary of a car that can take a further shared ride.
     pub(super) fn itinerary(&self, car: usize) -> Option<Itinerary> {
-        (self.is_shared(car) && self.street.jobs(car).count() < JOBS_MAX).then(|| {
-            let taken = self.street.jobs(car).map(|rider| self.street.requests[rider].passengers);
+        (self.is_shared(car) && self.fleet.jobs(car).count() < JOBS_MAX).then(|| {
+            let taken = self.fleet.jobs(car).map(|rider| self.fleet.requests[rider].passengers);
             let room = SEATS.saturating_sub(taken.sum());
             Itinerary {
-                stops: self.stops(&self.street.cars[car].stops),
+                stops: self.stops(&self.fleet.cars[car].stops),
                 company: Company::Riders,
                 room,
             }
@@ -50,9 +49,9 @@ impl Run<'_, '_> {
 
     fn stops(&self, stops: &[fleet::Stop]) -> Vec<Stop> {
         let stop = |&(rider, action): &fleet::Stop| {
-            let (pickup_ms, dropoff_ms) = self.street.riders[rider].by_ms.unwrap_or_default();
+            let (pickup_ms, dropoff_ms) = self.fleet.riders[rider].by_ms.unwrap_or_default();
             let by = WallMs(if action == Action::Pickup { pickup_ms } else { dropoff_ms });
-            Stop { action, point: self.place(self.street.junction((rider, action))), by }
+            Stop { action, point: self.place(self.fleet.junction((rider, action))), by }
         };
         stops.iter().map(stop).collect()
     }
@@ -62,7 +61,7 @@ impl Run<'_, '_> {
         let Some(dispatch) = &self.actors[rider].dispatch else { return Vec::new() };
         let wait_max_ms = dispatch.wait_max_ms(MonoMs(now_ms));
         let limits = Limits::of(&self.ours.policy, wait_max_ms);
-        let request = self.street.requests[rider];
+        let request = self.fleet.requests[rider];
         let query = SharingQuery {
             pickup: self.place(request.from),
             dropoff: self.place(request.to),
@@ -82,18 +81,18 @@ impl Run<'_, '_> {
         limits: Limits,
     ) -> Option<Prospect> {
         let car = car_of(candidate.driver);
-        let (from, stops) = self.street.turns(car, now_ms + LEAD_MS);
+        let (from, stops) = self.fleet.reroute_point(car, now_ms + LEAD_MS);
         let junction = |waypoint| match waypoint {
             Waypoint::Car => from.junction,
-            Waypoint::Stop(index) => self.street.junction(stops[index]),
-            Waypoint::Pickup => self.street.requests[rider].from,
-            Waypoint::Dropoff => self.street.requests[rider].to,
+            Waypoint::Stop(index) => self.fleet.junction(stops[index]),
+            Waypoint::Pickup => self.fleet.requests[rider].from,
+            Waypoint::Dropoff => self.fleet.requests[rider].to,
         };
         let drive_ms = |from, to| {
             self.draws.estimate(
                 rider,
                 car,
-                self.street.roads.ms(junction(from), junction(to)).into(),
+                self.fleet.roads.ms(junction(from), junction(to)).into(),
             )
         };
         let leaves_in_ms = from.at_ms.saturating_sub(now_ms);
@@ -104,18 +103,26 @@ impl Run<'_, '_> {
             limits,
             drive_ms,
         )?;
-        Some(Prospect::sharing(Candidate { version: self.desks[car].version, ..candidate }, fit))
+        Some(Prospect::sharing(
+            Candidate { version: self.driver_actors[car].version, ..candidate },
+            fit,
+        ))
     }
 
     /// Returns the deadlines for pickup and drop-off of a rider who shares, in milliseconds.
-    pub(super) fn deadlines(&self, now_ms: u64, rider: usize, car: &Ranked) -> Option<(u64, u64)> {
+    pub(super) fn deadlines(
+        &self,
+        now_ms: u64,
+        rider: usize,
+        car: &RankedCandidate,
+    ) -> Option<(u64, u64)> {
         self.shares(rider).then(|| {
-            let age_ms = now_ms - self.street.requests[rider].at_ms;
+            let age_ms = now_ms - self.fleet.requests[rider].at_ms;
             let wait_max_ms =
                 cost::within_ms(&self.ours.policy, age_ms.try_into().unwrap_or(u32::MAX));
             let limits = Limits::of(&self.ours.policy, wait_max_ms);
             let direct_ms =
-                self.draws.estimate(rider, car_of(car.driver), self.street.ride_ms(rider));
+                self.draws.estimate(rider, car_of(car.driver), self.fleet.ride_ms(rider));
             let wait_ms = u64::from(car.eta_s) * 1_000;
             let (pickup, dropoff) =
                 insertion::deadlines(WallMs(now_ms), wait_ms, direct_ms, limits);

@@ -2,27 +2,15 @@
 //! come close to what a brute-force search finds.
 
 use super::*;
-use crate::baselines::optimum;
+use crate::baselines::optimal_assignment;
 use crate::city::{Plan, Request, town};
+use crate::frozen_clock::FrozenClock;
 use crate::random_draws::Realism;
 use crate::score::Score;
-use crate::surge::{Figures, Rule, Surge};
+use crate::surge::{Rule, Surge, SurgeStats};
 use roads::{Map, Matrix, Road};
 
-/// A clock that stands still, since these tests do not measure decisions.
-#[derive(Debug)]
-struct Still;
-
-impl Clock for Still {
-    fn mono(&self) -> MonoMs {
-        MonoMs(0)
-    }
-    fn wall(&self) -> WallMs {
-        WallMs(0)
-    }
-}
-
-fn ours(patience_ms: u32) -> Ours {
+fn ours(patience_ms: u32) -> ShippedPolicy {
     let policy = Policy {
         booking_ttl_ms: patience_ms,
         pickup_within_ms: patience_ms,
@@ -33,7 +21,7 @@ fn ours(patience_ms: u32) -> Ours {
         reassign_left_ms: 20_000,
         ..Policy::default()
     };
-    Ours {
+    ShippedPolicy {
         policy,
         boards: true,
         roads: true,
@@ -59,14 +47,14 @@ fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
     for realism in [Realism::NONE, Realism::ALL] {
         let run = |seed| {
             let stands = town.fleet(25, seed);
-            let mut street = Fleet::new(&town.network, &town.requests, &stands);
+            let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
             crate::shipped_policy::run(
-                &mut street,
+                &mut fleet,
                 &ours(300_000),
                 Draws { seed, realism },
-                &Still,
+                &FrozenClock,
             );
-            (street.riders, street.deadhead_m)
+            (fleet.riders, fleet.deadhead_m)
         };
         assert_eq!(run(1), run(1));
         assert_ne!(run(1), run(2));
@@ -77,11 +65,11 @@ fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
 fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
     let town = town(Plan { side: 12, requests: 400, ..Plan::TOWN }, &|| {}).unwrap();
     let stands = town.fleet(20, 1);
-    let mut street = Fleet::new(&town.network, &town.requests, &stands);
+    let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
     let draws = Draws { seed: 1, realism: Realism::NONE };
-    crate::shipped_policy::run(&mut street, &ours(300_000), draws, &Still);
+    crate::shipped_policy::run(&mut fleet, &ours(300_000), draws, &FrozenClock);
     let mut rides: BTreeMap<usize, Vec<(u64, u64)>> = BTreeMap::new();
-    for (rider, request) in street.riders.iter().zip(&town.requests).filter(|(it, _)| it.served) {
+    for (rider, request) in fleet.riders.iter().zip(&town.requests).filter(|(it, _)| it.served) {
         // Messages take some milliseconds after the estimate.
         assert!(rider.pickup_ms - request.at_ms <= 300_000 + 1_000, "{rider:?}");
         let over_ms = rider.pickup_ms + u64::from(town.network.ms(request.from, request.to));
@@ -91,7 +79,7 @@ fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
         spans.sort_unstable();
         assert!(spans.windows(2).all(|pair| pair[0].1 < pair[1].0), "{spans:?}");
     }
-    let score = Score::of(&street, 300_000, None, Vec::new());
+    let score = Score::of(&fleet, 300_000, None, Vec::new());
     assert!(score.share > 0.3 && score.swaps >= 0.0, "{score:?}");
 }
 
@@ -101,18 +89,19 @@ fn riders_who_book_together_are_served_as_well_as_the_best_of_all_pairings_withi
     let mut total = (0, 0);
     for seed in 0..40_u64 {
         let draws = Draws { seed, realism: Realism::NONE };
-        let somewhere = |n| u32::try_from(draws.some_number(n) % 45).unwrap();
+        let somewhere = |n| u32::try_from(draws.arbitrary_number(n) % 45).unwrap();
         let requests: Vec<Request> = (0..4).map(|n| Request::new(0, somewhere(n), 44)).collect();
         let stands: Vec<u32> = (10..15).map(somewhere).collect();
-        let mut street = Fleet::new(&network, &requests, &stands);
-        crate::shipped_policy::run(&mut street, &ours(2_000_000), draws, &Still);
-        assert!(street.riders.iter().all(|rider| rider.served), "{requests:?} {stands:?}");
-        let best =
-            optimum(4, 5, |rider, car| Some(network.ms(stands[car], requests[rider].from).into()));
+        let mut fleet = Fleet::new(&network, &requests, &stands);
+        crate::shipped_policy::run(&mut fleet, &ours(2_000_000), draws, &FrozenClock);
+        assert!(fleet.riders.iter().all(|rider| rider.served), "{requests:?} {stands:?}");
+        let best = optimal_assignment(4, 5, |rider, car| {
+            Some(network.ms(stands[car], requests[rider].from).into())
+        });
         let ms =
             |(rider, car): (usize, usize)| u64::from(network.ms(stands[car], requests[rider].from));
         let best_ms: u64 = best.into_iter().map(ms).sum();
-        let ours_ms: u64 = street.riders.iter().map(|rider| rider.pickup_ms).sum();
+        let ours_ms: u64 = fleet.riders.iter().map(|rider| rider.pickup_ms).sum();
         total = (total.0 + ours_ms, total.1 + best_ms);
     }
     assert!(total.0 * 10 <= total.1 * 12, "{} ms of waiting, {} at best", total.0, total.1);
@@ -125,13 +114,13 @@ fn a_car_that_ends_next_door_is_waited_for_instead_of_one_from_far_away() {
     // a ride at 60 s at 20. The other car is 280 s away from there.
     let requests = [Request::new(0, 19, 20), Request::new(60_000, 20, 40)];
     let fetched = |soon_ms| {
-        let mut street = Fleet::new(&network, &requests, &[19, 34]);
+        let mut fleet = Fleet::new(&network, &requests, &[19, 34]);
         let mut ours = ours(300_000);
         (ours.policy.soon_ms, ours.policy.reassign_max) = (soon_ms, 0);
         ours.policy.next_within_ms = 0;
         let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut street, &ours, draws, &Still);
-        (street.riders[1].car.unwrap(), street.riders[1].pickup_ms / 1_000)
+        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        (fleet.riders[1].car.unwrap(), fleet.riders[1].pickup_ms / 1_000)
     };
     assert_eq!(fetched(30_000), (0, 80));
     assert_eq!(fetched(0), (1, 340), "without `soon_ms`, the far car is sent");
@@ -147,14 +136,14 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
     let requests =
         [request(0, 20, 21), request(0, 15, 20), request(20_000, 32, 33), request(50_000, 24, 25)];
     let served = |last_chance_pct| {
-        let mut street = Fleet::new(&network, &requests, &[20, 15]);
+        let mut fleet = Fleet::new(&network, &requests, &[20, 15]);
         let mut ours = ours(300_000);
         (ours.policy.soon_ms, ours.policy.reassign_max) = (0, 0);
         ours.policy.next_within_ms = 0;
         ours.policy.last_chance_pct = last_chance_pct;
         let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut street, &ours, draws, &Still);
-        street.riders.iter().map(|rider| rider.served).collect::<Vec<_>>()
+        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        fleet.riders.iter().map(|rider| rider.served).collect::<Vec<_>>()
     };
     assert_eq!(served(Policy::default().last_chance_pct), [true; 4]);
     assert_eq!(served(0), [true, true, false, true], "the nearer rider gets the first car");
@@ -163,13 +152,13 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
 #[test]
 fn in_a_shortage_surge_gives_the_cars_to_those_who_need_them_most() {
     let town = town(Plan { side: 12, requests: 400, ..Plan::TOWN }, &|| {}).unwrap();
-    let run = |rule| -> Figures {
+    let run = |rule| -> SurgeStats {
         let stands = town.fleet(20, 1);
-        let mut street = Fleet::new(&town.network, &town.requests, &stands);
-        let ours = Ours { surge: Some(Surge { rule, elasticity: 0.5 }), ..ours(300_000) };
+        let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
+        let ours = ShippedPolicy { surge: Some(Surge { rule, elasticity: 0.5 }), ..ours(300_000) };
         let draws = Draws { seed: 1, realism: Realism::NONE };
-        crate::shipped_policy::run(&mut street, &ours, draws, &Still);
-        street.surge.unwrap()
+        crate::shipped_policy::run(&mut fleet, &ours, draws, &FrozenClock);
+        fleet.surge.unwrap()
     };
     let none = run(Rule::None);
     assert_eq!((none.left_share, none.surge_mean, none.reversals), (0.0, 1.0, 0.0));
@@ -186,10 +175,10 @@ fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
     let parties = town.requests.iter().zip([1, 2, 1, 3].into_iter().cycle());
     let requests = Vec::from_iter(parties.map(|(it, passengers)| Request { passengers, ..*it }));
     let run = |share_pct, realism| {
-        let mut street = Fleet::new(&town.network, &requests, &town.fleet(25, 1));
-        let ours = Ours { share_pct, ..ours(300_000) };
-        crate::shipped_policy::run(&mut street, &ours, Draws { seed: 1, realism }, &Still);
-        let served = || street.riders.iter().zip(&requests).filter(|(it, _)| it.served);
+        let mut fleet = Fleet::new(&town.network, &requests, &town.fleet(25, 1));
+        let ours = ShippedPolicy { share_pct, ..ours(300_000) };
+        crate::shipped_policy::run(&mut fleet, &ours, Draws { seed: 1, realism }, &FrozenClock);
+        let served = || fleet.riders.iter().zip(&requests).filter(|(it, _)| it.served);
         for (rider, _) in served() {
             let aboard = Vec::from_iter(served().filter(|(other, _)| {
                 other.car == rider.car
@@ -199,7 +188,7 @@ fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
             let all_share = aboard.iter().all(|(it, _)| it.shares);
             assert!(aboard.len() == 1 || all_share, "{aboard:?}");
         }
-        Score::of(&street, 300_000, None, Vec::new())
+        Score::of(&fleet, 300_000, None, Vec::new())
     };
     let [alone, half, all] = [0, 50, 100].map(|share_pct| run(share_pct, Realism::NONE));
     assert!(

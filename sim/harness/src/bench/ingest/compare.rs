@@ -2,14 +2,14 @@
 //! nodes'.
 
 use super::super::BenchError;
-use super::super::converse::{Manner, Phase};
-use super::super::helper::Helper;
-use super::super::load::{Under, WRITE_AT};
+use super::super::baseline_server::BaselineServer;
+use super::super::connection::{Pacing, Phase};
+use super::super::load::{FLUSH_BYTES, RunningLoad};
 use super::super::redis::{self, Commands};
-use super::super::traffic::Flock;
+use super::super::traffic::CarGroup;
 use super::row::Ratio;
-use super::{Bench, Plan, Row};
-use crate::bench::raw_http::{self, RawConnection, Requests};
+use super::{Bench, Row, Scenario};
+use crate::bench::raw_http::{self, PingRequests, RawConnection};
 use proto::units::Clock;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 
 /// The server that gets one ping as JSON in each request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Compared {
+pub(super) enum JsonTarget {
     /// A handler that parses the ping and returns success.
     Bare,
     Node,
@@ -25,52 +25,53 @@ pub(super) enum Compared {
 
 impl Bench<'_> {
     /// Sends the same pings to Redis.
-    pub(super) async fn redis(&mut self, plan: Plan, version: &str) -> Result<Row, BenchError> {
-        let helper = redis::start().await?;
+    pub(super) async fn redis(&mut self, plan: Scenario, version: &str) -> Result<Row, BenchError> {
+        let server = redis::start().await?;
         let phase = Phase::default();
         let mut protocols = Vec::new();
-        for flock in self.flocks(plan) {
+        for car_group in self.car_groups(plan) {
             let broken = |source| BenchError::System { what: "connect to redis".into(), source };
-            let stream = TcpStream::connect(helper.at).await.map_err(broken)?;
+            let stream = TcpStream::connect(server.at).await.map_err(broken)?;
             stream.set_nodelay(true).map_err(broken)?;
-            protocols.push((stream, Commands::new(flock, plan.batch, Arc::clone(self.clock))));
+            protocols.push((stream, Commands::new(car_group, plan.batch, Arc::clone(self.clock))));
         }
-        let manner = self.manner(usize::from(self.args.window), plan.batch, protocols.len());
-        let load = Under::load(protocols, &manner, &phase, self.clock);
+        let pacing = self.pacing(usize::from(self.args.window), plan.batch, protocols.len());
+        let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let what = format!("{version}, {} drivers, {} a batch", plan.drivers, plan.batch);
-        let (_, row) = self.measured((what, plan), load, &phase, || helper.usage()).await?;
+        let (_, row) = self.measure_baseline((what, plan), load, &phase, || server.usage()).await?;
         Ok(row)
     }
 
     /// Sends one ping as JSON in each request.
-    pub(super) async fn json(&mut self, who: Compared) -> Result<Row, BenchError> {
+    pub(super) async fn json(&mut self, who: JsonTarget) -> Result<Row, BenchError> {
         let drivers = self.drivers.len();
-        let plan = Plan { drivers, batch: 1, skew_pct: 0 };
+        let plan = Scenario { drivers, batch: 1, skew_pct: 0 };
         let bare = match who {
-            Compared::Bare => Some(bare().await?),
-            Compared::Node => None,
+            JsonTarget::Bare => Some(start_bare_server().await?),
+            JsonTarget::Node => None,
         };
         let addresses = match &bare {
-            Some(helper) => vec![helper.at],
+            Some(server) => vec![server.at],
             None => self.stage.addresses(),
         };
         let phase = Phase::default();
         let mut protocols = Vec::new();
-        for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
+        for (car_group, number) in self.car_groups(plan).into_iter().zip(0usize..) {
             let broken = |source| BenchError::System { what: "connect to a server".into(), source };
             let connection =
                 RawConnection::open(addresses[number % addresses.len()]).await.map_err(broken)?;
-            let next = requests(flock, Arc::clone(self.clock));
-            protocols.push((connection.stream(), Requests { next, applied: 0, other: 0 }));
+            let next = requests(car_group, Arc::clone(self.clock));
+            protocols.push((connection.stream(), PingRequests { next, applied: 0, other: 0 }));
         }
-        let manner = Manner { window: 1, per_s: None, write_at: WRITE_AT };
-        let load = Under::load(protocols, &manner, &phase, self.clock);
+        let pacing = Pacing { window: 1, per_s: None, flush_bytes: FLUSH_BYTES };
+        let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let what = match who {
-            Compared::Bare => BARE,
-            Compared::Node => NODE,
+            JsonTarget::Bare => BARE,
+            JsonTarget::Node => NODE,
         };
-        let usage = || bare.as_ref().map_or_else(|| self.stage.usage(), Helper::usage);
-        let span = super::span(&phase, self.args.lasts(), self.clock, usage, what).await;
+        let usage = || bare.as_ref().map_or_else(|| self.stage.usage(), BaselineServer::usage);
+        let span =
+            super::measure_usage(&phase, self.args.duration(), self.clock, usage, what).await;
         let (protocols, samples) = load.ended().await?;
         self.at = self.clock.wall().max(self.at);
         let refused = protocols.iter().map(|protocol| protocol.other).sum();
@@ -82,19 +83,22 @@ impl Bench<'_> {
 const BARE: &str = "bare axum handler, one ping a request";
 const NODE: &str = "hansom, one ping a request as JSON";
 
-async fn bare() -> Result<Helper, BenchError> {
+async fn start_bare_server() -> Result<BaselineServer, BenchError> {
     let program = std::env::current_exe();
     let what = "find this program".to_owned();
     let program = program.map_err(|source| BenchError::System { what, source })?;
     let flags =
         |at: SocketAddr| ["bench", "bare", "--http", &at.to_string()].map(str::to_owned).to_vec();
-    Helper::start(&program, flags).await
+    BaselineServer::start(&program, flags).await
 }
 
 /// Creates requests from the pings of these cars.
-fn requests(mut flock: Flock, clock: Arc<dyn Clock>) -> impl FnMut(&mut Vec<u8>) + Send + 'static {
+fn requests(
+    mut car_group: CarGroup,
+    clock: Arc<dyn Clock>,
+) -> impl FnMut(&mut Vec<u8>) + Send + 'static {
     move |to| {
-        let Some((_, car, at)) = flock.next_car(clock.wall()) else { return };
+        let Some((_, car, at)) = car_group.next_car(clock.wall()) else { return };
         let point = car.point();
         let at = at.0;
         let driver = car.driver;
@@ -105,7 +109,7 @@ fn requests(mut flock: Flock, clock: Arc<dyn Clock>) -> impl FnMut(&mut Vec<u8>)
             point.lng()
         );
         let path = format!("/v1/drivers/{driver}/location");
-        raw_http::put(&path, &format!("x-driver-id: {driver}\r\n"), &body, to);
+        raw_http::write_post(&path, &format!("x-driver-id: {driver}\r\n"), &body, to);
     }
 }
 

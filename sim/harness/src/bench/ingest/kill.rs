@@ -7,16 +7,16 @@
 //! before the drivers of each place are recorded.
 
 use super::super::BenchError;
-use super::super::converse::{Manner, Phase};
-use super::super::edge::{self, senseless};
-use super::super::load::{Fates, Pinging, Under, WRITE_AT};
+use super::super::connection::{Pacing, Phase};
+use super::super::edge::{self, protocol_error};
+use super::super::load::{FLUSH_BYTES, PingProtocol, PingResults, RunningLoad};
 use super::super::progress::wait;
-use super::super::series::took_ms;
+use super::super::series::latencies_ms;
 use super::super::traffic::Area;
-use super::super::verify::near;
-use super::{Bench, Plan};
+use super::super::verify::nearby_query;
+use super::{Bench, Scenario};
 use crate::random::SeededRng;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use api::client::edge::EdgeClient;
 use proto::edge::Near;
 use proto::units::Clock;
@@ -30,23 +30,23 @@ use tokio::task::JoinSet;
 
 /// Number of searched places in cells of the killed node. Each has its own connection.
 const PLACES: usize = 32;
-/// The most random places that are tried. With seven nodes, one of seven is in a cell of this node.
+/// Maximum number of random places that are tried. With seven nodes, one of seven is in a cell of this node.
 const TRIES_MAX: usize = 2_000;
 /// Radius of a search in metres, and the most drivers that it returns.
 const RADIUS_M: u32 = 800;
-const MOST: u16 = 200;
+const SEARCH_LIMIT: u16 = 200;
 /// Pause between two searches of a place.
-const PAUSE: Duration = Duration::from_millis(20);
+const SEARCH_INTERVAL: Duration = Duration::from_millis(20);
 /// A place that has not recovered after this time counts as lost.
-const GIVE_UP_MS: u64 = 30_000;
+const RECOVERY_TIMEOUT_MS: u64 = 30_000;
 /// How long the cars stand still before anything is recorded. Positions are fresh for ten seconds.
-const STAND: Duration = Duration::from_secs(12);
+const PARKED_WARM_UP: Duration = Duration::from_secs(12);
 /// Default number of pings a second.
 const RATE: u32 = 100_000;
 
 /// The results of a kill.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Killed {
+pub struct KillReport {
     /// Pings sent a second.
     pub rate: u32,
     /// Interval between two pings of a driver, in milliseconds.
@@ -67,7 +67,7 @@ pub struct Killed {
     pub longest_search_ms: f64,
 }
 
-impl Killed {
+impl KillReport {
     /// Returns the results as text.
     pub(super) fn line(&self) -> String {
         let Self { rate, ping_period_ms, places, again_p50_ms, again_max_ms, never, .. } = self;
@@ -90,15 +90,15 @@ struct Place {
 
 impl Place {
     async fn open(at: SocketAddr, center: Point) -> Result<Self, BenchError> {
-        let mut client = EdgeClient::connect(at, None).await.map_err(senseless)?;
-        let near = Near { fresh_ms: 0, ..near(center, RADIUS_M, MOST) };
-        let found = client.near(&near).await.map_err(senseless)?;
+        let mut client = EdgeClient::connect(at, None).await.map_err(protocol_error)?;
+        let near = Near { fresh_ms: 0, ..nearby_query(center, RADIUS_M, SEARCH_LIMIT) };
+        let found = client.near(&near).await.map_err(protocol_error)?;
         Ok(Self { client, near, before: found.drivers.iter().map(|one| one.driver).collect() })
     }
 
     /// Repeats the search until it returns all drivers. Returns the time since the kill, and the
     /// duration of the slowest search.
-    async fn again(
+    async fn wait_until_recovered(
         mut self,
         clock: Arc<dyn Clock>,
         killed: MonoMs,
@@ -106,41 +106,45 @@ impl Place {
         let mut slowest_ms = 0;
         loop {
             let began = clock.mono();
-            let found = self.client.near(&self.near).await.map_err(senseless)?;
+            let found = self.client.near(&self.near).await.map_err(protocol_error)?;
             let now = clock.mono();
             slowest_ms = slowest_ms.max(now.since(began));
             let there: BTreeSet<DriverId> = found.drivers.iter().map(|one| one.driver).collect();
             if !found.partial && there.is_superset(&self.before) {
                 return Ok((Some(now.since(killed)), slowest_ms));
             }
-            if now.since(killed) > GIVE_UP_MS {
+            if now.since(killed) > RECOVERY_TIMEOUT_MS {
                 return Ok((None, slowest_ms));
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(SEARCH_INTERVAL).await;
         }
     }
 }
 
 impl Bench<'_> {
     /// Kills the last node under load, and restarts it.
-    pub(super) async fn kill(&mut self, drivers: usize) -> Result<Killed, BenchError> {
+    pub(super) async fn kill(&mut self, drivers: usize) -> Result<KillReport, BenchError> {
         let batch = usize::from(self.args.batch);
-        let plan = Plan { drivers, batch, skew_pct: 0 };
+        let plan = Scenario { drivers, batch, skew_pct: 0 };
         let victim = usize::from(self.args.nodes) - 1;
         let edges = self.stage.edges()[..victim].to_vec();
         let rate = self.args.rate.unwrap_or(RATE);
         let phase = Phase::default();
         let mut protocols = Vec::new();
-        for (flock, number) in self.flocks(plan).into_iter().zip(0usize..) {
+        for (car_group, number) in self.car_groups(plan).into_iter().zip(0usize..) {
             let (stream, _) = edge::open(edges[number % edges.len()]).await?;
-            protocols.push((stream, Pinging::new(flock.parked(), batch, Arc::clone(self.clock))));
+            protocols.push((
+                stream,
+                PingProtocol::new(car_group.parked(), batch, Arc::clone(self.clock)),
+            ));
         }
         let frames = (batch * protocols.len()).max(1) as f64;
         let window = usize::from(self.args.window);
-        let manner = Manner { window, per_s: Some(f64::from(rate) / frames), write_at: WRITE_AT };
-        let load = Under::load(protocols, &manner, &phase, self.clock);
+        let pacing =
+            Pacing { window, per_s: Some(f64::from(rate) / frames), flush_bytes: FLUSH_BYTES };
+        let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let period_ms = drivers as f64 * 1_000.0 / f64::from(rate);
-        let warm = Duration::from_secs_f64(2.0 * period_ms / 1_000.0).max(STAND);
+        let warm = Duration::from_secs_f64(2.0 * period_ms / 1_000.0).max(PARKED_WARM_UP);
         wait(warm, "killing a node under load: cars stand still").await;
         let places = self.places(&edges, victim).await?;
         phase.count(self.clock.precise_us());
@@ -148,13 +152,13 @@ impl Bench<'_> {
         self.stage.kill(victim);
         let mut again = JoinSet::new();
         for place in places {
-            again.spawn(place.again(Arc::clone(self.clock), killed));
+            again.spawn(place.wait_until_recovered(Arc::clone(self.clock), killed));
         }
         let mut after_ms = Vec::new();
         let mut never = 0;
         let mut slowest_ms = 0;
         while let Some(came) = again.join_next().await {
-            let came = came.map_err(senseless).flatten()?;
+            let came = came.map_err(protocol_error).flatten()?;
             slowest_ms = slowest_ms.max(came.1);
             match came.0 {
                 Some(ms) => after_ms.push(ms as f64),
@@ -163,21 +167,21 @@ impl Bench<'_> {
         }
         phase.end();
         let (protocols, samples) = load.ended().await?;
-        let mut fates = Fates::default();
-        protocols.iter().for_each(|protocol| fates.add(protocol.fates));
-        self.at = protocols.iter().map(|protocol| protocol.flock.at()).max().unwrap_or(self.at);
-        self.stage.revive(victim).await?;
+        let mut results = PingResults::default();
+        protocols.iter().for_each(|protocol| results.add(protocol.results));
+        self.at = protocols.iter().map(|protocol| protocol.car_group.at()).max().unwrap_or(self.at);
+        self.stage.restart(victim).await?;
         let places = after_ms.len() + never;
-        let Spread { p50, max, .. } = Spread::of(after_ms);
-        Ok(Killed {
+        let Distribution { p50, max, .. } = Distribution::of(after_ms);
+        Ok(KillReport {
             rate,
             ping_period_ms: period_ms,
             places,
             again_p50_ms: p50,
             again_max_ms: max,
             never,
-            lost: fates.lost,
-            longest_ack_ms: took_ms(&samples).max,
+            lost: results.lost,
+            longest_ack_ms: latencies_ms(&samples).max,
             longest_search_ms: slowest_ms as f64,
         })
     }
@@ -193,8 +197,8 @@ impl Bench<'_> {
         let owner = NodeId(node_index as u64 + 1);
         let mut places = Vec::new();
         for _ in 0..TRIES_MAX {
-            let (lat, lng) = area.anywhere(&mut rng);
-            let center = Point::from_e7(lat, lng).map_err(senseless)?;
+            let (lat, lng) = area.random_point(&mut rng);
+            let center = Point::from_e7(lat, lng).map_err(protocol_error)?;
             if self.stage.owner(center).await? != Some(owner) {
                 continue;
             }
@@ -217,8 +221,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_see_how_long_it_took_and_what_was_lost() {
-        let killed = Killed { again_max_ms: 1_900.0, never: 2, lost: 77, ..Killed::default() };
+    fn the_report_shows_recovery_time_and_losses() {
+        let killed =
+            KillReport { again_max_ms: 1_900.0, never: 2, lost: 77, ..KillReport::default() };
         let line = killed.line();
         for part in ["1900 ms (last)", "2 never", "77 pings lost"] {
             assert!(line.contains(part), "{part} is not in {line}");

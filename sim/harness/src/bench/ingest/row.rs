@@ -1,11 +1,11 @@
 //! The figures of the ingest benchmark, and their output.
 
-use super::super::load::Span;
+use super::super::load::ResourceUsage;
 use super::super::output::table;
-use super::super::series::{Sample, took_ms};
-use super::super::verify::Verified;
-use super::Killed;
-use crate::stats::Spread;
+use super::super::series::{Sample, latencies_ms};
+use super::super::verify::Verification;
+use super::KillReport;
+use crate::stats::Distribution;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ pub struct Row {
     pub per_s: f64,
     /// Median time until a frame got a response, in milliseconds.
     pub p50_ms: f64,
-    /// The 99th percentile of the same.
+    /// The 99th percentile of the response time, in milliseconds.
     pub p99_ms: f64,
     /// CPU time of this process for each applied ping, in microseconds.
     pub cpu_us_client: f64,
@@ -46,7 +46,7 @@ pub struct Row {
     /// Share of the pings that each node applied, in percent.
     pub node_shares_pct: Vec<f64>,
     /// The result of searching for every driver. `None` if it was not requested.
-    pub verified: Option<Verified>,
+    pub verified: Option<Verification>,
 }
 
 /// A comparison of the nodes with another server.
@@ -83,17 +83,17 @@ pub struct Report {
     /// The comparisons.
     pub ratios: Vec<Ratio>,
     /// The results of killing a node, if it was requested.
-    pub killed: Option<Killed>,
+    pub killed: Option<KillReport>,
     /// What could not be measured, and why.
     pub notes: Vec<String>,
 }
 
 /// The CPU time and memory of a row.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Costs(Span);
+pub(super) struct Costs(ResourceUsage);
 
 impl Costs {
-    pub(super) const fn of(span: Span) -> Self {
+    pub(super) const fn of(span: ResourceUsage) -> Self {
         Self(span)
     }
 }
@@ -111,14 +111,14 @@ impl Row {
     ) -> Self {
         let applied: u64 = samples.iter().map(|sample| u64::from(sample.count)).sum();
         let each = |cpu_us: u64| cpu_us as f64 / applied.max(1) as f64;
-        let Spread { p50, p99, .. } = took_ms(samples);
+        let Distribution { p50, p99, .. } = latencies_ms(samples);
         let client = each(span.client_cpu_us);
         let server = each(span.server_cpu_us);
         Self {
             what,
             drivers,
             batch,
-            per_s: applied as f64 * 1e6 / span.lasted_us.max(1) as f64,
+            per_s: applied as f64 * 1e6 / span.elapsed_us.max(1) as f64,
             p50_ms: p50,
             p99_ms: p99,
             cpu_us_client: client,
@@ -185,7 +185,7 @@ impl Report {
                 row.changes_pct,
                 shares.join(" ")
             );
-            if let Some(Verified { drivers, misplaced }) = row.verified {
+            if let Some(Verification { drivers, misplaced }) = row.verified {
                 let _infallible =
                     write!(text, "; {drivers} drivers searched for, {misplaced} misplaced");
             }
@@ -210,8 +210,8 @@ mod tests {
 
     #[test]
     fn a_row_counts_what_was_applied() {
-        let span = Span {
-            lasted_us: 2_000_000,
+        let span = ResourceUsage {
+            elapsed_us: 2_000_000,
             client_cpu_us: 200,
             server_cpu_us: 400,
             rss_start: 1 << 20,
@@ -228,8 +228,8 @@ mod tests {
     }
 
     #[test]
-    fn people_see_every_row_ratio_and_note() {
-        let verified = Some(Verified { drivers: 9, misplaced: 1 });
+    fn the_table_has_every_row_ratio_and_note() {
+        let verified = Some(Verification { drivers: 9, misplaced: 1 });
         let row = Row { what: "a row".into(), changes_pct: 5.0, verified, ..Row::default() };
         let report = Report {
             city: "a city".into(),

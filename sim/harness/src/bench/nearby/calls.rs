@@ -2,11 +2,11 @@
 //! type, so the two belong together. Also searches all people for a phone number, as operators do.
 
 use super::super::BenchError;
-use super::super::converse::{Manner, Phase, Protocol};
-use super::super::load::{Under, WRITE_AT, span};
+use super::super::connection::{Pacing, Phase, Protocol};
+use super::super::load::{FLUSH_BYTES, RunningLoad, measure_usage};
 use super::super::series::Series;
 use super::super::traffic::Area;
-use super::{Bench, PARKED_EVERY_S, Row, WARM, figures};
+use super::{Bench, PARKED_PING_INTERVAL_S, Row, WARM_UP, build_row};
 use crate::bench::raw_http::{self, RawConnection};
 use crate::random::SeededRng;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const SEARCHES: &str = "GET /v1/nearby";
 const QUOTES: &str = "POST /v1/quotes";
 const PEOPLE: &str = "POST /v1/search";
 /// How a response says that a part of the cluster is missing in it.
-const PARTIAL: &[u8] = b"\"partial\":true";
+const PARTIAL_MARKER: &[u8] = b"\"partial\":true";
 /// Distance from pickup to destination, in 1e-7 degrees north. This is about 2 km.
 const RIDE_E7: i32 = 200_000;
 
@@ -37,7 +37,7 @@ impl Call {
         }
     }
 
-    /// The most connections. A node refuses a third search for people at the same time.
+    /// Maximum number of connections. A node refuses a third search for people at the same time.
     fn connections(self, wanted: u16) -> usize {
         match self {
             Self::Search { .. } | Self::Quote => wanted.into(),
@@ -56,24 +56,27 @@ impl Call {
         match self {
             Self::Search { nearest, radius_m } => {
                 let at = format!("lat={lat:.7}&lng={lng:.7}");
-                raw_http::get(&format!("/v1/nearby?{at}&radius_m={radius_m}&limit={nearest}"), to);
+                raw_http::write_get(
+                    &format!("/v1/nearby?{at}&radius_m={radius_m}&limit={nearest}"),
+                    to,
+                );
             }
             Self::Quote => {
                 let body = format!(
                     "{{\"pickup\":{{\"lat\":{lat:.7},\"lng\":{lng:.7}}},\
                      \"destination\":{{\"lat\":{north:.7},\"lng\":{lng:.7}}}}}"
                 );
-                raw_http::put("/v1/quotes", "", &body, to);
+                raw_http::write_post("/v1/quotes", "", &body, to);
             }
             Self::People => {
-                raw_http::put("/v1/search", "", &format!("{{\"text\":\"{digits}\"}}"), to)
+                raw_http::write_post("/v1/search", "", &format!("{{\"text\":\"{digits}\"}}"), to)
             }
         }
     }
 }
 
 /// The same request at random places.
-struct Calls {
+struct HttpProtocol {
     call: Call,
     rng: SeededRng,
     area: Area,
@@ -81,14 +84,18 @@ struct Calls {
     partial: u64,
 }
 
-impl Protocol for Calls {
+impl Protocol for HttpProtocol {
     fn request(&mut self, to: &mut Vec<u8>) -> bool {
-        self.call.put(self.area.anywhere(&mut self.rng), to);
+        self.call.put(self.area.random_point(&mut self.rng), to);
         true
     }
-    fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError> {
-        let Some((bytes, body)) = raw_http::success(heard)? else { return Ok(None) };
-        let is_partial = || body.windows(PARTIAL.len()).any(|part| part == PARTIAL);
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        counts: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError> {
+        let Some((bytes, body)) = raw_http::expect_success(received)? else { return Ok(None) };
+        let is_partial = || body.windows(PARTIAL_MARKER.len()).any(|part| part == PARTIAL_MARKER);
         self.partial += u64::from(counts && matches!(self.call, Call::People) && is_partial());
         Ok(Some((bytes, 1)))
     }
@@ -105,8 +112,8 @@ impl Bench<'_> {
     async fn call(&mut self, run: u32, call: Call) -> Result<Row, BenchError> {
         let phase = Phase::default();
         let what = call.name();
-        let pings_per_s = self.args.drivers as f64 / PARKED_EVERY_S;
-        let (pinging, _) = self.pinging(&phase, Some(pings_per_s), false).await?;
+        let pings_per_s = self.args.drivers as f64 / PARKED_PING_INTERVAL_S;
+        let (pinging, _) = self.start_pings(&phase, Some(pings_per_s), false).await?;
         let addresses = self.stage.addresses();
         let mut protocols = Vec::new();
         for number in 0..call.connections(self.args.connections) {
@@ -114,23 +121,25 @@ impl Bench<'_> {
             let connection =
                 RawConnection::open(addresses[number % addresses.len()]).await.map_err(broken)?;
             let rng = SeededRng::of(u64::from(run), &format!("{what} {number}"));
-            protocols
-                .push((connection.stream(), Calls { call, rng, area: Area::city(), partial: 0 }));
+            protocols.push((
+                connection.stream(),
+                HttpProtocol { call, rng, area: Area::city(), partial: 0 },
+            ));
         }
-        let manner = Manner { window: 1, per_s: None, write_at: WRITE_AT };
-        let calling = Under::load(protocols, &manner, &phase, self.clock);
-        let lasts = (WARM, Duration::from_secs(self.args.seconds));
-        let span = span(&phase, lasts, self.clock, || self.stage.usage(), what).await;
+        let pacing = Pacing { window: 1, per_s: None, flush_bytes: FLUSH_BYTES };
+        let calling = RunningLoad::load(protocols, &pacing, &phase, self.clock);
+        let duration = (WARM_UP, Duration::from_secs(self.args.seconds));
+        let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), what).await;
         let (protocols, samples) = calling.ended().await?;
-        let applied = self.take_back(pinging).await?;
+        let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what, &samples));
         let partial = protocols.iter().map(|protocol| protocol.partial).sum();
-        Ok(Row { partial, ..figures(what.to_owned(), &samples, span, applied, &[]) })
+        Ok(Row { partial, ..build_row(what.to_owned(), &samples, span, applied, &[]) })
     }
 }
 
 /// Returns a line that compares the two requests. It is empty if they were not measured.
-pub(super) fn compared(rows: &[Row]) -> String {
+pub(super) fn comparison_line(rows: &[Row]) -> String {
     let p95_ms = |name: &str| rows.iter().find(|row| row.what == name).map(|row| row.p95_ms);
     let Some((search, quote)) = p95_ms(SEARCHES).zip(p95_ms(QUOTES)) else {
         return String::new();
@@ -164,7 +173,7 @@ mod tests {
     fn the_two_are_compared_if_both_were_measured() {
         let row = |what: &str, p95_ms| Row { what: what.to_owned(), p95_ms, ..Row::default() };
         let rows = [row(SEARCHES, 2.0), row(QUOTES, 7.0)];
-        assert!(compared(&rows).contains("3.5 times"), "{}", compared(&rows));
-        assert_eq!(compared(&rows[..1]), "");
+        assert!(comparison_line(&rows).contains("3.5 times"), "{}", comparison_line(&rows));
+        assert_eq!(comparison_line(&rows[..1]), "");
     }
 }

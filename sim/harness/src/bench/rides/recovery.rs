@@ -4,11 +4,11 @@
 use std::ops::Range;
 
 /// How long the cluster may take to recover, in seconds after the end of the disturbance.
-pub(super) const RECOVERS_WITHIN_S: usize = 15;
+pub(super) const RECOVERY_DEADLINE_S: usize = 15;
 /// After that, each window of this many seconds must reach the wanted rate.
 pub(super) const WINDOW_S: usize = 30;
 /// The rate that each window must reach, in percent of the rate before.
-pub(super) const KEPT_PCT: f64 = 95.0;
+pub(super) const REQUIRED_RATE_PCT: f64 = 95.0;
 
 /// Returns the rides a second in a range of seconds. Seconds beyond the end count as empty.
 pub(super) fn rate(assigned: &[u64], seconds: Range<usize>) -> f64 {

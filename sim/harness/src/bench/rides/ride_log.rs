@@ -1,7 +1,7 @@
 //! The progress of each ride, computed from the clients' observations. It uses no clock.
 
 use crate::history::{Observation, Operation};
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use proto::BookingId;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,7 +29,7 @@ pub(super) struct RideLog {
 
 /// Results of the riders who booked within a period.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Fared {
+pub(super) struct RideOutcomes {
     /// Riders who had a driver at its end.
     pub(super) assigned: usize,
     /// Time from the booking request to the first offer, in milliseconds: 95 % of the riders waited
@@ -77,13 +77,13 @@ impl RideLog {
 
     /// Computes the results of the `requested` riders who booked within this period. Riders whose
     /// bookings were never acknowledged are only in that number.
-    pub(super) fn fared(&self, when: &Range<u64>, requested: usize) -> Fared {
+    pub(super) fn outcomes(&self, when: &Range<u64>, requested: usize) -> RideOutcomes {
         let rides = || self.rides.values().filter(|ride| when.contains(&ride.sent_ms));
         let offer_ms = |ride: &Ride| Some(ride.offered_ms?.saturating_sub(ride.sent_ms) as f64);
         let mut waits: Vec<f64> = rides().filter_map(offer_ms).collect();
         waits.resize(requested.max(waits.len()), f64::INFINITY);
         let assigned = rides().filter(|ride| ride.assigned_ms.is_some()).count();
-        Fared { assigned, offer_p95_ms: Spread::of(waits).p95 }
+        RideOutcomes { assigned, offer_p95_ms: Distribution::of(waits).p95 }
     }
 
     /// Returns the number of rides that got a driver in each second of the run.
@@ -100,12 +100,12 @@ impl RideLog {
     }
 
     /// Returns the waits for the first offers that arrived within this period, in milliseconds.
-    pub(super) fn offers_of(&self, when: &Range<u64>) -> Spread {
+    pub(super) fn offer_latencies(&self, when: &Range<u64>) -> Distribution {
         let offered = self.rides.values().filter_map(|ride| {
             let offered_ms = ride.offered_ms?;
             when.contains(&offered_ms).then(|| offered_ms.saturating_sub(ride.sent_ms) as f64)
         });
-        Spread::of(offered.collect())
+        Distribution::of(offered.collect())
     }
 }
 
@@ -135,11 +135,11 @@ mod tests {
             seen(2_200, Operation::BookingAcked { booking: booking(2), rider, sent_ms: 2_000 }),
         ]);
         assert_eq!(log.known, 4);
-        let one = log.fared(&(0..2_000), 1);
-        assert_eq!(one, Fared { assigned: 1, offer_p95_ms: 200.0 });
-        let three = log.fared(&(0..3_000), 3);
-        assert_eq!(three, Fared { assigned: 1, offer_p95_ms: f64::INFINITY });
+        let one = log.outcomes(&(0..2_000), 1);
+        assert_eq!(one, RideOutcomes { assigned: 1, offer_p95_ms: 200.0 });
+        let three = log.outcomes(&(0..3_000), 3);
+        assert_eq!(three, RideOutcomes { assigned: 1, offer_p95_ms: f64::INFINITY });
         assert_eq!(log.assigned_by_second(), [0, 0, 1]);
-        assert_eq!(log.offers_of(&(1_000..2_000)).p50, 200.0);
+        assert_eq!(log.offer_latencies(&(1_000..2_000)).p50, 200.0);
     }
 }

@@ -1,14 +1,14 @@
 //! The steps of the benchmark, and their order.
 
-use super::recovery::{RECOVERS_WITHIN_S, WINDOW_S, rate, worst_window};
-use super::ride_log::{Fared, RideLog};
-use super::search::Search;
-use super::watch::{Second, Watch};
+use super::recovery::{RECOVERY_DEADLINE_S, WINDOW_S, rate, worst_window};
+use super::ride_log::{RideLog, RideOutcomes};
+use super::sampler::{Sampler, SecondStats};
+use super::search::CapacitySearch;
 use super::{CARS_PER_RIDE_PER_S, Cost, Report, RidesArgs, Row};
 use crate::demo::Failure;
 use crate::random::SeededRng;
-use crate::report::progress::say;
-use crate::stats::Spread;
+use crate::report::progress::print_status;
+use crate::stats::Distribution;
 use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
@@ -33,12 +33,12 @@ pub enum Disturbance {
 
 /// After the rate is changed, the measurement begins after this time. Before, rides begin but few
 /// end, so they look cheap.
-const SETTLE: Duration = Duration::from_secs(15);
+const SETTLE_DELAY: Duration = Duration::from_secs(15);
 /// Riders who book at the end of a measurement may still wait. They get this additional time: an
 /// offer takes a second, and a driver considers it for two.
-const RESPONDED_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_GRACE: Duration = Duration::from_secs(5);
 /// Each rate is first tried for this long. Only the highest one is then tried for the full time.
-const TRY: Duration = Duration::from_secs(15);
+const TRIAL_DURATION: Duration = Duration::from_secs(15);
 /// Percentage of riders who must get a driver.
 const SERVED_PCT: f64 = 99.0;
 /// The 95th percentile of the time to the first offer must not be longer than this, in
@@ -46,31 +46,31 @@ const SERVED_PCT: f64 = 99.0;
 const OFFER_P95_MS: f64 = 1_000.0;
 /// After a rate that did not hold, how long the cluster may take to finish the remaining work. This
 /// is the longest time that riders wait.
-const DRAIN: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The cluster counts as idle after this time without a new offer.
-const IDLE: Duration = Duration::from_secs(2);
+const IDLE_THRESHOLD: Duration = Duration::from_secs(2);
 
-const BURST: Duration = Duration::from_secs(10);
-const BURST_TIMES: f64 = 10.0;
+const BURST_DURATION: Duration = Duration::from_secs(10);
+const BURST_FACTOR: f64 = 10.0;
 const FREEZE_S: u32 = 3;
-const AWAY: Duration = Duration::from_secs(5);
-const DOUBLE: Duration = Duration::from_secs(60);
+const DOWNTIME: Duration = Duration::from_secs(5);
+const DOUBLE_LOAD_DURATION: Duration = Duration::from_secs(60);
 /// How long partitions may lack a replica before another node is taken away.
-const WHOLE_WITHIN_MS: u64 = 60_000;
+const REPLICATION_TIMEOUT_MS: u64 = 60_000;
 
 /// Runs the benchmark.
 pub(super) struct Script<'a> {
     args: &'a RidesArgs,
-    watch: &'a Watch<'a>,
+    watch: &'a Sampler<'a>,
 }
 
 impl<'a> Script<'a> {
-    pub(super) const fn new(args: &'a RidesArgs, watch: &'a Watch<'a>) -> Self {
+    pub(super) const fn new(args: &'a RidesArgs, watch: &'a Sampler<'a>) -> Self {
         Self { args, watch }
     }
 
     /// Finds the capacity, measures the cost of a ride, and disturbs the cluster.
-    pub(super) async fn play(&self) -> Result<Report, Failure> {
+    pub(super) async fn run(&self) -> Result<Report, Failure> {
         let cpu_without_rides_pct = self.watch.cpu_at_rest_pct().await;
         let capacity_per_s = match self.args.rate {
             Some(rate) => rate,
@@ -78,11 +78,14 @@ impl<'a> Script<'a> {
         };
         let held_per_s = capacity_per_s * f64::from(self.args.load) / 100.0;
         self.watch.rate.set(held_per_s);
-        sleep(SETTLE).await;
+        sleep(SETTLE_DELAY).await;
         let held_from_ms = self.now_ms();
         sleep(Duration::from_secs(WINDOW_S as u64)).await;
         let cost = cost(&self.watch.seconds(), &(held_from_ms..self.now_ms()));
-        say(&format!("{held_per_s:.1} rides/s: {:.2} ms of the nodes' CPU for each", cost.cpu_ms));
+        print_status(&format!(
+            "{held_per_s:.1} rides/s: {:.2} ms of the nodes' CPU for each",
+            cost.cpu_ms
+        ));
         let mut rng = SeededRng::of(self.args.seed, "disturb");
         let mut done = Vec::new();
         for disturbance in &self.args.disturb {
@@ -124,51 +127,51 @@ impl<'a> Script<'a> {
     /// Finds the highest rate that holds for the full time.
     async fn capacity(&self) -> f64 {
         let most_per_s = f64::from(self.args.fleet()) / CARS_PER_RIDE_PER_S;
-        let mut search = Search::up_to(most_per_s);
+        let mut search = CapacitySearch::up_to(most_per_s);
         let mut log = RideLog::default();
         while let Some(per_s) = search.next() {
-            let held = self.holds(per_s, TRY, &mut log).await;
-            search.tried(per_s, held);
+            let held = self.sustains_rate(per_s, TRIAL_DURATION, &mut log).await;
+            search.record_trial(per_s, held);
         }
         let whole = Duration::from_secs(self.args.seconds);
         while search.capacity() > 0.0 {
             let per_s = search.capacity();
-            let held = self.holds(per_s, whole, &mut log).await;
-            search.tried(per_s, held);
+            let held = self.sustains_rate(per_s, whole, &mut log).await;
+            search.record_trial(per_s, held);
             if held {
                 break;
             }
         }
         if search.capacity() >= most_per_s {
-            say(
+            print_status(
                 "the fleet is too small for a higher rate; the nodes may carry more with more --cars",
             );
         }
         search.capacity()
     }
 
-    async fn holds(&self, per_s: f64, lasts: Duration, log: &mut RideLog) -> bool {
+    async fn sustains_rate(&self, per_s: f64, duration: Duration, log: &mut RideLog) -> bool {
         let rides = &self.watch.counters.rides;
         self.watch.rate.set(per_s);
-        sleep(SETTLE).await;
+        sleep(SETTLE_DELAY).await;
         let from_ms = self.now_ms();
         let requested = rides.get();
-        sleep(lasts).await;
+        sleep(duration).await;
         let to_ms = self.now_ms();
         let requested = usize::try_from(rides.get() - requested).unwrap_or(usize::MAX);
-        sleep(RESPONDED_WITHIN).await;
+        sleep(RESPONSE_GRACE).await;
         *log = self.log(std::mem::take(log));
-        let Fared { assigned, offer_p95_ms } = log.fared(&(from_ms..to_ms), requested);
+        let RideOutcomes { assigned, offer_p95_ms } = log.outcomes(&(from_ms..to_ms), requested);
         let served_pct = 100.0 * assigned as f64 / requested.max(1) as f64;
         let held = served_pct >= SERVED_PCT && offer_p95_ms <= OFFER_P95_MS;
         let verdict = if held { "holds" } else { "too much" };
-        say(&format!(
+        print_status(&format!(
             "{per_s:.1} rides/s for {} s: {served_pct:.1} % got a driver, an offer took {offer_p95_ms:.0} ms \
              (p95): {verdict}",
-            lasts.as_secs()
+            duration.as_secs()
         ));
         if !held {
-            say(&why_not(&self.watch.seconds(), &(from_ms..to_ms)));
+            print_status(&describe_bottleneck(&self.watch.seconds(), &(from_ms..to_ms)));
             self.drain().await;
         }
         held
@@ -180,7 +183,7 @@ impl<'a> Script<'a> {
         let idle = async {
             let mut offers = self.watch.counters.offers.get();
             loop {
-                sleep(IDLE).await;
+                sleep(IDLE_THRESHOLD).await;
                 let now = self.watch.counters.offers.get();
                 if now == offers {
                     return;
@@ -189,7 +192,7 @@ impl<'a> Script<'a> {
             }
         };
         // If the cluster is not idle by then, the rest of the work overlaps with the next rate.
-        let _late = tokio::time::timeout(DRAIN, idle).await;
+        let _late = tokio::time::timeout(DRAIN_TIMEOUT, idle).await;
     }
 
     async fn disturb(
@@ -198,17 +201,17 @@ impl<'a> Script<'a> {
         (held_per_s, capacity_per_s): (f64, f64),
         rng: &mut SeededRng,
     ) -> Result<(), Failure> {
-        let Watch { nemesis, client, rate, .. } = self.watch;
+        let Sampler { injector, client, rate, .. } = self.watch;
         match disturbance {
             Disturbance::None => {}
             Disturbance::Burst => {
-                rate.set(held_per_s * BURST_TIMES);
-                sleep(BURST).await;
+                rate.set(held_per_s * BURST_FACTOR);
+                sleep(BURST_DURATION).await;
                 rate.set(held_per_s);
             }
             Disturbance::Double => {
                 rate.set(capacity_per_s * 2.0);
-                sleep(DOUBLE).await;
+                sleep(DOUBLE_LOAD_DURATION).await;
                 rate.set(held_per_s);
             }
             Disturbance::Freeze => {
@@ -218,20 +221,20 @@ impl<'a> Script<'a> {
                     Command::new("sh").args(["-c", &script]).status()
                 });
                 if !matches!(frozen.await, Ok(Ok(status)) if status.success()) {
-                    say("failed to pause the clients");
+                    print_status("failed to pause the clients");
                 }
             }
             Disturbance::Kill => {
-                let _lacking = nemesis.whole(client, WHOLE_WITHIN_MS).await;
-                let node_index = rng.below(nemesis.node_count());
-                nemesis.kill(node_index);
-                sleep(AWAY).await;
-                nemesis.cluster().spawn(node_index)?;
+                let _lacking = injector.wait_replicated(client, REPLICATION_TIMEOUT_MS).await;
+                let node_index = rng.below(injector.node_count());
+                injector.cluster().kill(node_index);
+                sleep(DOWNTIME).await;
+                injector.cluster().spawn(node_index)?;
             }
             Disturbance::Disk => {
-                let _lacking = nemesis.whole(client, WHOLE_WITHIN_MS).await;
-                let node_index = rng.below(nemesis.node_count());
-                nemesis.cluster().replace(node_index)?;
+                let _lacking = injector.wait_replicated(client, REPLICATION_TIMEOUT_MS).await;
+                let node_index = rng.below(injector.node_count());
+                injector.cluster().replace(node_index)?;
             }
         }
         Ok(())
@@ -239,7 +242,7 @@ impl<'a> Script<'a> {
 }
 
 impl Disturbance {
-    /// The name in flags, tables and plots.
+    /// The name in flags and tables.
     const fn as_str(self) -> &'static str {
         match self {
             Self::None => "none",
@@ -253,24 +256,27 @@ impl Disturbance {
 }
 
 /// The readings within a period.
-fn within<'s>(seconds: &'s [Second], when: &Range<u64>) -> impl Iterator<Item = &'s Second> {
+fn within<'s>(
+    seconds: &'s [SecondStats],
+    when: &Range<u64>,
+) -> impl Iterator<Item = &'s SecondStats> {
     let when = when.clone();
     seconds.iter().filter(move |second| when.contains(&second.at_ms))
 }
 
 /// Returns the mean of a figure within a period.
-fn mean(seconds: &[Second], when: &Range<u64>, of: fn(&Second) -> f64) -> f64 {
+fn mean(seconds: &[SecondStats], when: &Range<u64>, of: fn(&SecondStats) -> f64) -> f64 {
     within(seconds, when).map(of).sum::<f64>() / within(seconds, when).count().max(1) as f64
 }
 
 /// Returns the median of a figure, over the seconds of a period in which it is not 0.
-fn median(seconds: &[Second], when: &Range<u64>, of: fn(&Second) -> f64) -> f64 {
-    Spread::of(within(seconds, when).map(of).filter(|figure| *figure > 0.0).collect()).p50
+fn median(seconds: &[SecondStats], when: &Range<u64>, of: fn(&SecondStats) -> f64) -> f64 {
+    Distribution::of(within(seconds, when).map(of).filter(|figure| *figure > 0.0).collect()).p50
 }
 
 /// Returns the figures that tell why a rate did not hold. With idle time and many failed claims, the
 /// riders lack cars. Without idle time, the machine is full.
-fn why_not(seconds: &[Second], when: &Range<u64>) -> String {
+fn describe_bottleneck(seconds: &[SecondStats], when: &Range<u64>) -> String {
     let mean = |of| mean(seconds, when, of);
     let requested = mean(|second| second.requested as f64).max(f64::MIN_POSITIVE);
     format!(
@@ -283,8 +289,8 @@ fn why_not(seconds: &[Second], when: &Range<u64>) -> String {
     )
 }
 
-fn cost(seconds: &[Second], when: &Range<u64>) -> Cost {
-    let sum = |of: fn(&Second) -> f64| -> f64 { within(seconds, when).map(of).sum() };
+fn cost(seconds: &[SecondStats], when: &Range<u64>) -> Cost {
+    let sum = |of: fn(&SecondStats) -> f64| -> f64 { within(seconds, when).map(of).sum() };
     let rides = sum(|second| second.assigned as f64).max(1.0);
     // A hundredth of a core for a second is 10 ms.
     let cpu_ms = 10.0 * sum(|second| second.cpu_pct.iter().sum()) / rides;
@@ -308,7 +314,7 @@ fn row(
     when: &Range<u64>,
     (held_per_s, recover_s): (f64, u64),
     log: &RideLog,
-    seconds: &[Second],
+    seconds: &[SecondStats],
 ) -> Row {
     let assigned = log.assigned_by_second();
     let second = |ms: u64| usize::try_from(ms / 1_000).unwrap_or(usize::MAX);
@@ -319,9 +325,10 @@ fn row(
     // do not count.
     let before_per_s = rate(&assigned, from.saturating_sub(WINDOW_S)..from).min(held_per_s);
     let during_per_s = rate(&assigned, from..to.max(from + 1));
-    let worst_per_s = worst_window(&assigned, to + RECOVERS_WITHIN_S..end);
-    let met = when.start..when.end + RECOVERS_WITHIN_S as u64 * 1_000;
-    let all: Vec<&Second> = within(seconds, &(when.start..when.end + recover_s * 1_000)).collect();
+    let worst_per_s = worst_window(&assigned, to + RECOVERY_DEADLINE_S..end);
+    let met = when.start..when.end + RECOVERY_DEADLINE_S as u64 * 1_000;
+    let all: Vec<&SecondStats> =
+        within(seconds, &(when.start..when.end + recover_s * 1_000)).collect();
     let stolen =
         all.windows(5).map(|five| five.iter().map(|one| one.stolen_pct).sum::<f64>() / 5.0);
     Row {
@@ -332,7 +339,7 @@ fn row(
         during_per_s,
         worst_per_s,
         kept_pct: 100.0 * worst_per_s / before_per_s.max(f64::MIN_POSITIVE),
-        offer_p95_ms: log.offers_of(&met).p95,
+        offer_p95_ms: log.offer_latencies(&met).p95,
         refusal_ms: median(seconds, &met, |second| second.refusal_median_ms),
         retry_ms: within(seconds, &met).map(|one| one.retry_ms).fold(0.0, f64::max),
         stolen_pct: stolen.fold(0.0, f64::max),

@@ -1,16 +1,16 @@
 //! The search for the highest rate that holds. It uses no clock.
 
 /// The first rate that is tried, in rides a second.
-const FIRST_PER_S: f64 = 50.0;
+const INITIAL_RATE_PER_S: f64 = 50.0;
 /// If a cluster does not hold this rate, its capacity is 0.
-const LEAST_PER_S: f64 = 1.0;
+const RATE_MIN_PER_S: f64 = 1.0;
 /// The search ends when the lowest rate that failed is at most this many times the highest that
 /// held.
 const PRECISION: f64 = 1.1;
 
 /// The state of the search.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Search {
+pub(super) struct CapacitySearch {
     /// The highest rate that held. 0 if none did.
     held: f64,
     /// The lowest rate that failed.
@@ -19,7 +19,7 @@ pub(super) struct Search {
     most: f64,
 }
 
-impl Search {
+impl CapacitySearch {
     /// Begins a search among the rates up to `most_per_s`.
     pub(super) const fn up_to(most_per_s: f64) -> Self {
         Self { held: 0.0, failed: None, most: most_per_s }
@@ -28,15 +28,15 @@ impl Search {
     /// Returns the next rate to try. `None` if the capacity is known.
     pub(super) fn next(&self) -> Option<f64> {
         match self.failed {
-            None if self.held == 0.0 => Some(FIRST_PER_S.min(self.most)),
+            None if self.held == 0.0 => Some(INITIAL_RATE_PER_S.min(self.most)),
             None => (self.held < self.most).then(|| (self.held * 2.0).min(self.most)),
-            Some(failed) if self.held == 0.0 => (failed > LEAST_PER_S).then_some(failed / 2.0),
+            Some(failed) if self.held == 0.0 => (failed > RATE_MIN_PER_S).then_some(failed / 2.0),
             Some(failed) => (failed > self.held * PRECISION).then(|| (failed * self.held).sqrt()),
         }
     }
 
     /// Records whether a rate held.
-    pub(super) fn tried(&mut self, per_s: f64, held: bool) {
+    pub(super) fn record_trial(&mut self, per_s: f64, held: bool) {
         if held {
             self.held = self.held.max(per_s);
         } else {
@@ -61,9 +61,9 @@ mod tests {
 
     #[test]
     fn no_rate_is_tried_for_which_the_fleet_is_too_small() {
-        let mut search = Search::up_to(150.0);
+        let mut search = CapacitySearch::up_to(150.0);
         while let Some(per_s) = search.next() {
-            search.tried(per_s, true);
+            search.record_trial(per_s, true);
         }
         assert_eq!(search.capacity(), 150.0);
     }
@@ -71,10 +71,10 @@ mod tests {
     #[test]
     fn the_capacity_is_found_to_a_tenth_in_few_tries() {
         for capacity in [1.5, 7.0, 20.0, 93.0, 700.0] {
-            let mut search = Search::up_to(1_000.0);
+            let mut search = CapacitySearch::up_to(1_000.0);
             let mut tries = 0;
             while let Some(per_s) = search.next() {
-                search.tried(per_s, per_s <= capacity);
+                search.record_trial(per_s, per_s <= capacity);
                 tries += 1;
             }
             let found = search.capacity();
@@ -85,17 +85,17 @@ mod tests {
 
     #[test]
     fn a_cluster_without_capacity_ends_the_search() {
-        let mut search = Search::up_to(1_000.0);
+        let mut search = CapacitySearch::up_to(1_000.0);
         while let Some(per_s) = search.next() {
-            search.tried(per_s, false);
+            search.record_trial(per_s, false);
         }
         assert_eq!(search.capacity(), 0.0);
     }
 
     #[test]
     fn a_rate_that_held_only_for_a_while_is_lowered() {
-        let mut search = Search { held: 55.0, failed: Some(60.0), most: 1_000.0 };
-        search.tried(55.0, false);
+        let mut search = CapacitySearch { held: 55.0, failed: Some(60.0), most: 1_000.0 };
+        search.record_trial(55.0, false);
         assert!((search.capacity() - 50.0).abs() < 1e-9);
     }
 }

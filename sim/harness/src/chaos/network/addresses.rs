@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 /// Number of addresses for each value of the third byte. The last byte is at least 1.
-pub(super) const PER_BYTE: usize = 200;
+pub(super) const HOSTS_PER_SUBNET: usize = 200;
 
 /// The address of this process.
 pub(super) const HUB_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 255, 254);
@@ -16,8 +16,8 @@ pub(super) const LOCAL_PORT: u16 = 8401;
 
 /// The address of a node.
 pub(super) fn address(id: usize) -> Ipv4Addr {
-    let [_, _, _, _, _, _, _, high] = (id / PER_BYTE).to_be_bytes();
-    let [_, _, _, _, _, _, _, low] = (id % PER_BYTE + 1).to_be_bytes();
+    let [_, _, _, _, _, _, _, high] = (id / HOSTS_PER_SUBNET).to_be_bytes();
+    let [_, _, _, _, _, _, _, low] = (id % HOSTS_PER_SUBNET + 1).to_be_bytes();
     Ipv4Addr::new(10, 77, high, low)
 }
 
@@ -26,5 +26,5 @@ pub(super) fn node_at(address: IpAddr) -> Option<usize> {
     let IpAddr::V4(address) = address else { return None };
     let [10, 77, high, low] = address.octets() else { return None };
     let place = usize::from(low).checked_sub(1)?;
-    (address != HUB_ADDRESS).then_some(usize::from(high) * PER_BYTE + place)
+    (address != HUB_ADDRESS).then_some(usize::from(high) * HOSTS_PER_SUBNET + place)
 }

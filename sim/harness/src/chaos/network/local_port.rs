@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 /// The pause after the system could not accept a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The port of one node, until it is dropped.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ async fn forward(listener: TcpListener) {
     loop {
         while connections.try_join_next().is_some() {}
         let Ok((mut node, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_PAUSE).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
         connections.spawn(async move {

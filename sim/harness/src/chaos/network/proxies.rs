@@ -5,10 +5,10 @@
 //! Limits: TCP between a node and a proxy loses nothing. So a cut stalls the bytes of a connection,
 //! and a lost packet of a slow link only arrives later.
 
-use super::relay::fate;
-use super::{Cut, Link, States};
+use super::relay::delivery_delays;
+use super::{CutMode, Link, LinkStates};
 use crate::nodes::ports;
-use crate::nodes::process::{Place, Sandbox};
+use crate::nodes::process::{NodeResources, Sandbox};
 use crate::random::SeededRng;
 use parking_lot::Mutex;
 use proto::units::{Clock, MonoMs};
@@ -27,15 +27,15 @@ use tokio::task::JoinSet;
 /// The second byte of the addresses of nodes, and of their proxies.
 const NODES: u8 = 77;
 const PROXIES: u8 = 78;
-const PER_BYTE: usize = 200;
+const HOSTS_PER_SUBNET: usize = 200;
 /// The longest piece of a stream that is forwarded at once, and the most pieces that wait in one
 /// direction of a connection: a megabyte.
-const PIECE_BYTES: usize = 16 << 10;
-const PIECES_MAX: usize = 64;
+const CHUNK_BYTES: usize = 16 << 10;
+const CHUNKS_MAX: usize = 64;
 /// How often a stalled direction checks whether it may continue.
-const STALL_LOOK: Duration = Duration::from_millis(20);
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Delay of a stream for each lost packet, as TCP sends it again after this time.
-const SENT_AGAIN_MS: u64 = 200;
+const RETRANSMIT_DELAY_MS: u64 = 200;
 /// How many ports are tried. Each must be free at the addresses of all first nodes.
 const PORT_TRIES: usize = 20;
 const FIRST_NODES: usize = 7;
@@ -46,7 +46,7 @@ pub(in super::super) struct Proxies(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    states: States,
+    states: LinkStates,
     clock: Arc<dyn Clock>,
     /// The ports of all nodes, which have different addresses.
     http: u16,
@@ -60,7 +60,7 @@ struct Inner {
 
 impl Proxies {
     /// Whether this system has loopback addresses other than 127.0.0.1.
-    pub(in super::super) fn are_possible() -> bool {
+    pub(in super::super) fn are_supported() -> bool {
         is_free((address(PROXIES, 1), 0))
     }
 
@@ -82,13 +82,13 @@ impl Proxies {
         let peer = port()?;
         let edge = port()?;
         let sos = port()?;
-        let states = States::default();
+        let states = LinkStates::default();
         let running = Mutex::default();
         let rng = Mutex::new(rng);
         Ok(Self(Arc::new(Inner { states, clock, http, peer, edge, sos, rng, running })))
     }
 
-    pub(super) fn states(&self) -> &States {
+    pub(super) fn states(&self) -> &LinkStates {
         &self.0.states
     }
 
@@ -96,12 +96,12 @@ impl Proxies {
         self.0.rng.lock().fork()
     }
 
-    fn real(&self, id: usize) -> SocketAddr {
+    fn upstream_address(&self, id: usize) -> SocketAddr {
         (address(NODES, id), self.0.peer).into()
     }
 
     /// Starts the proxy of a node.
-    fn stand(&self, id: usize) -> io::Result<()> {
+    fn start_proxy(&self, id: usize) -> io::Result<()> {
         let at = SocketAddr::from((address(PROXIES, id), self.0.peer));
         let listener = std::net::TcpListener::bind(at)?;
         listener.set_nonblocking(true)?;
@@ -119,13 +119,13 @@ impl Proxies {
             while connections.try_join_next().is_some() {}
             // For example, too many files are open. A later try may succeed.
             let Ok((caller, from)) = listener.accept().await else {
-                tokio::time::sleep(STALL_LOOK).await;
+                tokio::time::sleep(STALL_POLL_INTERVAL).await;
                 continue;
             };
             let Some(caller_id) = node_at(from.ip()) else { continue };
             let there = (caller_id, id);
             let back = (id, caller_id);
-            if self.0.states.of(there).cut == Some(Cut::Refused) {
+            if self.0.states.of(there).cut == Some(CutMode::Refused) {
                 continue;
             }
             connections.spawn(self.clone().connection(caller, there, back, rng.fork()));
@@ -133,7 +133,7 @@ impl Proxies {
     }
 
     async fn connection(self, caller: TcpStream, there: Link, back: Link, mut rng: SeededRng) {
-        let Ok(node) = TcpStream::connect(self.real(there.1)).await else { return };
+        let Ok(node) = TcpStream::connect(self.upstream_address(there.1)).await else { return };
         if caller.set_nodelay(true).is_err() || node.set_nodelay(true).is_err() {
             return;
         }
@@ -155,24 +155,28 @@ impl Proxies {
         mut to: impl AsyncWrite + Unpin,
         mut rng: SeededRng,
     ) {
-        let (pieces, mut waiting) = mpsc::channel::<(MonoMs, Vec<u8>)>(PIECES_MAX);
-        let read = async {
-            let mut buffer = vec![0; PIECE_BYTES];
-            while let Ok(length @ 1..) = from.read(&mut buffer).await {
-                let state = self.0.states.of(link);
-                let wait_ms = match fate(super::State { cut: None, ..state }, &mut rng).first() {
-                    Some(wait) => u64::try_from(wait.as_millis()).unwrap_or(0),
-                    None => SENT_AGAIN_MS,
-                };
-                let due = self.0.clock.mono().plus_ms(wait_ms);
-                if pieces.send((due, buffer[..length].to_vec())).await.is_err() {
-                    return;
+        let (pieces, mut waiting) = mpsc::channel::<(MonoMs, Vec<u8>)>(CHUNKS_MAX);
+        let read =
+            async {
+                let mut buffer = vec![0; CHUNK_BYTES];
+                while let Ok(length @ 1..) = from.read(&mut buffer).await {
+                    let state = self.0.states.of(link);
+                    let wait_ms =
+                        match delivery_delays(super::LinkState { cut: None, ..state }, &mut rng)
+                            .first()
+                        {
+                            Some(wait) => u64::try_from(wait.as_millis()).unwrap_or(0),
+                            None => RETRANSMIT_DELAY_MS,
+                        };
+                    let due = self.0.clock.mono().plus_ms(wait_ms);
+                    if pieces.send((due, buffer[..length].to_vec())).await.is_err() {
+                        return;
+                    }
                 }
-            }
-            // What was sent before the close still arrives.
-            drop(pieces);
-            std::future::pending().await
-        };
+                // What was sent before the close still arrives.
+                drop(pieces);
+                std::future::pending().await
+            };
         let write = async {
             while let Some((due, piece)) = waiting.recv().await {
                 // Even a sleep of 0 ms waits for a tick of the timer. On a busy machine, pieces would
@@ -180,8 +184,8 @@ impl Proxies {
                 if let left_ms @ 1.. = due.since(self.0.clock.mono()) {
                     tokio::time::sleep(Duration::from_millis(left_ms)).await;
                 }
-                while self.0.states.of(link).cut == Some(Cut::Silent) {
-                    tokio::time::sleep(STALL_LOOK).await;
+                while self.0.states.of(link).cut == Some(CutMode::Silent) {
+                    tokio::time::sleep(STALL_POLL_INTERVAL).await;
                 }
                 if self.0.states.of(link).cut.is_some() || to.write_all(&piece).await.is_err() {
                     return;
@@ -196,10 +200,10 @@ impl Proxies {
 }
 
 impl Sandbox for Proxies {
-    fn settle(&mut self, id: usize, _node_index: usize) -> io::Result<Place> {
-        self.stand(id)?;
+    fn allocate(&mut self, id: usize, _node_index: usize) -> io::Result<NodeResources> {
+        self.start_proxy(id)?;
         let at_port = |port| SocketAddr::from((address(NODES, id), port));
-        Ok(Place {
+        Ok(NodeResources {
             http: at_port(self.0.http),
             peer: at_port(self.0.peer),
             advertised: Some((address(PROXIES, id), self.0.peer).into()),
@@ -209,7 +213,7 @@ impl Sandbox for Proxies {
         })
     }
 
-    fn leave(&mut self, id: usize) {
+    fn release(&mut self, id: usize) {
         self.0.running.lock().remove(&id);
     }
 
@@ -219,8 +223,8 @@ impl Sandbox for Proxies {
 }
 
 fn address(sort: u8, id: usize) -> Ipv4Addr {
-    let [.., high] = (id / PER_BYTE).to_be_bytes();
-    let [.., low] = (id % PER_BYTE + 1).to_be_bytes();
+    let [.., high] = (id / HOSTS_PER_SUBNET).to_be_bytes();
+    let [.., low] = (id % HOSTS_PER_SUBNET + 1).to_be_bytes();
     Ipv4Addr::new(127, sort, high, low)
 }
 
@@ -232,7 +236,7 @@ fn is_free(at: (Ipv4Addr, u16)) -> bool {
 fn node_at(address: IpAddr) -> Option<usize> {
     let IpAddr::V4(address) = address else { return None };
     let [127, NODES, high, low] = address.octets() else { return None };
-    Some(usize::from(high) * PER_BYTE + usize::from(low).checked_sub(1)?)
+    Some(usize::from(high) * HOSTS_PER_SUBNET + usize::from(low).checked_sub(1)?)
 }
 
 #[cfg(test)]
@@ -246,8 +250,8 @@ mod tests {
         let clock = Arc::new(SystemClock::new());
         let proxies = Proxies::new(clock, SeededRng::of(1, "proxies")).unwrap();
         let mut sandbox = proxies.clone();
-        sandbox.settle(1, 0).unwrap();
-        let place = sandbox.settle(2, 1).unwrap();
+        sandbox.allocate(1, 0).unwrap();
+        let place = sandbox.allocate(2, 1).unwrap();
         let echo = TcpListener::bind(place.peer).await.unwrap();
         tokio::spawn(async move {
             let (stream, _) = echo.accept().await.unwrap();
@@ -256,7 +260,7 @@ mod tests {
         });
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind((address(NODES, 1), 0).into()).unwrap();
-        let stream = socket.connect(place.reached()).await.unwrap();
+        let stream = socket.connect(place.advertised_address()).await.unwrap();
         (Network::Proxies(proxies), stream)
     }
 
@@ -272,7 +276,7 @@ mod tests {
     async fn a_silent_cut_stalls_one_direction_and_loses_nothing() {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
-        network.cut(&[(2, 1)], Cut::Silent).await;
+        network.cut(&[(2, 1)], CutMode::Silent).await;
         assert!(!echoed(&mut stream).await, "the response did not come");
         network.repair(&[(2, 1)]).await;
         let mut late = [0];
@@ -285,7 +289,7 @@ mod tests {
     async fn a_refused_link_ends_connections_and_takes_no_new_ones() {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
-        network.cut(&[(1, 2)], Cut::Refused).await;
+        network.cut(&[(1, 2)], CutMode::Refused).await;
         assert!(!echoed(&mut stream).await);
         assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0, "it has ended");
     }

@@ -2,7 +2,7 @@
 //! another arrives inside a datagram. It waits, and is then forwarded once, twice or not at all.
 //! TCP runs inside the tunnel, and so over a bad network.
 
-use super::{Link, State, States};
+use super::{Link, LinkState, LinkStates};
 use crate::chaos::network::addresses::{TUNNEL_PORT, node_at};
 use crate::random::SeededRng;
 use std::io;
@@ -15,15 +15,15 @@ use tokio::task::JoinSet;
 
 /// The longest datagram.
 const DATAGRAM_MAX: usize = 65_535;
-/// The most packets that wait here. More are lost, as in any router.
+/// Maximum number of packets that wait here. More are lost, as in any router.
 const WAITING_MAX: usize = 4_096;
 /// The layout of a datagram. It begins with eight bytes of the tunnel and fourteen of Ethernet,
 /// which end with the kind of the packet. Then follows the IP header, which ends with both
 /// addresses.
-const KIND_AT: usize = 8 + 12;
+const ETHER_TYPE_OFFSET: usize = 8 + 12;
 const IPV4: [u8; 2] = [8, 0];
-const IP_AT: usize = 8 + 14;
-const RECEIVER_AT: usize = IP_AT + 16;
+const IP_HEADER_OFFSET: usize = 8 + 14;
+const DESTINATION_OFFSET: usize = IP_HEADER_OFFSET + 16;
 /// The protocol numbers of TCP and UDP, and the positions of the checksums in their headers.
 const TCP: (u8, usize) = (6, 16);
 const UDP: (u8, usize) = (17, 6);
@@ -38,17 +38,17 @@ impl Relay {
     /// Starts to receive the tunnels' datagrams.
     pub(super) async fn start(
         at: (Ipv4Addr, u16),
-        states: Arc<States>,
+        states: Arc<LinkStates>,
         rng: SeededRng,
     ) -> io::Result<Self> {
         let socket = Arc::new(UdpSocket::bind(at).await?);
         let mut task = JoinSet::new();
-        task.spawn(pass_on(socket, states, rng));
+        task.spawn(forward_packets(socket, states, rng));
         Ok(Self { _task: task })
     }
 }
 
-async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut rng: SeededRng) {
+async fn forward_packets(socket: Arc<UdpSocket>, states: Arc<LinkStates>, mut rng: SeededRng) {
     let mut buffer = vec![0; DATAGRAM_MAX];
     let room = Arc::new(Semaphore::new(WAITING_MAX));
     loop {
@@ -56,9 +56,9 @@ async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut rng: SeededRng
         let Ok((length, from)) = socket.recv_from(&mut buffer).await else { continue };
         let packet = &mut buffer[..length];
         let Some((link, receiver)) = link_of(packet, from.ip()) else { continue };
-        finish(packet);
+        fill_checksum(packet);
         let packet = &*packet;
-        for wait in fate(states.of(link), &mut rng) {
+        for wait in delivery_delays(states.of(link), &mut rng) {
             let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
             let socket = Arc::clone(&socket);
             let packet = packet.to_vec();
@@ -75,18 +75,19 @@ async fn pass_on(socket: Arc<UdpSocket>, states: Arc<States>, mut rng: SeededRng
 
 /// Returns the link of a packet, and the address of its receiver.
 fn link_of(packet: &[u8], from: IpAddr) -> Option<(Link, IpAddr)> {
-    if packet.get(KIND_AT..KIND_AT + 2)? != IPV4 {
+    if packet.get(ETHER_TYPE_OFFSET..ETHER_TYPE_OFFSET + 2)? != IPV4 {
         return None;
     }
-    let receiver: [u8; 4] = packet.get(RECEIVER_AT..RECEIVER_AT + 4)?.try_into().ok()?;
+    let receiver: [u8; 4] =
+        packet.get(DESTINATION_OFFSET..DESTINATION_OFFSET + 4)?.try_into().ok()?;
     let receiver = IpAddr::from(receiver);
     Some(((node_at(from)?, node_at(receiver)?), receiver))
 }
 
 /// Computes the checksum of a packet. The sender left this to a network card, but there is none on
 /// the way.
-fn finish(packet: &mut [u8]) -> Option<()> {
-    let ip = packet.get_mut(IP_AT..)?;
+fn fill_checksum(packet: &mut [u8]) -> Option<()> {
+    let ip = packet.get_mut(IP_HEADER_OFFSET..)?;
     let head = usize::from(ip.first()? & 0xf) * 4;
     let length = usize::from(u16::from_be_bytes([*ip.get(2)?, *ip.get(3)?]));
     let kind = *ip.get(9)?;
@@ -112,7 +113,10 @@ fn checksum(parts: &[&[u8]]) -> u16 {
 }
 
 /// Returns the delay of each copy of a packet. Empty if the packet is lost.
-pub(super) fn fate(State { cut, slow }: State, rng: &mut SeededRng) -> Vec<Duration> {
+pub(super) fn delivery_delays(
+    LinkState { cut, slow }: LinkState,
+    rng: &mut SeededRng,
+) -> Vec<Duration> {
     if cut.is_some() {
         return Vec::new();
     }
@@ -129,47 +133,48 @@ pub(super) fn fate(State { cut, slow }: State, rng: &mut SeededRng) -> Vec<Durat
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Cut, Slowness};
+    use super::super::{CutMode, Slowness};
     use super::*;
 
     #[test]
     fn a_packet_names_its_link() {
-        let mut packet = vec![0; RECEIVER_AT + 4];
-        packet[KIND_AT..KIND_AT + 2].copy_from_slice(&IPV4);
-        packet[RECEIVER_AT..].copy_from_slice(&[10, 77, 0, 4]);
+        let mut packet = vec![0; DESTINATION_OFFSET + 4];
+        packet[ETHER_TYPE_OFFSET..ETHER_TYPE_OFFSET + 2].copy_from_slice(&IPV4);
+        packet[DESTINATION_OFFSET..].copy_from_slice(&[10, 77, 0, 4]);
         let from = IpAddr::from([10, 77, 0, 2]);
         assert_eq!(link_of(&packet, from), Some(((1, 3), IpAddr::from([10, 77, 0, 4]))));
         assert_eq!(link_of(&packet[..20], from), None);
-        packet[KIND_AT] = 0x86;
+        packet[ETHER_TYPE_OFFSET] = 0x86;
         assert_eq!(link_of(&packet, from), None, "not IPv4");
     }
 
     #[test]
     fn a_packet_leaves_with_the_checksum_that_its_sender_left_out() {
-        let mut packet = vec![0; IP_AT];
+        let mut packet = vec![0; IP_HEADER_OFFSET];
         // An IP header and a UDP header with four bytes of data, from 10.77.0.2 to 10.77.0.4.
         packet.extend([0x45, 0, 0, 32, 0, 0, 0, 0, 64, 17, 0, 0, 10, 77, 0, 2, 10, 77, 0, 4]);
         packet.extend([0x1b, 0xbd, 0x1b, 0xbd, 0, 12, 0xaa, 0xaa, 1, 2, 3, 4]);
-        finish(&mut packet).unwrap();
-        let datagram = &packet[IP_AT + 20..];
+        fill_checksum(&mut packet).unwrap();
+        let datagram = &packet[IP_HEADER_OFFSET + 20..];
         assert_ne!(datagram[6..8], [0xaa, 0xaa]);
         // The sum over everything, with the checksum, is all ones, so the result is 0.
-        let addresses = &packet[IP_AT + 12..IP_AT + 20];
+        let addresses = &packet[IP_HEADER_OFFSET + 12..IP_HEADER_OFFSET + 20];
         assert_eq!(checksum(&[addresses, &[0, 17], &[0, 12], datagram]), 0);
-        assert_eq!(finish(&mut packet[..IP_AT + 8]), None, "cut short");
+        assert_eq!(fill_checksum(&mut packet[..IP_HEADER_OFFSET + 8]), None, "cut short");
     }
 
     #[test]
     fn packets_are_late_lost_and_repeated_as_told() {
         let slow = Slowness { delay_ms: 20.0, jitter_ms: 10.0, loss: 0.1, repeat: 0.1 };
-        let state = State { cut: None, slow: Some(slow) };
+        let state = LinkState { cut: None, slow: Some(slow) };
         let mut rng = SeededRng::of(1, "relay");
-        let fates: Vec<_> = (0..1_000).map(|_| fate(state, &mut rng)).collect();
-        let with = |copies| fates.iter().filter(|fate| fate.len() == copies).count();
+        let fault_generator: Vec<_> =
+            (0..1_000).map(|_| delivery_delays(state, &mut rng)).collect();
+        let with = |copies| fault_generator.iter().filter(|fate| fate.len() == copies).count();
         assert!((50..150).contains(&with(0)) && (50..150).contains(&with(2)), "{}", with(0));
-        let waits = || fates.iter().flatten().map(Duration::as_millis);
+        let waits = || fault_generator.iter().flatten().map(Duration::as_millis);
         assert!(waits().all(|ms| (20..=30).contains(&ms)));
-        let cut = State { cut: Some(Cut::Silent), slow: Some(slow) };
-        assert!(fate(cut, &mut rng).is_empty());
+        let cut = LinkState { cut: Some(CutMode::Silent), slow: Some(slow) };
+        assert!(delivery_delays(cut, &mut rng).is_empty());
     }
 }

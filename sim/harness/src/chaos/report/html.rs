@@ -1,6 +1,6 @@
 //! The report as one page without other files: verdict, figures, timeline and faults.
 
-use super::table::{KINDS, of_kind, rows};
+use super::table::{FAULT_COLUMNS, fault_cells, rows};
 use super::timeline::{self, title};
 use super::{ChaosReport, Verdict};
 use crate::svg::escaped;
@@ -25,7 +25,7 @@ code,pre{font:13px/1.5 ui-monospace,monospace}pre{background:var(--soft);padding
 .wrong{color:#c0392b}details{margin:.6rem 0}summary{cursor:pointer}.scroll{overflow-x:auto}";
 
 /// Explains the checks to readers of the page.
-const CHECKED: &str = "\
+const CHECKS_EXPLANATION: &str = "\
 The verdict uses the responses that clients got, and the records that nodes return at the end. \
 Every booking, assignment, step and cancellation that was acknowledged to a client exists. \
 No private ride had company, no car was overfilled, and no booking had two drivers. \
@@ -78,7 +78,7 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
     list(&mut out, "Requests without a final response after 8 tries or 5 s", &report.late_calls);
     let _infallible = writeln!(
         out,
-        "<h2>How the run is checked</h2>\n<p>{CHECKED}</p>\n\
+        "<h2>How the run is checked</h2>\n<p>{CHECKS_EXPLANATION}</p>\n\
          <h2>Command to repeat the run</h2>\n<pre>{}</pre>\n</body></html>",
         escaped(&setup.command)
     );
@@ -128,13 +128,14 @@ fn by_kind(out: &mut String, report: &ChaosReport) {
     out.push_str(
         "<h2>By kind of fault</h2>\n<div class=\"scroll\"><table><thead><tr><th>fault</th>",
     );
-    for column in KINDS {
+    for column in FAULT_COLUMNS {
         let _infallible = write!(out, "<th>{column}</th>");
     }
     out.push_str("</tr></thead><tbody>\n");
     for (kind, of) in &report.by_kind {
-        let _infallible = write!(out, "<tr><td title=\"{}\">{kind}</td>", escaped(kind.meaning()));
-        for cell in of_kind(of) {
+        let _infallible =
+            write!(out, "<tr><td title=\"{}\">{kind}</td>", escaped(kind.description()));
+        for cell in fault_cells(of) {
             let _infallible = write!(out, "<td>{cell}</td>");
         }
         out.push_str("</tr>\n");

@@ -1,18 +1,18 @@
 //! The report for a terminal.
 
-use super::super::fault_record::OfKind;
-use super::super::operators::Done;
+use super::super::fault_record::FaultStats;
+use super::super::operators::OperatorStats;
 use super::ChaosReport;
-use crate::chaos::notifications::NotificationFigures;
-use crate::report::{EventFigures, IncidentFigures, PaymentFigures, PhoneFigures};
-use crate::stats::Spread;
+use crate::chaos::notifications::NotificationStats;
+use crate::report::{EventStats, IncidentStats, PaymentStats, PhoneBackupStats};
+use crate::stats::Distribution;
 use comfy_table::{ContentArrangement, Table, presets};
 use std::fmt::Write as _;
 
 /// Width of the tables: enough for every row. A log file has no width of its own.
 const WIDTH: u16 = 130;
 /// How many violations are printed. The JSON has all of them.
-const SHOWN: usize = 12;
+const VIOLATIONS_SHOWN_MAX: usize = 12;
 
 /// The figures of the run, for the terminal and the page.
 #[expect(clippy::too_many_lines, reason = "a table of all rows")]
@@ -20,14 +20,14 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
     let ChaosReport { setup, figures, city, .. } = report;
     let row = |name: &str, value: String| [name.to_owned(), value];
     let s = |ms: f64| ms / 1000.0;
-    let spread = |spread: &Spread| {
-        let Spread { n, p50, p99, max, .. } = spread;
+    let spread = |spread: &Distribution| {
+        let Distribution { n, p50, p99, max, .. } = spread;
         if *n == 0 {
             return "none".to_owned();
         }
         format!("p50 {:.2} s, p99 {:.2} s, max {:.2} s ({n} partitions)", s(*p50), s(*p99), s(*max))
     };
-    let located = |of: &super::Served| {
+    let located = |of: &super::LocationStats| {
         let share = |n: usize| n as f64 * 100.0 / of.looks.max(1) as f64;
         format!(
             "{:.2} % accepted, {:.2} % of searches served, {:.2} % found their car ({} checks)",
@@ -37,8 +37,9 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
             of.looks
         )
     };
-    let Done { changes, offers, ratings, lists, listed, parked, quoted } = figures.operated;
-    let NotificationFigures { pushes, sms, failed, pending } = figures.notifications;
+    let OperatorStats { changes, offers, ratings, lists, listed, parked, quoted } =
+        figures.operated;
+    let NotificationStats { pushes, sms, failed, pending } = figures.notifications;
     let after = figures.notification_after_ms;
     let states: Vec<String> =
         city.service.by_state.iter().map(|(state, n)| format!("{state} {n}")).collect();
@@ -126,10 +127,10 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
     ];
     rows.extend(report.figures.availability.rows());
     rows.extend(city.liveness.map(|coverage| coverage.row()));
-    rows.extend(city.payments.iter().flat_map(PaymentFigures::rows));
-    rows.extend(city.incidents.iter().flat_map(IncidentFigures::rows));
-    rows.extend(city.events.iter().flat_map(EventFigures::rows));
-    rows.extend(city.phones.iter().flat_map(PhoneFigures::rows));
+    rows.extend(city.payments.iter().flat_map(PaymentStats::rows));
+    rows.extend(city.incidents.iter().flat_map(IncidentStats::rows));
+    rows.extend(city.events.iter().flat_map(EventStats::rows));
+    rows.extend(city.phones.iter().flat_map(PhoneBackupStats::rows));
     if !setup.left_out.is_empty() {
         let names: Vec<&str> = setup.left_out.iter().map(|kind| kind.as_str()).collect();
         rows.push(row("not permitted here", names.join(", ")));
@@ -140,8 +141,8 @@ pub(super) fn rows(report: &ChaosReport) -> Vec<[String; 2]> {
     rows
 }
 
-/// Returns the cells of one kind of fault. [`KINDS`] has the headers.
-pub(super) fn of_kind(of: &OfKind) -> [String; 8] {
+/// Returns the cells of one kind of fault. [`FAULT_COLUMNS`] has the headers.
+pub(super) fn fault_cells(of: &FaultStats) -> [String; 8] {
     let s = |ms: f64| format!("{:.2}", ms / 1000.0);
     let takeover = |ms: f64| if of.takeover_ms.n == 0 { String::new() } else { s(ms) };
     let whole = |ms: f64| if of.whole_ms.n == 0 { String::new() } else { s(ms) };
@@ -158,7 +159,7 @@ pub(super) fn of_kind(of: &OfKind) -> [String; 8] {
 }
 
 /// The headers of the columns after the kind.
-pub(super) const KINDS: [&str; 8] = [
+pub(super) const FAULT_COLUMNS: [&str; 8] = [
     "times",
     "met a leader",
     "takeover p50, s",
@@ -174,21 +175,21 @@ impl ChaosReport {
     pub(in super::super) fn table(&self) -> String {
         let mut text = plain(rows(self));
         let lines = self.by_kind.iter().map(|(kind, of)| {
-            std::iter::once(kind.to_string()).chain(of_kind(of)).collect::<Vec<_>>()
+            std::iter::once(kind.to_string()).chain(fault_cells(of)).collect::<Vec<_>>()
         });
         let mut kinds = Table::new();
         kinds.load_preset(presets::UTF8_FULL_CONDENSED);
         kinds.set_content_arrangement(ContentArrangement::Dynamic).set_width(WIDTH);
-        kinds.set_header(std::iter::once("fault").chain(KINDS));
+        kinds.set_header(std::iter::once("fault").chain(FAULT_COLUMNS));
         kinds.add_rows(lines);
         // Writing to a string cannot fail.
         let _infallible = writeln!(text, "{kinds}");
-        for violations in self.violations.iter().take(SHOWN) {
+        for violations in self.violations.iter().take(VIOLATIONS_SHOWN_MAX) {
             let _infallible =
                 writeln!(text, "VIOLATED {}: {}", violations.invariant, violations.what);
         }
-        if self.violations.len() > SHOWN {
-            let more = self.violations.len() - SHOWN;
+        if self.violations.len() > VIOLATIONS_SHOWN_MAX {
+            let more = self.violations.len() - VIOLATIONS_SHOWN_MAX;
             let _infallible = writeln!(text, "... and {more} more; report.json has all");
         }
         let why =

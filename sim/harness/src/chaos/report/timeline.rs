@@ -4,19 +4,19 @@
 use super::super::fault::Kind;
 use super::super::fault_record::FaultRecord;
 use super::ChaosReport;
-use crate::chaos::counter_series::Second;
+use crate::chaos::counter_series::SecondStats;
 use crate::svg::{Axes, escaped, legend_entry, text};
 use std::fmt::Write as _;
 
 const WIDTH: f64 = 1_180.0;
 const LEFT: f64 = 64.0;
 const RIGHT: f64 = 24.0;
-const RATES: f64 = 190.0;
-const LANE: f64 = 18.0;
-const DOTS: f64 = 130.0;
+const RATES_HEIGHT: f64 = 190.0;
+const LANE_HEIGHT: f64 = 18.0;
+const DOTS_HEIGHT: f64 = 130.0;
 const GAP: f64 = 34.0;
 const TOP: f64 = 22.0;
-/// The most points of a line: about one a pixel.
+/// Maximum number of points of a line: about one a pixel.
 const POINTS_MAX: usize = 1_100;
 /// Number of ticks on the time axis.
 const TICKS: usize = 10;
@@ -65,10 +65,10 @@ pub(super) fn svg(report: &ChaosReport) -> String {
     let last_ms = report.seconds.last().map_or(0, |second| second.at_ms);
     let last_ms = report.faults.iter().map(|one| one.healed_ms).fold(last_ms, u64::max).max(1);
     let frame = Frame { last_ms: last_ms as f64 };
-    let lanes = LANE * report.setup.nodes as f64;
-    let lanes_top = TOP + RATES + GAP;
-    let dots_top = TOP + RATES + GAP + lanes + GAP;
-    let height = dots_top + DOTS + GAP + 20.0;
+    let lanes = LANE_HEIGHT * report.setup.nodes as f64;
+    let lanes_top = TOP + RATES_HEIGHT + GAP;
+    let dots_top = TOP + RATES_HEIGHT + GAP + lanes + GAP;
+    let height = dots_top + DOTS_HEIGHT + GAP + 20.0;
     let mut out = String::new();
     // Writing to a string cannot fail.
     let _infallible = writeln!(
@@ -76,7 +76,7 @@ pub(super) fn svg(report: &ChaosReport) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {height}\" \
          font-family=\"system-ui, sans-serif\" font-size=\"11\" role=\"img\">"
     );
-    frame.apart(&mut out, &report.seconds, dots_top + DOTS);
+    frame.shade_quorum_loss(&mut out, &report.seconds, dots_top + DOTS_HEIGHT);
     frame.rates(&mut out, &report.seconds);
     frame.lanes(&mut out, lanes_top, &report.faults, report.setup.nodes);
     frame.dots(&mut out, dots_top, &report.faults);
@@ -95,7 +95,7 @@ impl Frame {
     }
 
     /// Marks times without a majority, behind everything else.
-    fn apart(&self, out: &mut String, seconds: &[Second], bottom: f64) {
+    fn shade_quorum_loss(&self, out: &mut String, seconds: &[SecondStats], bottom: f64) {
         for second in seconds.iter().filter(|second| second.apart) {
             let from = self.x(second.at_ms.saturating_sub(1_000) as f64);
             let to = self.x(second.at_ms as f64);
@@ -108,15 +108,15 @@ impl Frame {
         }
     }
 
-    fn rates(&self, out: &mut String, seconds: &[Second]) {
-        let points = gathered(seconds);
+    fn rates(&self, out: &mut String, seconds: &[SecondStats]) {
+        let points = downsample(seconds);
         let most = points.iter().map(|(_, settled, repeated)| settled.max(*repeated));
-        let axes = panel(out, TOP, RATES, most.fold(0.0, f64::max), "requests/s");
+        let axes = panel(out, TOP, RATES_HEIGHT, most.fold(0.0, f64::max), "requests/s");
         let line = |of: fn(&(f64, f64, f64)) -> f64| {
             let places = points.iter().map(|p| format!("{:.1},{:.1}", self.x(p.0), axes.y(of(p))));
             places.collect::<Vec<_>>().join(" ")
         };
-        let bottom = TOP + RATES;
+        let bottom = TOP + RATES_HEIGHT;
         let _infallible = writeln!(
             out,
             "<polygon points=\"{LEFT},{bottom} {} {:.1},{bottom}\" fill=\"#d55e0066\"/>\n\
@@ -139,14 +139,20 @@ impl Frame {
 
     fn lanes(&self, out: &mut String, top: f64, records: &[FaultRecord], node_indexes: usize) {
         for node_index in 0..node_indexes {
-            let y = top + LANE * node_index as f64;
-            text(out, LEFT - 6.0, y + LANE - 5.0, "end", &format!("node {}", node_index + 1));
+            let y = top + LANE_HEIGHT * node_index as f64;
+            text(
+                out,
+                LEFT - 6.0,
+                y + LANE_HEIGHT - 5.0,
+                "end",
+                &format!("node {}", node_index + 1),
+            );
             let _infallible = writeln!(
                 out,
                 "<rect x=\"{LEFT}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{}\" fill=\"#8881\"/>",
                 y + 1.0,
                 WIDTH - LEFT - RIGHT,
-                LANE - 2.0
+                LANE_HEIGHT - 2.0
             );
         }
         for record in records.iter().filter(|record| record.skipped.is_none()) {
@@ -156,12 +162,12 @@ impl Frame {
             for node_index in &record.node_indexes {
                 // Side by side with other faults, so that both are visible.
                 let (down, high) =
-                    if record.beside { (LANE - 7.0, 5.0) } else { (2.0, LANE - 5.0) };
+                    if record.beside { (LANE_HEIGHT - 7.0, 5.0) } else { (2.0, LANE_HEIGHT - 5.0) };
                 let _infallible = writeln!(
                     out,
                     "<rect x=\"{from:.1}\" y=\"{:.1}\" width=\"{:.1}\" height=\"{high}\" \
                      fill=\"{}\"><title>{title}</title></rect>",
-                    top + LANE * *node_index as f64 + down,
+                    top + LANE_HEIGHT * *node_index as f64 + down,
                     (to - from).max(BAR_MIN),
                     colour(record.kind)
                 );
@@ -172,7 +178,7 @@ impl Frame {
     fn dots(&self, out: &mut String, top: f64, records: &[FaultRecord]) {
         let slowest = |record: &FaultRecord| record.slowest_ms().map(|ms| ms as f64);
         let most = records.iter().filter_map(slowest).fold(BOUND_MS, f64::max);
-        let axes = panel(out, top, DOTS, most, "ms, slowest takeover");
+        let axes = panel(out, top, DOTS_HEIGHT, most, "ms, slowest takeover");
         axes.ticks(out, (0..=TICKS).map(|tick| self.tick(tick)));
         let _infallible = writeln!(
             out,
@@ -218,12 +224,12 @@ pub(super) fn title(record: &FaultRecord) -> String {
 
 /// Returns the points of the lines: time, completed requests and retries a second. In a long run,
 /// each point is a mean.
-fn gathered(seconds: &[Second]) -> Vec<(f64, f64, f64)> {
+fn downsample(seconds: &[SecondStats]) -> Vec<(f64, f64, f64)> {
     let size = seconds.len().div_ceil(POINTS_MAX).max(1);
-    let mean = |few: &[Second], of: fn(&Second) -> u64| {
+    let mean = |few: &[SecondStats], of: fn(&SecondStats) -> u64| {
         few.iter().map(of).sum::<u64>() as f64 / few.len().max(1) as f64
     };
-    let point = |few: &[Second]| {
+    let point = |few: &[SecondStats]| {
         let at_ms = few.last().map_or(0, |second| second.at_ms);
         (at_ms as f64, mean(few, |one| one.settled), mean(few, |one| one.repeated))
     };
@@ -233,7 +239,7 @@ fn gathered(seconds: &[Second]) -> Vec<(f64, f64, f64)> {
 /// Draws an empty panel for values up to `most`, with their unit above it.
 fn panel(out: &mut String, top: f64, height: f64, most: f64, unit: &str) -> Axes {
     let axes = Axes::new(LEFT..WIDTH - RIGHT, top..top + height, most);
-    axes.rules(out, 2);
+    axes.grid_lines(out, 2);
     text(out, LEFT, top - 6.0, "start", unit);
     axes
 }
@@ -259,11 +265,15 @@ mod tests {
 
     #[test]
     fn a_long_run_is_drawn_with_few_points() {
-        let second = |n: u64| Second { at_ms: n * 1_000, settled: n % 2 * 10, ..Second::default() };
-        let hour: Vec<Second> = (0..3_600).map(second).collect();
-        let points = gathered(&hour);
+        let second = |n: u64| SecondStats {
+            at_ms: n * 1_000,
+            settled: n % 2 * 10,
+            ..SecondStats::default()
+        };
+        let hour: Vec<SecondStats> = (0..3_600).map(second).collect();
+        let points = downsample(&hour);
         assert!(points.len() <= POINTS_MAX && points.len() > POINTS_MAX / 2);
-        assert_eq!(gathered(&hour[..3]).len(), 3);
-        assert!(gathered(&[]).is_empty());
+        assert_eq!(downsample(&hour[..3]).len(), 3);
+        assert!(downsample(&[]).is_empty());
     }
 }

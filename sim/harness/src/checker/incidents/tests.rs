@@ -17,7 +17,7 @@ struct Run {
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, operation: IncidentObservation) {
+    fn observe(&mut self, at_ms: u64, operation: IncidentObservation) {
         self.seen.push(Observation { at_ms, operation: Operation::Incident(operation) });
         self.seen.sort_by_key(|seen| seen.at_ms);
     }
@@ -32,8 +32,8 @@ impl Run {
             };
             *closed == incident && *earlier_ms < at_ms
         });
-        self.see(at_ms, IncidentObservation::Tapped { incident, entry, reopens });
-        self.see(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
+        self.observe(at_ms, IncidentObservation::Tapped { incident, entry, reopens });
+        self.observe(at_ms + 50, IncidentObservation::TapAcked { incident, entry });
     }
 
     fn alarm(&mut self, incident: IncidentId, round: u32, at_ms: u64) {
@@ -41,8 +41,8 @@ impl Run {
     }
 
     fn close(&mut self, incident: IncidentId, taps: u32, at_ms: u64) {
-        self.see(at_ms, IncidentObservation::CloseRequested { incident, taps });
-        self.see(at_ms + 20, IncidentObservation::CloseAcked { incident, taps });
+        self.observe(at_ms, IncidentObservation::CloseRequested { incident, taps });
+        self.observe(at_ms + 20, IncidentObservation::CloseAcked { incident, taps });
     }
 
     /// Sets what a node shows of an incident.
@@ -92,8 +92,8 @@ fn clean() -> Run {
             run.shows(node, incident, 1, trail);
         }
     }
-    run.see(1_600, IncidentObservation::Broke { incident: id(1), entries: vec![0, 1] });
-    run.see(15_000, IncidentObservation::Forgot { incident: id(2), entries: 4 });
+    run.observe(1_600, IncidentObservation::Broke { incident: id(1), entries: vec![0, 1] });
+    run.observe(15_000, IncidentObservation::Forgot { incident: id(2), entries: 4 });
     run
 }
 
@@ -110,7 +110,7 @@ fn a_tap_without_a_response_is_found_while_a_node_serves() {
         !matches!(&seen.operation, Operation::Incident(IncidentObservation::TapAcked { incident, .. }) if *incident == id(2))
     });
     run.is_guilty_of(IncidentInvariant::Accepted, &[&id(2).to_string(), "never", "4000 ms"]);
-    run.see(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0 });
+    run.observe(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0 });
     run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
     // No node served for two seconds until 8 s.
     run.at_end.reach = Reach::default();
@@ -145,7 +145,7 @@ fn the_centre_gets_an_emergency_or_agents_call() {
     run.is_guilty_of(IncidentInvariant::Delivered, &[&id(1).to_string(), "at 1000 ms", "8000 ms"]);
     run.alarm(id(1), 0, 8_001);
     run.is_guilty_of(IncidentInvariant::Delivered, &["8000 ms"]);
-    run.see(7_500, IncidentObservation::TaskShown { incident: id(1) });
+    run.observe(7_500, IncidentObservation::TaskShown { incident: id(1) });
     assert_eq!(run.verdict(), [""; 0]);
 }
 
@@ -208,6 +208,6 @@ fn only_an_agent_who_knew_every_tap_closes_an_incident() {
 #[test]
 fn a_driver_who_learns_of_it_is_found() {
     let mut run = clean();
-    run.see(3, IncidentObservation::Leaked { what: "a message to driver 7".into() });
+    run.observe(3, IncidentObservation::Leaked { what: "a message to driver 7".into() });
     run.is_guilty_of(IncidentInvariant::Private, &["driver 7"]);
 }

@@ -58,7 +58,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn gaps_and_crowds_agree_with_counting(pairs in prop::collection::vec((0..40u64, 0..15u64), 0..8)) {
+        fn gaps_and_overlaps_match_brute_force(pairs in prop::collection::vec((0..40u64, 0..15u64), 0..8)) {
             let periods = || pairs.iter().map(|(start, length)| *start..start + length);
             let gaps = Periods::of(periods()).gaps(5..45);
             let crowds = more_than(2, periods());

@@ -24,14 +24,14 @@ struct Run {
 }
 
 impl Run {
-    fn see(&mut self, at_ms: u64, operation: PaymentObservation) {
+    fn observe(&mut self, at_ms: u64, operation: PaymentObservation) {
         self.seen.push(Observation { at_ms, operation: Operation::Payment(operation) });
     }
 
     /// Adds a trip over `minor`, of which the driver gets 80 %. It ends at `at_ms` and is paid a
     /// second later.
     fn paid(&mut self, n: u64, minor: u64, at_ms: u64) {
-        self.see(at_ms, PaymentObservation::Billed { trip: trip(n), total: euros(minor) });
+        self.observe(at_ms, PaymentObservation::Billed { trip: trip(n), total: euros(minor) });
         self.at_end.bills.insert(trip(n), euros(minor));
         self.at_end.payments.insert(payment(n), Read::Is(shown(n, PaymentStatus::Paid)));
         self.at_end.statement.charges.push(ChargeLine {
@@ -121,7 +121,7 @@ fn clean() -> Run {
     run.paid(1, 1_000, 5_000);
     run.paid(2, 2_000, 6_000);
     run.refunded(2, 1, 500);
-    run.see(9_000, PaymentObservation::Refunded { payment: payment(2), number: 1, minor: 500 });
+    run.observe(9_000, PaymentObservation::Refunded { payment: payment(2), number: 1, minor: 500 });
     run
 }
 
@@ -142,7 +142,7 @@ fn a_second_charge_is_found() {
 #[test]
 fn another_amount_than_the_rider_was_told_is_found() {
     let mut run = clean();
-    run.see(7_000, PaymentObservation::Billed { trip: trip(1), total: euros(999) });
+    run.observe(7_000, PaymentObservation::Billed { trip: trip(1), total: euros(999) });
     run.is_guilty_of(&["charged once", "1000 EUR", "999 EUR"]);
 }
 
@@ -181,10 +181,10 @@ fn cluster_and_provider_must_agree() {
 fn cash_is_known_to_the_cluster_and_never_charged_too() {
     let cash = |n| PaymentObservation::Cash { trip: trip(n) };
     let mut run = clean();
-    run.see(7_000, cash(1));
+    run.observe(7_000, cash(1));
     run.is_guilty_of(&["charged once", &payment(1).to_string(), "the driver got cash"]);
     let mut run = clean();
-    run.see(7_000, cash(3));
+    run.observe(7_000, cash(3));
     run.at_end.payments.insert(payment(3), Read::Is(shown(3, PaymentStatus::Paid)));
     assert_eq!(run.verdict(), [""; 0]);
     run.at_end.payments.insert(payment(3), Read::Is(shown(3, PaymentStatus::Failed)));
@@ -196,10 +196,10 @@ fn refunds_are_made_as_confirmed_and_no_others() {
     let mut run = clean();
     run.refunded(1, 1, 100);
     run.is_guilty_of(&["refunded as confirmed", "never confirmed"]);
-    run.see(9_500, PaymentObservation::RefundUnsettled { payment: payment(1) });
+    run.observe(9_500, PaymentObservation::RefundUnsettled { payment: payment(1) });
     assert_eq!(run.verdict(), [""; 0], "without a response it may have been made");
     let mut run = clean();
-    run.see(9_500, PaymentObservation::Refunded { payment: payment(1), number: 1, minor: 100 });
+    run.observe(9_500, PaymentObservation::Refunded { payment: payment(1), number: 1, minor: 100 });
     run.is_guilty_of(&["refunded as confirmed", "the provider has nothing"]);
     let mut run = clean();
     run.refunded(2, 1, 500);
@@ -215,7 +215,7 @@ fn accounts_that_do_not_balance_are_found() {
     run.post("provider", 1);
     run.is_guilty_of(&["accounts balanced", "2501 EUR", "2500 EUR"]);
     let mut run = clean();
-    run.see(3, PaymentObservation::Unbalanced { what: "partition 7 sums to 5 EUR".into() });
+    run.observe(3, PaymentObservation::Unbalanced { what: "partition 7 sums to 5 EUR".into() });
     run.is_guilty_of(&["accounts balanced", "partition 7", "at 3 ms"]);
     let mut run = clean();
     run.at_end.accounts = None;
@@ -237,7 +237,7 @@ fn a_driver_who_is_paid_twice_is_found() {
 fn a_rider_with_a_debt_gets_no_booking() {
     let failed = |run: &mut Run| {
         let rider = RiderId::from_raw(1);
-        run.see(5_100, PaymentObservation::Failed { payment: payment(1), rider });
+        run.observe(5_100, PaymentObservation::Failed { payment: payment(1), rider });
     };
     let mut run = clean();
     failed(&mut run);

@@ -4,11 +4,11 @@
 //! A copy may lack the last steps that the lost region confirmed, even the end. So only what the new
 //! region says about a trip counts, and the car repeats the steps that are missing there.
 
-use super::Me;
+use super::DriverState;
 use super::copies::pause;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
-use crate::history::{Operation, Shown};
+use crate::history::{ObservedState, Operation};
 use crate::random::SeededRng;
 use api::Trip;
 use proto::{Code, TripId};
@@ -22,17 +22,17 @@ const TRIES_MAX: u32 = 120;
 /// Lets the phone arrive in the region in use.
 pub(super) async fn arrive(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) {
     let region = context.region.number();
     for _ in 0..TRIES_MAX {
-        let Err(requested) = me.copies.agree(context, me.id).await else { break };
+        let Err(requested) = me.copies.sync_trips(context, me.id).await else { break };
         pause(requested, rng).await;
     }
     // A trip that the lost region reported as over may be under way here.
-    me.called_off.send_replace(None);
+    me.cancelled_trip.send_replace(None);
     let mut trips = me.copies.open_trips();
     trips.extend(me.current_trip());
     let mut has_trip = false;
@@ -44,7 +44,7 @@ pub(super) async fn arrive(
             let _full = jobs.try_send(trip);
         } else if me.current_trip() == Some(id) {
             // The trip is lost, so the car stops.
-            me.called_off.send_replace(Some(id));
+            me.cancelled_trip.send_replace(Some(id));
         }
     }
     me.region.send_replace(region);
@@ -57,11 +57,11 @@ pub(super) async fn arrive(
 async fn open_trip(context: &ClientContext, id: TripId, rng: &mut SeededRng) -> Option<Trip> {
     let sent_ms = context.history.now_ms();
     let trip = context.client.send(context.client.api.trip(id), rng).await.ok()?;
-    context.history.note(Operation::Shown(Shown::trip(sent_ms, id, &(&trip).into())));
+    context.history.note(Operation::Shown(ObservedState::trip(sent_ms, id, &(&trip).into())));
     (!trip.status.is_over()).then_some(trip)
 }
 
-async fn go_on_duty(context: &ClientContext, me: &Me, rng: &mut SeededRng) {
+async fn go_on_duty(context: &ClientContext, me: &DriverState, rng: &mut SeededRng) {
     for _ in 0..TRIES_MAX {
         let call = context.client.api.go_online(me.id);
         let name = call.name();
@@ -80,7 +80,7 @@ async fn go_on_duty(context: &ClientContext, me: &Me, rng: &mut SeededRng) {
 /// queue, each once and as that region has it now. Leaves out those that are lost or over.
 pub(super) async fn trips_after(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     mut known: Vec<Trip>,
     to_drive: &mut mpsc::Receiver<Trip>,
     rng: &mut SeededRng,

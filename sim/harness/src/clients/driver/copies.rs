@@ -1,7 +1,7 @@
 //! The copies of trips on a driver's phone. After each step, the phone gets a new copy from the
 //! cluster, in the background. No step waits for it.
 
-use super::Me;
+use super::DriverState;
 use crate::clients::context::ClientContext;
 use crate::history::{Operation, PhoneObservation};
 use crate::random::SeededRng;
@@ -21,12 +21,12 @@ const APP: &str = "hansom-demo/1";
 /// How often an exchange is tried after a step. The next step starts another one.
 const TRIES_MAX: u32 = 5;
 /// The longest pause between two tries, if the cluster asks for none.
-const PAUSE_MS: f64 = 1_000.0;
+const RETRY_DELAY_MAX_MS: f64 = 1_000.0;
 /// The beginning of the names of all riders. It must not be readable on a phone.
-const RIDER: &[u8] = b"rider ";
+const RIDER_NAME_PREFIX: &[u8] = b"rider ";
 
 /// The stored copies of one phone.
-pub(super) struct Copies {
+pub(super) struct TripBackups {
     pub(super) store: InMemory,
     /// Held during an exchange: a phone has one at a time.
     exchange: Mutex<()>,
@@ -34,13 +34,13 @@ pub(super) struct Copies {
     steps: watch::Sender<u64>,
 }
 
-impl fmt::Debug for Copies {
+impl fmt::Debug for TripBackups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Copies").field("steps", &self.steps).finish_non_exhaustive()
     }
 }
 
-impl Copies {
+impl TripBackups {
     pub(super) fn new() -> Self {
         let store = InMemory::default();
         Self { store, exchange: Mutex::new(()), steps: watch::Sender::new(0) }
@@ -59,7 +59,7 @@ impl Copies {
 
     /// Makes the phone and the cluster agree about the driver's trips. If that failed, the error is
     /// the pause that the cluster asks for. Does nothing if the cluster makes no copies.
-    pub(super) async fn agree(
+    pub(super) async fn sync_trips(
         &self,
         context: &ClientContext,
         driver: DriverId,
@@ -78,17 +78,21 @@ impl Copies {
 
 /// Waits before the next try: as long as the cluster has asked for, and a random time.
 pub(super) async fn pause(requested: Duration, rng: &mut SeededRng) {
-    let more = Duration::from_secs_f64(rng.between(0.0, PAUSE_MS) / 1_000.0);
+    let more = Duration::from_secs_f64(rng.between(0.0, RETRY_DELAY_MAX_MS) / 1_000.0);
     tokio::time::sleep(requested + more).await;
 }
 
 /// Gets a new copy after each step, until the task is dropped.
-pub(super) async fn keep_current(context: Arc<ClientContext>, me: Arc<Me>, mut rng: SeededRng) {
+pub(super) async fn keep_current(
+    context: Arc<ClientContext>,
+    me: Arc<DriverState>,
+    mut rng: SeededRng,
+) {
     let mut steps = me.copies.steps.subscribe();
     // The sender lives as long as `me`.
     while steps.changed().await.is_ok() {
         for _ in 0..TRIES_MAX {
-            let Err(requested) = me.copies.agree(&context, me.id).await else { break };
+            let Err(requested) = me.copies.sync_trips(&context, me.id).await else { break };
             pause(requested, &mut rng).await;
         }
     }
@@ -117,7 +121,8 @@ impl Store for Phone<'_> {
             let trip = key.trip;
             let step = key.version.last().map_or(0, |(step, _)| step);
             let sealed = URL_SAFE_NO_PAD.decode(value).unwrap_or_default();
-            let readable = sealed.windows(RIDER.len()).any(|part| part == RIDER);
+            let readable =
+                sealed.windows(RIDER_NAME_PREFIX.len()).any(|part| part == RIDER_NAME_PREFIX);
             self.context.history.note(Operation::Phone(PhoneObservation::Stored {
                 trip,
                 driver: self.driver,

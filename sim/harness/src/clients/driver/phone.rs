@@ -2,13 +2,13 @@
 //! the connection drops, the phone connects to another node with its last cursor. The node then
 //! sends everything that the phone has missed, so no other request is needed.
 
-use super::Me;
+use super::DriverState;
 use super::arrival::arrive;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::network::Connection;
 use crate::history::dispatch::{DispatchObservation, STALL_MS};
-use crate::history::{IncidentObservation, Operation, Shown, Step};
+use crate::history::{IncidentObservation, ObservedState, Operation, Step};
 use crate::random::SeededRng;
 use api::{DriverMessage, Fix, Offer, Trip};
 use futures_util::{FutureExt, SinkExt, StreamExt};
@@ -25,12 +25,12 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 /// Phones spread their positions over a ping period that is longer than this.
-const SPREAD_ABOVE: Duration = Duration::from_secs(1);
+const PING_JITTER_THRESHOLD: Duration = Duration::from_secs(1);
 /// Timeout for opening a WebSocket, in real time.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longest pause before the next node is tried. It is random, so that the thousand phones of a
 /// killed node do not reconnect in the same millisecond.
-const REDIAL_MS: f64 = 300.0;
+const RECONNECT_BACKOFF_MS: f64 = 300.0;
 /// The pause grows with each node in a row that does not respond, up to this many times. While a
 /// whole region is down, thousands of phones would otherwise keep the machine busy.
 const REDIAL_TIMES_MAX: u32 = 10;
@@ -41,14 +41,14 @@ const READ_BUFFER_BYTES: usize = 4 << 10;
 /// The largest frame that a node may send.
 const FRAME_MAX_BYTES: usize = 64 << 10;
 /// The beginning of the id of an emergency. No message to a driver may have one.
-const INCIDENT: &str = "sos_";
+const INCIDENT_ID_PREFIX: &str = "sos_";
 
 type Socket = WebSocketStream<Box<dyn Connection>>;
 
 /// Runs a phone until its task is dropped.
-pub(in crate::clients::driver) async fn carry(
+pub(in crate::clients::driver) async fn run_phone(
     context: Arc<ClientContext>,
-    me: Arc<Me>,
+    me: Arc<DriverState>,
     mut rng: SeededRng,
     jobs: mpsc::Sender<Trip>,
 ) {
@@ -69,29 +69,34 @@ pub(in crate::clients::driver) async fn carry(
         let address = Some(context.addresses.at(node));
         if let Some(socket) = dial(&context, &me, node, cursor.as_deref()).await {
             refused = 0;
-            context.counters.sockets.up();
+            context.counters.sockets.inc();
             note_reporting(&context, &me, address, true);
             run_socket(&context, &me, (node, socket), &mut cursor, &mut rng, &jobs).await;
             note_reporting(&context, &me, address, false);
-            context.counters.sockets.down();
-            context.counters.sockets_lost.up();
+            context.counters.sockets.dec();
+            context.counters.sockets_lost.inc();
         }
         let times = refused.clamp(1, REDIAL_TIMES_MAX);
-        let pause_s = rng.between(0.0, REDIAL_MS * f64::from(times)) / 1000.0;
+        let pause_s = rng.between(0.0, RECONNECT_BACKOFF_MS * f64::from(times)) / 1000.0;
         tokio::select! {
             () = tokio::time::sleep(Duration::from_secs_f64(pause_s)) => {}
-            () = context.region.other_than(region) => {}
+            () = context.region.wait_for_change(region) => {}
         }
     }
 }
 
-fn note_reporting(context: &ClientContext, me: &Me, node: Option<SocketAddr>, is_on: bool) {
+fn note_reporting(
+    context: &ClientContext,
+    me: &DriverState,
+    node: Option<SocketAddr>,
+    is_on: bool,
+) {
     context.history.note_dispatch(DispatchObservation::Reporting { driver: me.id, is_on, node });
 }
 
 async fn dial(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     node: usize,
     cursor: Option<&str>,
 ) -> Option<Socket> {
@@ -113,7 +118,7 @@ async fn dial(
 /// Sends positions and handles messages until the connection drops. Updates the cursor.
 async fn run_socket(
     context: &Arc<ClientContext>,
-    me: &Arc<Me>,
+    me: &Arc<DriverState>,
     (node, mut socket): (usize, Socket),
     cursor: &mut Option<String>,
     rng: &mut SeededRng,
@@ -125,7 +130,7 @@ async fn run_socket(
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // All phones connect at once. With a long period their positions would arrive in bursts, so the
     // second one is sent at a random time of the period.
-    let mut phase = (context.ping_period > SPREAD_ABOVE)
+    let mut phase = (context.ping_period > PING_JITTER_THRESHOLD)
         .then(|| context.ping_period.mul_f64(rng.between(0.0, 1.0)));
     let mut frame = String::new();
     let mut silent = Duration::ZERO;
@@ -133,7 +138,7 @@ async fn run_socket(
         tokio::select! {
             received = socket.next().inspect(|_| silent = Duration::ZERO) => match received {
                 Some(Ok(Message::Text(text))) => {
-                    if let Some(next) = hear(context, me, &text, rng, jobs) {
+                    if let Some(next) = handle_message(context, me, &text, rng, jobs) {
                         *cursor = Some(next);
                     }
                 }
@@ -150,12 +155,12 @@ async fn run_socket(
                 if silent > context.habits.silence_max {
                     return;
                 }
-                write_ping(&mut frame, me.position(context.pace.now()), context.pace.wall().0);
+                write_ping(&mut frame, me.position(context.city_clock.now()), context.city_clock.wall().0);
                 if socket.send(Message::text(frame.as_str())).await.is_err() {
                     return;
                 }
-                context.counters.pings.up();
-                context.counters.pings_to[node].up();
+                context.counters.pings.inc();
+                context.counters.pings_to[node].inc();
             }
         }
     }
@@ -172,14 +177,14 @@ fn write_ping(frame: &mut String, at: Point, ts: u64) {
 }
 
 /// Handles a message. Returns its cursor.
-fn hear(
+fn handle_message(
     context: &Arc<ClientContext>,
-    me: &Arc<Me>,
+    me: &Arc<DriverState>,
     text: &str,
     rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) -> Option<String> {
-    if text.contains(INCIDENT) {
+    if text.contains(INCIDENT_ID_PREFIX) {
         let what = format!("a message to driver {}: {text}", me.id);
         context.history.note(Operation::Incident(IncidentObservation::Leaked { what }));
     }
@@ -198,7 +203,7 @@ fn hear(
         DriverMessage::Offer { offer, .. } => on_offer(context, me, *offer, rng, jobs),
         DriverMessage::Trip { trip_id, status, .. } if status.is_over() => {
             me.copies.expire();
-            me.called_off.send_replace(Some(trip_id));
+            me.cancelled_trip.send_replace(Some(trip_id));
         }
         // An unknown trip: the response to the accept was lost for good. But while an accept is still
         // under way, its response will bring the trip.
@@ -223,7 +228,7 @@ fn hear(
 /// sends a newer one.
 pub(super) async fn poll(
     context: Arc<ClientContext>,
-    me: Arc<Me>,
+    me: Arc<DriverState>,
     mut rng: SeededRng,
     jobs: mpsc::Sender<Trip>,
 ) {
@@ -236,7 +241,7 @@ pub(super) async fn poll(
             region = context.region.number();
             Box::pin(arrive(&context, &me, &mut rng, &jobs)).await;
         }
-        let fix = Fix::at(me.position(context.pace.now()), context.pace.wall());
+        let fix = Fix::at(me.position(context.city_clock.now()), context.city_clock.wall());
         let (applied, offers, driver) = tokio::join!(
             api.ping(me.id, fix).within_ms(within_ms).into_future(),
             api.offers(me.id).within_ms(within_ms).into_future(),
@@ -259,7 +264,7 @@ pub(super) async fn poll(
 /// Responds to an offer in a task, unless it is a repeat.
 fn on_offer(
     context: &Arc<ClientContext>,
-    me: &Arc<Me>,
+    me: &Arc<DriverState>,
     offer: Offer,
     rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
@@ -267,9 +272,9 @@ fn on_offer(
     if !me.is_news(offer.offer_id) {
         return;
     }
-    context.counters.offers.up();
-    let way_ms = context.pace.wall().0.saturating_sub(offer.created_at_ms);
-    context.counters.offer_way.add(way_ms);
+    context.counters.offers.inc();
+    let way_ms = context.city_clock.wall().0.saturating_sub(offer.created_at_ms);
+    context.counters.offer_delivery.add(way_ms);
     // A stalled disk delays offers, but no read.
     if way_ms >= STALL_MS {
         let since_ms = context.history.now_ms().saturating_sub(way_ms);
@@ -287,7 +292,7 @@ fn on_offer(
         drop(hand);
         // The response to the accept may be lost, but a message has named the trip.
         if let Some(trip) = me.unknown_trip() {
-            adopt(&context, &me, trip, rng, &jobs).await;
+            adopt_trip(&context, &me, trip, rng, &jobs).await;
         }
     });
 }
@@ -296,12 +301,12 @@ fn on_offer(
 /// will bring the trip.
 fn on_trip(
     context: &Arc<ClientContext>,
-    me: &Arc<Me>,
+    me: &Arc<DriverState>,
     trip: TripId,
     rng: &mut SeededRng,
     jobs: &mpsc::Sender<Trip>,
 ) {
-    me.hear_of(trip);
+    me.note_trip(trip);
     if me.responding.available_permits() == super::RESPONSES_MAX
         && let Some(trip) = me.unknown_trip()
     {
@@ -309,14 +314,14 @@ fn on_trip(
         let me = Arc::clone(me);
         let rng = rng.fork();
         let jobs = jobs.clone();
-        tokio::spawn(async move { adopt(&context, &me, trip, rng, &jobs).await });
+        tokio::spawn(async move { adopt_trip(&context, &me, trip, rng, &jobs).await });
     }
 }
 
 /// Accepts or declines an offer after a short delay, and retries until there is a final response.
 async fn respond(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     offer: Offer,
     mut rng: SeededRng,
     jobs: &mpsc::Sender<Trip>,
@@ -344,22 +349,26 @@ async fn respond(
     let sent_ms = history.now_ms();
     match client.send(call, &mut rng).await {
         Ok(trip) => {
-            counters.decision_took.add(history.now_ms().saturating_sub(sent_ms));
-            history.note(Operation::Shown(Shown::trip(sent_ms, trip.trip_id, &(&trip).into())));
-            counters.assigned.up();
+            counters.decision_latency.add(history.now_ms().saturating_sub(sent_ms));
+            history.note(Operation::Shown(ObservedState::trip(
+                sent_ms,
+                trip.trip_id,
+                &(&trip).into(),
+            )));
+            counters.assigned.inc();
             let Trip { booking_id: booking, trip_id, driver_id: driver, .. } = trip;
             history.note(Operation::AcceptAcked { offer: id, booking, trip: trip_id, driver });
             if trip.next_ride {
-                counters.next_rides.up();
+                counters.next_rides.inc();
                 // Some drivers try to begin a next ride at once, which the cluster must refuse.
                 if rng.chance(habits.driver_cancels * 4.0) {
                     let _refused =
                         super::trips::step(context, me, trip_id, Step::Arrive, &mut rng).await;
                 }
             } else if trip.itinerary.as_ref().is_some_and(|itinerary| itinerary.stops.len() > 2) {
-                counters.joined_rides.up();
+                counters.joined_rides.inc();
             }
-            take(context, me, trip, jobs);
+            take_trip(context, me, trip, jobs);
         }
         // The offer expired, or another driver got the ride. If there was no final response, the
         // driver may have a trip. Then a message names it, now or later.
@@ -368,9 +377,9 @@ async fn respond(
 }
 
 /// Takes a trip that no response to an accept has brought, because it was lost.
-async fn adopt(
+async fn adopt_trip(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     trip: TripId,
     mut rng: SeededRng,
     jobs: &mpsc::Sender<Trip>,
@@ -379,13 +388,13 @@ async fn adopt(
         && !trip.status.is_over()
         && trip.driver_id == me.id
     {
-        take(context, me, trip, jobs);
+        take_trip(context, me, trip, jobs);
     }
 }
 
 /// Hands a new trip to the car. If the queue is full, the history already shows the bug of the
 /// cluster.
-fn take(context: &ClientContext, me: &Me, trip: Trip, jobs: &mpsc::Sender<Trip>) {
+fn take_trip(context: &ClientContext, me: &DriverState, trip: Trip, jobs: &mpsc::Sender<Trip>) {
     if me.is_new_trip(trip.trip_id) {
         me.copies.expire();
         context.region.found_driver(trip.booking_id);

@@ -94,7 +94,7 @@ fn trip(number: u64, status: TripStatus, method: &str) -> Trip {
 
 /// Lets a car serve trips, and loses the region after the next step of the first one. `meanwhile` runs
 /// just before the loss. The next region restores the trips as they were, and all must end there.
-async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&Me)) {
+async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&DriverState)) {
     let copies: BTreeMap<_, _> = trips.iter().map(|trip| (trip.trip_id, trip.clone())).collect();
     let stub = Arc::new(Stub(Mutex::new(copies.clone())));
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
@@ -114,7 +114,7 @@ async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&Me))
     })
     .unwrap();
     let first = &trips[0];
-    let me = Arc::new(Me::new(first.driver_id, first.pickup.at.point().unwrap()));
+    let me = Arc::new(DriverState::new(first.driver_id, first.pickup.at.point().unwrap()));
     let (jobs, to_drive) = mpsc::channel(TRIPS_MAX);
     for trip in trips {
         me.copies.store.set(&format!("{}@1.1", trip.trip_id).parse().unwrap(), b"").unwrap();
@@ -124,7 +124,12 @@ async fn all_end_in_the_next_region(trips: &[Trip], meanwhile: impl FnOnce(&Me))
     let dropoffs = trips.iter().rev().map(|trip| (trip.trip_id, StopAction::Dropoff));
     me.order.send_replace(dropoffs.collect());
     let mut rng = SeededRng::of(1, "driver");
-    tokio::spawn(trips::hold(Arc::clone(&people.context), Arc::clone(&me), rng.fork(), to_drive));
+    tokio::spawn(trips::serve_trips(
+        Arc::clone(&people.context),
+        Arc::clone(&me),
+        rng.fork(),
+        to_drive,
+    ));
     while stub.0.lock()[&first.trip_id].status == first.status {
         sleep(Duration::from_secs(1)).await;
     }
@@ -145,7 +150,8 @@ async fn an_idle_car_repeats_a_lost_end() {
 #[tokio::test(start_paused = true)]
 async fn an_end_is_repeated_although_the_lost_region_said_that_the_trip_is_over() {
     let trips = [trip(1, InProgress, "CARD")];
-    let told = |me: &Me| me.called_off.send_modify(|off| *off = Some(trips[0].trip_id));
+    let told =
+        |me: &DriverState| me.cancelled_trip.send_modify(|off| *off = Some(trips[0].trip_id));
     all_end_in_the_next_region(&trips, told).await;
 }
 
@@ -173,7 +179,7 @@ async fn a_start_is_repeated_although_the_car_serves_another_trip() {
 
 #[test]
 fn an_offer_sent_again_gets_no_second_response() {
-    let me = Me::new(DriverId::from_raw(1), Point::from_degrees(0.0, 0.0).unwrap());
+    let me = DriverState::new(DriverId::from_raw(1), Point::from_degrees(0.0, 0.0).unwrap());
     let offer = |n| OfferId::generate(Slot(1), WallMs(1), n);
     assert!(me.is_news(offer(1)));
     assert!(!me.is_news(offer(1)));

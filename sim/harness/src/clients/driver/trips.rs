@@ -2,14 +2,14 @@
 //! and ends the trip. Between trips it stays where the last one ended, as in the published results
 //! that it is compared to.
 
-use super::Me;
+use super::DriverState;
 use super::arrival::trips_after;
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::clients::client::seen;
 use crate::clients::context::ClientContext;
 use crate::clients::payments::CASH;
 use crate::history::dispatch::DispatchObservation;
-use crate::history::{Operation, PaymentObservation, Shown, Step};
+use crate::history::{ObservedState, Operation, PaymentObservation, Step};
 use crate::money::Money;
 use crate::random::SeededRng;
 use api::client::Party;
@@ -21,13 +21,13 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// The longest drive or wait while a run winds down.
-const HURRIED: Duration = Duration::from_millis(600);
+const WIND_DOWN_DELAY_MAX: Duration = Duration::from_millis(600);
 
 /// How long a driver waits before they try again to begin a next ride.
 const TOO_EARLY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Why the car has not served a stop.
-pub(super) enum Missed {
+pub(super) enum MissedStop {
     /// The trip cannot go on: it was cancelled or refused, or its state is unknown.
     Over,
     /// The itinerary or the region has changed on the way.
@@ -37,51 +37,54 @@ pub(super) enum Missed {
 }
 
 /// Serves the stops of the received trips until the task is dropped.
-pub(in crate::clients::driver) async fn hold(
+pub(in crate::clients::driver) async fn serve_trips(
     context: Arc<ClientContext>,
-    me: Arc<Me>,
+    me: Arc<DriverState>,
     mut rng: SeededRng,
     mut to_drive: mpsc::Receiver<Trip>,
 ) {
     let mut trips: Vec<Trip> = Vec::new();
     let mut region = context.region.number();
     loop {
-        let at = me.position(context.pace.now());
+        let at = me.position(context.city_clock.now());
         context.history.note_dispatch(DispatchObservation::Parked { driver: me.id, at });
         let Some(trip) = to_drive.recv().await else { return };
         context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });
-        context.counters.on_trip.up();
+        context.counters.on_trip.inc();
         trips.push(trip);
         loop {
             if context.region.number() != region {
                 region = context.region.number();
                 trips = Box::pin(trips_after(&context, &me, trips, &mut to_drive, &mut rng)).await;
             }
-            let Some(mut trip) = next(&me, &mut trips) else { break };
+            let Some(mut trip) = take_next_trip(&me, &mut trips) else { break };
             me.set_current(Some(trip.trip_id));
-            match Box::pin(serve(&context, &me, &mut trip, region, &mut rng)).await {
-                Ok(()) if trip.status == TripStatus::Completed => context.counters.completed.up(),
-                Ok(()) | Err(Missed::Rerouted) => trips.insert(0, trip),
-                Err(Missed::TooEarly) => {
+            match Box::pin(serve_stop(&context, &me, &mut trip, region, &mut rng)).await {
+                Ok(()) if trip.status == TripStatus::Completed => context.counters.completed.inc(),
+                Ok(()) | Err(MissedStop::Rerouted) => trips.insert(0, trip),
+                Err(MissedStop::TooEarly) => {
                     me.order.send_modify(|order| order.retain(|(of, _)| *of != trip.trip_id));
                     trips.push(trip);
                     tokio::time::sleep(TOO_EARLY_PAUSE).await;
                 }
                 // The car stops at its current position.
-                Err(Missed::Over) => {
-                    let here = me.position(context.pace.now());
-                    me.drive(Arc::new(crate::city::travel::Leg::at_rest(here)), context.pace.now());
+                Err(MissedStop::Over) => {
+                    let here = me.position(context.city_clock.now());
+                    me.drive(
+                        Arc::new(crate::city::travel::Leg::stationary(here)),
+                        context.city_clock.now(),
+                    );
                 }
             }
             trips.extend(std::iter::from_fn(|| to_drive.try_recv().ok()));
         }
         me.set_current(None);
-        context.counters.on_trip.down();
+        context.counters.on_trip.dec();
     }
 }
 
 /// Takes out the trip whose next stop comes first. Trips that the itinerary does not have come last, in their order.
-fn next(me: &Me, trips: &mut Vec<Trip>) -> Option<Trip> {
+fn take_next_trip(me: &DriverState, trips: &mut Vec<Trip>) -> Option<Trip> {
     let order = me.order.borrow();
     let place = |trip: &Trip| {
         let action = if is_fetching(trip) { StopAction::Pickup } else { StopAction::Dropoff };
@@ -97,22 +100,22 @@ const fn is_fetching(trip: &Trip) -> bool {
 
 /// Serves the pickup or the drop-off of a trip, and updates its status. An adopted trip may be further along. Steps
 /// that are done are not repeated. `region` is the one that the trip's status comes from.
-async fn serve(
+async fn serve_stop(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     trip: &mut Trip,
     region: u16,
     rng: &mut SeededRng,
-) -> Result<(), Missed> {
+) -> Result<(), MissedStop> {
     let (Ok(pickup), Ok(destination)) = (trip.pickup.at.point(), trip.destination.at.point())
     else {
-        return Err(Missed::Over);
+        return Err(MissedStop::Over);
     };
     let id = trip.trip_id;
     if !is_fetching(trip) {
-        stay(context, me, id, 2, rng).await?;
-        go(context, me, id, destination).await?;
-        rest(context, me, id, context.habits.boarding_ms).await?;
+        wait_for_region_loss(context, me, id, 2, rng).await?;
+        drive_to(context, me, id, destination).await?;
+        wait_in_place(context, me, id, context.habits.boarding_ms).await?;
         step(context, me, id, Step::End, rng).await?;
         context.history.note_dispatch(DispatchObservation::DroppedOff { at: destination });
         trip.status = TripStatus::Completed;
@@ -122,19 +125,19 @@ async fn serve(
         let may_cancel = context.may_cancel() && !*context.winding_down.borrow();
         if may_cancel && rng.chance(context.habits.driver_cancels) {
             cancel(context, me, trip, rng).await;
-            return Err(Missed::Over);
+            return Err(MissedStop::Over);
         }
-        stay(context, me, id, 0, rng).await?;
-        go(context, me, id, pickup).await?;
+        wait_for_region_loss(context, me, id, 0, rng).await?;
+        drive_to(context, me, id, pickup).await?;
         step(context, me, id, Step::Arrive, rng).await?;
     }
-    stay(context, me, id, 1, rng).await?;
-    rest(context, me, id, context.habits.boarding_ms).await?;
+    wait_for_region_loss(context, me, id, 1, rng).await?;
+    wait_in_place(context, me, id, context.habits.boarding_ms).await?;
     tokio::select! {
         biased;
         // The next region would accept the start even if it lacks the arrival, which would stay lost.
-        () = context.region.other_than(region), if context.exchanges.is_some() => {
-            return Err(Missed::Rerouted);
+        () = context.region.wait_for_change(region), if context.exchanges.is_some() => {
+            return Err(MissedStop::Rerouted);
         }
         started = step(context, me, id, Step::Start, rng) => started?,
     }
@@ -142,7 +145,7 @@ async fn serve(
     Ok(())
 }
 
-async fn cancel(context: &ClientContext, me: &Me, trip: &Trip, rng: &mut SeededRng) {
+async fn cancel(context: &ClientContext, me: &DriverState, trip: &Trip, rng: &mut SeededRng) {
     let booking = trip.booking_id;
     context.history.note(Operation::CancelRequested { booking });
     let call = context.client.api.cancel_trip(Party::Driver(me.id), trip.trip_id, "a flat tyre");
@@ -153,74 +156,84 @@ async fn cancel(context: &ClientContext, me: &Me, trip: &Trip, rng: &mut SeededR
 }
 
 /// Drives to a place.
-async fn go(context: &ClientContext, me: &Me, trip: TripId, to: Point) -> Result<(), Missed> {
-    let left = context.pace.now();
+async fn drive_to(
+    context: &ClientContext,
+    me: &DriverState,
+    trip: TripId,
+    to: Point,
+) -> Result<(), MissedStop> {
+    let left = context.city_clock.now();
     let leg = context.roads.leg(me.position(left), to);
     let reached_ms = leg.duration_ms();
     me.drive(leg, left);
     let mut order = me.order.subscribe();
     tokio::select! {
-        reached = unless_called_off(context, me, trip, CityMs(left.0 + reached_ms)) => reached,
-        _ = order.changed() => Err(Missed::Rerouted),
+        reached = unless_cancelled(context, me, trip, CityMs(left.0 + reached_ms)) => reached,
+        _ = order.changed() => Err(MissedStop::Rerouted),
     }
 }
 
 /// Waits at the current position.
-async fn rest(context: &ClientContext, me: &Me, trip: TripId, city_ms: u64) -> Result<(), Missed> {
-    unless_called_off(context, me, trip, CityMs(context.pace.now().0 + city_ms)).await
+async fn wait_in_place(
+    context: &ClientContext,
+    me: &DriverState,
+    trip: TripId,
+    city_ms: u64,
+) -> Result<(), MissedStop> {
+    unless_cancelled(context, me, trip, CityMs(context.city_clock.now().0 + city_ms)).await
 }
 
 /// In a run with a crowd of trips, stays at one of the stages until the region is lost. Then the
 /// trips go on one after the other.
-async fn stay(
+async fn wait_for_region_loss(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     trip: TripId,
     stage: u128,
     rng: &mut SeededRng,
-) -> Result<(), Missed> {
+) -> Result<(), MissedStop> {
     let region = context.region.number();
-    if !context.region.keeps(trip, stage) {
+    if !context.region.pauses_trip(trip, stage) {
         return Ok(());
     }
-    let going_on = Duration::from_secs_f64(rng.between(0.0, context.region.going_on_s()));
-    let mut called_off = me.called_off.subscribe();
+    let going_on = Duration::from_secs_f64(rng.between(0.0, context.region.resume_duration_s()));
+    let mut cancelled_trip = me.cancelled_trip.subscribe();
     tokio::select! {
         () = async {
-            context.region.other_than(region).await;
+            context.region.wait_for_change(region).await;
             tokio::time::sleep(going_on).await;
         } => Ok(()),
-        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Missed::Over),
+        _ = cancelled_trip.wait_for(|off| *off == Some(trip)) => Err(MissedStop::Over),
     }
 }
 
-async fn unless_called_off(
+async fn unless_cancelled(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     trip: TripId,
     until: CityMs,
-) -> Result<(), Missed> {
+) -> Result<(), MissedStop> {
     let hurried = async {
         // The sender lives as long as the context.
         drop(context.winding_down.subscribe().wait_for(|winds_down| *winds_down).await);
-        tokio::time::sleep(HURRIED).await;
+        tokio::time::sleep(WIND_DOWN_DELAY_MAX).await;
     };
-    let mut called_off = me.called_off.subscribe();
+    let mut cancelled_trip = me.cancelled_trip.subscribe();
     tokio::select! {
-        () = context.pace.until(until) => Ok(()),
+        () = context.city_clock.until(until) => Ok(()),
         () = hurried => Ok(()),
-        _ = called_off.wait_for(|off| *off == Some(trip)) => Err(Missed::Over),
+        _ = cancelled_trip.wait_for(|off| *off == Some(trip)) => Err(MissedStop::Over),
     }
 }
 
 /// Sends a step of the trip to the cluster.
 pub(super) async fn step(
     context: &ClientContext,
-    me: &Me,
+    me: &DriverState,
     trip: TripId,
     step: Step,
     rng: &mut SeededRng,
-) -> Result<(), Missed> {
+) -> Result<(), MissedStop> {
     let driver = me.id;
     let api = &context.client.api;
     let call = match step {
@@ -242,8 +255,15 @@ pub(super) async fn step(
     let sent_us = context.history.precise_us();
     match context.client.send(call, rng).await {
         Ok(now) => {
-            context.counters.step_took_us.add(context.history.precise_us().saturating_sub(sent_us));
-            context.history.note(Operation::Shown(Shown::trip(sent_ms, trip, &(&now).into())));
+            context
+                .counters
+                .step_latency_us
+                .add(context.history.precise_us().saturating_sub(sent_us));
+            context.history.note(Operation::Shown(ObservedState::trip(
+                sent_ms,
+                trip,
+                &(&now).into(),
+            )));
             context.history.note(Operation::StepAcked { trip, driver, step });
             me.copies.expire();
             if let Some(fare) = now.fare.filter(|fare| fare.total_minor > 0) {
@@ -265,7 +285,11 @@ pub(super) async fn step(
         }
         Err(failure) => {
             context.history.note(seen(name, &failure));
-            Err(if failure.is(Code::EarlierTripOpen) { Missed::TooEarly } else { Missed::Over })
+            Err(if failure.is(Code::EarlierTripOpen) {
+                MissedStop::TooEarly
+            } else {
+                MissedStop::Over
+            })
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the records about payments at the end, and the provider's statement.
 
-use super::{AT_END_MS, LOOK_EVERY, Payments};
+use super::{FINAL_PAYMENT_TIMEOUT_MS, POLL_INTERVAL, Payments};
 use crate::clients::past_trips::past_trips;
 use crate::clients::readback::read_all;
 use crate::history::{PaymentObservation, Read};
@@ -14,8 +14,8 @@ use proto::units::Clock;
 use proto::{DriverId, PaymentId};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The most drivers whose trips are read at the same time.
-const READERS: usize = 48;
+/// Maximum number of drivers whose trips are read at the same time.
+const READ_CONCURRENCY: usize = 48;
 
 /// Reads everything about payments. Waits until nothing is under way, for half a minute at most.
 pub(crate) async fn read_payments(
@@ -29,7 +29,7 @@ pub(crate) async fn read_payments(
         |driver: DriverId| async move { (driver, past_trips(client, driver, seed).await) };
     let trips: BTreeMap<DriverId, Vec<PastTrip>> = stream::iter(drivers.iter().copied())
         .map(of_driver)
-        .buffer_unordered(READERS)
+        .buffer_unordered(READ_CONCURRENCY)
         .collect()
         .await;
     let mut at_end = PaymentsAtEnd::default();
@@ -66,10 +66,10 @@ pub(crate) async fn read_payments(
                 && total(accounts, "provider") == at_end.statement.balance()
         };
         let at_rest = open.is_empty() && at_end.accounts.as_ref().is_some_and(agreed);
-        if at_rest || clock.mono().since(began) >= AT_END_MS {
+        if at_rest || clock.mono().since(began) >= FINAL_PAYMENT_TIMEOUT_MS {
             break;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     let balances = |driver: DriverId| client.api.driver(driver).read_as::<DriverBalances>();
     let sums = |driver: DriverBalances| {

@@ -4,12 +4,12 @@ mod proxy;
 
 use super::*;
 use crate::checker::{Violation, check};
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::synthetic::{self, Plan};
 use crate::clients::readback::read_back;
-use crate::nodes::flags::Policy;
+use crate::nodes::flags;
 use crate::nodes::metrics::Counters;
-use crate::report::{Harm, Report, Run, Sources};
+use crate::report::{FaultReport, Report, ReportInputs, RunSettings};
 use axum::http::StatusCode;
 use clap::Parser;
 use node::clock::SystemClock;
@@ -31,17 +31,20 @@ async fn start_node(city: &City, directory: &Path) -> Node {
                 --peer=127.0.0.1:0";
     let mut flags: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     flags.push(format!("--data-dir={}", directory.display()));
-    flags.extend(Policy::Ours.flags(&fast(), city.roads.assumption(), &[]));
-    // A next ride waits as long, so that no booking is replaced because the machine is slow.
-    flags.retain(|flag| !flag.contains("next_patience_ms"));
-    flags.push("--set=policy.next_patience_ms=60000".to_owned());
+    flags.extend(flags::flags(&fast(), city.roads.assumption(), &[]));
+    // Pickups and next rides may take as long, so that no booking is replaced because the machine
+    // is slow.
+    for name in ["next_patience_ms", "pickup_cap_ms", "pickup_within_ms"] {
+        flags.retain(|flag| !flag.contains(name));
+        flags.push(format!("--set=policy.{name}=60000"));
+    }
     let config = Cli::try_parse_from(flags).unwrap().args.into_config().unwrap();
     Box::pin(Node::start(config, NodeDeps::real().unwrap())).await.unwrap()
 }
 
 async fn until_ready(client: &Client) {
     let waiting = async {
-        while client.text_of(0, "/readyz").await.is_err() {
+        while client.get_text(0, "/readyz").await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -49,11 +52,11 @@ async fn until_ready(client: &Client) {
 }
 
 /// Runs a small town, and checks the result.
-async fn played(fault: Fault, habits: Habits) -> Report {
-    Box::pin(played_by(fault, habits, None)).await
+async fn run_town(fault: Fault, habits: Habits) -> Report {
+    Box::pin(run_town_with(fault, habits, None)).await
 }
 
-async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -> Report {
+async fn run_town_with(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -> Report {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
     let plan = Plan { seed: 3, fleet: 12, bookings: 30, window: CityMs(240_000) };
     let city = synthetic::town(plan);
@@ -75,7 +78,7 @@ async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -
     let client = workload.client().clone();
     until_ready(&client).await;
     let people = workload.register(&city).await.unwrap();
-    let mut run = Run {
+    let mut run = RunSettings {
         city: city.name.clone(),
         seed: plan.seed,
         speed: habits.speed,
@@ -100,13 +103,13 @@ async fn played_by(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -
     run.requests = usize::try_from(ended.rides).unwrap();
     let seen = history.read();
     let at_end = read_back(&client, &seen, plan.seed).await;
-    let node_counters = Counters::parse(&client.text_of(0, "/metrics").await.unwrap());
+    let node_counters = Counters::parse(&client.get_text(0, "/metrics").await.unwrap());
     Box::pin(node.stop()).await;
     let violations = check(&seen, &at_end);
-    Report::of(Sources {
+    Report::of(ReportInputs {
         run,
         ended,
-        harm: Harm::default(),
+        harm: FaultReport::default(),
         habits,
         counters: &counters,
         seen: &seen,
@@ -124,7 +127,7 @@ fn fast() -> Habits {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_city_is_carried_without_violations_although_every_fifth_response_is_lost() {
-    let report = played(Fault::LosesResponses, Habits { acceptance: 0.8, ..fast() }).await;
+    let report = run_town(Fault::LosesResponses, Habits { acceptance: 0.8, ..fast() }).await;
     assert!(report.green, "{}", report.table());
     assert_eq!(report.service.by_state["COMPLETED"], 30, "{}", report.table());
     assert!(report.traffic.retries > 10, "{}", report.table());
@@ -137,7 +140,7 @@ async fn a_city_is_carried_without_violations_although_every_fifth_response_is_l
     let verdict = |served: f64, required| {
         let mut report = report.clone();
         report.service.served_share = served / 100.0;
-        report.requiring(required).verdict()
+        report.require_served_share(required).verdict()
     };
     assert!(verdict(94.0, None).starts_with("GREEN"));
     assert!(verdict(95.0, Some(0.95)).starts_with("GREEN"));
@@ -146,10 +149,10 @@ async fn a_city_is_carried_without_violations_although_every_fifth_response_is_l
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_frees_drivers_under_way_is_found_guilty() {
+async fn the_checker_detects_drivers_freed_during_a_trip() {
     // Each rider stays aboard for over half a second, so that the next offer arrives meanwhile.
     let habits = Habits { boarding_ms: 400_000, ..fast() };
-    let report = played(Fault::FreesDriversUnderWay, habits).await;
+    let report = run_town(Fault::FreesDriversUnderWay, habits).await;
     let two = |v: &Violation| matches!(v, Violation::TwoTrips { .. });
     assert!(!report.green && report.violations.iter().any(two), "{}", report.table());
     for text in [report.table(), report.summary()] {
@@ -159,17 +162,17 @@ async fn a_cluster_that_frees_drivers_under_way_is_found_guilty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_that_forgets_bookings_is_found_guilty() {
-    let report = played(Fault::ForgetsBookings, fast()).await;
+async fn the_checker_detects_lost_bookings() {
+    let report = run_town(Fault::ForgetsBookings, fast()).await;
     let lost = |v: &Violation| matches!(v, Violation::Lost { .. });
     assert!(!report.green && report.violations.iter().any(lost), "{}", report.table());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn riders_nobody_comes_for_call_off_in_time() {
+async fn unserved_riders_cancel_in_time() {
     // No driver accepts, and riders stop waiting after two seconds of wall time.
     let habits = Habits { acceptance: 0.0, patience_ms: 1_600_000, ..fast() };
-    let report = played(Fault::None, habits).await;
+    let report = run_town(Fault::None, habits).await;
     let riders = |state: &str| report.service.by_state.get(state).copied().unwrap_or(0);
     assert!(riders("CANCELLED") > 0, "{}", report.table());
     // On a busy machine, the node may shed a booking for as long as its rider waits.
@@ -183,7 +186,7 @@ async fn riders_whom_an_overloaded_cluster_refuses_have_an_answer() {
     let overloaded = Fault::RefusesBookings(StatusCode::TOO_MANY_REQUESTS, Code::Overloaded);
     let unknown = Fault::RefusesBookings(StatusCode::SERVICE_UNAVAILABLE, Code::Retry);
     for (fault, unanswered) in [(overloaded, 0), (unknown, 30)] {
-        let report = played(fault, fast()).await;
+        let report = run_town(fault, fast()).await;
         assert_eq!(report.service.by_state["NEVER_ACKED"], 30, "{}", report.table());
         let never = |v: &&Violation| matches!(v, Violation::NeverResponded { .. });
         let never = report.violations.iter().filter(never).count();
@@ -195,7 +198,7 @@ async fn riders_whom_an_overloaded_cluster_refuses_have_an_answer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn riders_of_a_steady_load_come_again_until_the_city_closes() {
     let steady = ConstantLoad { riders: 6, operations: 200.0 };
-    let report = Box::pin(played_by(Fault::None, fast(), Some(steady))).await;
+    let report = Box::pin(run_town_with(Fault::None, fast(), Some(steady))).await;
     assert!(report.green, "{}", report.table());
     assert!(report.ended.rides > 6, "{}", report.table());
     assert_eq!(report.service.by_state["COMPLETED"], report.run.requests);
@@ -220,9 +223,9 @@ fn the_load_nears_its_target_and_stays() {
     let measured = |pause_ms: f64| others + riders * 1000.0 / pause_ms;
     for mut pause_ms in [50.0, 1_000.0, 6_000.0] {
         for _ in 0..20 {
-            pause_ms = corrected(pause_ms, measured(pause_ms), target);
+            pause_ms = adjusted_interval(pause_ms, measured(pause_ms), target);
         }
         assert!((measured(pause_ms) - target).abs() < 5.0, "{pause_ms}");
     }
-    assert_eq!(corrected(4_000.0, 2_000.0, 500.0), 6_000.0, "the longest pause");
+    assert_eq!(adjusted_interval(4_000.0, 2_000.0, 500.0), 6_000.0, "the longest pause");
 }

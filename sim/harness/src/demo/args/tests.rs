@@ -27,8 +27,8 @@ fn without_flags_there_is_a_town() {
     assert_eq!(settings.habits.speed, 20.0);
     assert!(settings.city.last_request() <= CityMs(600_000));
     assert!(settings.two_towns && settings.city.roads.roads().is_some(), "the map has streets");
-    let orders = Orders { kill: true, wipe: true, kills: 0, kill_all: false };
-    assert_eq!((settings.nodes, settings.orders), (3, orders));
+    let planned_faults = PlannedFaults { kill: true, wipe: true, kills: 0, kill_all: false };
+    assert_eq!((settings.nodes, settings.planned_faults), (3, planned_faults));
     assert!(settings.steady.is_none());
 }
 
@@ -36,7 +36,7 @@ fn without_flags_there_is_a_town() {
 fn towns_with_a_given_speed_do_not_depend_on_the_machine() {
     let Settings { city, habits, .. } = parse("--speed 8").unwrap();
     assert_eq!((city.requests.len(), city.fleet.len()), (TOWN_BOOKINGS, TOWN_FLEET));
-    assert!(city.last_request() <= TOWN_OPEN);
+    assert!(city.last_request() <= TOWN_BOOKING_WINDOW);
     assert_eq!((habits.speed, habits.patience_ms), (8.0, 300_000));
 }
 
@@ -46,7 +46,7 @@ fn a_share_of_riders_is_required_unless_a_flag_sets_load_speed_data_or_faults() 
         assert_eq!(parse(line).unwrap().served_min, Some(0.95), "{line}");
     }
     let lines = "--speed 20,--seconds 9,--bookings 9,--fleet-size 9,--riders 9,--patience-s 9,\
-                 --acceptance 0.5,--share-pct 9,--roads,--policies ours,--nodes 1,--no-kill,\
+                 --acceptance 0.5,--share-pct 9,--roads,--nodes 1,--no-kill,\
                  --no-wipe,--kill-all,--kills 1,--regions 2";
     for line in lines.split(',') {
         assert_eq!(parse(line).unwrap().served_min, None, "{line}");
@@ -55,12 +55,18 @@ fn a_share_of_riders_is_required_unless_a_flag_sets_load_speed_data_or_faults() 
 
 #[test]
 fn what_is_done_to_the_nodes_follows_the_flags() {
-    let orders = |line: &str| parse(line).unwrap().orders;
-    assert_eq!(orders("--no-kill"), Orders::default());
-    assert_eq!(orders("--no-wipe"), Orders { kill: true, ..Orders::default() });
-    assert_eq!(orders("--nodes 2"), Orders { kill: true, ..Orders::default() });
-    let all = orders("--kills 30 --nodes 5 --kill-all");
-    assert_eq!(all, Orders { kills: 30, kill_all: true, ..Orders::default() });
+    let planned_faults = |line: &str| parse(line).unwrap().planned_faults;
+    assert_eq!(planned_faults("--no-kill"), PlannedFaults::default());
+    assert_eq!(
+        planned_faults("--no-wipe"),
+        PlannedFaults { kill: true, ..PlannedFaults::default() }
+    );
+    assert_eq!(
+        planned_faults("--nodes 2"),
+        PlannedFaults { kill: true, ..PlannedFaults::default() }
+    );
+    let all = planned_faults("--kills 30 --nodes 5 --kill-all");
+    assert_eq!(all, PlannedFaults { kills: 30, kill_all: true, ..PlannedFaults::default() });
     assert!(refusal("--kills 3 --nodes 2").contains("--nodes 3"));
 }
 
@@ -72,19 +78,18 @@ fn a_steady_load_has_as_many_cars_as_riders() {
     assert_eq!(settings.city.fleet.len(), 300);
     let settings = parse("--riders 20 --operations 50 --fleet-size 30 --seconds 9").unwrap();
     let open = settings.steady.unwrap();
-    assert_eq!((open.load.riders, open.lasts.as_secs()), (20, 9));
+    assert_eq!((open.load.riders, open.duration.as_secs()), (20, 9));
     assert_eq!(settings.city.fleet.len(), 30);
     assert!(refusal("--riders 0").contains("--riders"));
 }
 
 #[test]
-fn every_run_has_a_page_on_this_machine_unless_it_is_compared() {
+fn the_page_is_served_on_loopback_unless_disabled() {
     let page = |line: &str| parse(line).unwrap().page;
     assert_eq!(page("--kills 1"), Some(PageAddress::Usual));
     let here = PageAddress::At(([127, 0, 0, 1], 9_000).into());
     assert_eq!(page("--kills 1 --page 127.0.0.1:9000"), Some(here));
     assert_eq!(page("--kills 1 --no-page"), None);
-    assert_eq!(page("--policies ours"), None);
     assert!(refusal("--page 0.0.0.0:8000").contains("--page must be an address of this machine"));
 }
 
@@ -113,7 +118,6 @@ fn flags_that_do_not_fit_are_refused_by_name() {
         ("--console-dir /nowhere", "--console-dir"),
         ("--under-way 10", "--regions 2"),
         ("--regions 2 --kills 3", "--kills"),
-        ("--regions 2 --policies ours", "--policies"),
         ("--data /nowhere", "requests_full_hour.csv.gz"),
     ] {
         let said = refusal(line);
@@ -122,14 +126,10 @@ fn flags_that_do_not_fit_are_refused_by_name() {
 }
 
 #[test]
-fn streets_alone_get_riders_and_policies_leave_the_nodes_alone() {
-    let settings = parse("--roads --policies nearest,ours --fleet-size 7 --bookings 9").unwrap();
+fn roads_without_a_demand_file_get_generated_riders() {
+    let settings = parse("--roads --fleet-size 7 --bookings 9").unwrap();
     assert!(settings.city.roads.roads().is_some());
     assert_eq!((settings.city.fleet.len(), settings.city.requests.len()), (7, 9));
-    assert_eq!(
-        (settings.orders, settings.policies),
-        (Orders::default(), vec![Policy::Nearest, Policy::Ours])
-    );
     assert!(refusal("--roads /nowhere.roads").contains("/nowhere.roads"));
 }
 

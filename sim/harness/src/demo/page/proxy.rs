@@ -22,9 +22,9 @@ const BODY_MAX: usize = 2 << 20;
 /// The longest configuration of the page, in bytes. It has some hundred.
 const CONFIG_MAX: usize = 64 << 10;
 /// How long it may take to open a connection. On one machine it takes less than a millisecond.
-const CONNECT_WITHIN: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a node may take until its response begins. A node itself gives up after ten seconds.
-const RESPONSE_WITHIN: Duration = Duration::from_secs(12);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(12);
 /// When a refused client may try again, in milliseconds.
 const RETRY_MS: u32 = 1_000;
 
@@ -32,7 +32,7 @@ const RETRY_MS: u32 = 1_000;
 const PAGES: [&str; 4] = ["/console", "/ride", "/drive", "/track"];
 
 /// Headers that concern a single connection, and those that depend on the node's address.
-const NOT_FORWARDED: [&str; 9] = [
+const DROPPED_REQUEST_HEADERS: [&str; 9] = [
     "connection",
     "content-length",
     "host",
@@ -44,7 +44,7 @@ const NOT_FORWARDED: [&str; 9] = [
     "upgrade",
 ];
 /// Headers of responses that concern a single connection.
-const NOT_RETURNED: [&str; 5] =
+const DROPPED_RESPONSE_HEADERS: [&str; 5] =
     ["connection", "keep-alive", "trailer", "transfer-encoding", "upgrade"];
 
 /// The way to the nodes.
@@ -58,7 +58,7 @@ pub(super) struct Proxy {
 }
 
 /// Why there is no response.
-enum Lost {
+enum ForwardError {
     /// The node did not get the request.
     NotSent,
     /// The node may have executed the request.
@@ -70,7 +70,7 @@ impl Proxy {
         let http = reqwest::Client::builder()
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
-            .connect_timeout(CONNECT_WITHIN)
+            .connect_timeout(CONNECT_TIMEOUT)
             // An old connection to a killed node would fail only after the request was sent.
             .pool_max_idle_per_host(0)
             .build()?;
@@ -101,13 +101,13 @@ impl Proxy {
                         && PAGES.iter().any(|page| parts.uri.path().starts_with(page)) => {}
                 Ok(response) => {
                     self.last.store(node_index, Ordering::Relaxed);
-                    return returned(parts.uri.path(), response).await;
+                    return browser_response(parts.uri.path(), response).await;
                 }
-                Err(Lost::Sent) if !may_repeat => {
+                Err(ForwardError::Sent) if !may_repeat => {
                     let detail = "the node died before it responded; the change may have happened";
                     return refusal(StatusCode::SERVICE_UNAVAILABLE, Code::Retry, detail);
                 }
-                Err(Lost::Sent | Lost::NotSent) => {}
+                Err(ForwardError::Sent | ForwardError::NotSent) => {}
             }
         }
         let detail = "no node of the demo responds; try again in a second";
@@ -119,37 +119,39 @@ impl Proxy {
         node: SocketAddr,
         parts: &Parts,
         body: Bytes,
-    ) -> Result<reqwest::Response, Lost> {
+    ) -> Result<reqwest::Response, ForwardError> {
         let path = parts.uri.path_and_query().map_or("/", PathAndQuery::as_str);
         let mut headers = parts.headers.clone();
-        for name in NOT_FORWARDED {
+        for name in DROPPED_REQUEST_HEADERS {
             headers.remove(name);
         }
         let request = self.http.request(parts.method.clone(), format!("http://{node}{path}"));
-        match timeout(RESPONSE_WITHIN, request.headers(headers).body(body).send()).await {
+        match timeout(RESPONSE_TIMEOUT, request.headers(headers).body(body).send()).await {
             Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) if error.is_connect() || error.is_builder() => Err(Lost::NotSent),
-            Ok(Err(_)) | Err(_) => Err(Lost::Sent),
+            Ok(Err(error)) if error.is_connect() || error.is_builder() => {
+                Err(ForwardError::NotSent)
+            }
+            Ok(Err(_)) | Err(_) => Err(ForwardError::Sent),
         }
     }
 }
 
 /// Returns a node's response for the browser. The body follows as it arrives.
-async fn returned(path: &str, response: reqwest::Response) -> Response {
+async fn browser_response(path: &str, response: reqwest::Response) -> Response {
     let response: axum::http::Response<reqwest::Body> = response.into();
     let (mut head, body) = response.into_parts();
-    for name in NOT_RETURNED {
+    for name in DROPPED_RESPONSE_HEADERS {
         head.headers.remove(name);
     }
     let body = Body::new(body);
     if path.ends_with("/config.json") && head.status.is_success() {
-        return in_demo(head, body).await;
+        return demo_config(head, body).await;
     }
     Response::from_parts(head, body)
 }
 
 /// Returns the configuration of the page, changed so that it shows the demo.
-async fn in_demo(mut head: response::Parts, body: Body) -> Response {
+async fn demo_config(mut head: response::Parts, body: Body) -> Response {
     let Ok(text) = to_bytes(body, CONFIG_MAX).await else {
         let detail = "the node died during its response; try again";
         return refusal(StatusCode::SERVICE_UNAVAILABLE, Code::Retry, detail);

@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::timeout;
 
 /// Fails a test whose response does not arrive as a stream.
-const SOON: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Serves a router at a free port.
 async fn node_with(router: Router) -> SocketAddr {
@@ -111,11 +111,12 @@ async fn a_response_arrives_piece_by_piece() {
     let mut response = request(&page, reqwest::Method::GET, "/v1/live").send().await.unwrap();
     for piece in ["event: extent", "event: cars"] {
         pieces.send(piece).await.unwrap();
-        let arrived = timeout(SOON, response.chunk()).await.expect("it is not held back").unwrap();
+        let arrived =
+            timeout(TIMEOUT, response.chunk()).await.expect("it is not held back").unwrap();
         assert_eq!(arrived.unwrap(), piece.as_bytes());
     }
     drop(pieces);
-    assert_eq!(timeout(SOON, response.chunk()).await.unwrap().unwrap(), None);
+    assert_eq!(timeout(TIMEOUT, response.chunk()).await.unwrap().unwrap(), None);
 }
 
 #[tokio::test]
@@ -165,7 +166,7 @@ async fn a_tab_that_opens_late_gets_all_events_of_the_run() {
     assert_eq!(response.headers()["content-type"], "text/event-stream");
     let mut text = String::new();
     while text.matches("\n\n").count() < 2 {
-        let piece = timeout(SOON, response.chunk()).await.unwrap().unwrap().unwrap();
+        let piece = timeout(TIMEOUT, response.chunk()).await.unwrap().unwrap().unwrap();
         text.push_str(std::str::from_utf8(&piece).unwrap());
     }
     let events: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("event: ")).collect();

@@ -22,18 +22,18 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 /// How often the progress of the riders is recorded.
-const PROGRESS_EVERY: Duration = Duration::from_secs(1);
-/// The most events of progress. If there are more, every second one is removed.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of events of progress. If there are more, every second one is removed.
 const PROGRESS_MAX: usize = 600;
-/// The most events in all, of some 150 bytes each. A kill causes some thirty. Beyond this, the
+/// Maximum number of events in all, of some 150 bytes each. A kill causes some thirty. Beyond this, the
 /// oldest ones after `start` are removed.
 const EVENTS_MAX: usize = 20_000;
 /// Interval of comments while nothing happens, so that a closed tab is noticed.
-const BEAT_EVERY: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long to wait at the end until all tabs have the last event.
-const DELIVERED_WITHIN: Duration = Duration::from_secs(2);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the last bytes may take from this process to the system.
-const WRITTEN_WITHIN: Duration = Duration::from_millis(50);
+const FLUSH_DELAY: Duration = Duration::from_millis(50);
 
 /// What happened to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -56,7 +56,7 @@ pub(in crate::demo) enum FaultKind {
 /// The data of an event.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Data<'a> {
+enum EventData<'a> {
     Start {
         started_at_ms: u64,
         speed: f64,
@@ -95,7 +95,7 @@ enum Data<'a> {
     },
 }
 
-impl Data<'_> {
+impl EventData<'_> {
     const fn name(&self) -> &'static str {
         match self {
             Self::Start { .. } => "start",
@@ -180,7 +180,7 @@ impl Timeline {
         self.clock.wall().0
     }
 
-    fn add(&self, data: &Data<'_>) {
+    fn add(&self, data: &EventData<'_>) {
         // Numbers and texts can always be written as JSON.
         let Ok(text) = serde_json::to_string(data) else { return };
         let mut events = self.events.lock();
@@ -191,18 +191,18 @@ impl Timeline {
     /// The nodes are being started. `regions` has those of each region, from region 1 on.
     pub(in crate::demo) fn start(&self, speed: f64, regions: &[Vec<String>], text: &str) {
         let nodes = &regions.concat();
-        self.add(&Data::Start { started_at_ms: self.now_ms(), speed, nodes, regions, text });
+        self.add(&EventData::Start { started_at_ms: self.now_ms(), speed, nodes, regions, text });
     }
 
     /// Something was done to a node, or it has recovered.
     pub(in crate::demo) fn fault(&self, kind: FaultKind, node: &str, text: &str) {
-        self.add(&Data::Fault { at_ms: self.now_ms(), kind, node, text });
+        self.add(&EventData::Fault { at_ms: self.now_ms(), kind, node, text });
     }
 
     /// A partition of a lost node responds again. One that does not respond has no event.
     pub(in crate::demo) fn failover(&self, node: &str, first: &FirstSuccess) {
         if let FirstSuccess { group: partition, after_ms: Some(gap_ms) } = *first {
-            self.add(&Data::Failover { at_ms: self.now_ms(), partition, node, gap_ms });
+            self.add(&EventData::Failover { at_ms: self.now_ms(), partition, node, gap_ms });
         }
     }
 
@@ -213,7 +213,7 @@ impl Timeline {
         counters: &ClientCounters,
         of: Option<u64>,
     ) -> Infallible {
-        let mut ticks = tokio::time::interval(PROGRESS_EVERY);
+        let mut ticks = tokio::time::interval(PROGRESS_INTERVAL);
         loop {
             ticks.tick().await;
             self.progress(counters, of);
@@ -223,7 +223,7 @@ impl Timeline {
     /// Records the progress of the riders once.
     pub(in crate::demo) fn progress(&self, counters: &ClientCounters, of: Option<u64>) {
         let ClientCounters { booked, assigned, on_trip, completed, rides, .. } = counters;
-        self.add(&Data::Progress {
+        self.add(&EventData::Progress {
             at_ms: self.now_ms(),
             booked: booked.get(),
             assigned: assigned.get(),
@@ -237,23 +237,29 @@ impl Timeline {
     pub(in crate::demo) fn end(&self, report: &Report, stays: bool) {
         let at_ms = self.now_ms();
         let verdict = report.verdict();
-        self.add(&Data::End { at_ms, green: report.green, verdict, rows: report.rows(), stays });
+        self.add(&EventData::End {
+            at_ms,
+            green: report.green,
+            verdict,
+            rows: report.rows(),
+            stays,
+        });
     }
 
     /// The city is open for visitors, without a run before.
     pub(in crate::demo) fn open(&self, text: &str) {
         let (at_ms, verdict) = (self.now_ms(), text.to_owned());
-        self.add(&Data::End { at_ms, green: true, verdict, rows: Vec::new(), stays: true });
+        self.add(&EventData::End { at_ms, green: true, verdict, rows: Vec::new(), stays: true });
     }
 
     /// Waits until all open tabs have the last event, but at most two seconds.
-    pub(in crate::demo) async fn delivered(&self) {
+    pub(in crate::demo) async fn wait_delivered(&self) {
         let mut waiting = self.waiting.subscribe();
         if *waiting.borrow() == 0 {
             return;
         }
-        if timeout(DELIVERED_WITHIN, waiting.wait_for(|tabs| *tabs == 0)).await.is_ok() {
-            tokio::time::sleep(WRITTEN_WITHIN).await;
+        if timeout(DELIVERY_TIMEOUT, waiting.wait_for(|tabs| *tabs == 0)).await.is_ok() {
+            tokio::time::sleep(FLUSH_DELAY).await;
         }
     }
 
@@ -264,9 +270,9 @@ impl Timeline {
 }
 
 /// Counts a tab until it has the last event, or is closed.
-struct AwaitsEnd(Arc<Timeline>);
+struct PendingTabGuard(Arc<Timeline>);
 
-impl AwaitsEnd {
+impl PendingTabGuard {
     fn new(timeline: &Arc<Timeline>) -> Self {
         timeline.was_open.store(true, Ordering::Relaxed);
         timeline.waiting.send_modify(|tabs| *tabs += 1);
@@ -274,7 +280,7 @@ impl AwaitsEnd {
     }
 }
 
-impl Drop for AwaitsEnd {
+impl Drop for PendingTabGuard {
     fn drop(&mut self) {
         self.0.waiting.send_modify(|tabs| *tabs -= 1);
     }
@@ -288,7 +294,7 @@ struct Tab {
     next: u64,
     /// The last event has left this stream.
     has_end: bool,
-    awaits_end: Option<AwaitsEnd>,
+    awaits_end: Option<PendingTabGuard>,
 }
 
 impl Tab {
@@ -298,7 +304,7 @@ impl Tab {
             added: timeline.added.subscribe(),
             next: 0,
             has_end: false,
-            awaits_end: Some(AwaitsEnd::new(timeline)),
+            awaits_end: Some(PendingTabGuard::new(timeline)),
         }
     }
 
@@ -324,7 +330,7 @@ impl Tab {
 /// Returns all events so far, and then each new one.
 pub(super) fn events(timeline: &Arc<Timeline>) -> Response {
     let events = Sse::new(stream::unfold(Tab::new(timeline), Tab::next));
-    events.keep_alive(KeepAlive::new().interval(BEAT_EVERY)).into_response()
+    events.keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
 }
 
 #[cfg(test)]
@@ -336,9 +342,9 @@ mod tests {
     async fn the_process_waits_until_each_open_tab_has_the_last_event() {
         let timeline = Timeline::new(Arc::new(SystemClock::new()));
         assert!(!timeline.was_open());
-        timeline.delivered().await; // at once, without a tab
+        timeline.wait_delivered().await; // at once, without a tab
         let tab = Tab::new(&timeline);
-        let end = Data::End {
+        let end = EventData::End {
             at_ms: 1,
             green: true,
             verdict: "GREEN".into(),
@@ -350,7 +356,7 @@ mod tests {
         assert_eq!(*timeline.waiting.borrow(), 1, "the event may still be in this process");
         tokio::select! {
             _another = tab.next() => panic!("there is no event after the last one"),
-            () = timeline.delivered() => {}
+            () = timeline.wait_delivered() => {}
         }
         assert!(timeline.was_open());
         // A tab that was closed is not waited for.
@@ -395,21 +401,27 @@ mod tests {
 
     #[test]
     fn the_data_are_those_of_the_contract() {
-        let json = |data: Data<'_>| (data.name(), serde_json::to_value(data).unwrap());
+        let json = |data: EventData<'_>| (data.name(), serde_json::to_value(data).unwrap());
         let regions = [vec!["n1".to_owned()], vec!["n2".to_owned()]];
         let nodes = &regions.concat();
-        let start =
-            Data::Start { started_at_ms: 5, speed: 40.0, nodes, regions: &regions, text: "a town" };
+        let start = EventData::Start {
+            started_at_ms: 5,
+            speed: 40.0,
+            nodes,
+            regions: &regions,
+            text: "a town",
+        };
         let expected = serde_json::json!({
             "started_at_ms": 5, "speed": 40.0, "nodes": ["n1", "n2"], "regions": [["n1"], ["n2"]],
             "text": "a town",
         });
         assert_eq!(json(start), ("start", expected));
-        let fault = Data::Fault { at_ms: 6, kind: FaultKind::DiskLost, node: "n1", text: "lost" };
+        let fault =
+            EventData::Fault { at_ms: 6, kind: FaultKind::DiskLost, node: "n1", text: "lost" };
         let expected =
             serde_json::json!({ "at_ms": 6, "kind": "DISK_LOST", "node": "n1", "text": "lost" });
         assert_eq!(json(fault), ("fault", expected));
-        let failover = Data::Failover { at_ms: 7, partition: 9, node: "n1", gap_ms: 830 };
+        let failover = EventData::Failover { at_ms: 7, partition: 9, node: "n1", gap_ms: 830 };
         let expected =
             serde_json::json!({ "at_ms": 7, "partition": 9, "node": "n1", "gap_ms": 830 });
         assert_eq!(json(failover), ("failover", expected));

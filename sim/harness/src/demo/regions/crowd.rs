@@ -2,7 +2,7 @@
 //! of them find one without much work for the nodes.
 
 use crate::city::City;
-use crate::city::pace::CityMs;
+use crate::city::clock::CityMs;
 use crate::city::synthetic::{self, Plan};
 use crate::rounding::saturating_round;
 
@@ -10,7 +10,7 @@ use crate::rounding::saturating_round;
 const BOOKINGS_PER_S: f64 = 80.0;
 /// The least time that riders wait for a driver, in milliseconds of city time. A busy machine needs
 /// it.
-pub(in crate::demo) const TIMEOUT_MS: u64 = 1_200_000;
+pub(in crate::demo) const RIDER_PATIENCE_MIN_MS: u64 = 1_200_000;
 
 /// Creates a town for this many trips. Some more riders book, who search while the region is lost.
 pub(in crate::demo) fn city(seed: u64, trips: usize, speed: f64) -> City {

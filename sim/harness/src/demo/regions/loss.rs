@@ -1,34 +1,34 @@
 //! The loss of region 1, and the takeover by region 2.
 
 use super::Regions;
-use super::office::Office;
+use super::operator::RegionOperator;
 use crate::clients::client::Client;
 use crate::clients::context::WorkloadError;
 use crate::clients::counters::ClientCounters;
-use crate::clients::region::{RegionInUse, left_by_phone};
+use crate::clients::region::{ActiveRegion, left_by_phone};
 use crate::clients::workload::People;
 use crate::demo::Failure;
 use crate::demo::page::timeline::{FaultKind, Timeline};
 use crate::history::History;
-use crate::report::progress::Voice;
+use crate::report::progress::Printer;
 use api::Drill;
 use proto::units::MonoMs;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the number of trips under way is read.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// If no trip was added in this many readings, the region is lost with fewer trips: half a minute.
-const QUIET_LOOKS_MAX: u32 = 150;
+const IDLE_POLLS_MAX: u32 = 150;
 
-/// Everything that the loss needs.
-pub(super) struct Stage<'a> {
+/// Destroys the first region, and moves the clients to the second.
+pub(super) struct RegionLossRunner<'a> {
     pub(super) regions: &'a Regions,
-    pub(super) region: &'a RegionInUse,
+    pub(super) region: &'a ActiveRegion,
     pub(super) client: &'a Client,
     pub(super) counters: &'a ClientCounters,
     pub(super) history: &'a History,
-    pub(super) voice: &'a Voice,
+    pub(super) printer: &'a Printer,
     pub(super) timeline: &'a Timeline,
     /// The phone of the first driver chooses the next region for all.
     pub(super) people: &'a People,
@@ -40,7 +40,7 @@ pub(super) struct Stage<'a> {
 
 /// The times of the loss.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Loss {
+pub(super) struct RegionLoss {
     /// When the nodes were killed.
     pub(super) lost: MonoMs,
     /// When region 2 had accepted the city.
@@ -49,30 +49,30 @@ pub(super) struct Loss {
     pub(super) drill: Option<Drill>,
 }
 
-impl Stage<'_> {
+impl RegionLossRunner<'_> {
     /// Waits for the right moment, and then kills region 1. Returns when all clients have moved.
     /// `known` is the list of regions that phones have stored.
     pub(super) async fn lose(
         self,
         known: api::Regions,
-        mut office: Office,
-    ) -> Result<Loss, Failure> {
+        mut office: RegionOperator,
+    ) -> Result<RegionLoss, Failure> {
         let Regions { first, second, addresses, keys } = self.regions;
         self.until_due(&office).await;
         if keys.differ() {
             self.repair_keys().await;
             office.until_copied(&second.addresses(), self.people).await?;
-            self.voice.say("region 2 has got all drivers and riders from region 1");
+            self.printer.print_status("copied all drivers and riders from region 1 to region 2");
         }
-        let drill = self.drilled().await;
+        let drill = self.drill_result().await;
         for node_index in 0..first.node_count() {
-            first.remember(node_index, self.client).await;
+            first.save_counters(node_index, self.client).await;
         }
         self.counters.set_stable(false);
         let lost = first.clock.mono();
-        first.cluster().lose_all()?;
+        first.cluster().wipe_all()?;
         let text = "region 1 has lost all nodes and disks";
-        self.voice.say(text);
+        self.printer.print_status(text);
         for node in Regions::names(1, first) {
             self.timeline.fault(FaultKind::DiskLost, &node, text);
         }
@@ -81,7 +81,7 @@ impl Stage<'_> {
             office.take(&next).await?;
             let taken = second.clock.mono();
             let text = "region 2 serves the city from now on";
-            self.voice.say(text);
+            self.printer.print_status(text);
             self.timeline.fault(FaultKind::CaughtUp, &Regions::names(2, second)[0], text);
             Ok::<_, Failure>(taken)
         };
@@ -89,41 +89,44 @@ impl Stage<'_> {
             let left = left_by_phone(self.people.drivers[0], known, Arc::clone(&first.clock)).await;
             left.map_err(WorkloadError::from)?;
             self.region.move_on((addresses, &next), self.history);
-            self.voice.say("the phones of drivers and riders have moved to region 2");
+            self.printer.print_status("the phones of drivers and riders have moved to region 2");
             Ok::<_, Failure>(())
         };
         let (taken, ()) = tokio::try_join!(take, leave)?;
         self.counters.set_stable(true);
-        Ok(Loss { lost, taken, drill })
+        Ok(RegionLoss { lost, taken, drill })
     }
 
     /// Waits for the result of the drill, and then gives region 2 the right seal keys.
     async fn repair_keys(&self) {
-        for _ in 0..QUIET_LOOKS_MAX {
-            if let Some(Drill { stored, restored, .. }) = self.drilled().await {
-                self.voice
-                    .say(&format!("drill: region 2 can restore {restored} of {stored} trips"));
+        for _ in 0..IDLE_POLLS_MAX {
+            if let Some(Drill { stored, restored, .. }) = self.drill_result().await {
+                self.printer.print_status(&format!(
+                    "drill: region 2 can restore {restored} of {stored} trips"
+                ));
                 break;
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         // Without the keys no trip is restored, and the checker says so.
         match self.regions.keys.copy_to(&self.regions.second).await {
-            Ok(()) => self.voice.say("region 2 has got the seal keys of region 1"),
-            Err(error) => self.voice.say(&format!("region 2 did not get the seal keys: {error}")),
+            Ok(()) => self.printer.print_status("copied the seal keys from region 1 to region 2"),
+            Err(error) => self
+                .printer
+                .print_status(&format!("failed to copy the seal keys to region 2: {error}")),
         }
     }
 
     /// Returns the result of the last drill.
-    async fn drilled(&self) -> Option<Drill> {
-        let shown = self.client.text_of(0, "/v1/regions").await.ok()?;
+    async fn drill_result(&self) -> Option<Drill> {
+        let shown = self.client.get_text(0, "/v1/regions").await.ok()?;
         let regions: api::Regions = serde_json::from_str(&shown).ok()?;
         regions.drill.filter(|drill| drill.done)
     }
 
     /// Waits until half of the riders have booked, or until the crowd is under way. Meanwhile there
     /// is a drill, unless the trips of a crowd stand still.
-    async fn until_due(&self, office: &Office) {
+    async fn until_due(&self, office: &RegionOperator) {
         if self.crowd == 0 {
             let early = self.demand / 8;
             tokio::time::sleep(early).await;
@@ -133,8 +136,8 @@ impl Stage<'_> {
         }
         let mut under_way = 0;
         let mut quiet = 0;
-        while under_way < self.crowd as u64 && quiet < QUIET_LOOKS_MAX {
-            tokio::time::sleep(LOOK_EVERY).await;
+        while under_way < self.crowd as u64 && quiet < IDLE_POLLS_MAX {
+            tokio::time::sleep(POLL_INTERVAL).await;
             let now = self.counters.on_trip.get();
             quiet = if now > under_way { 0 } else { quiet + 1 };
             under_way = now;

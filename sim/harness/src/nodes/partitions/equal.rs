@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The result of several checks. One is not enough, because a heartbeat's entry may be on one
 /// replica and not yet on another.
 #[derive(Debug, Default)]
-pub(crate) struct Equality {
+pub(crate) struct ReplicaComparison {
     /// The first digest seen of each partition at each log index, and the node that reported it.
     first: BTreeMap<(u16, u64), (String, String)>,
     all: BTreeSet<u16>,
@@ -16,12 +16,12 @@ pub(crate) struct Equality {
     differing: BTreeSet<String>,
 }
 
-impl Equality {
+impl ReplicaComparison {
     /// Compares the current reports of the nodes.
-    pub(crate) fn look(&mut self, partitions: &Partitions) {
+    pub(crate) fn compare(&mut self, partitions: &Partitions) {
         let mut at: BTreeMap<u16, BTreeSet<u64>> = BTreeMap::new();
-        for (node, said) in &partitions.said {
-            for (group, partition) in said {
+        for (node, reports) in &partitions.reports {
+            for (group, partition) in reports {
                 // A late message can create a replica that has no members and no data.
                 let holds = partition.voters.as_ref().is_some_and(|voters| !voters.is_empty());
                 let state = partition.applied.zip(partition.digest.as_ref());
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
     use crate::nodes::partitions::Partition;
 
-    fn said(states: [(u64, &str); 3]) -> Partitions {
+    fn reports(states: [(u64, &str); 3]) -> Partitions {
         let one = |(node, (applied, digest)): (usize, (u64, &str))| {
             let partition = Partition {
                 group: 7,
@@ -80,19 +80,19 @@ mod tests {
 
     #[test]
     fn replicas_are_compared_at_the_same_command_only() {
-        let mut equality = Equality::default();
-        equality.look(&said([(5, "a"), (6, "b"), (6, "b")]));
-        assert!(!equality.is_complete(), "one replica is late");
-        equality.look(&said([(6, "b"), (6, "b"), (6, "b")]));
-        assert!(equality.is_complete());
-        assert_eq!((equality.compared(), equality.differing()), (1, vec![]));
+        let mut comparison = ReplicaComparison::default();
+        comparison.compare(&reports([(5, "a"), (6, "b"), (6, "b")]));
+        assert!(!comparison.is_complete(), "one replica is late");
+        comparison.compare(&reports([(6, "b"), (6, "b"), (6, "b")]));
+        assert!(comparison.is_complete());
+        assert_eq!((comparison.compared(), comparison.differing()), (1, vec![]));
     }
 
     #[test]
     fn a_replica_that_differs_is_named_though_it_came_late() {
-        let mut equality = Equality::default();
-        equality.look(&said([(5, "a"), (6, "b"), (6, "b")]));
-        equality.look(&said([(6, "c"), (7, "d"), (7, "d")]));
-        assert_eq!(equality.differing(), ["partition 7 at 6: n2 and n1 differ"]);
+        let mut comparison = ReplicaComparison::default();
+        comparison.compare(&reports([(5, "a"), (6, "b"), (6, "b")]));
+        comparison.compare(&reports([(6, "c"), (7, "d"), (7, "d")]));
+        assert_eq!(comparison.differing(), ["partition 7 at 6: n2 and n1 differ"]);
     }
 }

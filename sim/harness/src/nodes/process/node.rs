@@ -1,13 +1,13 @@
 //! One node: its disk, its log and its process. The demo, the chaos tests and the process tests all
 //! start their nodes with this.
 
-use super::{ClusterError, KillOnDrop, Place, Plan, Sandbox};
+use super::{ClusterError, KillOnDrop, NodeResources, Plan, Sandbox};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The most bytes that are read from the end of a log.
+/// Maximum number of bytes that are read from the end of a log.
 const TAIL_BYTES: u64 = 32_768;
 
 /// A node process.
@@ -19,7 +19,7 @@ pub struct Node {
     pub(super) member: usize,
     /// The flags that only this node has, such as its `--seeds`.
     pub own_flags: Vec<String>,
-    pub place: Place,
+    pub place: NodeResources,
     pub data: PathBuf,
     /// Its output and its error output, of all starts.
     pub log: PathBuf,
@@ -29,7 +29,7 @@ pub struct Node {
 
 impl Node {
     /// Describes a node whose files are `n{id}` and `n{id}.log` in a directory. Creates nothing.
-    pub fn at(id: usize, place: Place, directory: &Path) -> Self {
+    pub fn at(id: usize, place: NodeResources, directory: &Path) -> Self {
         let data = place.data.clone().unwrap_or_else(|| directory.join(format!("n{id}")));
         let log = directory.join(format!("n{id}.log"));
         Self { id, member: id, own_flags: Vec::new(), place, data, log, child: None }
@@ -41,7 +41,7 @@ impl Node {
         directory: &Path,
         sandbox: &mut dyn Sandbox,
     ) -> Result<Self, ClusterError> {
-        let place = sandbox.settle(id, node_index).map_err(|source| ClusterError::Prepare {
+        let place = sandbox.allocate(id, node_index).map_err(|source| ClusterError::Prepare {
             what: format!("find addresses and a disk for node n{id}"),
             source,
         })?;
@@ -93,7 +93,7 @@ impl Node {
             let what = format!("write {}", self.log.display());
             ClusterError::Prepare { what, source }
         })?;
-        let Place { http, peer, advertised, edge, sos, .. } = &self.place;
+        let NodeResources { http, peer, advertised, edge, sos, .. } = &self.place;
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZeroUsize::get);
         command
             .arg("node")

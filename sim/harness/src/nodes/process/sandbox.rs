@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 /// The addresses and the disk of a node.
 #[derive(Debug, Clone)]
-pub struct Place {
+pub struct NodeResources {
     /// The address for clients.
     pub http: SocketAddr,
     /// The address for other nodes.
@@ -24,9 +24,9 @@ pub struct Place {
     pub data: Option<PathBuf>,
 }
 
-impl Place {
+impl NodeResources {
     /// The address that other nodes use.
-    pub(crate) fn reached(&self) -> SocketAddr {
+    pub(crate) fn advertised_address(&self) -> SocketAddr {
         self.advertised.unwrap_or(self.peer)
     }
 }
@@ -34,9 +34,9 @@ impl Place {
 /// Provides addresses and disks for nodes.
 pub(crate) trait Sandbox: Send + fmt::Debug {
     /// Provides a place for a new node that will have this node index.
-    fn settle(&mut self, id: usize, node_index: usize) -> io::Result<Place>;
+    fn allocate(&mut self, id: usize, node_index: usize) -> io::Result<NodeResources>;
     /// Releases the place of a node that will not return.
-    fn leave(&mut self, id: usize);
+    fn release(&mut self, id: usize);
     /// Creates the command that runs a program as this node. The process id must be that of the
     /// program.
     fn command(&self, id: usize, program: &Path) -> Command;
@@ -58,15 +58,15 @@ impl Loopback {
 }
 
 impl Sandbox for Loopback {
-    fn settle(&mut self, _id: usize, _node_index: usize) -> io::Result<Place> {
+    fn allocate(&mut self, _id: usize, _node_index: usize) -> io::Result<NodeResources> {
         let http = self.port()?;
         let peer = self.port()?;
         let edge = self.port()?;
         let sos = self.port()?;
-        Ok(Place { http, peer, advertised: None, edge, sos, data: None })
+        Ok(NodeResources { http, peer, advertised: None, edge, sos, data: None })
     }
 
-    fn leave(&mut self, _id: usize) {}
+    fn release(&mut self, _id: usize) {}
 
     fn command(&self, _id: usize, program: &Path) -> Command {
         Command::new(program)

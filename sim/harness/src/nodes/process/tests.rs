@@ -43,7 +43,7 @@ fn all_nodes_get_one_seed_list_and_come_back_with_the_same_flags() {
     assert!(first.contains("--zone rack"), "{first}");
     assert!(!first.contains("secret"), "{first}");
     cluster.kill(1);
-    assert!(cluster.ended().is_ok(), "a killed node did not end by itself");
+    assert!(cluster.check_running().is_ok(), "a killed node did not end by itself");
     cluster.spawn(1).unwrap();
     let both = read_until(&log, 2);
     let lines: Vec<&str> = both.lines().collect();
@@ -52,7 +52,7 @@ fn all_nodes_get_one_seed_list_and_come_back_with_the_same_flags() {
 }
 
 #[test]
-fn a_lost_disk_brings_a_node_that_never_was_there() {
+fn a_replacement_node_has_a_new_identity() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(plan(&fixture("parrot.sh"), dir.path())).unwrap();
     let addresses = cluster.addresses().clone();
@@ -63,11 +63,11 @@ fn a_lost_disk_brings_a_node_that_never_was_there() {
     let initial_node = cluster.nodes[0].place.peer;
     assert!(first.starts_with(&format!("node --seeds {initial_node},")), "{first}");
     assert!(!dir.path().join("n2").exists() && dir.path().join("n3").is_dir());
-    assert_eq!(cluster.living(), ["n1", "n3"]);
+    assert_eq!(cluster.live_nodes(), ["n1", "n3"]);
     assert!(addresses.at(0) == before[0] && addresses.at(1) != before[1], "{addresses:?}");
     // After a restart it has the same flags.
     cluster.kill(1);
-    assert_eq!(cluster.living(), ["n1"]);
+    assert_eq!(cluster.live_nodes(), ["n1"]);
     cluster.spawn(1).unwrap();
     let both = read_until(&dir.path().join("n3.log"), 2);
     assert_eq!(both.lines().next(), both.lines().nth(1));
@@ -91,8 +91,8 @@ fn a_node_that_ends_by_itself_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start(plan(&fixture("second-ends.sh"), dir.path())).unwrap();
     for _ in 0..500 {
-        if let Err(error) = cluster.ended() {
-            assert!(error.to_string().starts_with("node n2 ended by itself"), "{error}");
+        if let Err(error) = cluster.check_running() {
+            assert!(error.to_string().starts_with("node n2 exited unexpectedly"), "{error}");
             return;
         }
         std::thread::sleep(std::time::Duration::from_millis(10));

@@ -6,12 +6,12 @@ use crate::payments::card::TestCard;
 use proptest::prelude::*;
 
 /// An emulator with a clock.
-struct Desk {
+struct Fixture {
     emulator: Emulator,
     now: WallMs,
 }
 
-impl Desk {
+impl Fixture {
     fn new() -> Self {
         Self { emulator: Emulator::new(1, WallMs(1_000)), now: WallMs(1_000) }
     }
@@ -29,7 +29,7 @@ impl Desk {
     }
 
     fn request(&mut self, method: &str, path: &str, form: &str) -> (u16, Value) {
-        respond(&self.send(method, path, form, None))
+        status_and_body(&self.send(method, path, form, None))
     }
 
     fn post(&mut self, path: &str, form: &str) -> Value {
@@ -39,15 +39,15 @@ impl Desk {
     }
 
     /// A request of an app.
-    fn tap(&mut self, path: &str, form: &str) -> (u16, Value) {
+    fn app_request(&mut self, path: &str, form: &str) -> (u16, Value) {
         let path = format!("/v1/{path}");
         let form = form.to_owned();
         let request = Request { method: "POST".into(), path, form, ..Request::default() };
-        respond(&self.emulator.handle(&request, self.now))
+        status_and_body(&self.emulator.handle(&request, self.now))
     }
 
     /// Saves a card. Returns the customer and the card.
-    fn saved(&mut self, card: TestCard) -> (String, String) {
+    fn save_card(&mut self, card: TestCard) -> (String, String) {
         let customer = text(&self.post("customers", "metadata[rider]=rdr_1"), "id");
         let setup = self.post("setup_intents", &format!("customer={customer}"));
         let id = text(&setup, "id");
@@ -55,10 +55,10 @@ impl Desk {
         let confirm = format!("setup_intents/{id}/confirm");
         let number = card.number();
         let card = format!("client_secret={secret}&payment_method_data[card][number]={number}");
-        let (status, saved) = self.tap(&confirm, &card);
+        let (status, saved) = self.app_request(&confirm, &card);
         assert_eq!(status, 200, "{saved}");
         if saved["status"] == "requires_action" {
-            self.tap(&confirm, &format!("client_secret={secret}"));
+            self.app_request(&confirm, &format!("client_secret={secret}"));
         }
         let (_, setup) =
             self.request("GET", &format!("setup_intents/{id}"), "expand[]=payment_method");
@@ -76,7 +76,7 @@ impl Desk {
     }
 }
 
-fn respond(handled: &Handled) -> (u16, Value) {
+fn status_and_body(handled: &Handled) -> (u16, Value) {
     match &handled.reply {
         Reply::Response { status, body, .. } => (*status, serde_json::from_str(body).unwrap()),
         other @ (Reply::Closed | Reply::Silence) => panic!("no response: {other:?}"),
@@ -89,8 +89,8 @@ fn text(value: &Value, name: &str) -> String {
 
 #[test]
 fn a_saved_card_is_charged_once_and_refunded_to_the_last_cent() {
-    let mut desk = Desk::new();
-    let card = desk.saved(TestCard::Pays);
+    let mut desk = Fixture::new();
+    let card = desk.save_card(TestCard::Pays);
     let id = desk.intent(&card);
     let paid = desk.post(&format!("payment_intents/{id}/confirm"), "off_session=true");
     assert_eq!((&paid["status"], &paid["amount_received"]), (&json!("succeeded"), &json!(1186)));
@@ -112,8 +112,8 @@ fn a_saved_card_is_charged_once_and_refunded_to_the_last_cent() {
 
 #[test]
 fn a_declined_card_pays_at_the_second_attempt() {
-    let mut desk = Desk::new();
-    let card = desk.saved(TestCard::DeclinedAtFirst);
+    let mut desk = Fixture::new();
+    let card = desk.save_card(TestCard::DeclinedAtFirst);
     let id = desk.intent(&card);
     let confirm = format!("payment_intents/{id}/confirm");
     let (status, declined) = desk.request("POST", &confirm, "off_session=true");
@@ -130,8 +130,8 @@ fn a_declined_card_pays_at_the_second_attempt() {
 
 #[test]
 fn who_must_authenticate_does_so_in_the_app() {
-    let mut desk = Desk::new();
-    let card = desk.saved(TestCard::Authenticated);
+    let mut desk = Fixture::new();
+    let card = desk.save_card(TestCard::Authenticated);
     let id = desk.intent(&card);
     let confirm = format!("payment_intents/{id}/confirm");
     let (status, absent) = desk.request("POST", &confirm, "off_session=true");
@@ -140,22 +140,23 @@ fn who_must_authenticate_does_so_in_the_app() {
     let requested = desk.post(&confirm, "");
     assert_eq!(requested["status"], "requires_action");
     let authenticate = format!("payment_intents/{id}/_authenticate");
-    assert_eq!(desk.tap(&authenticate, "client_secret=wrong&success=true").0, 401);
+    assert_eq!(desk.app_request(&authenticate, "client_secret=wrong&success=true").0, 401);
     let secret = text(&requested, "client_secret");
-    let (_, paid) = desk.tap(&authenticate, &format!("client_secret={secret}&success=true"));
+    let (_, paid) =
+        desk.app_request(&authenticate, &format!("client_secret={secret}&success=true"));
     assert_eq!(paid["status"], "succeeded");
 }
 
 #[test]
 fn a_card_that_cannot_be_saved_and_a_wrong_key_are_refused() {
-    let mut desk = Desk::new();
+    let mut desk = Fixture::new();
     let setup = desk.post("setup_intents", "");
     let number = TestCard::Unsaved.number();
     let secret = text(&setup, "client_secret");
     let form = format!("client_secret={secret}&payment_method_data[card][number]={number}");
     let path = format!("setup_intents/{}/confirm", text(&setup, "id"));
-    assert_eq!(desk.tap(&path, &form).0, 402);
-    assert_eq!(desk.tap("customers", "").0, 401, "an app may not create customers");
+    assert_eq!(desk.app_request(&path, &form).0, 402);
+    assert_eq!(desk.app_request("customers", "").0, 401, "an app may not create customers");
     assert_eq!(desk.request("GET", "payment_intents/pi_1", "").0, 404);
     assert_eq!(desk.request("GET", "nothing", "").0, 404);
     let (status, odd) = desk.request("POST", "payment_intents", "amount=1&currency=eur&amuont=2");
@@ -164,31 +165,31 @@ fn a_card_that_cannot_be_saved_and_a_wrong_key_are_refused() {
 
 #[test]
 fn an_idempotency_key_repeats_its_response_until_it_is_forgotten() {
-    let mut desk = Desk::new();
+    let mut desk = Fixture::new();
     let form = "amount=1186&currency=eur";
-    let first = respond(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
+    let first = status_and_body(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
     let again = desk.send("POST", "payment_intents", form, Some("pay_1 1"));
     assert!(matches!(again.reply, Reply::Response { replayed: true, .. }));
-    assert_eq!(respond(&again), first);
+    assert_eq!(status_and_body(&again), first);
     let other = desk.send("POST", "payment_intents", "amount=1&currency=eur", Some("pay_1 1"));
-    let (status, other) = respond(&other);
+    let (status, other) = status_and_body(&other);
     assert_eq!((status, &other["error"]["type"]), (400, &json!("idempotency_error")));
     let faults = Faults { forgets_keys: true, ..Faults::default() };
     desk.emulator.set_faults(faults, desk.now);
-    desk.now = desk.now.plus_ms(FORGOTTEN_MS);
-    let later = respond(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
+    desk.now = desk.now.plus_ms(SHORT_IDEMPOTENCY_TTL_MS);
+    let later = status_and_body(&desk.send("POST", "payment_intents", form, Some("pay_1 1")));
     assert_ne!(later.1["id"], first.1["id"], "another intent, because the key was forgotten");
 }
 
 #[test]
 fn a_500_is_repeated_for_its_key_and_a_new_key_succeeds() {
-    let mut desk = Desk::new();
+    let mut desk = Fixture::new();
     desk.emulator.set_faults(Faults { error: 1.0, ..Faults::default() }, desk.now);
     let form = "amount=1186&currency=eur&metadata[payment]=pay_9";
-    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
+    assert_eq!(status_and_body(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
     desk.emulator.set_faults(Faults::default(), desk.now);
-    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
-    assert_eq!(respond(&desk.send("POST", "payment_intents", form, Some("b"))).0, 200);
+    assert_eq!(status_and_body(&desk.send("POST", "payment_intents", form, Some("a"))).0, 500);
+    assert_eq!(status_and_body(&desk.send("POST", "payment_intents", form, Some("b"))).0, 200);
     assert!(desk.emulator.was_disturbed("pay_9") && !desk.emulator.was_disturbed("pay_1"));
 }
 
@@ -198,8 +199,8 @@ fn a_lost_response_has_charged_and_a_lost_request_has_not() {
         (Faults { response_lost: 1.0, ..Faults::default() }, IntentStatus::Succeeded),
         (Faults { request_lost: 1.0, ..Faults::default() }, IntentStatus::RequiresConfirmation),
     ] {
-        let mut desk = Desk::new();
-        let card = desk.saved(TestCard::Pays);
+        let mut desk = Fixture::new();
+        let card = desk.save_card(TestCard::Pays);
         let id = desk.intent(&card);
         desk.emulator.set_faults(faults, desk.now);
         let lost = desk.send("POST", &format!("payment_intents/{id}/confirm"), "", None);
@@ -212,7 +213,7 @@ fn a_lost_response_has_charged_and_a_lost_request_has_not() {
 
 #[test]
 fn lists_go_back_in_time_page_by_page() {
-    let mut desk = Desk::new();
+    let mut desk = Fixture::new();
     for second in 1..=5 {
         desk.now = WallMs(second * 1_000);
         desk.post("payment_intents", &format!("amount={second}&currency=eur"));
@@ -228,7 +229,7 @@ fn lists_go_back_in_time_page_by_page() {
     let (_, rest) =
         desk.request("GET", "payment_intents", &format!("{within}&starting_after={after}"));
     assert_eq!((amounts(&rest), &rest["has_more"]), (vec![2], &json!(false)));
-    let card = desk.saved(TestCard::Pays);
+    let card = desk.save_card(TestCard::Pays);
     desk.intent(&card);
     let (_, own) = desk.request("GET", "payment_intents", &format!("customer={}", card.0));
     assert_eq!(amounts(&own), vec![1_186]);
@@ -236,8 +237,8 @@ fn lists_go_back_in_time_page_by_page() {
 
 #[test]
 fn a_charge_is_listed_on_its_own_day() {
-    let mut desk = Desk::new();
-    let card = desk.saved(TestCard::Pays);
+    let mut desk = Fixture::new();
+    let card = desk.save_card(TestCard::Pays);
     let id = desk.intent(&card);
     desk.now = WallMs(90_000_000);
     desk.post(&format!("payment_intents/{id}/confirm"), "");
@@ -264,7 +265,7 @@ fn the_settings_are_the_file_for_nodes() {
 
 /// What a careless merchant does with two intents.
 #[derive(Debug, Clone, Copy)]
-enum Act {
+enum Action {
     Confirm(usize, bool),
     Update(usize),
     Authenticate(usize, bool),
@@ -272,18 +273,18 @@ enum Act {
     Refund(usize, u64),
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn act() -> impl Strategy<Value = Action> {
     let which = || 0..2usize;
     prop_oneof![
-        4 => (which(), any::<bool>()).prop_map(|(which, absent)| Act::Confirm(which, absent)),
-        3 => which().prop_map(Act::Update),
-        2 => (which(), any::<bool>()).prop_map(|(which, success)| Act::Authenticate(which, success)),
-        1 => which().prop_map(Act::Cancel),
-        3 => (which(), 0..1_500u64).prop_map(|(which, amount)| Act::Refund(which, amount)),
+        4 => (which(), any::<bool>()).prop_map(|(which, absent)| Action::Confirm(which, absent)),
+        3 => which().prop_map(Action::Update),
+        2 => (which(), any::<bool>()).prop_map(|(which, success)| Action::Authenticate(which, success)),
+        1 => which().prop_map(Action::Cancel),
+        3 => (which(), 0..1_500u64).prop_map(|(which, amount)| Action::Refund(which, amount)),
     ]
 }
 
-fn charges(desk: &Desk) -> Vec<Option<String>> {
+fn charges(desk: &Fixture) -> Vec<Option<String>> {
     let account = desk.emulator.account();
     account.intents().map(|intent| Some(intent.charge.as_ref()?.id.clone())).collect()
 }
@@ -295,8 +296,8 @@ proptest! {
         faulty in any::<bool>(),
         acts in prop::collection::vec(act(), 1..40),
     ) {
-        let mut desk = Desk::new();
-        let saved = desk.saved(card);
+        let mut desk = Fixture::new();
+        let saved = desk.save_card(card);
         let intents = [desk.intent(&saved), desk.intent(&saved)];
         if faulty {
             desk.emulator.set_faults(Faults::ALL, desk.now);
@@ -304,14 +305,14 @@ proptest! {
         for act in acts {
             let before = charges(&desk);
             let (which, path, form) = match act {
-                Act::Confirm(which, absent) => (which, "/confirm", format!("off_session={absent}")),
-                Act::Update(which) => (which, "", format!("payment_method={}", saved.1)),
-                Act::Authenticate(which, success) => {
+                Action::Confirm(which, absent) => (which, "/confirm", format!("off_session={absent}")),
+                Action::Update(which) => (which, "", format!("payment_method={}", saved.1)),
+                Action::Authenticate(which, success) => {
                     let secret = &desk.emulator.account().intent(&intents[which]).unwrap().secret;
                     (which, "/_authenticate", format!("client_secret={secret}&success={success}"))
                 }
-                Act::Cancel(which) => (which, "/cancel", String::new()),
-                Act::Refund(which, amount) => {
+                Action::Cancel(which) => (which, "/cancel", String::new()),
+                Action::Refund(which, amount) => {
                     let form = format!("payment_intent={}&amount={amount}", intents[which]);
                     desk.send("POST", "refunds", &form, None);
                     continue;

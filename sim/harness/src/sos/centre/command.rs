@@ -53,12 +53,12 @@ pub async fn run_centre(
     if faults {
         centre.set_faults(CentreFaults::ONE_IN_TEN);
     }
-    let server = CentreServer::start(centre, listen, clock, tell).await?;
+    let server = CentreServer::start(centre, listen, clock, log_request).await?;
     roads::print_message(server.settings().trim_end());
     std::future::pending().await
 }
 
-fn tell(details: &IncidentDetails) {
+fn log_request(details: &IncidentDetails) {
     // Nobody reads any more. The centre still responds.
     let _closed = roads::print(&line(details));
 }

@@ -1,7 +1,7 @@
 //! Serves the dispatch centre over HTTP. It runs in this process, so no fault of a node stops it.
 
 use super::dispatch_centre::{CentreReply, DispatchCentre};
-use crate::http_server::{Lost, SILENCE, serve};
+use crate::http_server::{HANG_DURATION, ResponseDropped, serve};
 use api::IncidentDetails;
 use axum::body::{Body, to_bytes};
 use axum::http::{Response, StatusCode};
@@ -31,7 +31,7 @@ struct Shared {
     centre: Mutex<DispatchCentre>,
     clock: Arc<dyn Clock>,
     /// Called with each request that can be read.
-    tell: fn(&IncidentDetails),
+    log_request: fn(&IncidentDetails),
 }
 
 /// The address is not available.
@@ -49,12 +49,12 @@ impl CentreServer {
         centre: DispatchCentre,
         address: SocketAddr,
         clock: Arc<dyn Clock>,
-        tell: fn(&IncidentDetails),
+        log_request: fn(&IncidentDetails),
     ) -> Result<Self, ListenError> {
         let listen = |source| ListenError { address, source };
         let listener = TcpListener::bind(address).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        let shared = Arc::new(Shared { centre: Mutex::new(centre), clock, tell });
+        let shared = Arc::new(Shared { centre: Mutex::new(centre), clock, log_request });
         let mut task = JoinSet::new();
         let responding = Arc::clone(&shared);
         task.spawn(serve(listener, move |request| Arc::clone(&responding).respond(request)));
@@ -78,26 +78,26 @@ impl Shared {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
-    ) -> Result<Response<Body>, Lost> {
+    ) -> Result<Response<Body>, ResponseDropped> {
         let arrived = self.clock.mono();
         let (parts, body) = request.into_parts();
-        let body = to_bytes(Body::new(body), BODY_MAX).await.map_err(|_| Lost)?;
+        let body = to_bytes(Body::new(body), BODY_MAX).await.map_err(|_| ResponseDropped)?;
         let key = parts.headers.get("idempotency-key").and_then(|key| key.to_str().ok());
         let reply = match serde_json::from_slice::<IncidentDetails>(&body) {
             Ok(details) => {
-                (self.tell)(&details);
+                (self.log_request)(&details);
                 let incident = details.incident.incident_id;
                 self.centre.lock().receive(key.unwrap_or_default(), incident, arrived)
             }
             Err(_) => CentreReply::Response { status: 400, after_ms: 0 },
         };
         let CentreReply::Response { status, after_ms } = reply else {
-            tokio::time::sleep(SILENCE).await;
-            return Err(Lost);
+            tokio::time::sleep(HANG_DURATION).await;
+            return Err(ResponseDropped);
         };
         tokio::time::sleep(Duration::from_millis(after_ms)).await;
-        let status = StatusCode::from_u16(status).map_err(|_| Lost)?;
-        Response::builder().status(status).body(Body::empty()).map_err(|_| Lost)
+        let status = StatusCode::from_u16(status).map_err(|_| ResponseDropped)?;
+        Response::builder().status(status).body(Body::empty()).map_err(|_| ResponseDropped)
     }
 }
 

@@ -3,10 +3,10 @@
 
 use super::BenchError;
 use super::machine::Usage;
-use super::progress::Steps;
+use super::progress::StepProgress;
 use super::raw_http::RawConnection;
 use crate::bench::raw_http;
-use crate::clients::client::client_of;
+use crate::clients::client::build_client;
 use crate::demo::raise_file_limit;
 use crate::nodes::metrics::Counters;
 use crate::nodes::process::{Cluster, ClusterError, Plan};
@@ -23,23 +23,23 @@ use tokio::task::JoinSet;
 
 /// Number of registrations at the same time. Each waits for a disk sync that it shares with all
 /// others.
-const CLERKS: usize = 256;
+const REGISTRATION_CONCURRENCY: usize = 256;
 /// How often a request is repeated if the node says to retry, and the pause before.
 const TRIES_MAX: usize = 600;
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// How long nodes may take to become ready, and the timeout of one check.
-const READY_WITHIN: Duration = Duration::from_secs(30);
-const LOOK_WITHIN: Duration = Duration::from_secs(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The nodes of one benchmark. They end with it.
-pub(super) struct Stage {
+pub(super) struct BenchCluster {
     cluster: Mutex<Cluster>,
     client: Client,
     /// The directory must exist until the nodes have ended.
     _directory: TempDir,
 }
 
-impl Stage {
+impl BenchCluster {
     /// Starts nodes, and waits until they serve.
     pub(super) async fn start(
         nodes: usize,
@@ -61,7 +61,7 @@ impl Stage {
         };
         let cluster = Cluster::start(plan)?;
         let retry_policy = RetryPolicy::default();
-        let client = client_of(cluster.addresses().clone(), retry_policy, clock)
+        let client = build_client(cluster.addresses().clone(), retry_policy, clock)
             .map_err(|error| BenchError::Protocol(error.to_string()))?;
         let stage = Self { cluster: Mutex::new(cluster), client, _directory: directory };
         for node_index in 0..nodes {
@@ -73,26 +73,26 @@ impl Stage {
     async fn ready(&self, node_index: usize) -> Result<(), BenchError> {
         let waiting = async {
             while self.text_of(node_index, "/readyz").await.is_none() {
-                self.cluster.lock().ended()?;
-                tokio::time::sleep(PAUSE).await;
+                self.cluster.lock().check_running()?;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             Ok::<_, ClusterError>(())
         };
-        let waited = tokio::time::timeout(READY_WITHIN, waiting).await;
-        let late = || BenchError::Protocol(format!("no node was ready in {READY_WITHIN:?}"));
+        let waited = tokio::time::timeout(READY_TIMEOUT, waiting).await;
+        let late = || BenchError::Protocol(format!("no node was ready in {READY_TIMEOUT:?}"));
         Ok(waited.map_err(|_| late())??)
     }
 
     /// Adds the last lines of the nodes' logs to an error.
     pub(super) fn with_logs(&self, error: BenchError) -> BenchError {
-        BenchError::Failed { source: Box::new(error), tails: self.cluster.lock().tails() }
+        BenchError::Failed { source: Box::new(error), log_tails: self.cluster.lock().log_tails() }
     }
 
     async fn text_of(&self, node_index: usize, path: &str) -> Option<String> {
         let address = self.cluster.lock().addresses().at(node_index).to_string();
-        let requested =
-            tokio::time::timeout(LOOK_WITHIN, self.client.text_of(&address, path)).await;
-        requested.ok()?.ok().filter(|(status, _)| *status == 200).map(|(_, text)| text)
+        let response =
+            tokio::time::timeout(POLL_TIMEOUT, self.client.text_of(&address, path)).await;
+        response.ok()?.ok().filter(|(status, _)| *status == 200).map(|(_, text)| text)
     }
 
     /// The addresses for phones.
@@ -128,39 +128,36 @@ impl Stage {
     }
 
     /// Restarts a killed node, and waits until it serves.
-    pub(super) async fn revive(&self, node_index: usize) -> Result<(), BenchError> {
+    pub(super) async fn restart(&self, node_index: usize) -> Result<(), BenchError> {
         self.cluster.lock().spawn(node_index)?;
         self.ready(node_index).await
     }
 
     /// Returns the owner of the cell at a place.
     pub(super) async fn owner(&self, place: Point) -> Result<Option<NodeId>, BenchError> {
-        let requested =
-            self.client.lookup(&format!("{},{}", place.lat(), place.lng())).send().await;
-        requested
-            .map(|lookup| lookup.owner)
-            .map_err(|error| BenchError::Protocol(error.to_string()))
+        let response = self.client.lookup(&format!("{},{}", place.lat(), place.lng())).send().await;
+        response.map(|lookup| lookup.owner).map_err(|error| BenchError::Protocol(error.to_string()))
     }
 
     /// Registers this many drivers, and sets them online.
     pub(super) async fn register(&self, drivers: usize) -> Result<Vec<DriverId>, BenchError> {
-        let steps = Steps::new(drivers as u64, "registering drivers");
+        let steps = StepProgress::new(drivers as u64, "registering drivers");
         let addresses = self.addresses();
-        let mut clerks = JoinSet::new();
-        for clerk in 0..CLERKS.min(drivers) {
+        let mut registrations = JoinSet::new();
+        for clerk in 0..REGISTRATION_CONCURRENCY.min(drivers) {
             let address = addresses[clerk % addresses.len()];
             let steps = steps.clone();
-            clerks.spawn(async move {
+            registrations.spawn(async move {
                 let broken = |source| BenchError::System { what: "register".into(), source };
                 let mut connection = RawConnection::open(address).await.map_err(broken)?;
-                for number in (clerk..drivers).step_by(CLERKS) {
+                for number in (clerk..drivers).step_by(REGISTRATION_CONCURRENCY) {
                     register(&mut connection, number).await?;
-                    steps.up();
+                    steps.inc();
                 }
                 Ok::<_, BenchError>(())
             });
         }
-        while let Some(done) = clerks.join_next().await {
+        while let Some(done) = registrations.join_next().await {
             let done = done.map_err(|error| BenchError::Protocol(error.to_string()));
             done.flatten().map_err(|error| self.with_logs(error))?;
         }
@@ -179,26 +176,31 @@ async fn register(connection: &mut RawConnection, number: usize) -> Result<(), B
     let body = format!(
         "{{\"name\":\"{name}\",\"external_id\":\"{name}\",\"vehicle\":{{\"type\":\"SEDAN\",\"seats\":4}},\"kyc_verified\":true}}"
     );
-    settle(connection, "/v1/drivers", &format!("idempotency-key: {}\r\n", rng.key()), &body)
-        .await?;
+    send_with_retry(
+        connection,
+        "/v1/drivers",
+        &format!("idempotency-key: {}\r\n", rng.key()),
+        &body,
+    )
+    .await?;
     let headers = format!("idempotency-key: {}\r\nx-driver-id: {driver}\r\n", rng.key());
-    settle(connection, &format!("/v1/drivers/{driver}/online"), &headers, "{}").await
+    send_with_retry(connection, &format!("/v1/drivers/{driver}/online"), &headers, "{}").await
 }
 
 /// Repeats a request until it gets a final response.
-async fn settle(
+async fn send_with_retry(
     connection: &mut RawConnection,
     path: &str,
     headers: &str,
     body: &str,
 ) -> Result<(), BenchError> {
     let mut request = Vec::new();
-    raw_http::put(path, headers, body, &mut request);
+    raw_http::write_post(path, headers, body, &mut request);
     let mut last = String::new();
     for _ in 0..TRIES_MAX {
-        let requested = connection.request(&request).await;
+        let response = connection.request(&request).await;
         let broken = |source| BenchError::System { what: format!("request {path}"), source };
-        let (status, body) = requested.map_err(broken)?;
+        let (status, body) = response.map_err(broken)?;
         match status {
             200..300 => return Ok(()),
             429 | 503 => last = String::from_utf8_lossy(body).into_owned(),
@@ -207,7 +209,7 @@ async fn settle(
                 return Err(BenchError::Protocol(format!("{path}: {refused} {body}")));
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
     Err(BenchError::Protocol(format!(
         "{path}: failed {TRIES_MAX} times, the last response was {last}"

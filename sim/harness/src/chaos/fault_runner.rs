@@ -10,19 +10,19 @@ mod nodes;
 
 use super::fault::{Fault, FaultSchedule, Kind};
 use super::fault_record::FaultRecord;
-use super::locate::Locator;
+use super::locate::LocationProber;
 use super::network::Network;
 use crate::chaos::cpu_limit::SmallDisk;
 use crate::checker::liveness::availability::FaultPeriod;
 use crate::clients::client::Client;
 use crate::clients::counters::ClientCounters;
 use crate::demo::Failure;
-use crate::demo::nemesis::Nemesis;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::partitions::Partitions;
 use crate::nodes::process::ClusterError;
 use crate::nodes::takeover::Probes;
 use crate::random::SeededRng;
-use crate::report::progress::Voice;
+use crate::report::progress::Printer;
 use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -34,35 +34,35 @@ use std::time::Duration;
 const WARM_UP: Duration = Duration::from_secs(5);
 /// How long partitions may lack a replica after a fault. The second limit is for faults after which
 /// disks are copied.
-const WHOLE_WITHIN_MS: u64 = 60_000;
-const COPIED_WITHIN_MS: u64 = 180_000;
+const REPLICATION_TIMEOUT_MS: u64 = 60_000;
+const REBUILD_TIMEOUT_MS: u64 = 180_000;
 /// How long a node may take until it is ready.
-const READY_WITHIN_MS: u64 = 30_000;
+const READY_TIMEOUT_MS: u64 = 30_000;
 /// A run is stopped if this many faults in a row left partitions without a replica. More faults
 /// would prove nothing.
-const HOPELESS: usize = 3;
+const UNRECOVERED_FAULTS_MAX: usize = 3;
 /// How often to check for nodes that ended by themselves, and the pause before they are restarted.
-const MOURN_EVERY: Duration = Duration::from_millis(200);
-const MOURN: Duration = Duration::from_secs(1);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(200);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// No node index.
-const NONE: usize = usize::MAX;
+const NO_NODE: usize = usize::MAX;
 
-/// Everything that faults need.
-pub(super) struct Stage<'a> {
-    pub(super) nemesis: &'a Nemesis,
+/// Injects the faults of a chaos run, and records their effects.
+pub(super) struct FaultRunner<'a> {
+    pub(super) injector: &'a FaultInjector,
     pub(super) client: &'a Client,
     pub(super) counters: &'a ClientCounters,
-    pub(super) voice: &'a Voice,
+    pub(super) printer: &'a Printer,
     pub(super) probes: &'a Probes,
-    pub(super) locator: &'a Locator,
+    pub(super) locator: &'a LocationProber,
     pub(super) network: &'a Network,
     pub(super) disk: Option<&'a SmallDisk>,
-    pub(super) board: &'a Board,
+    pub(super) board: &'a RunState,
 }
 
 /// The current state of a run.
 #[derive(Debug)]
-pub(super) struct Board {
+pub(super) struct RunState {
     clock: Arc<dyn proto::units::Clock>,
     began: proto::units::MonoMs,
     ends_ms: u64,
@@ -71,15 +71,15 @@ pub(super) struct Board {
     /// The kinds of the active faults.
     now: Mutex<Vec<Kind>>,
     /// Nodes that ended by themselves.
-    fallen: Mutex<Vec<String>>,
+    unexpected_exits: Mutex<Vec<String>>,
     /// The node index whose node is allowed to end by itself.
-    may_end: AtomicUsize,
+    exit_allowed: AtomicUsize,
     /// The nodes with a damaged disk. They may end whenever they notice it, and are started again.
     damaged: Mutex<Vec<String>>,
-    hopeless: AtomicUsize,
+    unrecovered: AtomicUsize,
 }
 
-impl Board {
+impl RunState {
     /// Starts the clock of a run whose faults last for this long.
     pub(super) fn new(clock: Arc<dyn proto::units::Clock>, lasts: Duration) -> Self {
         let began = clock.mono();
@@ -90,10 +90,10 @@ impl Board {
             records: Mutex::default(),
             periods: Mutex::default(),
             now: Mutex::default(),
-            fallen: Mutex::default(),
-            may_end: AtomicUsize::new(NONE),
+            unexpected_exits: Mutex::default(),
+            exit_allowed: AtomicUsize::new(NO_NODE),
             damaged: Mutex::default(),
-            hopeless: AtomicUsize::new(0),
+            unrecovered: AtomicUsize::new(0),
         }
     }
 
@@ -118,7 +118,7 @@ impl Board {
     }
 
     /// Returns the names of the active faults.
-    pub(super) fn now(&self) -> String {
+    pub(super) fn active_faults(&self) -> String {
         let now: Vec<&str> = self.now.lock().iter().map(|kind| kind.as_str()).collect();
         if now.is_empty() { "nothing".into() } else { now.join(" + ") }
     }
@@ -148,8 +148,8 @@ impl Board {
     }
 
     /// Returns the nodes that ended by themselves.
-    pub(super) fn fallen(&self) -> Vec<String> {
-        self.fallen.lock().clone()
+    pub(super) fn unexpected_exits(&self) -> Vec<String> {
+        self.unexpected_exits.lock().clone()
     }
 
     fn is_over(&self) -> bool {
@@ -157,15 +157,15 @@ impl Board {
     }
 
     /// Whether the run was stopped because the cluster did not recover.
-    pub(super) fn is_hopeless(&self) -> bool {
-        self.hopeless.load(Ordering::Relaxed) >= HOPELESS
+    pub(super) fn cannot_recover(&self) -> bool {
+        self.unrecovered.load(Ordering::Relaxed) >= UNRECOVERED_FAULTS_MAX
     }
 }
 
-impl Stage<'_> {
+impl FaultRunner<'_> {
     /// Executes faults of these kinds until the time is over and each kind has occurred. All faults
     /// have ended when this returns. Without kinds, it only waits.
-    pub(super) async fn play(&self, kinds: &[Kind], seed: u64) -> Result<(), Failure> {
+    pub(super) async fn run(&self, kinds: &[Kind], seed: u64) -> Result<(), Failure> {
         let schedule = |beside, name| FaultSchedule::new(kinds, beside, SeededRng::of(seed, name));
         let both = async {
             tokio::time::sleep(WARM_UP).await;
@@ -174,8 +174,8 @@ impl Stage<'_> {
                 tokio::time::sleep(Duration::from_millis(left_ms)).await;
             }
             tokio::try_join!(
-                self.work(schedule(false, "chaos")),
-                self.work(schedule(true, "chaos beside"))
+                self.run_schedule(schedule(false, "chaos")),
+                self.run_schedule(schedule(true, "chaos beside"))
             )?;
             // A degraded node returns some seconds after its fault.
             let wrong = self.all_ready().await;
@@ -186,42 +186,42 @@ impl Stage<'_> {
         };
         tokio::select! {
             done = both => done,
-            failed = self.mourn() => failed.map(|never| match never {}),
+            failed = self.restart_exited_nodes() => failed.map(|never| match never {}),
         }
     }
 
-    async fn work(&self, mut schedule: FaultSchedule) -> Result<(), Failure> {
-        let mut seen = schedule.is_seen();
+    async fn run_schedule(&self, mut schedule: FaultSchedule) -> Result<(), Failure> {
+        let mut seen = schedule.has_drawn_all_kinds();
         while let Some(fault) = schedule.draw() {
             tokio::time::sleep(fault.after).await;
-            if self.board.is_over() && seen || self.board.is_hopeless() {
+            if self.board.is_over() && seen || self.board.cannot_recover() {
                 break;
             }
-            seen = schedule.is_seen();
+            seen = schedule.has_drawn_all_kinds();
             let kind = fault.kind;
             self.board.now.lock().push(kind);
-            let record = self.inflict(fault).await;
+            let record = self.inject_and_record(fault).await;
             let mut now = self.board.now.lock();
             if let Some(at) = now.iter().position(|other| *other == kind) {
                 now.remove(at);
             }
             drop(now);
             let record = record?;
-            self.tell(&record);
+            self.print_record(&record);
             self.board.records.lock().push(record);
         }
         Ok(())
     }
 
-    async fn inflict(&self, fault: Fault) -> Result<FaultRecord, Failure> {
+    async fn inject_and_record(&self, fault: Fault) -> Result<FaultRecord, Failure> {
         let kind = fault.kind;
         let beside = fault.beside;
         if let Some(disk) = self.disk.filter(|_| kind == Kind::FullDisk && fault.at_leader) {
             self.wait_until_leads(disk.node_index).await;
         }
-        let addresses = self.nemesis.addresses().all();
-        let partitions = self.nemesis.partitions(self.client).await;
-        let [requested, repeated, late] = self.sums(kind.is_grave());
+        let addresses = self.injector.addresses().all();
+        let partitions = self.injector.partitions(self.client).await;
+        let [requested, repeated, late] = self.request_totals(kind.loses_quorum());
         let mut record = FaultRecord {
             kind,
             nodes: Vec::new(),
@@ -239,21 +239,21 @@ impl Stage<'_> {
             wrong: Vec::new(),
             skipped: None,
         };
-        if kind.is_grave() {
-            self.counters.set_apart(true);
+        if kind.loses_quorum() {
+            self.counters.set_quorum_lost(true);
         }
-        let done = self.do_it(fault, &partitions, &mut record).await;
+        let done = self.inject(fault, &partitions, &mut record).await;
         if record.healed_ms == 0 {
             record.healed_ms = self.board.ms();
         }
         if done.is_ok() && record.skipped.is_none() && !beside {
             self.converge(&mut record).await;
         }
-        if kind.is_grave() {
-            self.counters.set_apart(false);
+        if kind.loses_quorum() {
+            self.counters.set_quorum_lost(false);
         }
         done?;
-        let [requested_now, repeated_now, late_now] = self.sums(kind.is_grave());
+        let [requested_now, repeated_now, late_now] = self.request_totals(kind.loses_quorum());
         record.requested = requested_now - requested;
         record.repeated = repeated_now - repeated;
         record.late = late_now - late;
@@ -263,20 +263,20 @@ impl Stage<'_> {
         Ok(record)
     }
 
-    async fn do_it(
+    async fn inject(
         &self,
         fault: Fault,
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
         match fault.kind {
-            Kind::Kill => self.kill(fault, partitions, record).await,
+            Kind::Kill | Kind::KillMajority | Kind::KillAll | Kind::Wipe => {
+                self.crash(fault, partitions, record).await
+            }
             Kind::Pause => {
                 self.pause(fault, partitions, record).await;
                 Ok(())
             }
-            Kind::KillMajority | Kind::KillAll => self.kill_many(fault, partitions, record).await,
-            Kind::Wipe => self.wipe(fault, partitions, record).await,
             Kind::JoinDrain => self.join_drain(fault, partitions, record).await,
             Kind::FlipBit | Kind::SetBack => self.damage(fault, partitions, record).await,
             Kind::FullDisk => self.full_disk(fault, partitions, record).await,
@@ -309,10 +309,10 @@ impl Stage<'_> {
         }
     }
 
-    fn sums(&self, grave: bool) -> [u64; 3] {
+    fn request_totals(&self, loses_quorum: bool) -> [u64; 3] {
         let ClientCounters { requested, retries, no_response, late, late_apart, .. } =
             self.counters;
-        let late = if grave { late_apart } else { late };
+        let late = if loses_quorum { late_apart } else { late };
         [requested.get(), retries.get() + no_response.get(), late.get()]
     }
 
@@ -320,12 +320,12 @@ impl Stage<'_> {
     async fn converge(&self, record: &mut FaultRecord) {
         let copied =
             matches!(record.kind, Kind::Wipe | Kind::JoinDrain | Kind::FlipBit | Kind::SetBack);
-        let within_ms = if copied { COPIED_WITHIN_MS } else { WHOLE_WITHIN_MS };
-        let (lacking, _) = self.nemesis.whole(self.client, within_ms).await;
+        let within_ms = if copied { REBUILD_TIMEOUT_MS } else { REPLICATION_TIMEOUT_MS };
+        let (lacking, _) = self.injector.wait_replicated(self.client, within_ms).await;
         match lacking.first() {
             None => {
                 record.whole_after_ms = Some(self.board.ms().saturating_sub(record.healed_ms));
-                self.board.hopeless.store(0, Ordering::Relaxed);
+                self.board.unrecovered.store(0, Ordering::Relaxed);
             }
             Some(first) => {
                 let s = within_ms / 1000;
@@ -333,7 +333,7 @@ impl Stage<'_> {
                 record
                     .wrong
                     .push(format!("{more} partitions lacked replicas {s} s after it: {first}"));
-                self.board.hopeless.fetch_add(1, Ordering::Relaxed);
+                self.board.unrecovered.fetch_add(1, Ordering::Relaxed);
             }
         }
     }
@@ -341,8 +341,8 @@ impl Stage<'_> {
     /// Chooses the node index that a fault hits: the one that leads the most partitions, or a
     /// random one.
     fn victim(&self, partitions: &Partitions, fault: &mut Fault) -> usize {
-        let node_indexes = 0..self.nemesis.node_count();
-        let cluster = self.nemesis.cluster();
+        let node_indexes = 0..self.injector.node_count();
+        let cluster = self.injector.cluster();
         let any = fault.rng.below(node_indexes.end);
         if !fault.at_leader {
             return any;
@@ -353,13 +353,13 @@ impl Stage<'_> {
     }
 
     /// Records the nodes that a fault hits. Returns the partitions that they led.
-    fn met(
+    fn record_victims(
         &self,
         node_indexes: &[usize],
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Vec<u16> {
-        let cluster = self.nemesis.cluster();
+        let cluster = self.injector.cluster();
         record.node_indexes = node_indexes.to_vec();
         record.nodes = node_indexes.iter().map(|node_index| cluster.name(*node_index)).collect();
         let mut led: Vec<u16> =
@@ -370,21 +370,23 @@ impl Stage<'_> {
     }
 
     fn others(&self, than: &[usize]) -> Vec<usize> {
-        (0..self.nemesis.node_count()).filter(|node_index| !than.contains(node_index)).collect()
+        (0..self.injector.node_count()).filter(|node_index| !than.contains(node_index)).collect()
     }
 
-    fn tell(&self, record: &FaultRecord) {
+    fn print_record(&self, record: &FaultRecord) {
         let FaultRecord { kind, nodes, what, at_ms, led, .. } = record;
         let s = |ms: u64| ms as f64 / 1000.0;
         if let Some(why) = &record.skipped {
-            return self.voice.say(&format!("{:7.1} s {kind}: skipped, {why}", s(*at_ms)));
+            return self
+                .printer
+                .print_status(&format!("{:7.1} s {kind}: skipped, {why}", s(*at_ms)));
         }
         let slowest = record.slowest_ms();
         let takeover = slowest.map(|ms| format!(", led {led}, slowest takeover {ms} ms"));
         let whole = record.whole_after_ms.map(|ms| format!(", caught up {ms} ms later"));
         let late = if record.late > 0 { format!(", LATE {}", record.late) } else { String::new() };
         let wrong: String = record.wrong.iter().map(|wrong| format!(", WRONG: {wrong}")).collect();
-        self.voice.say(&format!(
+        self.printer.print_status(&format!(
             "{:7.1} s {kind} {} {what}: {:.1} s{}{}{late}{wrong}",
             s(*at_ms),
             nodes.join(" "),
@@ -395,34 +397,35 @@ impl Stage<'_> {
     }
 
     /// Records and restarts nodes that ended by themselves.
-    async fn mourn(&self) -> Result<Infallible, Failure> {
+    async fn restart_exited_nodes(&self) -> Result<Infallible, Failure> {
         loop {
-            tokio::time::sleep(MOURN_EVERY).await;
-            let ended = self.nemesis.cluster().reap();
+            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+            let ended = self.injector.cluster().reap();
             let mut again = Vec::new();
             for (name, status) in ended {
-                let node_indexes = 0..self.nemesis.node_count();
+                let node_indexes = 0..self.injector.node_count();
                 let node_index = node_indexes
                     .into_iter()
-                    .find(|node_index| self.nemesis.cluster().name(*node_index) == name);
+                    .find(|node_index| self.injector.cluster().name(*node_index) == name);
                 if node_index.is_some_and(|node_index| {
-                    node_index == self.board.may_end.load(Ordering::Relaxed)
+                    node_index == self.board.exit_allowed.load(Ordering::Relaxed)
                 }) {
                     continue;
                 }
                 let at_s = self.board.ms() as f64 / 1000.0;
-                let fallen = format!("{name} ended by itself ({status}) at {at_s:.1} s");
-                self.voice.say(&fallen);
+                let unexpected_exits =
+                    format!("{name} exited unexpectedly ({status}) at {at_s:.1} s");
+                self.printer.print_status(&unexpected_exits);
                 if !self.board.damaged.lock().contains(&name) {
-                    self.board.fallen.lock().push(fallen);
+                    self.board.unexpected_exits.lock().push(unexpected_exits);
                 }
                 again.extend(node_index);
             }
             if !again.is_empty() {
-                tokio::time::sleep(MOURN).await;
+                tokio::time::sleep(RESTART_DELAY).await;
             }
             for node_index in again {
-                let spawned: Result<(), ClusterError> = self.nemesis.cluster().spawn(node_index);
+                let spawned: Result<(), ClusterError> = self.injector.cluster().spawn(node_index);
                 spawned?;
             }
         }
@@ -442,7 +445,7 @@ fn fault_period(
         || *kind == Kind::Bridge && is_majority(nodes.len() + 1)
         || *kind == Kind::Ring && is_majority(3);
     // Restarted nodes are no majority until they have opened their stores.
-    let starting_ms = record.whole_after_ms.filter(|_| kind.is_grave()).unwrap_or(0);
+    let starting_ms = record.whole_after_ms.filter(|_| kind.loses_quorum()).unwrap_or(0);
     FaultPeriod {
         period: record.at_ms..record.healed_ms + starting_ms,
         what: format!("{kind} {} {what}", nodes.join(" ")),
@@ -451,6 +454,7 @@ fn fault_period(
             .filter(|_| !stay_healthy)
             .map(|index| addresses[*index])
             .collect(),
-        has_majority: stay_healthy || !kind.is_grave() && partitions.have_majority_without(nodes),
+        has_majority: stay_healthy
+            || !kind.loses_quorum() && partitions.have_majority_without(nodes),
     }
 }

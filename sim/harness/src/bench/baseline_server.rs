@@ -12,17 +12,17 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Timeout until it accepts connections.
-const LISTENS_WITHIN: Duration = Duration::from_secs(10);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The server process.
-pub(super) struct Helper {
+pub(super) struct BaselineServer {
     child: KillOnDrop,
     /// Its address.
     pub(super) at: SocketAddr,
 }
 
-impl Helper {
+impl BaselineServer {
     /// Starts a program with the arguments for an address, and waits until it accepts connections
     /// there.
     pub(super) async fn start(
@@ -38,20 +38,21 @@ impl Helper {
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
-        let mut helper = Self { child: KillOnDrop(command.spawn().map_err(failed)?), at };
+        let mut server = Self { child: KillOnDrop(command.spawn().map_err(failed)?), at };
         let listening = async {
             while TcpStream::connect(at).await.is_err() {
-                if let Ok(Some(status)) = helper.child.try_wait() {
+                if let Ok(Some(status)) = server.child.try_wait() {
                     return Err(BenchError::Protocol(format!("{}: {status}", program.display())));
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
             Ok(())
         };
-        let waited = tokio::time::timeout(LISTENS_WITHIN, listening).await;
-        let late = || BenchError::Protocol(format!("{} accepts no connections", program.display()));
+        let waited = tokio::time::timeout(STARTUP_TIMEOUT, listening).await;
+        let late =
+            || BenchError::Protocol(format!("timed out connecting to {}", program.display()));
         waited.map_err(|_| late())??;
-        Ok(helper)
+        Ok(server)
     }
 
     /// The CPU time and memory that it has used so far.

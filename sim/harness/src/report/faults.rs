@@ -1,13 +1,24 @@
 //! What was done to the nodes, how long its effects lasted, and whether the cluster recovered.
 
+use crate::clients::client::Client;
+use crate::nodes::injector::FaultInjector;
+use crate::nodes::partitions::ReplicaComparison;
 use crate::nodes::takeover::FirstSuccess;
 use crate::scheduler_delay::STALL_MAX_MS;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use serde::Serialize;
+use std::time::Duration;
 
-/// Everything that was done to the nodes.
+/// How long partitions may lack a replica after the last ride.
+const REPLICATION_TIMEOUT_MS: u64 = 30_000;
+/// At the end, how often and with which pause replicas are compared until all were seen at the same
+/// log index: 5 s in total.
+const COMPARE_ATTEMPTS_MAX: u32 = 25;
+const COMPARE_INTERVAL: Duration = Duration::from_millis(200);
+
+/// All injected faults, and how the cluster recovered.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Harm {
+pub struct FaultReport {
     /// One node was killed and restarted.
     pub kill: Option<Kill>,
     /// One node lost its disk and was replaced.
@@ -21,7 +32,7 @@ pub struct Harm {
     /// Why something planned was not done.
     pub undone: Option<String>,
     /// The state of all partitions after the last ride.
-    pub whole: Option<Whole>,
+    pub whole: Option<ReplicaHealth>,
 }
 
 /// One kill of a node.
@@ -65,13 +76,13 @@ pub struct Kills {
     /// The kills that were made.
     pub each: Vec<Kill>,
     /// Time from the kill to the first successful read, over all partitions that a killed node led.
-    pub takeover_ms: Spread,
+    pub takeover_ms: Distribution,
     /// Partitions that did not respond within half a minute. `takeover_ms` does not contain them.
     pub never: usize,
     /// Time from the kill until every partition had all its replicas.
-    pub whole_ms: Spread,
+    pub whole_ms: Distribution,
     /// How much too late ready tasks ran during the kills.
-    pub stall_ms: Spread,
+    pub stall_ms: Distribution,
     /// Requests that clients made during the kills.
     pub requested: u64,
     /// Requests without a final response after eight tries or five seconds.
@@ -88,16 +99,16 @@ pub struct KillAll {
     /// Time from the last restart until all nodes were ready.
     pub ready_after_ms: u64,
     /// Time from the last restart to each partition's first successful read.
-    pub serving_ms: Spread,
+    pub serving_ms: Distribution,
     /// Partitions that did not respond within half a minute. `serving_ms` does not contain them.
     pub never: usize,
-    /// Time from the last restart until every partition had all its replicas.
+    /// Time from the kill until every partition had all its replicas.
     pub whole_after_ms: Option<u64>,
 }
 
 /// The state of all partitions at the end.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub struct Whole {
+pub struct ReplicaHealth {
     /// How long the run waited for all replicas, in milliseconds.
     pub waited_ms: u64,
     /// The partitions that still lacked a replica.
@@ -108,8 +119,33 @@ pub struct Whole {
     pub differing: Vec<String>,
 }
 
+impl ReplicaHealth {
+    /// At the end, waits until no partition lacks a replica, and compares the replicas.
+    pub(crate) async fn check(injector: &FaultInjector, client: &Client) -> Self {
+        let began = injector.clock.mono();
+        let (lacking, _) = injector.wait_replicated(client, REPLICATION_TIMEOUT_MS).await;
+        let waited_ms = injector.clock.mono().since(began);
+        let lacking = lacking.iter().map(ToString::to_string).collect();
+        let mut comparison = ReplicaComparison::default();
+        let mut attempts = 0;
+        while !comparison.is_complete() && attempts < COMPARE_ATTEMPTS_MAX {
+            comparison.compare(&injector.partitions(client).await);
+            attempts += 1;
+            tokio::time::sleep(COMPARE_INTERVAL).await;
+        }
+        Self {
+            waited_ms,
+            lacking,
+            compared: comparison.compared(),
+            differing: comparison.differing(),
+        }
+    }
+}
+
 /// Returns the times of the partitions that responded, and the number of the others.
-pub(crate) fn times<'a>(all: impl IntoIterator<Item = &'a FirstSuccess>) -> (Spread, usize) {
+pub(crate) fn failover_times<'a>(
+    all: impl IntoIterator<Item = &'a FirstSuccess>,
+) -> (Distribution, usize) {
     let mut times = Vec::new();
     let mut never = 0;
     for first in all {
@@ -118,15 +154,15 @@ pub(crate) fn times<'a>(all: impl IntoIterator<Item = &'a FirstSuccess>) -> (Spr
             None => never += 1,
         }
     }
-    (Spread::of(times), never)
+    (Distribution::of(times), never)
 }
 
 /// Adds the row with the times until the partitions of a lost node responded again.
-fn led_row(led: &[FirstSuccess], row: &mut impl FnMut(&str, String)) {
+fn failover_row(led: &[FirstSuccess], row: &mut impl FnMut(&str, String)) {
     if led.is_empty() {
         return;
     }
-    let (Spread { n, p50, max, .. }, never) = times(led);
+    let (Distribution { n, p50, max, .. }, never) = failover_times(led);
     let never = if never > 0 { format!(", {never} NEVER") } else { String::new() };
     row(
         "its partitions responded again after",
@@ -136,10 +172,10 @@ fn led_row(led: &[FirstSuccess], row: &mut impl FnMut(&str, String)) {
 
 impl Kills {
     /// Computes the figures of these kills.
-    pub(crate) fn of(wanted: u32, each: Vec<Kill>, stall_ms: Spread) -> Self {
-        let (takeover_ms, never) = times(each.iter().flat_map(|kill| &kill.led));
+    pub(crate) fn of(wanted: u32, each: Vec<Kill>, stall_ms: Distribution) -> Self {
+        let (takeover_ms, never) = failover_times(each.iter().flat_map(|kill| &kill.led));
         let whole = each.iter().filter_map(|kill| Some(kill.whole_after_ms? as f64));
-        let whole_ms = Spread::of(whole.collect());
+        let whole_ms = Distribution::of(whole.collect());
         Self { wanted, each, takeover_ms, never, whole_ms, stall_ms, ..Self::default() }
     }
 
@@ -153,7 +189,7 @@ impl Kills {
             "killed with SIGKILL, one by one",
             format!("{} of {} kills, back after 0-10 s each", self.each.len(), self.wanted),
         );
-        let Spread { n, p50, p95, p99, max, .. } = self.takeover_ms;
+        let Distribution { n, p50, p95, p99, max, .. } = self.takeover_ms;
         let stalled = self.stall_ms.p99 > STALL_MAX_MS;
         let invalid = if stalled { "INVALID, the machine was overloaded: " } else { "" };
         let never = if self.never > 0 { format!(", {} NEVER", self.never) } else { String::new() };
@@ -167,7 +203,7 @@ impl Kills {
             "scheduling delay of the machine",
             format!("p99 {:.0} ms, max {:.0} ms", self.stall_ms.p99, self.stall_ms.max),
         );
-        let Spread { p50, max, .. } = self.whole_ms;
+        let Distribution { p50, max, .. } = self.whole_ms;
         row(
             "kill to all replicas caught up",
             format!("p50 {:.1} s, max {:.1} s", p50 / 1000.0, max / 1000.0),
@@ -179,7 +215,7 @@ impl Kills {
     }
 }
 
-impl Harm {
+impl FaultReport {
     /// Adds the rows of the table.
     pub(super) fn rows(&self, row: &mut impl FnMut(&str, String)) {
         let s = |ms: u64| ms as f64 / 1000.0;
@@ -199,7 +235,7 @@ impl Harm {
                         whole(*whole_after_ms)
                     ),
                 );
-                led_row(led, row);
+                failover_row(led, row);
             }
             None if self.kills.is_none() && !self.region_lost => {
                 row("killed with SIGKILL", "none".into());
@@ -218,7 +254,7 @@ impl Harm {
                     whole(*whole_after_ms)
                 ),
             );
-            led_row(led, row);
+            failover_row(led, row);
         }
         if let Some(kills) = &self.kills {
             kills.rows(row);
@@ -239,14 +275,14 @@ impl Harm {
                 ),
             );
         }
-        if let Some(Whole { waited_ms, lacking, compared, differing }) = &self.whole {
+        if let Some(ReplicaHealth { waited_ms, lacking, compared, differing }) = &self.whole {
             let list = |all: &[String]| {
                 if all.is_empty() { "none".to_owned() } else { all.join("; ") }
             };
-            let stands = list(lacking);
+            let under_replicated = list(lacking);
             row(
                 "partitions under-replicated at the end",
-                format!("{stands} (waited {:.1} s)", s(*waited_ms)),
+                format!("{under_replicated} (waited {:.1} s)", s(*waited_ms)),
             );
             row(
                 "replicas that differ at the end",
@@ -256,23 +292,23 @@ impl Harm {
     }
 
     /// Returns the problems that the checker does not report.
-    pub(crate) fn wrongs(&self) -> Vec<String> {
-        let mut wrongs: Vec<String> = self.undone.clone().into_iter().collect();
+    pub(crate) fn problems(&self) -> Vec<String> {
+        let mut problems: Vec<String> = self.undone.clone().into_iter().collect();
         let killed = self.kill.iter().flat_map(|kill| &kill.led);
         let lost = self.disk.iter().flat_map(|disk| &disk.led);
-        let never = times(killed.chain(lost)).1
+        let never = failover_times(killed.chain(lost)).1
             + self.kills.as_ref().map_or(0, |kills| kills.never)
             + self.all.as_ref().map_or(0, |all| all.never);
         if never > 0 {
-            wrongs.push(format!("{never} partitions did not respond for half a minute"));
+            problems.push(format!("{never} partitions did not respond for half a minute"));
         }
-        if let Some(Whole { lacking, .. }) = &self.whole
+        if let Some(ReplicaHealth { lacking, .. }) = &self.whole
             && !lacking.is_empty()
         {
-            wrongs.push(format!("{} partitions are under-replicated", lacking.len()));
+            problems.push(format!("{} partitions are under-replicated", lacking.len()));
         }
-        wrongs.extend(self.whole.iter().flat_map(|whole| whole.differing.clone()));
-        wrongs
+        problems.extend(self.whole.iter().flat_map(|whole| whole.differing.clone()));
+        problems
     }
 }
 
@@ -293,23 +329,24 @@ mod tests {
             killed(Some(9_000), &[Some(700), Some(900)]),
             killed(Some(4_000), &[Some(1_100), None]),
         ];
-        let kills = Kills::of(2, each, Spread::default());
+        let kills = Kills::of(2, each, Distribution::default());
         assert_eq!(
             (kills.takeover_ms.n, kills.takeover_ms.p50, kills.takeover_ms.max),
             (3, 900.0, 1_100.0)
         );
         assert_eq!((kills.never, kills.whole_ms.max), (1, 9_000.0));
-        let harm = Harm { kills: Some(kills), ..Harm::default() };
-        assert_eq!(harm.wrongs(), ["1 partitions did not respond for half a minute"]);
+        let harm = FaultReport { kills: Some(kills), ..FaultReport::default() };
+        assert_eq!(harm.problems(), ["1 partitions did not respond for half a minute"]);
     }
 
     #[test]
     fn a_partition_that_never_responds_after_the_only_kill_is_wrong() {
         let harm = |led: &[Option<u64>]| {
-            let harm = Harm { kill: Some(killed(Some(9_000), led)), ..Harm::default() };
+            let harm =
+                FaultReport { kill: Some(killed(Some(9_000), led)), ..FaultReport::default() };
             let mut text = String::new();
             harm.rows(&mut |name, value| text.push_str(&format!("{name}: {value}\n")));
-            (harm.wrongs().is_empty(), text.contains("p50 700 ms, max 900 ms; 2 partitions"))
+            (harm.problems().is_empty(), text.contains("p50 700 ms, max 900 ms; 2 partitions"))
         };
         assert_eq!(harm(&[Some(700), Some(900)]), (true, true));
         assert_eq!(harm(&[Some(700), Some(900), None]), (false, true));
@@ -318,12 +355,12 @@ mod tests {
     #[test]
     fn a_stalled_machine_makes_the_times_invalid_and_no_more() {
         let rows = |p99| {
-            let stall = Spread { p99, ..Spread::default() };
+            let stall = Distribution { p99, ..Distribution::default() };
             let kills = Kills::of(1, vec![killed(Some(1), &[Some(1)])], stall);
-            let harm = Harm { kills: Some(kills), ..Harm::default() };
+            let harm = FaultReport { kills: Some(kills), ..FaultReport::default() };
             let mut text = String::new();
             harm.rows(&mut |name, value| text.push_str(&format!("{name}: {value}\n")));
-            (text.contains("INVALID"), harm.wrongs().is_empty())
+            (text.contains("INVALID"), harm.problems().is_empty())
         };
         assert_eq!((rows(50.0), rows(51.0)), ((false, true), (true, true)));
     }
@@ -332,12 +369,16 @@ mod tests {
     fn a_partition_that_lacks_a_replica_or_differs_in_the_end_is_wrong() {
         let lacking = vec!["partition 7: it has no leader".to_owned()];
         let differing = vec!["partition 7 at 6: n2 and n1 differ".to_owned()];
-        let whole = Whole { waited_ms: 30_000, lacking, compared: 64, differing };
-        let harm = Harm { whole: Some(whole), ..Harm::default() };
+        let whole = ReplicaHealth { waited_ms: 30_000, lacking, compared: 64, differing };
+        let harm = FaultReport { whole: Some(whole), ..FaultReport::default() };
         assert_eq!(
-            harm.wrongs(),
+            harm.problems(),
             ["1 partitions are under-replicated", "partition 7 at 6: n2 and n1 differ"]
         );
-        assert!(Harm { whole: Some(Whole::default()), ..Harm::default() }.wrongs().is_empty());
+        assert!(
+            FaultReport { whole: Some(ReplicaHealth::default()), ..FaultReport::default() }
+                .problems()
+                .is_empty()
+        );
     }
 }

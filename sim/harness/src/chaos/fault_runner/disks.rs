@@ -1,9 +1,9 @@
-//! Faults of stored data. Nobody repairs them: [`Stage::mourn`] only restarts a node that has ended, as systemd
+//! Faults of stored data. Nobody repairs them: [`FaultRunner::restart_exited_nodes`] only restarts a node that has ended, as systemd
 //! does.
 
 use super::super::fault::{Fault, Kind};
 use super::super::fault_record::FaultRecord;
-use super::Stage;
+use super::FaultRunner;
 use crate::demo::Failure;
 use crate::nodes::partitions::Partitions;
 use crate::random::SeededRng;
@@ -16,7 +16,7 @@ const STORES: [&str; 4] = ["log", "snapshots", "pages", "incidents"];
 /// Smaller files hold names and settings. A node with such damage stops, and says what to do.
 const FILE_BYTES_MIN: u64 = 1_024;
 /// A node that has been ready for this long has read all that it reads at its start, and heard from its peers.
-const SETTLED_AFTER: Duration = Duration::from_secs(3);
+const STARTUP_SCAN_DURATION: Duration = Duration::from_secs(3);
 
 fn files(path: &Path) -> Vec<PathBuf> {
     match fs::read_dir(path) {
@@ -26,7 +26,7 @@ fn files(path: &Path) -> Vec<PathBuf> {
 }
 
 /// Flips a random bit in a random store. Returns the file.
-fn flip(data: &Path, rng: &mut SeededRng) -> io::Result<PathBuf> {
+fn flip_bit(data: &Path, rng: &mut SeededRng) -> io::Result<PathBuf> {
     let mut files: Vec<PathBuf> =
         STORES.iter().flat_map(|store| files(&data.join(store))).collect();
     files.retain(|file| fs::metadata(file).is_ok_and(|it| it.len() >= FILE_BYTES_MIN));
@@ -51,7 +51,7 @@ async fn copy(from: &Path, to: &Path) -> io::Result<()> {
     if status.success() { Ok(()) } else { Err(io::Error::other(format!("cp: {status}"))) }
 }
 
-impl Stage<'_> {
+impl FaultRunner<'_> {
     /// Flips a bit on a node's disk, or sets the disk back.
     pub(super) async fn damage(
         &self,
@@ -59,36 +59,36 @@ impl Stage<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        if let Some(lacking) = self.lacks().await {
+        if let Some(lacking) = self.replication_problem().await {
             record.skipped = Some(lacking);
             return Ok(());
         }
         let node_index = self.victim(partitions, &mut fault);
-        let _led = self.met(&[node_index], partitions, record);
-        let name = || self.nemesis.cluster().name(node_index);
-        let (old, data) = (name(), self.nemesis.cluster().data(node_index));
+        let _led = self.record_victims(&[node_index], partitions, record);
+        let name = || self.injector.cluster().name(node_index);
+        let (old, data) = (name(), self.injector.cluster().data(node_index));
         let kill = async || {
-            self.nemesis.remember(node_index, self.client).await;
-            self.locator.set_away(node_index, true);
-            self.nemesis.kill(node_index);
+            self.injector.save_counters(node_index, self.client).await;
+            self.locator.set_down(node_index, true);
+            self.injector.cluster().kill(node_index);
         };
         record.at_ms = self.board.ms();
         kill().await;
         let done = if fault.kind == Kind::FlipBit {
-            flip(&data, &mut fault.rng).map(|file| format!("({})", file.display()))
+            flip_bit(&data, &mut fault.rng).map(|file| format!("({})", file.display()))
         } else {
-            let earlier = self.nemesis.cluster().directory().join("earlier");
+            let earlier = self.injector.cluster().directory().join("earlier");
             let copied = copy(&data, &earlier).await;
-            record.wrong.extend(self.revive(node_index).await?);
+            record.wrong.extend(self.restart(node_index).await?);
             tokio::time::sleep(fault.lasts).await;
             kill().await;
             async { copied.and(copy(&earlier, &data).await).map(|()| String::new()) }.await
         };
         self.board.damaged.lock().push(old.clone());
         record.healed_ms = self.board.ms();
-        record.wrong.extend(self.revive(node_index).await?);
-        self.locator.set_away(node_index, true);
-        tokio::time::sleep(SETTLED_AFTER).await;
+        record.wrong.extend(self.restart(node_index).await?);
+        self.locator.set_down(node_index, true);
+        tokio::time::sleep(STARTUP_SCAN_DURATION).await;
         record.wrong.extend(self.ready(node_index).await);
         match done {
             Ok(what) if name() != old => record.what = format!("{what} -> {}", name()),

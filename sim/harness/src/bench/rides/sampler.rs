@@ -4,10 +4,10 @@ use crate::bench::machine::{CpuTicks, Usage, thread_switches};
 use crate::clients::arrivals::Rate;
 use crate::clients::client::Client;
 use crate::clients::counters::{ClientCounters, Samples};
-use crate::demo::nemesis::Nemesis;
 use crate::history::History;
+use crate::nodes::injector::FaultInjector;
 use crate::nodes::metrics::Counters;
-use crate::stats::Spread;
+use crate::stats::Distribution;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -15,15 +15,15 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 /// Interval of the readings.
-const EVERY: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long nodes get to come to rest, and how long they are measured then.
-const REST: Duration = Duration::from_secs(5);
+const IDLE_PERIOD: Duration = Duration::from_secs(5);
 /// A node that does not return its counters within this time is left out.
-const COUNTERS_WITHIN: Duration = Duration::from_millis(500);
+const METRICS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Figures since the last reading. Durations are 95th percentiles in milliseconds.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Second {
+pub struct SecondStats {
     /// Time of the reading, in milliseconds of the run.
     pub at_ms: u64,
     /// The wanted number of bookings a second.
@@ -77,9 +77,9 @@ pub struct Second {
     pub refusals: f64,
 }
 
-/// The running totals, from which a [`Second`] has the differences.
+/// The running totals, from which a [`SecondStats`] has the differences.
 #[derive(Debug, Default)]
-struct Sums {
+struct Totals {
     at_ms: u64,
     requested: u64,
     offers: u64,
@@ -95,50 +95,50 @@ struct Sums {
 }
 
 /// Reads all figures once a second.
-pub(super) struct Watch<'a> {
-    pub(super) nemesis: &'a Nemesis,
+pub(super) struct Sampler<'a> {
+    pub(super) injector: &'a FaultInjector,
     pub(super) client: &'a Client,
     pub(super) counters: &'a ClientCounters,
     pub(super) history: &'a History,
     pub(super) rate: &'a Rate,
-    pub(super) seconds: Mutex<Vec<Second>>,
+    pub(super) seconds: Mutex<Vec<SecondStats>>,
 }
 
-fn spread(samples: &Samples) -> Spread {
-    Spread::of(samples.take().into_iter().map(|duration| duration as f64).collect())
+fn spread(samples: &Samples) -> Distribution {
+    Distribution::of(samples.take().into_iter().map(|duration| duration as f64).collect())
 }
 
-impl Watch<'_> {
+impl Sampler<'_> {
     /// Returns all readings so far.
-    pub(super) fn seconds(&self) -> Vec<Second> {
+    pub(super) fn seconds(&self) -> Vec<SecondStats> {
         self.seconds.lock().clone()
     }
 
     /// Lets the nodes come to rest, and returns the CPU time of all of them then, in percent of a core.
     pub(super) async fn cpu_at_rest_pct(&self) -> f64 {
-        tokio::time::sleep(REST).await;
-        let before = self.sums().await;
-        tokio::time::sleep(REST).await;
-        self.second(&before, &self.sums().await).cpu_pct.iter().sum()
+        tokio::time::sleep(IDLE_PERIOD).await;
+        let before = self.totals().await;
+        tokio::time::sleep(IDLE_PERIOD).await;
+        self.second(&before, &self.totals().await).cpu_pct.iter().sum()
     }
 
     /// Reads the figures until it is dropped.
     pub(super) async fn run(&self) -> Infallible {
-        let mut before = self.sums().await;
+        let mut before = self.totals().await;
         loop {
-            tokio::time::sleep(EVERY).await;
-            let now = self.sums().await;
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            let now = self.totals().await;
             let second = self.second(&before, &now);
             self.seconds.lock().push(second);
             before = now;
         }
     }
 
-    async fn sums(&self) -> Sums {
-        let processes = self.nemesis.cluster().processes();
-        let reads = (0..self.nemesis.node_count()).map(|node_index| self.counters(node_index));
+    async fn totals(&self) -> Totals {
+        let processes = self.injector.cluster().processes();
+        let reads = (0..self.injector.node_count()).map(|node_index| self.counters(node_index));
         let counted = futures_util::future::join_all(reads).await;
-        Sums {
+        Totals {
             at_ms: self.history.now_ms(),
             requested: self.counters.rides.get(),
             offers: self.counters.offers.get(),
@@ -147,21 +147,21 @@ impl Watch<'_> {
             usage: processes.iter().copied().map(Usage::of).collect(),
             switches: processes.iter().copied().map(thread_switches).sum(),
             processes,
-            client_cpu_us: Usage::mine().cpu_us,
-            machine: CpuTicks::so_far(),
+            client_cpu_us: Usage::of_this_process().cpu_us,
+            machine: CpuTicks::read(),
             counted,
         }
     }
 
     async fn counters(&self, node_index: usize) -> Option<Counters> {
         let requested =
-            tokio::time::timeout(COUNTERS_WITHIN, self.client.text_of(node_index, "/metrics"));
+            tokio::time::timeout(METRICS_TIMEOUT, self.client.get_text(node_index, "/metrics"));
         Some(Counters::parse(&requested.await.ok()?.ok()?))
     }
 
-    fn second(&self, before: &Sums, now: &Sums) -> Second {
-        let lasted_us = (now.at_ms.saturating_sub(before.at_ms).max(1) * 1_000) as f64;
-        let pct = |us: u64| 100.0 * us as f64 / lasted_us;
+    fn second(&self, before: &Totals, now: &Totals) -> SecondStats {
+        let elapsed_us = (now.at_ms.saturating_sub(before.at_ms).max(1) * 1_000) as f64;
+        let pct = |us: u64| 100.0 * us as f64 / elapsed_us;
         // A restarted node counts from 0, and one that does not respond counts as idle.
         let nodes = before.counted.iter().zip(&now.counted);
         let nodes: Vec<[&Counters; 2]> =
@@ -180,18 +180,18 @@ impl Watch<'_> {
             let more = count - before.tries.get(outcome).unwrap_or(&0);
             (more > 0).then(|| (outcome.clone(), more))
         });
-        let refusals = spread(&self.counters.refusal_took);
-        Second {
+        let refusals = spread(&self.counters.refusal_latency);
+        SecondStats {
             at_ms: now.at_ms,
             wanted_per_s: self.rate.get(),
             requested: now.requested - before.requested,
             offers: now.offers - before.offers,
             assigned: now.assigned - before.assigned,
-            offer_way_ms: spread(&self.counters.offer_way).p95,
-            decision_ms: spread(&self.counters.decision_took).p95,
+            offer_way_ms: spread(&self.counters.offer_delivery).p95,
+            decision_ms: spread(&self.counters.decision_latency).p95,
             refusal_ms: refusals.p95,
-            retry_ms: spread(&self.counters.retry_took).p95,
-            step_median_ms: spread(&self.counters.step_took_us).p50 / 1_000.0,
+            retry_ms: spread(&self.counters.retry_latency).p95,
+            step_median_ms: spread(&self.counters.step_latency_us).p50 / 1_000.0,
             refusal_median_ms: refusals.p50,
             tries: tries.collect(),
             cpu_pct: cpu.collect(),

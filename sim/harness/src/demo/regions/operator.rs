@@ -17,19 +17,19 @@ const CITY: u16 = 1;
 const DRILL_S: u32 = 3;
 /// How often a request is sent, to one node after the other. With the pauses that is half a minute.
 const TRIES_MAX: usize = 150;
-const TRY_WITHIN: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(200);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The operator.
 #[derive(Debug)]
-pub(super) struct Office {
+pub(super) struct RegionOperator {
     http: reqwest::Client,
     rng: SeededRng,
 }
 
-impl Office {
+impl RegionOperator {
     pub(super) fn new(seed: u64) -> Result<Self, WorkloadError> {
-        let http = reqwest::Client::builder().no_proxy().timeout(TRY_WITHIN).build();
+        let http = reqwest::Client::builder().no_proxy().timeout(ATTEMPT_TIMEOUT).build();
         let http = http.map_err(BuildError::from)?;
         Ok(Self { http, rng: SeededRng::of(seed, "operator") })
     }
@@ -51,7 +51,7 @@ impl Office {
         // Numbers and texts can always be written as JSON.
         let body = serde_json::to_vec(&file).unwrap_or_default();
         for nodes in regions {
-            self.order(nodes, Method::PUT, "/v1/regions", &body).await?;
+            self.send_to_any_node(nodes, Method::PUT, "/v1/regions", &body).await?;
         }
         let RegionsFile { regions, cities } = file;
         Ok(Regions { this: 1, regions, cities, ..Regions::default() })
@@ -65,7 +65,7 @@ impl Office {
     ) -> Result<(), WorkloadError> {
         let drivers = people.drivers.iter().map(|id| format!("/v1/drivers/{id}"));
         for path in drivers.chain(people.riders.iter().map(|id| format!("/v1/riders/{id}"))) {
-            self.order(nodes, Method::GET, &path, b"").await?;
+            self.send_to_any_node(nodes, Method::GET, &path, b"").await?;
         }
         Ok(())
     }
@@ -80,11 +80,11 @@ impl Office {
     /// Lets a region serve the city from now on.
     pub(super) async fn take(&mut self, nodes: &NodeAddresses) -> Result<(), WorkloadError> {
         let path = format!("/v1/regions/cities/{CITY}/take");
-        self.order(nodes, Method::POST, &path, b"{}").await
+        self.send_to_any_node(nodes, Method::POST, &path, b"{}").await
     }
 
     /// Sends a request to the nodes in turn until one accepts it.
-    async fn order(
+    async fn send_to_any_node(
         &mut self,
         nodes: &NodeAddresses,
         method: Method,
@@ -105,7 +105,7 @@ impl Office {
                 }
                 Err(error) => (0, error.to_string()),
             };
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
         let (status, detail) = last;
         let code = Reason::Other(String::new());

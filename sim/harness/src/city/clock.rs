@@ -13,13 +13,13 @@ pub struct CityMs(pub u64);
 
 /// Converts between city time and wall time, and returns the current value of both.
 #[derive(Debug, Clone)]
-pub struct Pace {
+pub struct CityClock {
     clock: Arc<dyn Clock>,
     speed: f64,
     started: MonoMs,
 }
 
-impl Pace {
+impl CityClock {
     /// Starts the city's clock now. It runs `speed` times as fast as `clock`.
     pub fn start(clock: Arc<dyn Clock>, speed: f64) -> Self {
         let started = clock.mono();
@@ -47,7 +47,7 @@ impl Pace {
     }
 
     /// Converts a duration from city time to wall time.
-    pub fn wall_of(&self, city_ms: u64) -> Duration {
+    pub fn to_wall_duration(&self, city_ms: u64) -> Duration {
         Duration::from_secs_f64(city_ms as f64 / self.speed / 1000.0)
     }
 
@@ -58,7 +58,7 @@ impl Pace {
             if left_ms == 0 {
                 return;
             }
-            tokio::time::sleep(self.wall_of(left_ms)).await;
+            tokio::time::sleep(self.to_wall_duration(left_ms)).await;
         }
     }
 }
@@ -70,10 +70,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_city_minute_takes_two_seconds_at_speed_30() {
-        let pace = Pace::start(Arc::new(SystemClock::new()), 30.0);
-        let before = pace.mono();
-        pace.until(CityMs(60_000)).await;
-        assert_eq!(pace.mono().since(before), 2_000);
-        assert_eq!(pace.now(), CityMs(60_000));
+        let city_clock = CityClock::start(Arc::new(SystemClock::new()), 30.0);
+        let before = city_clock.mono();
+        city_clock.until(CityMs(60_000)).await;
+        assert_eq!(city_clock.mono().since(before), 2_000);
+        assert_eq!(city_clock.now(), CityMs(60_000));
     }
 }

@@ -1,6 +1,6 @@
 //! Faults of wall clocks.
 
-use super::Stage;
+use super::FaultRunner;
 use crate::chaos::fake_time;
 use crate::chaos::fault::{Fault, Kind};
 use crate::chaos::fault_record::FaultRecord;
@@ -11,7 +11,7 @@ use crate::nodes::process::ClusterError;
 /// The errors of a clock.
 const OFFSETS_DAYS: [i32; 4] = [1, -1, 365, -365];
 
-impl Stage<'_> {
+impl FaultRunner<'_> {
     /// Gives a node a wrong clock, and corrects it at the end. With [`Kind::ClockAtStart`], all
     /// nodes are killed first, and only the smallest majority with that node runs meanwhile.
     pub(super) async fn wrong_clock(
@@ -21,7 +21,7 @@ impl Stage<'_> {
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
         let victim = self.victim(partitions, &mut fault);
-        let _led = self.met(&[victim], partitions, record);
+        let _led = self.record_victims(&[victim], partitions, record);
         let days = OFFSETS_DAYS[fault.rng.below(OFFSETS_DAYS.len())];
         record.what = format!("({days:+} days)");
         let mut killed = Vec::new();
@@ -29,19 +29,19 @@ impl Stage<'_> {
             killed = [vec![victim], self.others(&[victim])].concat();
         }
         for node_index in &killed {
-            self.nemesis.remember(*node_index, self.client).await;
-            self.locator.set_away(*node_index, true);
+            self.injector.save_counters(*node_index, self.client).await;
+            self.locator.set_down(*node_index, true);
         }
         record.at_ms = self.board.ms();
-        self.nemesis.cluster().kill_these(&killed);
+        self.injector.cluster().kill_many(&killed);
         self.set_clock(victim, days)?;
         for node_index in killed.iter().take(killed.len() / 2 + 1) {
-            self.nemesis.cluster().spawn(*node_index)?;
+            self.injector.cluster().spawn(*node_index)?;
         }
         tokio::time::sleep(fault.lasts).await;
         self.set_clock(victim, 0)?;
         for node_index in &killed {
-            self.nemesis.cluster().spawn(*node_index)?;
+            self.injector.cluster().spawn(*node_index)?;
         }
         record.healed_ms = self.board.ms();
         record.wrong.extend(self.all_ready().await);
@@ -49,7 +49,7 @@ impl Stage<'_> {
     }
 
     fn set_clock(&self, node_index: usize, days: i32) -> Result<(), ClusterError> {
-        let cluster = self.nemesis.cluster();
+        let cluster = self.injector.cluster();
         fake_time::set_offset(&cluster.directory(), cluster.id(node_index), days)
             .map_err(|source| ClusterError::Prepare { what: "set a node's clock".into(), source })
     }

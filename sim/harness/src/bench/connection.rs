@@ -13,11 +13,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// A node that sends nothing for this long counts as failed.
-const SILENCE_MAX: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a connection sleeps if it must not send a request yet.
-const REST: Duration = Duration::from_millis(1);
+const IDLE_SLEEP: Duration = Duration::from_millis(1);
 /// Handled responses are removed from the buffer when they have this many bytes.
-const CLEAR_AT: usize = 64 << 10;
+const COMPACT_THRESHOLD_BYTES: usize = 64 << 10;
 
 /// The requests and responses of a protocol.
 pub(super) trait Protocol: Send + 'static {
@@ -26,7 +26,11 @@ pub(super) trait Protocol: Send + 'static {
     /// Handles the first response in `heard`. Returns its length in bytes, and the number of things
     /// that it is about. `None` if it is incomplete. `counts` says whether it is part of the
     /// measurement.
-    fn hear(&mut self, heard: &[u8], counts: bool) -> Result<Option<(usize, u32)>, BenchError>;
+    fn handle_response(
+        &mut self,
+        received: &[u8],
+        counts: bool,
+    ) -> Result<Option<(usize, u32)>, BenchError>;
 }
 
 /// The stage of a measurement, shared by all connections.
@@ -40,18 +44,18 @@ struct Shared {
 }
 
 /// The stages after 0, which is the warm-up.
-const COUNTING: u8 = 1;
-const OVER: u8 = 2;
+const MEASURING: u8 = 1;
+const FINISHED: u8 = 2;
 
 impl Phase {
     /// Starts the measurement. From now on responses count.
     pub(super) fn count(&self, now_us: u64) {
         self.0.counted_from_us.store(now_us, Ordering::Relaxed);
-        self.0.stage.store(COUNTING, Ordering::Release);
+        self.0.stage.store(MEASURING, Ordering::Release);
     }
     /// Ends the measurement. No more requests are sent.
     pub(super) fn end(&self) {
-        self.0.stage.store(OVER, Ordering::Release);
+        self.0.stage.store(FINISHED, Ordering::Release);
     }
     fn is(&self, stage: u8) -> bool {
         self.0.stage.load(Ordering::Acquire) == stage
@@ -60,7 +64,7 @@ impl Phase {
     fn sample(&self, now_us: u64, sent_us: u64, count: u32) -> Option<Sample> {
         let from_us = self.0.counted_from_us.load(Ordering::Relaxed);
         let small = |time: u64| u32::try_from(time).unwrap_or(u32::MAX);
-        self.is(COUNTING).then(|| Sample {
+        self.is(MEASURING).then(|| Sample {
             at_ms: small(now_us.saturating_sub(from_us) / 1_000),
             took_us: small(now_us.saturating_sub(sent_us)),
             count,
@@ -70,35 +74,35 @@ impl Phase {
 
 /// How a connection is used.
 #[derive(Debug, Clone)]
-pub(super) struct Manner {
-    /// The most requests in flight.
+pub(super) struct Pacing {
+    /// Maximum number of requests in flight.
     pub(super) window: usize,
     /// Requests a second. With `None`, the next one is sent as soon as a response arrives. With a
     /// rate, a response's time counts from when its request was due. Otherwise a slow node would
     /// slow down the requests unnoticed.
     pub(super) per_s: Option<f64>,
     /// Requests are written together when they have this many bytes.
-    pub(super) write_at: usize,
+    pub(super) flush_bytes: usize,
 }
 
 /// The results of a connection.
-pub(super) struct Conversation<T> {
+pub(super) struct ConnectionResult<T> {
     pub(super) protocol: T,
     pub(super) samples: Vec<Sample>,
 }
 
 /// Sends requests until there are no more, or until the measurement is over, and waits for all
 /// responses.
-pub(super) async fn converse<T: Protocol>(
+pub(super) async fn drive_connection<T: Protocol>(
     mut stream: TcpStream,
     mut protocol: T,
-    manner: Manner,
+    pacing: Pacing,
     phase: Phase,
     clock: Arc<dyn Clock>,
-) -> Result<Conversation<T>, BenchError> {
+) -> Result<ConnectionResult<T>, BenchError> {
     let broken = |source| BenchError::System { what: "exchange data with a node".into(), source };
     let mut out = Vec::new();
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     let mut from = 0;
     let mut requested: VecDeque<u64> = VecDeque::new();
     let mut samples = Vec::new();
@@ -106,10 +110,10 @@ pub(super) async fn converse<T: Protocol>(
     let mut questions = 0u64;
     let began_us = clock.precise_us();
     loop {
-        any_left &= !phase.is(OVER);
-        while any_left && requested.len() < manner.window && out.len() < manner.write_at {
+        any_left &= !phase.is(FINISHED);
+        while any_left && requested.len() < pacing.window && out.len() < pacing.flush_bytes {
             let now_us = clock.precise_us();
-            let due_us = manner.per_s.map_or(now_us, |per_s| {
+            let due_us = pacing.per_s.map_or(now_us, |per_s| {
                 began_us + crate::rounding::saturating_round(questions as f64 * 1e6 / per_s)
             });
             if due_us > now_us {
@@ -127,29 +131,31 @@ pub(super) async fn converse<T: Protocol>(
         }
         if requested.is_empty() {
             if !any_left {
-                return Ok(Conversation { protocol, samples });
+                return Ok(ConnectionResult { protocol, samples });
             }
-            tokio::time::sleep(REST).await;
+            tokio::time::sleep(IDLE_SLEEP).await;
             continue;
         }
-        let read = tokio::time::timeout(SILENCE_MAX, stream.read_buf(&mut heard)).await;
+        let read = tokio::time::timeout(RESPONSE_TIMEOUT, stream.read_buf(&mut received)).await;
         match read {
             Ok(Ok(0)) => return Err(BenchError::Protocol("the connection was closed".into())),
             Ok(read) => read.map_err(broken)?,
-            Err(_) => return Err(BenchError::Protocol(format!("no response in {SILENCE_MAX:?}"))),
+            Err(_) => {
+                return Err(BenchError::Protocol(format!("no response in {RESPONSE_TIMEOUT:?}")));
+            }
         };
         let now_us = clock.precise_us();
-        let counts = phase.is(COUNTING);
+        let counts = phase.is(MEASURING);
         while !requested.is_empty()
-            && let Some((bytes, count)) = protocol.hear(&heard[from..], counts)?
+            && let Some((bytes, count)) = protocol.handle_response(&received[from..], counts)?
         {
             from += bytes;
             if let Some(sent_us) = requested.pop_front() {
                 samples.extend(phase.sample(now_us, sent_us, count));
             }
         }
-        if from == heard.len() || from > CLEAR_AT {
-            heard.drain(..from);
+        if from == received.len() || from > COMPACT_THRESHOLD_BYTES {
+            received.drain(..from);
             from = 0;
         }
     }
@@ -162,12 +168,12 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// A protocol whose requests are single bytes. The response is the same byte.
-    struct Bytes {
+    struct ByteProtocol {
         left: u8,
-        heard: Vec<u8>,
+        received: Vec<u8>,
     }
 
-    impl Protocol for Bytes {
+    impl Protocol for ByteProtocol {
         fn request(&mut self, to: &mut Vec<u8>) -> bool {
             if self.left == 0 {
                 return false;
@@ -176,18 +182,22 @@ mod tests {
             self.left -= 1;
             true
         }
-        fn hear(&mut self, heard: &[u8], _: bool) -> Result<Option<(usize, u32)>, BenchError> {
-            let Some(first) = heard.first() else { return Ok(None) };
-            self.heard.push(*first);
+        fn handle_response(
+            &mut self,
+            received: &[u8],
+            _: bool,
+        ) -> Result<Option<(usize, u32)>, BenchError> {
+            let Some(first) = received.first() else { return Ok(None) };
+            self.received.push(*first);
             Ok(Some((1, 3)))
         }
     }
 
     /// A clock that advances by a millisecond with each reading.
     #[derive(Debug, Default)]
-    struct Hasty(AtomicU64);
+    struct AutoAdvancingClock(AtomicU64);
 
-    impl Clock for Hasty {
+    impl Clock for AutoAdvancingClock {
         fn mono(&self) -> MonoMs {
             MonoMs(self.0.fetch_add(1, Ordering::Relaxed))
         }
@@ -211,12 +221,13 @@ mod tests {
     async fn every_request_gets_its_response_in_order_and_is_timed() {
         for (window, per_s) in [(1, None), (4, None), (64, None), (4, Some(100.0))] {
             let phase = Phase::default();
-            let manner = Manner { window, per_s, write_at: 1_000 };
+            let pacing = Pacing { window, per_s, flush_bytes: 1_000 };
             phase.count(0);
-            let protocol = Bytes { left: 20, heard: Vec::new() };
-            let clock = Arc::new(Hasty::default());
-            let ended = converse(echo().await, protocol, manner, phase, clock).await.unwrap();
-            assert_eq!(ended.protocol.heard, (1..=20).rev().collect::<Vec<u8>>());
+            let protocol = ByteProtocol { left: 20, received: Vec::new() };
+            let clock = Arc::new(AutoAdvancingClock::default());
+            let ended =
+                drive_connection(echo().await, protocol, pacing, phase, clock).await.unwrap();
+            assert_eq!(ended.protocol.received, (1..=20).rev().collect::<Vec<u8>>());
             assert_eq!(ended.samples.len(), 20);
             assert!(ended.samples.iter().all(|one| one.count == 3 && one.took_us > 0));
         }
@@ -224,17 +235,18 @@ mod tests {
 
     #[tokio::test]
     async fn nothing_is_sent_when_it_is_over_and_nothing_counts_before_it_begins() {
-        let clock = Arc::new(Hasty::default());
+        let clock = Arc::new(AutoAdvancingClock::default());
         for over in [false, true] {
             let phase = Phase::default();
             if over {
                 phase.end();
             }
-            let protocol = Bytes { left: 5, heard: Vec::new() };
-            let manner = Manner { window: 2, per_s: None, write_at: 1_000 };
+            let protocol = ByteProtocol { left: 5, received: Vec::new() };
+            let pacing = Pacing { window: 2, per_s: None, flush_bytes: 1_000 };
             let clock = Arc::clone(&clock) as Arc<dyn Clock>;
-            let ended = converse(echo().await, protocol, manner, phase, clock).await.unwrap();
-            assert_eq!(ended.protocol.heard.len(), if over { 0 } else { 5 });
+            let ended =
+                drive_connection(echo().await, protocol, pacing, phase, clock).await.unwrap();
+            assert_eq!(ended.protocol.received.len(), if over { 0 } else { 5 });
             assert!(ended.samples.is_empty());
         }
     }
@@ -244,9 +256,9 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         drop(listener.accept().await.unwrap());
-        let manner = Manner { window: 2, per_s: None, write_at: 1_000 };
-        let protocol = Bytes { left: 5, heard: Vec::new() };
-        let clock = Arc::new(Hasty::default());
-        assert!(converse(stream, protocol, manner, Phase::default(), clock).await.is_err());
+        let pacing = Pacing { window: 2, per_s: None, flush_bytes: 1_000 };
+        let protocol = ByteProtocol { left: 5, received: Vec::new() };
+        let clock = Arc::new(AutoAdvancingClock::default());
+        assert!(drive_connection(stream, protocol, pacing, Phase::default(), clock).await.is_err());
     }
 }
