@@ -5,12 +5,13 @@ use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
 use proto::envelope::{Subject, decode_response};
-use proto::record::Trip;
 use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::EmergencyContact;
+use proto::record::{CityId, Trip};
 use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
-use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId};
+use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId, WallMs};
+use std::sync::Arc;
 
 /// Who a request is for, its trace, and its deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +31,7 @@ impl Context {
     pub const fn within_ms(self, deadline_ms: u32) -> Self {
         Self { deadline_ms, ..self }
     }
+
     /// Returns the same context for any record. The caller has checked in another way that the
     /// request is within the scope.
     pub const fn unscoped(self) -> Self {
@@ -64,16 +66,16 @@ pub trait Sockets: Send + Sync + 'static {
     fn has(&self, session: Session) -> bool;
     /// Queues a push for a socket, and waits until it was written or given up. Returns false if
     /// there was no such socket or its queue was full.
-    fn show(&self, session: Session, push: Push) -> BoxFuture<'static, bool>;
+    fn push_and_flush(&self, session: Session, push: Push) -> BoxFuture<'static, bool>;
 }
 
 /// Stores explanations of how bookings were dispatched, for a day. Losing one loses no ride.
 pub trait Explanations: Send + Sync + 'static {
     /// Stores an explanation of a booking. Never waits: if too many wait to be written, it is
     /// dropped and counted.
-    fn keep(&self, booking: BookingId, explanation: Explanation);
+    fn save(&self, booking: BookingId, explanation: Explanation);
     /// Returns the explanations of a booking that this node still has, oldest term first.
-    fn kept(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>>;
+    fn load(&self, booking: BookingId) -> BoxFuture<'_, Vec<Explanation>>;
 }
 
 /// Notifies riders and drivers.
@@ -110,7 +112,7 @@ pub trait Alarms: Send + Sync + 'static {
 
 /// What a phone had of a trip that it was told to store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Checked {
+pub enum BackupStatus {
     /// The version that it was told to store.
     Current,
     /// Another version.
@@ -143,7 +145,7 @@ pub trait Vault: Send + Sync + 'static {
     /// missing.
     fn open(&self, driver: DriverId, key: &BackupKey, sealed: &[u8]) -> Option<Backup>;
     /// Counts what a phone had, by name and version of its app.
-    fn count_check(&self, driver: DriverId, app: &str, found: Checked);
+    fn count_check(&self, driver: DriverId, app: &str, found: BackupStatus);
     /// Counts a restoration.
     fn count_restoration(&self, result: Restoration);
 }
@@ -160,3 +162,9 @@ pub trait RandomSource: Send + Sync + 'static {
         proto::cipher::Secret(bytes)
     }
 }
+
+/// Returns when the cluster was last restored from a backup, or recovered with losses.
+pub type RecoveredAt = Arc<dyn Fn() -> Option<WallMs> + Send + Sync>;
+
+/// A condition on a city that may change while the node runs.
+pub type CityPredicate = Arc<dyn Fn(CityId) -> bool + Send + Sync>;

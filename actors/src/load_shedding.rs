@@ -2,32 +2,42 @@
 //! waits behind all that was ready before it, on the threads of the actors and then on that of
 //! consensus. Each step of a ride passes both.
 
-use super::{Runtime, RuntimeDeps, has_responded};
+use crate::env::Env;
+use crate::store::{Store, has_responded};
 use domain::load_shedding::{Overload, Work};
-use domain::matching::dispatch::REBID_MS;
-use parking_lot::MutexGuard;
+use domain::matching::dispatch::SEARCH_BACKOFF_MS;
+use ledger::Pace;
+use parking_lot::{Mutex, MutexGuard};
 use proto::code::{Code, RETRY_AFTER_MS, Refusal};
 use proto::record::command::Idempotency;
 use proto::rpc::CreateBooking;
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 
 /// Interval between measurements.
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+const PROBE_INTERVAL: Duration = Duration::from_millis(25);
 /// With a shorter mean wait than this, in microseconds, a quarter of the measurements are enough.
-const CALM_US: u64 = 2_000;
+const LOW_LAG_US: u64 = 2_000;
 
-impl Runtime {
+pub(crate) struct LoadShedder {
+    pub(crate) env: Arc<Env>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) overload: Mutex<Overload>,
+}
+
+impl LoadShedder {
     /// Measures until the runtime stops. It must run on the thread for consensus.
-    pub(crate) async fn measure_lag(self) {
-        let RuntimeDeps { clock, pace, .. } = self.deps();
+    pub(crate) async fn measure_lag(self: Arc<Self>, threads: Handle, pace: Pace) {
+        let clock = &self.env.clock;
         loop {
-            let is_calm = self.overload().mean_us() < CALM_US;
-            tokio::time::sleep(if is_calm { 4 * LOOK_EVERY } else { LOOK_EVERY }).await;
+            let is_calm = self.overload().mean_us() < LOW_LAG_US;
+            tokio::time::sleep(if is_calm { 4 * PROBE_INTERVAL } else { PROBE_INTERVAL }).await;
             let sent_us = clock.precise_us();
             // A task from another thread has a queue of its own. The one that it starts waits behind
             // the other work of its thread.
             let behind_others = || tokio::spawn(async {});
-            let actors = self.0.threads.spawn(async move { behind_others().await });
+            let actors = threads.spawn(async move { behind_others().await });
             if actors.await.is_err() || behind_others().await.is_err() {
                 return;
             }
@@ -41,10 +51,11 @@ impl Runtime {
 
     /// Returns true if a booking of this age may search now. A new one always may.
     pub(crate) fn may_search(&self, age_ms: u32) -> bool {
-        let now = self.deps().clock.mono();
-        let may = u64::from(age_ms) < REBID_MS || self.overload().admits(now, Work::Again);
+        let now = self.env.clock.mono();
+        let may = u64::from(age_ms) < SEARCH_BACKOFF_MS
+            || self.overload().admits(now, Work::RepeatedSearch);
         if !may {
-            self.0.counters.searches_deferred.add(1);
+            self.env.counters.searches_deferred.add(1);
         }
         may
     }
@@ -52,25 +63,25 @@ impl Runtime {
     /// Returns an error if this node accepts no new bookings at the moment. The error says when to
     /// retry. A repeated request gets its first response, because its booking was admitted before.
     pub(crate) fn may_book(&self, request: &CreateBooking) -> Result<(), Refusal> {
-        let now = self.deps().clock.mono();
+        let now = self.env.clock.mono();
         let is_repeated = |requested: Idempotency| {
-            has_responded(&self.deps().partitions, request.rider, requested.key) == Ok(true)
+            has_responded(&self.store.partitions, request.rider, requested.key) == Ok(true)
         };
         // A repetition must not take the place of a new booking.
         let is_limited = self.overload().limits_bookings();
         if !is_limited
             || request.idempotency.is_some_and(is_repeated)
-            || self.overload().admits(now, Work::New)
+            || self.overload().admits(now, Work::NewBooking)
         {
             return Ok(());
         }
-        self.0.counters.overloaded.add(1);
+        self.env.counters.overloaded.add(1);
         let detail = "this node is overloaded; this request created no booking; retry later";
-        let retry_after_ms = Some(self.back_in_ms().max(RETRY_AFTER_MS));
+        let retry_after_ms = Some(self.overload().back_in_ms().max(RETRY_AFTER_MS));
         Err(Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) })
     }
 
     pub(crate) fn overload(&self) -> MutexGuard<'_, Overload> {
-        self.0.overload.lock()
+        self.overload.lock()
     }
 }

@@ -1,29 +1,54 @@
-//! Retry with backoff: repeats a refused call after a pause.
+//! Retry with backoff: repeats a refused call after a delay.
 
-use super::REDRIVE_FIRST_MS;
-use std::iter::successors;
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// Returns pauses without end. The first is [`REDRIVE_FIRST_MS`], and they double up to `max_ms`.
-pub(crate) fn doubling(max_ms: u64) -> impl Iterator<Item = Duration> {
-    let pauses_ms = successors(Some(REDRIVE_FIRST_MS), move |ms| Some((ms * 2).min(max_ms)));
-    pauses_ms.map(Duration::from_millis)
+/// The first delay of an exponential backoff, in milliseconds.
+pub(crate) const BACKOFF_MIN_MS: u64 = 50;
+/// The longest delay between retries of a step that must complete, in milliseconds.
+pub(crate) const BACKOFF_MAX_MS: u64 = 1_000;
+/// The delay before an actor repeats a failed read or proposal.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(BACKOFF_MAX_MS);
+
+/// Exponential backoff: endless delays that double from [`BACKOFF_MIN_MS`] up to a maximum.
+pub(crate) struct Backoff {
+    next_ms: u64,
+    max_ms: u64,
 }
 
-/// Repeats `call` until it succeeds, `again` returns false for its error, or no pause is left.
-/// Returns the last result. The maximum number of calls is that of the pauses plus one.
+impl Backoff {
+    pub(crate) const fn up_to(max_ms: u64) -> Self {
+        Self { next_ms: BACKOFF_MIN_MS, max_ms }
+    }
+
+    pub(crate) fn next_delay(&mut self) -> Duration {
+        let delay = Duration::from_millis(self.next_ms);
+        self.next_ms = (self.next_ms * 2).min(self.max_ms);
+        delay
+    }
+}
+
+impl Iterator for Backoff {
+    type Item = Duration;
+
+    fn next(&mut self) -> Option<Duration> {
+        Some(self.next_delay())
+    }
+}
+
+/// Repeats `call` until it succeeds, `should_retry` returns false for its error, or no delay is left.
+/// Returns the last result. The maximum number of calls is that of the delays plus one.
 pub(crate) async fn retry<T, E, F>(
-    pauses: impl IntoIterator<Item = Duration>,
+    delays: impl IntoIterator<Item = Duration>,
     call: impl Fn() -> F,
-    again: impl Fn(&E) -> bool,
+    should_retry: impl Fn(&E) -> bool,
 ) -> Result<T, E>
 where
     F: Future<Output = Result<T, E>>,
 {
-    for pause in pauses {
+    for delay in delays {
         match call().await {
-            Err(error) if again(&error) => sleep(pause).await,
+            Err(error) if should_retry(&error) => sleep(delay).await,
             result => return result,
         }
     }
@@ -37,35 +62,35 @@ mod tests {
     use std::future::ready;
     use tokio::time::timeout;
 
-    /// Makes a call that succeeds at try `succeeds_at`, with pauses of 1, 2 and 4 s. Returns the
+    /// Makes a call that succeeds at try `succeeds_at`, with delays of 1, 2 and 4 s. Returns the
     /// number of the last try.
-    async fn tries(succeeds_at: u32, again: impl Fn(&u32) -> bool) -> Result<u32, u32> {
+    async fn tries(succeeds_at: u32, should_retry: impl Fn(&u32) -> bool) -> Result<u32, u32> {
         let tries = Cell::new(0);
         let call = || {
             tries.set(tries.get() + 1);
             ready(if tries.get() < succeeds_at { Err(tries.get()) } else { Ok(tries.get()) })
         };
-        retry([1, 2, 4].map(Duration::from_secs), call, again).await
+        retry([1, 2, 4].map(Duration::from_secs), call, should_retry).await
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_call_is_repeated_until_it_succeeds_but_not_for_ever() {
         assert_eq!(tries(1, |_| false).await, Ok(1));
         assert_eq!(tries(3, |_| true).await, Ok(3));
-        assert_eq!(tries(u32::MAX, |_| true).await, Err(4), "no pause is left");
+        assert_eq!(tries(u32::MAX, |_| true).await, Err(4), "no delay is left");
         assert_eq!(tries(u32::MAX, |tried| *tried < 2).await, Err(2), "the caller gives up");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_pause_is_between_two_calls() {
+    async fn each_delay_is_between_two_calls() {
         let within = |ms| timeout(Duration::from_millis(ms), tries(u32::MAX, |_| true));
         assert!(within(6_900).await.is_err());
-        assert_eq!(within(7_100).await, Ok(Err(4)), "there is no pause after the last call");
+        assert_eq!(within(7_100).await, Ok(Err(4)), "there is no delay after the last call");
     }
 
     #[test]
-    fn pauses_double_up_to_the_longest() {
-        let pauses = doubling(300).take(5).map(|pause| pause.as_millis());
-        assert_eq!(pauses.collect::<Vec<_>>(), [50, 100, 200, 300, 300]);
+    fn delays_double_up_to_the_longest() {
+        let delays = Backoff::up_to(300).take(5).map(|delay| delay.as_millis());
+        assert_eq!(delays.collect::<Vec<_>>(), [50, 100, 200, 300, 300]);
     }
 }

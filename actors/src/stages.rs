@@ -1,7 +1,6 @@
 //! The stages of a dispatch: how long each part takes, for histograms and traces. The actors report
 //! them, and `node` implements the trait. No core knows of it.
 
-use super::Runtime;
 use proto::code::Refusal;
 use proto::{BookingId, DriverId, NodeId};
 
@@ -76,24 +75,5 @@ pub(crate) fn outcome<T>(result: &Result<T, Refusal>) -> &'static str {
     match result {
         Ok(_) => "OK",
         Err(refusal) => refusal.code.as_str(),
-    }
-}
-
-impl Runtime {
-    /// Returns the time at which a stage begins.
-    pub(crate) fn stage_begins(&self) -> u64 {
-        self.deps().clock.wall_us()
-    }
-
-    /// Reports a stage that ends now.
-    pub(crate) fn stage_ended(
-        &self,
-        booking: BookingId,
-        part: Part,
-        began_us: u64,
-        outcome: &'static str,
-    ) {
-        let ended_us = self.deps().clock.wall_us();
-        self.deps().stages.ended(Stage { booking, part, began_us, ended_us, outcome });
     }
 }

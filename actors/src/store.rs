@@ -1,13 +1,14 @@
 //! The ledger's interface for the actors: typed commands, typed entities, and one kind of refusal.
 
-use super::Runtime;
+use crate::deps::Notifications;
+use crate::env::Env;
+use crate::supervisor::{FailPoint, FailPoints};
 use domain::admin::{desk, listing};
 use domain::machine::Machine;
 use domain::machine::idempotency::{RETENTION_MS, ResponseKeys, repeated};
 use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
-use domain::rides::history;
 use domain::seeded_bugs::SeededBug;
 use futures_util::future::join_all;
 use ledger::{Partitions, Refused};
@@ -17,20 +18,18 @@ use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
-use proto::record::notifications::Contacts;
+use proto::record::notifications::{Contacts, Reach};
 use proto::record::payments::{Accounts, PastAdjustment};
-use proto::record::people::party::Party;
+use proto::record::people::party::{Party, Profile};
 use proto::record::pricing::surge::SurgeTable;
-use proto::record::rides::driver::DriverAvailability;
 use proto::record::rides::trail::TrailPiece;
 use proto::record::rides::trip::PastTrip;
 use proto::record::wallet::WalletEntry;
 use proto::record::{Booking, Driver, Key, Payment, Queue, Refunds, Rider, Trip};
-use proto::rpc::{
-    DriverAdjustments, DriverTrips, GetDriver, GetSurgeTables, RiderBookings, WalletEntries,
-};
+use proto::rpc::{DriverAdjustments, DriverTrips, GetSurgeTables, RiderBookings, WalletEntries};
 use proto::{BookingId, DriverId, PaymentId, RiderId, Scope, Slot, TripId, WallMs, ZoneId, codec};
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 
 /// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
 /// frame.
@@ -51,7 +50,7 @@ pub fn refusal(refused: Refused) -> Refusal {
     }
 }
 
-pub(super) fn malformed(error: impl std::fmt::Display) -> Refusal {
+pub(crate) fn malformed(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
 }
 
@@ -64,7 +63,7 @@ pub(crate) fn piece((key, piece): ledger::Pair) -> Result<(WallMs, TrailPiece), 
 }
 
 /// Returns a record as this node's replica has applied it, also from the archive.
-pub(super) fn read_applied<T: DeserializeOwned>(
+pub(crate) fn read_applied<T: DeserializeOwned>(
     partitions: &Partitions,
     key: Key,
 ) -> Result<Option<T>, Refusal> {
@@ -99,17 +98,16 @@ pub fn has_responded(partitions: &Partitions, rider: RiderId, key: u64) -> Resul
     Ok(stored_response(partitions, Party::Rider(rider), key)?.is_some())
 }
 
-/// A driver's availability, as this node's replica has it.
-pub(crate) enum LocalAvailability {
-    /// This node leads the partition.
-    Authoritative(DriverAvailability),
-    /// This node does not lead, so the value may be stale.
-    Stale(DriverAvailability),
-    /// This node leads, and the driver is not registered.
-    Unregistered,
+/// Typed reads and proposals. Async reads are linearizable; [`applied`](Self::applied) reads the local replica.
+#[derive(Clone)]
+pub(crate) struct Store {
+    pub(crate) env: Arc<Env>,
+    pub(crate) partitions: Partitions,
+    pub(crate) notifications: Arc<dyn Notifications>,
+    pub(crate) fail_points: FailPoints,
 }
 
-impl Runtime {
+impl Store {
     /// Proposes a command to the partition of its subject. Once it is durable, returns the record
     /// that it has changed.
     pub(crate) async fn propose<T: TryFrom<Entity, Error = Refusal>>(
@@ -120,23 +118,23 @@ impl Runtime {
         self.commit(idempotency, command).await?.try_into()
     }
 
-    /// Does the same for any outcome.
+    /// Like [`propose`](Self::propose), for a command with any kind of outcome.
     pub(crate) async fn commit(
         &self,
         idempotency: Option<Idempotency>,
         command: Command,
     ) -> Result<Entity, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let group = partitions.group(command.subject().slot());
         let mut proposal = Proposal::new(idempotency, command);
-        proposal.secret = proposal.command.may_add_person().then(|| self.deps().rng.secret());
+        proposal.secret = proposal.command.may_add_person().then(|| self.env.rng.secret());
         if let Some(requested) = idempotency {
             // The position is read first. Whatever is stored later, the state machine still has, or it
             // knows that it may have lost it.
             let (mut until, _) = partitions.ledger().applied_until(group).map_err(refusal)?;
             let party = self.party(proposal.command.subject())?;
             let stored = party.map(|party| stored_response(partitions, party, requested.key));
-            let now = self.deps().clock.trusted();
+            let now = self.env.clock.trusted();
             match stored.transpose()?.flatten() {
                 Some(Stored::Live(response)) if now.since(response.at) <= RETENTION_MS => {
                     until = response.position.saturating_sub(1);
@@ -152,12 +150,13 @@ impl Runtime {
         }
         let bytes = codec::encode(&proposal);
         let committed = partitions.ledger().propose(group, bytes).await.map_err(refusal)?;
-        if notifications::may_follow(&proposal.command) {
-            self.deps().notifications.committed(group, committed.index);
-            if self.deps().seeded_bugs.has(SeededBug::NotificationsTwice) {
-                self.deps().notifications.committed(group, committed.index);
+        if notifications::may_notify(&proposal.command) {
+            self.notifications.committed(group, committed.index);
+            if self.env.seeded_bugs.has(SeededBug::NotificationsTwice) {
+                self.notifications.committed(group, committed.index);
             }
         }
+        self.fail_points.check(FailPoint::AfterCommit);
         let outcome: Outcome = codec::decode(&committed.outcome).map_err(malformed)?;
         let outcome = match outcome {
             Err(Code::BookingNotFound | Code::TripNotFound) => {
@@ -172,7 +171,7 @@ impl Runtime {
     /// record.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
     fn party(&self, subject: Key) -> Result<Option<Party>, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let rider = match subject {
             Key::Driver(id) => return Ok(Some(Party::Driver(id))),
             Key::Rider(id) => Some(id),
@@ -218,10 +217,10 @@ impl Runtime {
         rider: RiderId,
         requested: Idempotency,
     ) -> Result<Option<Outcome>, Refusal> {
-        let at = self.deps().clock.trusted();
+        let at = self.env.clock.trusted();
         let party = Party::Rider(rider);
         let response = match self.find(party.key(requested.key)).await? {
-            None => read_applied(&self.deps().partitions, party.old_key(requested.key))?,
+            None => read_applied(&self.partitions, party.old_key(requested.key))?,
             live => live,
         };
         Ok(response.and_then(|response| repeated(&response, requested, at)))
@@ -229,20 +228,20 @@ impl Runtime {
 
     /// Returns a page of a partition's live records.
     pub(crate) async fn list(&self, query: &ListQuery) -> Result<ListPage, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let group = partitions.group(query.slot);
         let live = partitions.ledger().live(group).await.map_err(refusal)?;
         let records = live.starting_at(listing::first_key(query).to_bytes());
-        let now = self.deps().clock.wall();
+        let now = self.env.clock.wall();
         listing::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
     }
 
     /// Returns the most urgent jobs of a partition.
     pub(crate) async fn jobs(&self, query: JobQuery) -> Result<JobPage, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let live = partitions.ledger().live(partitions.group(query.slot)).await.map_err(refusal)?;
         let records = live.starting_at(desk::first_key().to_bytes());
-        let now = self.deps().clock.wall();
+        let now = self.env.clock.wall();
         desk::page(query, now, records, |key| live.get(&key.to_bytes())).map_err(malformed)
     }
 
@@ -281,7 +280,8 @@ impl Runtime {
         let DriverAdjustments { driver, before, max } = request;
         self.driver(driver).await?;
         let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
-        let page = self.archived(driver.slot(), Key::of_adjustments(driver), before, max).await?;
+        let page =
+            self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?;
         page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
     }
 
@@ -292,7 +292,7 @@ impl Runtime {
     ) -> Result<Vec<WalletEntry>, Refusal> {
         let WalletEntries { rider, before, max } = request;
         let before = before.map(|at| Key::WalletEntry(rider, at, 0).to_bytes());
-        let page = self.archived(rider.slot(), Key::of_wallet(rider), before, max).await?;
+        let page = self.archived(rider.slot(), Key::wallet_prefix(rider), before, max).await?;
         page.into_iter().map(|(_, entry)| codec::decode(&entry).map_err(malformed)).collect()
     }
 
@@ -315,7 +315,7 @@ impl Runtime {
         before: Option<Vec<u8>>,
         max: u16,
     ) -> Result<Vec<ledger::Pair>, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let max = usize::from(max).min(PAGE_MAX);
         let page = partitions.ledger().page(partitions.group(slot), prefix, before, max);
         page.await.map_err(refusal)
@@ -336,9 +336,9 @@ impl Runtime {
 
     /// Returns the accounts of a partition.
     pub(crate) async fn accounts(&self, slot: Slot, scope: Scope) -> Result<Accounts, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let live = partitions.ledger().live(partitions.group(slot)).await.map_err(refusal)?;
-        let first = Key::of_accounts();
+        let first = Key::accounts_prefix();
         let mut all = Accounts::default();
         let own = live.starting_at(first.clone()).take_while(|(key, _)| key.starts_with(&first));
         for (key, value) in own {
@@ -357,18 +357,17 @@ impl Runtime {
     /// older than what was acknowledged, but never older than an event that the caller has read
     /// here before.
     pub(crate) fn applied<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
-        read_applied(&self.deps().partitions, key).ok()?
+        read_applied(&self.partitions, key).ok()?
     }
 
-    /// Does the same if this node leads the record's partition. Its replica then has all that was
+    /// Like `applied`, but only if this node leads the record's partition. Its replica then has all that was
     /// acknowledged, unless it has lost the lead and has not noticed yet.
     pub(crate) fn applied_as_leader<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
-        let deps = self.deps();
-        (deps.partitions.leader(key.slot()) == Some(deps.node)).then(|| self.applied(key))?
+        (self.partitions.leader(key.slot()) == Some(self.env.node)).then(|| self.applied(key))?
     }
 
     async fn find<T: DeserializeOwned>(&self, key: Key) -> Result<Option<T>, Refusal> {
-        let partitions = &self.deps().partitions;
+        let partitions = &self.partitions;
         let group = partitions.group(key.slot());
         let bytes = partitions.ledger().read(group, key.to_bytes()).await.map_err(refusal)?;
         bytes.map(|bytes| codec::decode(&bytes).map_err(malformed)).transpose()
@@ -376,24 +375,6 @@ impl Runtime {
 
     pub(crate) async fn driver(&self, id: DriverId) -> Result<Driver, Refusal> {
         self.read(Key::Driver(id), Code::DriverNotFound).await
-    }
-
-    /// Returns a driver's availability, as this node's replica has applied it, or `None` if it has
-    /// no replica. The value may be older than what was acknowledged, even if this node has not yet
-    /// received that it lost the lead. Receivers compare its version.
-    pub(crate) fn availability(&self, id: DriverId) -> Option<LocalAvailability> {
-        let partitions = &self.deps().partitions;
-        let key = Key::Driver(id);
-        let group = partitions.group(id.slot());
-        let leads = partitions.leader(id.slot()) == Some(self.deps().node);
-        let bytes = partitions.ledger().read_stale(group, &key.to_bytes()).ok()?;
-        let Some(bytes) = bytes else { return leads.then_some(LocalAvailability::Unregistered) };
-        let driver: Driver = codec::decode(&bytes).ok()?;
-        if !leads {
-            return Some(LocalAvailability::Stale(driver.availability()));
-        }
-        self.learn_progress(&driver);
-        Some(LocalAvailability::Authoritative(self.stands(&driver)))
     }
 
     pub(crate) async fn rider(&self, id: RiderId) -> Result<Rider, Refusal> {
@@ -408,24 +389,6 @@ impl Runtime {
         self.read(Key::Trip(id), Code::TripNotFound).await
     }
 
-    /// Returns a trip with the name and number of its driver. For an archived trip, they come from the
-    /// driver's record, and stay empty if the driver was erased.
-    pub(crate) async fn trip_with_driver(&self, id: TripId) -> Result<Trip, Refusal> {
-        let mut trip = self.trip(id).await?;
-        if history::lacks_driver(&trip) {
-            let read = GetDriver { driver: trip.driver };
-            match self.deps().router.request(read, self.background()).await {
-                Ok(Driver { name, profile, .. }) => {
-                    (trip.driver_card.name, trip.driver_card.phone) = (name, profile.phone);
-                }
-                Err(refusal) if refusal.code == Code::DriverNotFound => {}
-                // The refusal may name the owner of the driver, who is not that of the trip.
-                Err(refusal) => return Err(Refusal::new(Code::Retry, refusal.detail)),
-            }
-        }
-        Ok(trip)
-    }
-
     pub(crate) async fn payment(&self, id: PaymentId) -> Result<Payment, Refusal> {
         self.read(Key::Payment(id), Code::PaymentNotFound).await
     }
@@ -435,12 +398,16 @@ impl Runtime {
         self.find(Key::Refunds(payment)).await
     }
 
-    /// Returns how a party is reached. A party without a record has no contacts.
-    pub(crate) async fn contacts(&self, party: Party) -> Result<Contacts, Refusal> {
-        Ok(self.find(Key::Contacts(party)).await?.unwrap_or_default())
+    /// Returns a party's contact details. The ledger knows no sockets, so `is_connected` is false.
+    pub(crate) async fn contacts(&self, party: Party) -> Result<Reach, Refusal> {
+        let contacts: Contacts = self.find(Key::Contacts(party)).await?.unwrap_or_default();
+        let Profile { phone, locale, .. } = match party {
+            Party::Rider(rider) => self.rider(rider).await?.profile,
+            Party::Driver(driver) => self.driver(driver).await?.profile,
+        };
+        Ok(Reach { contacts, phone, locale, is_connected: false })
     }
 
-    /// Returns the queue of a zone. A queue without a record is empty.
     pub(crate) async fn logins(&self, person: Person) -> Result<Logins, Refusal> {
         Ok(self.find(Key::Logins(person)).await?.unwrap_or_default())
     }

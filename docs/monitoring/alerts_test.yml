@@ -53,7 +53,7 @@ tests:
       - { series: 'hansom_http_request_duration_seconds_bucket{job="hansom",path="/v1/events",le="+Inf"}', values: 0+100x480 }
       - { series: 'hansom_sockets_open{job="hansom",instance="a"}', values: 9000x480 }
       - { series: 'hansom_streams_open{job="hansom",instance="a",kind="rider"}', values: 3000x480 }
-      - { series: 'hansom_shells{job="hansom",kind="booking"}', values: 40x420 70x60 }
+      - { series: 'hansom_actors{job="hansom",kind="dispatch"}', values: 40x420 70x60 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="0.5"}', values: 0+96x480 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="5.0"}', values: 0+100x480 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="+Inf"}', values: 0+100x480 }
@@ -108,6 +108,7 @@ tests:
       - { series: 'hansom_partitions_under_replicated{job="hansom",instance="a"}', values: 20x480 }
       - { series: 'hansom_foreign_nodes{job="hansom",instance="a"}', values: 1x480 }
       - { series: 'process_start_time_seconds{job="hansom",instance="a"}', values: -9000x480 }
+      - { series: 'hansom_actor_failures_total{job="hansom",instance="a",kind="trip"}', values: 1x480 }
       - { series: 'hansom_leadership_return_seconds_count{job="hansom",instance="a"}', values: 0x400 65x80 }
       - { series: 'hansom_takeover_seconds_bucket{job="hansom",instance="a",le="1"}', values: 0x480 }
       - { series: 'hansom_takeover_seconds_bucket{job="hansom",instance="a",le="10"}', values: 0+1x480 }
@@ -130,7 +131,7 @@ tests:
       - { series: 'hansom_http_request_duration_seconds_bucket{job="hansom",path="/x",le="+Inf"}', values: 0+100x480 }
       - { series: 'hansom_sockets_open{job="hansom",instance="a"}', values: 11000x480 }
       - { series: 'hansom_streams_open{job="hansom",instance="a",kind="rider"}', values: 3000x480 }
-      - { series: 'hansom_shells{job="hansom",kind="booking"}', values: 40x430 200x50 }
+      - { series: 'hansom_actors{job="hansom",kind="dispatch"}', values: 40x430 200x50 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="1.0"}', values: 0+90x480 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="5.0"}', values: 0+100x480 }
       - { series: 'hansom_dispatch_decision_seconds_bucket{job="hansom",le="+Inf"}', values: 0+100x480 }
@@ -172,6 +173,7 @@ tests:
       - { series: 'hansom_trips_open_seconds{job="hansom",instance="a"}', values: 30000x480 }
       # A node that does not come up.
       - { series: 'process_start_time_seconds{job="hansom",instance="c"}', values: -9000x420 -8000x10 -7000x10 -6000x40 }
+      - { series: 'hansom_actor_failures_total{job="hansom",instance="a",kind="trip"}', values: 0x450 1x30 }
     promql_expr_test:
       - expr: sum by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 119m
@@ -218,6 +220,7 @@ tests:
           - { labels: '{alertname="HansomReloadFailed"}', value: 1 }
           - { labels: '{alertname="HansomRequestsSlow"}', value: 1 }
           - { labels: '{alertname="HansomRestarts"}', value: 1 }
+          - { labels: '{alertname="HansomActorFailures"}', value: 1 }
           - { labels: '{alertname="HansomSearchesPartial"}', value: 1 }
           - { labels: '{alertname="HansomSinkBehind"}', value: 1 }
           - { labels: '{alertname="HansomSinkMissing"}', value: 1 }

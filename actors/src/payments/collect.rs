@@ -1,7 +1,6 @@
 //! The steps of a charge.
 
-use super::{Pause, PaymentActor, State};
-use crate::RuntimeDeps;
+use super::{NextPoll, Processor, RetryState};
 use domain::payments::payment::share_intents;
 use domain::payments::provider::{
     Intent, IntentRef, IntentState, NewIntent, Payer, Provider, ProviderError,
@@ -15,19 +14,19 @@ use proto::record::command::{Command, Idempotency};
 use proto::record::payments::{Card, Charge, Failure, PaymentState};
 use tracing::{debug, error, warn};
 
-/// The first pauses between looks at a payment without a result, in milliseconds.
-const FIRST_PAUSES_MS: [u64; 3] = [1_000, 2_000, 4_000];
-/// The later pauses.
-const PAUSE_MS: u64 = 10_000;
-/// The pauses after [`LATER_AFTER`] looks. A failure of the provider has then left thousands of
+/// The first delays between polls of a payment without a result, in milliseconds.
+const FIRST_POLL_DELAYS_MS: [u64; 3] = [1_000, 2_000, 4_000];
+/// The later delays.
+const POLL_INTERVAL_MS: u64 = 10_000;
+/// The delays after [`FAST_POLLS`] polls. A failure of the provider has then left thousands of
 /// payments. Stripe serves a hundred requests a second, and each charge needs two.
-const PAUSE_LATER_MS: u64 = 120_000;
-/// Number of looks after which a payment waits longer: five minutes.
-const LATER_AFTER: u32 = 33;
-/// The pause while the payer authenticates. The app requests a look too, and so does the provider.
-const AUTHENTICATING_PAUSE_MS: u64 = 5 * 60 * 1_000;
+const SLOW_POLL_INTERVAL_MS: u64 = 120_000;
+/// Number of polls after which a payment waits longer: five minutes.
+const FAST_POLLS: u32 = 33;
+/// The delay while the payer authenticates. The app requests a poll too, and so does the provider.
+const AUTHENTICATION_POLL_MS: u64 = 5 * 60 * 1_000;
 /// After this time, an attempt without the payer's authentication has failed.
-const AUTHENTICATE_WITHIN_MS: u64 = 15 * 60 * 1_000;
+const AUTHENTICATION_TIMEOUT_MS: u64 = 15 * 60 * 1_000;
 
 /// A payment after the actor has done what is possible now.
 #[derive(Debug)]
@@ -35,41 +34,41 @@ pub(super) struct Progress {
     pub(super) payment: Payment,
     /// The payer needs it to authenticate.
     pub(super) client_secret: Option<String>,
-    pub(super) pause: Pause,
+    pub(super) next_poll: NextPoll,
 }
 
 impl Progress {
     fn done(payment: Payment) -> Self {
-        Self { payment, client_secret: None, pause: None }
+        Self { payment, client_secret: None, next_poll: None }
     }
 }
 
 /// Why the actor cannot continue now.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub(super) enum StepError {
     /// The ledger did not store or read a record.
     Ledger(Refusal),
     /// The provider did not do what was requested.
     Provider(ProviderError),
 }
 
-impl From<Refusal> for Stop {
+impl From<Refusal> for StepError {
     fn from(refusal: Refusal) -> Self {
         Self::Ledger(refusal)
     }
 }
 
-impl From<ProviderError> for Stop {
+impl From<ProviderError> for StepError {
     fn from(error: ProviderError) -> Self {
         Self::Provider(error)
     }
 }
 
-impl From<Stop> for Refusal {
-    fn from(stop: Stop) -> Self {
+impl From<StepError> for Refusal {
+    fn from(stop: StepError) -> Self {
         match stop {
-            Stop::Ledger(refusal) => refusal,
-            Stop::Provider(error) => {
+            StepError::Ledger(refusal) => refusal,
+            StepError::Provider(error) => {
                 let detail = format!("{error}; send the request again to see the result");
                 Self::new(Code::Retry, detail)
             }
@@ -83,13 +82,13 @@ pub(super) fn intent_of(payment: &Payment) -> Option<IntentRef> {
     Some(IntentRef { provider, intent: payment.intent.clone()? })
 }
 
-impl State {
-    /// Returns the pause after another call without a result.
-    pub(super) fn next_pause(&mut self) -> u64 {
-        let pause = usize::try_from(self.looks).ok().and_then(|n| FIRST_PAUSES_MS.get(n));
-        let later = if self.looks < LATER_AFTER { PAUSE_MS } else { PAUSE_LATER_MS };
-        self.looks = self.looks.saturating_add(1);
-        pause.copied().unwrap_or(later)
+impl RetryState {
+    /// Returns the delay after another call without a result.
+    pub(super) fn next_delay_ms(&mut self) -> u64 {
+        let next_poll = usize::try_from(self.polls).ok().and_then(|n| FIRST_POLL_DELAYS_MS.get(n));
+        let later = if self.polls < FAST_POLLS { POLL_INTERVAL_MS } else { SLOW_POLL_INTERVAL_MS };
+        self.polls = self.polls.saturating_add(1);
+        next_poll.copied().unwrap_or(later)
     }
 
     /// Returns the idempotency key of a request. A provider may repeat a stored 5xx response for
@@ -108,7 +107,7 @@ impl State {
     }
 
     /// Notes the result of the request with that key.
-    pub(super) fn keyed<T>(
+    pub(super) fn record_result<T>(
         &mut self,
         result: Result<T, ProviderError>,
     ) -> Result<T, ProviderError> {
@@ -118,17 +117,21 @@ impl State {
         result
     }
 
-    /// Returns the pause after an error of the provider, or the reason if the provider has refused
+    /// Returns the delay after an error of the provider, or the reason if the provider has refused
     /// the request for good. If the settings lack the provider, the log names the payment, because
     /// only an operator can help.
-    pub(super) fn note(&mut self, payment: &Payment, error: ProviderError) -> Result<u64, String> {
+    pub(super) fn on_error(
+        &mut self,
+        payment: &Payment,
+        error: ProviderError,
+    ) -> Result<u64, String> {
         match error {
             ProviderError::Refused(why) => return Err(why),
             ProviderError::TooSmall => return Err(error.to_string()),
             ProviderError::Missing if !self.is_reported => {
                 self.is_reported = true;
                 let provider = payment.card.as_ref().map(|card| card.provider.as_str());
-                error!(payment = %payment.id, provider, %error, "a payment or its refund waits");
+                error!(payment = %payment.id, provider, %error, "payment blocked: provider is not configured");
             }
             ProviderError::Failed(_)
             | ProviderError::Lost(_)
@@ -136,49 +139,55 @@ impl State {
             | ProviderError::Unavailable(_)
             | ProviderError::Missing => {}
         }
-        Ok(self.next_pause())
+        Ok(self.next_delay_ms())
     }
 }
 
-impl PaymentActor {
+impl Processor {
     /// Charges the card of a payment under way, as far as that is possible now.
     pub(super) async fn collect(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         payment: Payment,
     ) -> Result<Progress, Refusal> {
-        self.runtime.0.payments.note_open(&payment);
+        self.in_flight.track(&payment);
         let attempt = payment.attempt;
         let error = match self.charge(state, payment.clone()).await {
             Ok(progress) => return Ok(progress),
-            Err(Stop::Ledger(refusal)) => return Err(refusal),
-            Err(Stop::Provider(error)) => error,
+            Err(StepError::Ledger(refusal)) => return Err(refusal),
+            Err(StepError::Provider(error)) => error,
         };
         if error == ProviderError::TooSmall && payment.intent.is_none() {
             // The rider has done nothing wrong, and no card could ever pay it.
             let minor = payment.total_minor;
-            warn!(payment = %self.id, minor, "an amount below the provider's minimum is written off");
+            warn!(payment = %self.id, minor, "wrote off payment: below the provider's minimum");
             let command = Command::WriteOff { payment: self.id, intent: None };
-            return self.runtime.propose_payment(self.id, None, command).await.map(Progress::done);
+            return self.store.propose_payment(self.id, None, command).await.map(Progress::done);
         }
-        debug!(payment = %self.id, %error, "a payment has no result yet");
-        match state.note(&payment, error) {
-            Ok(pause_ms) => Ok(Progress { payment, client_secret: None, pause: Some(pause_ms) }),
+        debug!(payment = %self.id, %error, "payment provider call failed");
+        match state.on_error(&payment, error) {
+            Ok(delay_ms) => {
+                Ok(Progress { payment, client_secret: None, next_poll: Some(delay_ms) })
+            }
             Err(why) => {
-                error!(payment = %self.id, why, "the provider refuses a payment");
+                error!(payment = %self.id, why, "payment rejected by provider");
                 let why = Failure::ProviderRefused;
                 self.settle(Charge::Failed { attempt, why }).await.map(Progress::done)
             }
         }
     }
 
-    async fn charge(&self, state: &mut State, payment: Payment) -> Result<Progress, Stop> {
+    async fn charge(
+        &self,
+        state: &mut RetryState,
+        payment: Payment,
+    ) -> Result<Progress, StepError> {
         let attempt = payment.attempt;
         let Some(card) = payment.card.clone() else {
             let why = Failure::CardMissing;
             return Ok(Progress::done(self.settle(Charge::Failed { attempt, why }).await?));
         };
-        let (payment, mut intent) = self.committed(state, payment, card).await?;
+        let (payment, mut intent) = self.ensure_intent(state, payment, card).await?;
         if intent.state == IntentState::Ready
             && let Some(committed) = intent_of(&payment)
         {
@@ -191,17 +200,17 @@ impl PaymentActor {
             IntentState::Succeeded => Charge::Paid,
             IntentState::Declined(why) => Charge::Failed { attempt, why },
             IntentState::Authenticating { client_secret } => {
-                let now = self.runtime.deps().clock.wall();
-                if now.since(payment.tried_at) <= AUTHENTICATE_WITHIN_MS {
+                let now = self.env.clock.wall();
+                if now.since(payment.tried_at) <= AUTHENTICATION_TIMEOUT_MS {
                     let client_secret = Some(client_secret);
-                    let pause = Some(AUTHENTICATING_PAUSE_MS);
-                    return Ok(Progress { payment, client_secret, pause });
+                    let next_poll = Some(AUTHENTICATION_POLL_MS);
+                    return Ok(Progress { payment, client_secret, next_poll });
                 }
                 Charge::Failed { attempt, why: Failure::AuthenticationRequired }
             }
             IntentState::Ready | IntentState::Processing | IntentState::Cancelled => {
-                let pause = Some(state.next_pause());
-                return Ok(Progress { payment, client_secret: None, pause });
+                let next_poll = Some(state.next_delay_ms());
+                return Ok(Progress { payment, client_secret: None, next_poll });
             }
         };
         Ok(Progress::done(self.settle(result).await?))
@@ -209,12 +218,12 @@ impl PaymentActor {
 
     /// Returns the payment with its committed intent. Creates one if there is none, or if it was
     /// cancelled.
-    async fn committed(
+    async fn ensure_intent(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         payment: Payment,
         card: Card,
-    ) -> Result<(Payment, Intent), Stop> {
+    ) -> Result<(Payment, Intent), StepError> {
         let mut replaces = None;
         if let Some(committed) = intent_of(&payment) {
             let intent = self.call(|provider| provider.look_up(committed)).await?;
@@ -227,17 +236,16 @@ impl PaymentActor {
         // With the same key, the provider would return the cancelled one again.
         let after = replaces.iter().map(|old| format!("-after-{old}")).collect::<String>();
         let mut key = state.key(&format!("{}-{attempt}{after}", self.id));
-        let deps = self.runtime.deps();
-        let confirms_early = deps.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
+        let confirms_early = self.env.seeded_bugs.has(SeededBug::ConfirmBeforeCommit);
         if confirms_early {
-            key = format!("{key}-{}", deps.rng.random());
+            key = format!("{key}-{}", self.env.rng.random());
         }
         let new = NewIntent { payment: self.id, key, minor, currency, card: card.clone() };
         let created = match self.lost_intent(&new).await? {
             Some(found) => found,
             None => {
                 self.may_move_money()?;
-                state.keyed(self.call(|provider| provider.create(new)).await)?
+                state.record_result(self.call(|provider| provider.create(new)).await)?
             }
         };
         let reference = created.reference.clone();
@@ -247,7 +255,7 @@ impl PaymentActor {
         }
         let payment = self.id;
         let command = Command::SetIntent { payment, intent: reference.clone(), replaces };
-        let payment = self.runtime.propose_payment(payment, None, command).await?;
+        let payment = self.store.propose_payment(payment, None, command).await?;
         match intent_of(&payment) {
             // Another leader was faster. The new intent is never confirmed.
             Some(committed) if committed.intent != reference => {
@@ -261,7 +269,7 @@ impl PaymentActor {
     /// Returns the intent that the cluster created for a payment before it was restored, and has forgotten.
     /// The provider forgets idempotency keys after a day, so a new intent could charge the rider again.
     async fn lost_intent(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
-        if (self.runtime.deps().recovered_at)() < Some(self.id.trip().created_at()) {
+        if (self.recovered_at)() < Some(self.id.trip().created_at()) {
             return Ok(None);
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;
@@ -270,7 +278,7 @@ impl PaymentActor {
 
     /// Fails while an operator has payments off. The payment or refund then waits.
     pub(super) fn may_move_money(&self) -> Result<(), ProviderError> {
-        match self.runtime.are_payments_off() {
+        match self.env.are_payments_off() {
             true => Err(ProviderError::Unavailable("payments are off".to_owned())),
             false => Ok(()),
         }
@@ -278,41 +286,43 @@ impl PaymentActor {
 
     async fn settle(&self, result: Charge) -> Result<Payment, Refusal> {
         let command = Command::SettlePayment { payment: self.id, result };
-        let payment = self.runtime.propose_payment(self.id, None, command).await?;
+        let payment = self.store.propose_payment(self.id, None, command).await?;
+        debug!(state = ?payment.state, "payment state changed");
         if payment.state == PaymentState::Paid {
-            self.runtime.send_outbox(payment.payer);
+            self.outbox.flush(payment.payer);
         }
         Ok(payment)
     }
 
-    /// Calls the provider, once one of the places for calls is free.
+    /// Calls the provider, within the limit on concurrent calls.
     pub(super) async fn call<'a, T>(
         &'a self,
         call: impl FnOnce(&'a dyn Provider) -> BoxFuture<'a, Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
-        let RuntimeDeps { provider, .. } = self.runtime.deps();
-        self.runtime.0.payments.call(call(&**provider)).await
+        let response = call(&*self.provider);
+        let _permit = self.in_flight.calls.acquire().await; // The semaphore is never closed.
+        response.await
     }
 
     /// Queries the provider for the state of the payment or its refund, and stores it.
-    pub(super) async fn look_up(&self, state: &mut State) -> Result<Progress, Refusal> {
-        let payment = self.runtime.payment(self.id).await?;
+    pub(super) async fn look_up(&self, state: &mut RetryState) -> Result<Progress, Refusal> {
+        let payment = self.store.payment(self.id).await?;
         match payment.state {
             PaymentState::Processing => self.collect(state, payment).await,
             PaymentState::Failed(_) => Ok(self.look_up_failed(payment).await?),
             PaymentState::Paid => {
-                let Some(refunds) = self.runtime.refunds(self.id).await? else {
+                let Some(refunds) = self.store.refunds(self.id).await? else {
                     return Ok(Progress::done(payment));
                 };
-                let (_, pause) = self.continue_refund(state, &payment, refunds).await?;
-                Ok(Progress { payment, client_secret: None, pause })
+                let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;
+                Ok(Progress { payment, client_secret: None, next_poll })
             }
             PaymentState::WrittenOff => Ok(Progress::done(payment)),
         }
     }
 
     /// Checks whether the card was charged after all: the payer may authenticate late.
-    async fn look_up_failed(&self, payment: Payment) -> Result<Progress, Stop> {
+    async fn look_up_failed(&self, payment: Payment) -> Result<Progress, StepError> {
         let Some(committed) = intent_of(&payment) else { return Ok(Progress::done(payment)) };
         let intent = self.call(|provider| provider.look_up(committed)).await?;
         match intent.state {
@@ -328,16 +338,16 @@ impl PaymentActor {
     /// Begins the next attempt at the payer's request, unless one is under way.
     pub(super) async fn pay(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         rider: RiderId,
         idempotency: Option<Idempotency>,
     ) -> Result<Progress, Refusal> {
-        let payment = self.runtime.payment(self.id).await?;
+        let payment = self.store.payment(self.id).await?;
         if payment.payer != rider {
             return Err(Code::Unauthorized.into());
         }
         if let Some(requested) = idempotency
-            && let Some(first) = self.runtime.responded_before(rider, requested).await?
+            && let Some(first) = self.store.responded_before(rider, requested).await?
         {
             // The request has begun its attempt before, so it begins no other.
             first?;
@@ -346,11 +356,11 @@ impl PaymentActor {
         if payment.state.is_settled() {
             return Err(Code::PaymentSettled.into());
         }
-        let saved = self.runtime.rider(rider).await?.card.ok_or(Code::CardMissing)?;
+        let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
         match self.prepare(&payment, saved).await {
             Ok(Prepared::Ready { cancelled }) => {
                 let command = Command::PayAgain { payment: self.id, cancelled };
-                let payment = self.runtime.propose_payment(self.id, idempotency, command).await?;
+                let payment = self.store.propose_payment(self.id, idempotency, command).await?;
                 match payment.state {
                     PaymentState::Processing => self.collect(state, payment).await,
                     PaymentState::Failed(_) | PaymentState::Paid | PaymentState::WrittenOff => {
@@ -359,8 +369,8 @@ impl PaymentActor {
                 }
             }
             Ok(Prepared::UnderWay) => self.look_up(state).await,
-            Err(Stop::Provider(ProviderError::Refused(why))) => {
-                error!(payment = %self.id, why, "the provider refuses another attempt");
+            Err(StepError::Provider(ProviderError::Refused(why))) => {
+                error!(payment = %self.id, why, "payment retry rejected by provider");
                 Ok(Progress::done(payment))
             }
             Err(stop) => Err(stop.into()),
@@ -369,7 +379,7 @@ impl PaymentActor {
 
     /// Gives the saved card to the intent, which clears the old decline. So a later look-up can
     /// tell an old decline from a new one.
-    async fn prepare(&self, payment: &Payment, saved: Card) -> Result<Prepared, Stop> {
+    async fn prepare(&self, payment: &Payment, saved: Card) -> Result<Prepared, StepError> {
         let is_under_way = payment.state == PaymentState::Processing;
         let Some(committed) = intent_of(payment) else {
             return Ok(match is_under_way {
@@ -409,10 +419,10 @@ impl PaymentActor {
     /// Cancels the intent, so that the card can't be charged any more, and gives up the amount.
     pub(super) async fn write_off(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         idempotency: Option<Idempotency>,
     ) -> Result<Progress, Refusal> {
-        let payment = self.runtime.payment(self.id).await?;
+        let payment = self.store.payment(self.id).await?;
         match payment.state {
             PaymentState::Paid => return Err(Code::PaymentSettled.into()),
             PaymentState::WrittenOff => return Ok(Progress::done(payment)),
@@ -420,7 +430,7 @@ impl PaymentActor {
         }
         if let Some(committed) = intent_of(&payment) {
             let left = self.call(|provider| provider.cancel(committed)).await;
-            let left = left.map_err(|error| Refusal::from(Stop::Provider(error)))?;
+            let left = left.map_err(|error| Refusal::from(StepError::Provider(error)))?;
             if left.state != IntentState::Cancelled {
                 // The card was charged, or is being charged at this moment.
                 let progress = self.look_up(state).await?;
@@ -435,7 +445,7 @@ impl PaymentActor {
             }
         }
         let command = Command::WriteOff { payment: self.id, intent: payment.intent };
-        let payment = self.runtime.propose_payment(self.id, idempotency, command).await?;
+        let payment = self.store.propose_payment(self.id, idempotency, command).await?;
         Ok(Progress::done(payment))
     }
 }

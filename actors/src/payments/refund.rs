@@ -1,9 +1,9 @@
 //! The steps of a refund. The record says which refund is under way, so a new leader looks for that
 //! one before it repeats the request.
 
-use super::collect::{Stop, intent_of};
-use super::{Pause, PaymentActor, RESPONSE_WITHIN, State};
-use crate::registry::Reply;
+use super::collect::{StepError, intent_of};
+use super::{NextPoll, Processor, RESPONSE_TIMEOUT, RetryState};
+use crate::supervisor::Reply;
 use domain::payments::payment::{corrected, no_refunds, settle_refund};
 use domain::payments::provider::{NewRefund, ProviderError};
 use domain::seeded_bugs::SeededBug;
@@ -13,18 +13,18 @@ use proto::record::payments::{PaymentState, RefundState};
 use proto::record::{Payment, Refunds};
 use std::pin::pin;
 use tokio::time::timeout;
-use tracing::{error, warn};
+use tracing::{debug, error, warn};
 
-impl PaymentActor {
+impl Processor {
     /// Refunds an amount, and sends the result to the caller. If the provider takes long, the
     /// caller gets the refund under way.
     pub(super) async fn respond_to_refund(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
         reply: Reply<Refunds>,
-    ) -> Pause {
+    ) -> NextPoll {
         let (payment, started) = match self.start_refund(minor, idempotency).await {
             Ok(started) => started,
             Err(refusal) => {
@@ -33,16 +33,16 @@ impl PaymentActor {
             }
         };
         let mut work = pin!(self.continue_refund(state, &payment, started));
-        let Ok(done) = timeout(RESPONSE_WITHIN, &mut work).await else {
+        let Ok(done) = timeout(RESPONSE_TIMEOUT, &mut work).await else {
             let _caller_gone = reply.send(Ok(started));
             return work.await.ok()?.1;
         };
-        let (response, pause) = match done {
-            Ok((refunds, pause)) => (Ok(refunds), pause),
+        let (response, next_poll) = match done {
+            Ok((refunds, next_poll)) => (Ok(refunds), next_poll),
             Err(refusal) => (Err(refusal), None),
         };
         let _caller_gone = reply.send(response);
-        pause
+        next_poll
     }
 
     /// Commits that a refund is under way. A repeated request gets the state of its first refund,
@@ -52,10 +52,10 @@ impl PaymentActor {
         minor: Option<u64>,
         idempotency: Option<Idempotency>,
     ) -> Result<(Payment, Refunds), Refusal> {
-        let payment = self.runtime.payment(self.id).await?;
+        let payment = self.store.payment(self.id).await?;
         let command = Command::StartRefund { payment: Box::new(payment.clone()), minor };
-        let started = self.runtime.propose::<Refunds>(idempotency, command).await?;
-        let last = self.runtime.refunds(self.id).await?.unwrap_or(started);
+        let started = self.store.propose::<Refunds>(idempotency, command).await?;
+        let last = self.store.refunds(self.id).await?.unwrap_or(started);
         let own = match last.number == started.number {
             true => last,
             false if payment.card.is_none() => started,
@@ -74,7 +74,7 @@ impl PaymentActor {
         let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
         let number = started.number;
         let known = self.call(|provider| provider.look_up_refund(intent, self.id, number)).await;
-        let known = known.map_err(|error| Refusal::from(Stop::Provider(error)))?;
+        let known = known.map_err(|error| Refusal::from(StepError::Provider(error)))?;
         let mut own = started;
         // A later refund starts only after the result of this one. So a refund that the provider
         // does not have was refused.
@@ -88,17 +88,17 @@ impl PaymentActor {
     pub(super) async fn audit(&self, payment: &Payment) -> Result<(), Refusal> {
         let intent = intent_of(payment).filter(|_| payment.state == PaymentState::Paid);
         let Some(intent) = intent else { return Ok(()) };
-        let known = self.runtime.refunds(self.id).await?.unwrap_or_else(|| no_refunds(payment));
+        let known = self.store.refunds(self.id).await?.unwrap_or_else(|| no_refunds(payment));
         let returned = match self.call(|provider| provider.returned(intent)).await {
             Ok(returned) => returned,
             // The account is closed, so nothing changes there any more.
             Err(ProviderError::Refused(_)) => return Ok(()),
-            Err(error) => return Err(Stop::Provider(error).into()),
+            Err(error) => return Err(StepError::Provider(error).into()),
         };
         if corrected(known, &known, returned) != known {
-            warn!(payment = %self.id, ?returned, "the provider has other refunds or disputes");
+            warn!(payment = %self.id, ?returned, "correcting refunds and disputes to match the provider");
             let command = Command::CorrectRefunds { known, returned };
-            self.runtime.propose::<Refunds>(None, command).await?;
+            self.store.propose::<Refunds>(None, command).await?;
         }
         Ok(())
     }
@@ -106,46 +106,46 @@ impl PaymentActor {
     /// Continues a refund under way, as far as that is possible now.
     pub(super) async fn continue_refund(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         payment: &Payment,
         refunds: Refunds,
-    ) -> Result<(Refunds, Pause), Refusal> {
+    ) -> Result<(Refunds, NextPoll), Refusal> {
         if refunds.state != RefundState::Processing {
             return Ok((refunds, None));
         }
         let decided = match self.refund(state, payment, &refunds).await {
             Ok(decided) => decided,
-            Err(Stop::Ledger(refusal)) => return Err(refusal),
-            Err(Stop::Provider(error)) => match state.note(payment, error) {
-                Ok(pause_ms) => return Ok((refunds, Some(pause_ms))),
+            Err(StepError::Ledger(refusal)) => return Err(refusal),
+            Err(StepError::Provider(error)) => match state.on_error(payment, error) {
+                Ok(delay_ms) => return Ok((refunds, Some(delay_ms))),
                 Err(why) => {
-                    error!(payment = %self.id, why, "the provider refuses a refund");
+                    error!(payment = %self.id, why, "refund rejected by provider");
                     RefundState::Refused
                 }
             },
         };
         let refunded = match decided {
-            RefundState::Processing => return Ok((refunds, Some(state.next_pause()))),
+            RefundState::Processing => return Ok((refunds, Some(state.next_delay_ms()))),
             RefundState::Refunded => true,
             RefundState::Refused => false,
         };
         let Refunds { number, .. } = refunds;
+        debug!(number, refunded, "provider decided on refund");
         let command = Command::SettleRefund { payment: self.id, number, refunded };
-        Ok((self.runtime.propose::<Refunds>(None, command).await?, None))
+        Ok((self.store.propose::<Refunds>(None, command).await?, None))
     }
 
     async fn refund(
         &self,
-        state: &mut State,
+        state: &mut RetryState,
         payment: &Payment,
         refunds: &Refunds,
-    ) -> Result<RefundState, Stop> {
+    ) -> Result<RefundState, StepError> {
         let intent = intent_of(payment).ok_or(Refusal::from(Code::PaymentNotFound))?;
         let Refunds { number, minor, currency, .. } = *refunds;
         let mut key = state.key(&format!("{}-refund-{number}", self.id));
-        let deps = self.runtime.deps();
-        if deps.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
-            key = format!("{key}-{}", deps.rng.random());
+        if self.env.seeded_bugs.has(SeededBug::RefundWithoutLookUp) {
+            key = format!("{key}-{}", self.env.rng.random());
         } else {
             let of = intent.clone();
             let known = self.call(|provider| provider.look_up_refund(of, self.id, number)).await?;
@@ -155,6 +155,6 @@ impl PaymentActor {
         }
         self.may_move_money()?;
         let new = NewRefund { intent, payment: self.id, number, key, minor, currency };
-        Ok(state.keyed(self.call(|provider| provider.refund(new)).await)?)
+        Ok(state.record_result(self.call(|provider| provider.refund(new)).await)?)
     }
 }

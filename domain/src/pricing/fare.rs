@@ -377,7 +377,7 @@ const fn round_trip_fare(fare: Fare) -> Fare {
 }
 
 /// Returns true if a car is at a place.
-pub(crate) fn is_at(place: Point, car: Point) -> bool {
+pub fn is_at(place: Point, car: Point) -> bool {
     meter::distance_mm(place, car) <= ARRIVAL_RADIUS_MM
 }
 

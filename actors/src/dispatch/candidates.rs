@@ -1,0 +1,286 @@
+//! Candidates for one booking: the drivers whom the owners of the cells find, or the next drivers
+//! of a queue zone, each with an estimated pickup time. A quote gets its pickup time from the same search and the same
+//! rule.
+
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::load_shedding::LoadShedder;
+use crate::peers::Peers;
+use crate::queue;
+use crate::stages::Part;
+use crate::store::Store;
+use crate::supply::replicas::ReadPreference;
+use crate::supply::search::{NearbyQuery, NearbyResult, Searcher};
+use domain::geo::{blurred, distance_m};
+use domain::load_shedding::Work;
+use domain::matching::advice::CallLimiter;
+use domain::matching::dispatch;
+use domain::matching::dispatch::{
+    CANDIDATES_MAX, Findings, Prospect, SEARCH_RADII_M, WIDEST_M, cost,
+};
+use domain::matching::reassign::CheckResult;
+use domain::policy::Policy;
+use futures_util::future::join;
+use parking_lot::Mutex;
+use proto::record::matching::explain::SearchedNode;
+use proto::record::positions::cell::{Crowd, Demand, StatusFilter};
+use proto::record::rides::booking::Need;
+use proto::record::{Booking, TripState};
+use proto::rpc::{Found, LastPosition, Search};
+use proto::{DriverId, Point, Scope, TripId};
+use std::sync::Arc;
+
+/// Number of drivers in a search for a better one: those next to the pickup, some of whom were asked before.
+const REASSIGN_CANDIDATES: u16 = 16;
+
+/// Number of drivers in the first search for a quote. Only the best one counts.
+const QUOTE_CANDIDATES: u16 = 8;
+
+/// One search of a booking.
+pub(super) struct BookingSearch {
+    /// Its post for the demand boards.
+    pub(super) demand: Demand,
+    /// In metres. In a far search, it exceeds the radius of the post.
+    pub(super) radius_m: u32,
+    /// The drivers that a queue must skip.
+    pub(super) passed_over: Vec<DriverId>,
+    pub(super) is_late: bool,
+}
+
+/// Which cars to search for, and where.
+#[derive(Clone, Copy)]
+struct CarQuery {
+    scope: Scope,
+    need: Need,
+    pickup: Point,
+    radius_m: u32,
+    max: u16,
+}
+
+/// Finds the candidates for bookings and quotes.
+pub struct Matcher {
+    pub(crate) env: Arc<Env>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) searcher: Arc<Searcher>,
+    pub(crate) shedder: Arc<LoadShedder>,
+    pub(super) advice_calls: Mutex<CallLimiter>,
+}
+
+impl Matcher {
+    pub(crate) fn new(
+        infra: &Infra,
+        searcher: &Arc<Searcher>,
+        shedder: &Arc<LoadShedder>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            env: infra.env.clone(),
+            store: infra.store.clone(),
+            peers: infra.peers.clone(),
+            searcher: searcher.clone(),
+            shedder: shedder.clone(),
+            advice_calls: Mutex::default(),
+        })
+    }
+
+    /// Returns candidates for a booking with this policy, and puts the booking on the boards that
+    /// are searched.
+    pub(super) async fn candidates(&self, policy: &Policy, search: BookingSearch) -> Findings {
+        let began_us = self.env.stage_begins();
+        let BookingSearch { demand, radius_m, passed_over, is_late } = search;
+        let Demand { booking, pickup, need, age_ms, .. } = demand;
+        let scope = self.env.scope_of(booking.slot());
+        let max = dispatch::candidates_max(policy, radius_m);
+        let wanted = CarQuery { scope, need, pickup, radius_m, max };
+        let turn = queue::request_turn(&self.peers, scope, policy, &demand, passed_over);
+        let ((mut nearby, requested), turn) =
+            join(self.search_cells(policy, wanted, Some(demand)), turn).await;
+        let queued = queue::apply_queue_order(policy, scope, turn, is_late, &mut nearby);
+        let estimates_us = self.env.stage_begins();
+        let findings = Findings { requested, ..self.estimate(policy, wanted, nearby, queued) };
+        self.env.stage_ended(booking, Part::Estimate { age_ms }, estimates_us, "OK");
+        let outcome = if findings.partial { "PARTIAL" } else { "OK" };
+        self.env.stage_ended(booking, Part::Search { age_ms }, began_us, outcome);
+        findings
+    }
+
+    /// Returns when the driver whom a new booking would ask first could be at its pickup, in seconds. `None` if the
+    /// booking would find none.
+    ///
+    /// Any rider may ask for this, and exact times from several places would reveal where a car is. So positions are
+    /// [`blurred`], and the time of a shared car is in whole minutes.
+    pub async fn pickup_s(
+        &self,
+        policy: &Policy,
+        need: Need,
+        (pickup, dropoff): (Point, Point),
+    ) -> Option<u32> {
+        let scope = self.env.policy.load().cities().scope(need.city);
+        let wait_max_ms = cost::within_ms(policy, 0).min(policy.pickup_cap_ms.into());
+        let mut shared = self
+            .searcher
+            .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, ReadPreference::Local)
+            .await;
+        for car in &mut shared {
+            car.eta_ms = car.eta_ms.next_multiple_of(60_000).min(wait_max_ms);
+        }
+        // The second of these contains all that any search of the booking would find.
+        let searches = [
+            (2, SEARCH_RADII_M[1], QUOTE_CANDIDATES),
+            (3, dispatch::far_radius_m(policy), CANDIDATES_MAX),
+        ];
+        for (attempt, radius_m, max) in searches {
+            let is_shed = radius_m > WIDEST_M
+                && !self.shedder.overload().admits(self.env.clock.mono(), Work::RepeatedSearch);
+            let radius_m = if is_shed { WIDEST_M } else { radius_m };
+            let wanted = CarQuery { scope, need, pickup, radius_m, max };
+            let (mut nearby, _) = self.search_cells(policy, wanted, None).await;
+            let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
+            let queued = queue::apply_queue_order(policy, scope, turn, false, &mut nearby);
+            nearby.candidates.iter_mut().for_each(|car| car.point = blurred(car.point));
+            let mut findings = self.estimate(policy, wanted, nearby, queued);
+            // The time that a ride still takes reveals no place, so only the way from its end is blurred.
+            for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
+                let end = blurred(car.candidate.point);
+                car.eta_ms = self.env.eta.of(need.city).to_one(policy, &[end], pickup)[0];
+            }
+            findings.candidates.extend(&shared);
+            if let Some(best) = dispatch::first_choice(policy, attempt, findings) {
+                return Some(best.eta_s);
+            }
+        }
+        None
+    }
+
+    /// Returns how long a booking's driver still takes, and which free drivers are nearer to the
+    /// pickup. If the booking gets a request to yield, the free drivers may be as far away as any
+    /// search goes. The trip is then read first, because an actor that only got the request has not
+    /// received whether the driver has arrived.
+    pub(super) async fn alternatives(
+        &self,
+        (driver, trip): (DriverId, TripId),
+        booking: &Booking,
+        yields: bool,
+    ) -> Option<CheckResult> {
+        if yields && self.store.trip(trip).await.ok()?.state != TripState::Assigned {
+            return None;
+        }
+        let Env { policy, eta, clock, .. } = &*self.env;
+        let policy = policy.load().of(booking);
+        let pickup = booking.pickup.point;
+        let LastPosition { point, .. } = self.peers.last_position(driver).await?;
+        let eta = eta.of(booking.need.city);
+        let left_ms = eta.to_one(&policy, &[point], pickup)[0];
+        let scope = self.env.scope_of(booking.id.slot());
+        let wanted = NearbyQuery {
+            center: pickup,
+            radius_m: if yields { WIDEST_M } else { distance_m(pickup, point).clamp(1, WIDEST_M) },
+            need: Some(booking.need),
+            seek: StatusFilter::Free,
+            max: if yields { CANDIDATES_MAX } else { REASSIGN_CANDIDATES },
+            fresh_ms: None,
+            within_ms: 0,
+            scope,
+        };
+        let mut near = self.searcher.nearby_at_owners(wanted).await.candidates;
+        // Drivers in a queue zone are offered in queue order.
+        near.retain(|car| policy.queue_zones.at(scope, car.point).is_none());
+        let places: Vec<Point> = near.iter().map(|car| car.point).collect();
+        let etas_ms = eta.to_one(&policy, &places, pickup);
+        let now = clock.wall();
+        let near = near.into_iter().zip(etas_ms);
+        let near = near.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
+        let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
+        Some(CheckResult { left_ms, within_ms: cost::within_ms(&policy, age_ms), near })
+    }
+
+    /// Queries the owners of the cells, and returns their cars and what each one was asked. A far search queries all
+    /// nodes of the ring.
+    async fn search_cells(
+        &self,
+        policy: &Policy,
+        wanted: CarQuery,
+        post: Option<Demand>,
+    ) -> (NearbyResult, Vec<SearchedNode>) {
+        let CarQuery { scope, need, pickup, radius_m, max } = wanted;
+        let (me, placement) = (self.env.node, self.searcher.topology.placement());
+        // The drivers who wait in a queue nearby are removed from the result.
+        let max = queue::search_limit(policy, scope, (pickup, radius_m), max);
+        let request = Search {
+            node: me,
+            center: pickup,
+            radius_m,
+            need: Some(need),
+            seek: StatusFilter::Free,
+            max,
+            fresh_ms: policy.fresh_ms,
+            ending_m: cost::ending_m(policy, None, Crowd::default()),
+            post,
+            ring_keys: Vec::new(),
+            copies: false,
+            scope,
+        };
+        // Only an owner can take a demand.
+        let prefer = if post.is_some() { ReadPreference::Owner } else { ReadPreference::Local };
+        let mut owners = placement.sources_within(pickup, radius_m.min(WIDEST_M), prefer);
+        if radius_m > WIDEST_M {
+            for member in placement.view.members().iter().filter(|member| member.weight > 0) {
+                owners.entry(member.id).or_default();
+            }
+        }
+        let responses = self.searcher.query_owners(request, owners).await;
+        let requested = responses.iter().map(|(node, ring_keys, response)| SearchedNode {
+            node: *node,
+            ring_keys: ring_keys.clone(),
+            hops: u8::from(*node != me),
+            found: response
+                .as_ref()
+                .and_then(|response| response.as_ref().ok())
+                .map(candidate_count),
+        });
+        let requested = requested.collect();
+        (self.searcher.merged(responses.into_iter().map(|(.., response)| response), max), requested)
+    }
+
+    /// Adds driving times to the result of a search. `queued` is true if a queue has named its drivers.
+    fn estimate(
+        &self,
+        policy: &Policy,
+        wanted: CarQuery,
+        nearby: NearbyResult,
+        queued: bool,
+    ) -> Findings {
+        let CarQuery { scope, need, pickup, radius_m, max } = wanted;
+        let NearbyResult { mut candidates, mut ending, waiting, partial, dropped, crowd, .. } =
+            nearby;
+        candidates.truncate(max.into());
+        let places: Vec<Point> = candidates.iter().map(|candidate| candidate.point).collect();
+        let etas_ms = self.env.eta.of(need.city).to_one(policy, &places, pickup);
+        // Each ending ride costs a route, which a near free car makes unnecessary. If that car is not to be had, the
+        // booking goes on to the widest radius.
+        let nearest_ms = etas_ms.iter().copied().min().filter(|_| radius_m < WIDEST_M);
+        let ending_m = cost::ending_m(policy, nearest_ms, crowd);
+        let now = self.env.clock.wall();
+        let prospects = candidates.into_iter().zip(etas_ms);
+        let mut candidates: Vec<Prospect> =
+            prospects.map(|(car, eta_ms)| Prospect::free(car, eta_ms, now)).collect();
+        if !queued {
+            // Drivers who will then be in a queue zone are offered in queue order.
+            ending.retain(|it| {
+                it.left_m <= ending_m && policy.queue_zones.at(scope, it.ends).is_none()
+            });
+            candidates.extend(self.searcher.ending_prospects(
+                policy,
+                Some(need.city),
+                ending,
+                pickup,
+            ));
+        }
+        Findings { candidates, waiting, crowd, partial, requested: Vec::new(), dropped, queued }
+    }
+}
+
+/// Returns the number of drivers in an owner's response.
+fn candidate_count(found: &Found) -> u16 {
+    u16::try_from(found.candidates.len()).unwrap_or(u16::MAX)
+}

@@ -1,0 +1,138 @@
+//! An operator offers a booking to a driver of their choice. Radius, pickup cap and queue order do
+//! not matter for this offer. Otherwise it is an ordinary one: the driver is claimed, the offer is
+//! recorded, and the booking's actor sends it. The search continues meanwhile.
+//!
+//! City and vehicle of the driver are read before the offer, because another partition has them.
+
+use super::{Dispatcher, Message};
+use crate::env::Env;
+use domain::geo::distance_m;
+use domain::matching::dispatch::RankedCandidate;
+use domain::positions::unmet;
+use domain::rides::booking::{check_searching, pending};
+use domain::rides::driver::can_accept;
+use proto::code::{Code, Refusal};
+use proto::record::Booking;
+use proto::record::command::Command;
+use proto::record::rides::driver::DriverAvailability;
+use proto::rpc::{ClaimResponse, GetDriver, HoldResponse, LastPosition, OfferTo};
+use proto::{DriverId, WallMs};
+use tokio::sync::oneshot;
+
+/// The priority of an operator's claim on a driver, in milliseconds. A day exceeds what any waiting
+/// booking has.
+const PRIORITY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// Explains why the booking's record has refused an offer. Staff may offer to any driver, so that is rare.
+fn for_staff(refusal: impl Into<Refusal>) -> Refusal {
+    let refusal = refusal.into();
+    if refusal.code != Code::OfferExpired {
+        return refusal;
+    }
+    let detail = "the search has just made an offer itself, or has asked 64 drivers; try once more, or search again";
+    Refusal::new(Code::DriverBusy, detail)
+}
+
+impl Dispatcher {
+    /// Offers a booking to a driver, and waits until the offer has reached them. A repeated request
+    /// makes no other offer.
+    pub(crate) async fn offer_to(&self, request: OfferTo) -> Result<Booking, Refusal> {
+        let OfferTo { booking: id, driver, idempotency } = request;
+        let booking = self.store.booking(id).await?;
+        let now = self.env.clock.wall();
+        if let Some(requested) = idempotency
+            && let Some(first) = self.store.responded_before(booking.rider, requested).await?
+        {
+            first.map_err(for_staff)?;
+            let booking = self.store.booking(id).await?;
+            return self.send_manual_offer(booking, driver).await;
+        }
+        check_searching(&booking)?;
+        let chosen = self.check_driver(&booking, driver, now).await?;
+        match self.offers.claim(id, chosen, PRIORITY_MS, false).await {
+            Some(ClaimResponse::Granted) => {}
+            Some(ClaimResponse::Lost(_) | ClaimResponse::Busy(_)) => {
+                return Err(Code::DriverBusy.into());
+            }
+            None => {
+                let detail = "the driver's node did not respond; no offer was made";
+                return Err(Refusal::new(Code::Retry, detail));
+            }
+        }
+        let attempts = self.current_attempts(id).await;
+        let attempt = attempts.last().map_or(booking.attempt, |row| row.number).max(1);
+        let offer = self.offers.create(&booking, chosen, attempt);
+        let command = Command::OfferStart { offer: offer.clone(), attempts };
+        let offered =
+            self.offers.record(&offer, idempotency, command, || true).await.map_err(for_staff)?;
+        self.send_manual_offer(offered, driver).await
+    }
+
+    /// Sends the recorded offer to its driver. If it has ended, returns the booking as it is.
+    ///
+    /// A repeated request sends it again, which does no harm. The offer may have been committed
+    /// after its first request had given up, and then nobody has sent it.
+    async fn send_manual_offer(
+        &self,
+        offered: Booking,
+        driver: DriverId,
+    ) -> Result<Booking, Refusal> {
+        let id = offered.id;
+        let offer = pending(&offered).find(|offer| offer.driver == driver).cloned();
+        let Some(offer) = offer else { return Ok(offered) };
+        let (reply, response) = oneshot::channel();
+        let message = Message::ManualOffer(Box::new(offer), reply);
+        if !self.actors.send_if_running(id, message) {
+            // A new search sends the offers that the record has.
+            self.recover(id);
+        }
+        match response.await {
+            Ok(Some(HoldResponse::Held)) => Ok(offered),
+            Ok(Some(HoldResponse::Busy)) => Err(Code::DriverBusy.into()),
+            Ok(Some(HoldResponse::Gone) | None) | Err(_) => {
+                // The search may have ended meanwhile, or continues on another node.
+                check_searching(&self.store.booking(id).await.map_err(Refusal::after_effect)?)?;
+                let detail = "the offer is recorded, but may not have reached the driver; repeat \
+                              the request to see what became of it";
+                Err(Refusal::new(Code::Retry, detail))
+            }
+        }
+    }
+
+    /// Returns the driver as a candidate. Refused if they cannot serve the booking, or not now.
+    async fn check_driver(
+        &self,
+        booking: &Booking,
+        driver: DriverId,
+        now: WallMs,
+    ) -> Result<RankedCandidate, Refusal> {
+        if !self.env.scope_of(booking.id.slot()).owns(driver.slot()) {
+            return Err(Code::DriverNotFound.into());
+        }
+        let Env { policy, eta, .. } = &*self.env;
+        let record = self.peers.request(GetDriver { driver }).await?;
+        // A trip occupies the seats only for a while.
+        let (seats_free, boxes_free) = (record.vehicle.seats, record.vehicle.boxes);
+        let able = DriverAvailability { seats_free, boxes_free, ..record.availability() };
+        if let Some(filter) = unmet(&able, &booking.need) {
+            let detail = format!("the driver does not fit the booking: {}", filter.as_str());
+            return Err(Refusal::new(Code::DriverUnsuitable, detail));
+        }
+        can_accept(&record, now)?;
+        let seen = self.peers.last_position(driver).await;
+        let LastPosition { point, .. } = seen.ok_or(Code::DriverNotSeen)?;
+        let pickup = booking.pickup.point;
+        let eta_ms = eta.of(booking.need.city).to_one(&policy.load(), &[point], pickup)[0];
+        Ok(RankedCandidate {
+            driver,
+            rank: 0,
+            distance_m: distance_m(point, pickup),
+            eta_s: u32::try_from(eta_ms.div_ceil(1_000)).unwrap_or(u32::MAX),
+            cost_ms: i64::try_from(eta_ms).unwrap_or(i64::MAX),
+            soon: false,
+            binds: false,
+            version: record.version,
+            insertion: None,
+        })
+    }
+}

@@ -1,0 +1,386 @@
+//! The reassign actor, for a booking whose driver is on the way.
+//! It carries out what the core decides about a
+//! better driver, or about a replacement if the booking gets a request to yield its driver.
+//!
+//! It runs while the policy allows a change and the driver has not arrived, and searches once every
+//! few seconds. If the booking only gets a request to yield, it searches once. Its state is soft,
+//! except for the offer in progress, which the record contains.
+//!
+//! # Not done
+//! * After a change of its partition's leader, a booking is watched only if it had an offer in
+//!   progress.
+//! * The gain is computed when the better driver is asked, not when they accept.
+
+use super::candidates::Matcher;
+use super::offer::Offers;
+use super::{Dispatcher, RecoverTrip};
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::retry::RETRY_DELAY;
+use crate::store::Store;
+use crate::supervisor::{Actor, ActorKind, Context};
+use domain::matching::dispatch::RankedCandidate;
+use domain::matching::reassign::{Effect, Event, ReassignSearch, Start, is_protected};
+use domain::policy::Policy;
+use domain::rides::booking::{accepted, pending, reassign};
+use ledger::Partitions;
+use proto::code::Refusal;
+use proto::record::command::{Command, OfferEndCause};
+use proto::record::rides::itinerary::Company;
+use proto::record::{Booking, BookingState, Key, Offer, Trip, TripState};
+use proto::rpc::OfferNews;
+use proto::{BookingId, Code, DriverId, GroupId, MonoMs, OfferId, TripId};
+use std::sync::Arc;
+use std::time::Duration;
+use tracing::debug;
+
+/// Priority of a claim on a better driver, in milliseconds. It is below that of every booking
+/// without a driver, however long the ride that counts against it.
+const PRIORITY_MS: i64 = -24 * 60 * 60 * 1_000;
+
+pub(crate) enum Message {
+    /// Read the record and continue from it.
+    Recover,
+    /// The previous actor failed, so this one may have missed [`Message::TripAdvanced`].
+    Restarted,
+    /// The booking now has this trip, or still has it.
+    Assigned(TripId),
+    /// A trip of the booking is no longer on its way to the pickup.
+    TripAdvanced(TripId),
+    /// This driver of the booking could reach a stranded booking in time.
+    Yield(DriverId),
+    /// An event for the core.
+    Event(Event),
+    /// The driver's actor reports that an offer ended.
+    OfferEnded(OfferId, OfferNews),
+    /// The timer fired.
+    Timer,
+}
+
+impl From<Event> for Message {
+    fn from(event: Event) -> Self {
+        Self::Event(event)
+    }
+}
+
+pub(crate) struct ReassignActor {
+    id: BookingId,
+    /// `None` until the record was read.
+    running: Option<Running>,
+    offers: Offers,
+    env: Arc<Env>,
+    store: Arc<Store>,
+    matcher: Arc<Matcher>,
+    recover_trip: RecoverTrip,
+}
+
+struct Running {
+    /// The booking when the watch began.
+    booking: Booking,
+    driver: DriverId,
+    trip: TripId,
+    search: ReassignSearch,
+}
+
+impl Actor for ReassignActor {
+    type Key = BookingId;
+    type Message = Message;
+    const KIND: ActorKind = ActorKind::Reassign;
+    const ON_RESTART: Option<Message> = Some(Message::Restarted);
+
+    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
+        match message {
+            Message::Recover => self.recover(ctx, None).await,
+            Message::Restarted => {
+                self.recover(ctx, None).await;
+                let trip =
+                    self.running.as_ref().and_then(|it| self.store.applied(Key::Trip(it.trip)));
+                if let Some(trip) = trip.filter(|trip: &Trip| trip.state != TripState::Assigned) {
+                    ctx.send(Message::TripAdvanced(trip.id));
+                }
+            }
+            Message::Assigned(trip) => {
+                let former = self
+                    .running
+                    .as_ref()
+                    .map(|running| running.trip)
+                    .filter(|former| *former != trip);
+                if let Some(former) = former {
+                    self.env.counters.reassignments.add(1);
+                    // The old trip's driver must be released. If this message is lost, the scan for
+                    // open work finds the trip.
+                    (self.recover_trip)(former);
+                    debug!(%trip, "booking reassigned");
+                }
+                if former.is_some() || self.running.is_none() {
+                    self.recover(ctx, None).await;
+                }
+            }
+            // The end of an earlier trip does not affect the current one.
+            Message::TripAdvanced(trip)
+                if self.running.as_ref().is_some_and(|it| it.trip == trip) =>
+            {
+                let booking: Option<Booking> = self.store.applied(Key::Booking(self.id));
+                match kept(trip, booking.and_then(|booking| booking.trip)) {
+                    Some(event) => self.step(ctx, event).await,
+                    None => self.recover(ctx, None).await,
+                }
+            }
+            Message::TripAdvanced(_) => {}
+            Message::Yield(driver) if self.running.is_none() => {
+                self.recover(ctx, Some(driver)).await;
+            }
+            Message::Yield(driver)
+                if self.running.as_ref().is_some_and(|it| it.driver == driver) =>
+            {
+                self.step(ctx, Event::Yield).await;
+            }
+            Message::Yield(_) => {} // the booking has another driver by now
+            Message::Event(event) => self.step(ctx, event).await,
+            Message::OfferEnded(offer, news) => self.step(ctx, Event::News(offer, news)).await,
+            Message::Timer => self.step(ctx, Event::Tick).await,
+        }
+    }
+
+    fn booking(&self, _: &Message) -> Option<BookingId> {
+        Some(self.id)
+    }
+
+    fn partition(id: BookingId, partitions: &Partitions) -> Option<GroupId> {
+        Some(partitions.group(id.slot()))
+    }
+}
+
+impl ReassignActor {
+    pub(super) fn new(
+        infra: &Infra,
+        id: BookingId,
+        matcher: Arc<Matcher>,
+        recover_trip: RecoverTrip,
+    ) -> Self {
+        Self {
+            id,
+            running: None,
+            offers: Offers::new(infra),
+            env: infra.env.clone(),
+            store: infra.store.clone(),
+            matcher,
+            recover_trip,
+        }
+    }
+
+    /// Starts from the booking's record. `yields` is the driver that the booking is requested to
+    /// yield.
+    async fn recover(&mut self, ctx: &Context<Self>, yields: Option<DriverId>) {
+        self.running = None;
+        let booking = match self.store.booking(self.id).await {
+            Ok(booking) => booking,
+            Err(refusal) if refusal.code.retryable() && refusal.code != Code::NotOwner => {
+                return recover_later(ctx);
+            }
+            Err(_) => return ctx.stop_when_drained(),
+        };
+        let BookingState::Assigned { driver, trip, .. } = booking.state else {
+            return ctx.stop_when_drained();
+        };
+        let Env { clock, policy, .. } = &*self.env;
+        let policy = Policy::clone(&policy.load().of(&booking));
+        let (won, scope) = (accepted(&booking), self.env.scope_of(self.id.slot()));
+        let start = Start {
+            changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
+            attempt: booking.attempt,
+            passed_over: reassign::passed_over(&booking).collect(),
+            pending: pending(&booking).next().cloned(),
+            yields: yields == Some(driver),
+            driven_ms: won.map_or(0, |offer| clock.wall().since(offer.created_at)),
+            is_protected: won.is_none_or(|offer| is_protected(&policy, scope, &booking, offer)),
+        };
+        let mut effects = Vec::new();
+        debug!(%driver, "reassignment search started");
+        let search = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
+        self.running = Some(Running { booking, driver, trip, search });
+        self.perform(ctx, effects).await;
+    }
+
+    async fn step(&mut self, ctx: &Context<Self>, event: Event) {
+        let Some(running) = &mut self.running else { return };
+        let mut effects = Vec::new();
+        running.search.step(self.env.clock.mono(), event, &mut effects);
+        self.perform(ctx, effects).await;
+    }
+
+    /// Performs effects in order. Requests to other actors run in tasks.
+    async fn perform(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
+        for effect in effects {
+            let Some(running) = &self.running else { return };
+            match effect {
+                Effect::Look { yields } => self.search(ctx, running, yields),
+                Effect::Claim(candidate) => self.claim(ctx, candidate),
+                Effect::Start(candidate, attempt) => {
+                    self.record_offer(ctx, running, candidate, attempt);
+                }
+                Effect::Hold(offer) => self.send_offer(ctx, *offer),
+                Effect::EndOffer(offer, cause) => self.end_offer(ctx, offer, cause).await,
+                // If the release is lost, the offer timer of the driver's actor frees the driver.
+                Effect::Release(driver, offer) => {
+                    ctx.spawn(self.offers.clone().try_release(driver, offer))
+                }
+                Effect::WakeAt(at) => self.wake_at(ctx, at),
+                Effect::Finish => {
+                    debug!("reassignment search finished");
+                    self.running = None;
+                    ctx.stop_when_drained();
+                }
+            }
+        }
+    }
+
+    fn wake_at(&self, ctx: &Context<Self>, at: MonoMs) {
+        let wait_ms = at.since(self.env.clock.mono());
+        ctx.send_after(Duration::from_millis(wait_ms), Message::Timer);
+    }
+
+    fn search(&self, ctx: &Context<Self>, running: &Running, yields: bool) {
+        let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
+        let current = (running.driver, running.trip);
+        ctx.pipe_to_self(async move {
+            Event::Looked(matcher.alternatives(current, &booking, yields).await)
+        });
+    }
+
+    /// Claims a driver as contended, so that bookings without a driver come first.
+    fn claim(&self, ctx: &Context<Self>, candidate: RankedCandidate) {
+        let (offers, booking) = (self.offers.clone(), self.id);
+        ctx.pipe_to_self(async move {
+            let response = offers.claim(booking, candidate, PRIORITY_MS, true).await;
+            Event::Claimed(candidate.driver, response)
+        });
+    }
+
+    /// Records the offer before the driver is held.
+    fn record_offer(
+        &self,
+        ctx: &Context<Self>,
+        running: &Running,
+        candidate: RankedCandidate,
+        attempt: u16,
+    ) {
+        let offer = self.offers.create(&running.booking, candidate, attempt);
+        let policy = self.env.policy.load().of(&running.booking);
+        let max = policy.changes_max();
+        let rest_ms = policy.reassign_rest_ms;
+        let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
+        let (offers, actor) = (self.offers.clone(), ctx.clone());
+        ctx.spawn(async move {
+            let started = offers.record(&offer, None, command, || actor.is_running()).await;
+            let driver = offer.driver;
+            let started = match started {
+                Ok(_) => Event::Started(driver, Some(offer)),
+                Err(refusal) => {
+                    debug!(%refusal, "failed to start an offer to a better driver");
+                    if refusal.code.retryable() {
+                        return recover_later(&actor); // it may have been recorded
+                    }
+                    Event::Started(driver, None)
+                }
+            };
+            actor.send(started);
+        });
+    }
+
+    fn send_offer(&self, ctx: &Context<Self>, offer: Offer) {
+        let (offers, actor) = (self.offers.clone(), ctx.clone());
+        ctx.pipe_to_self(async move {
+            Event::Held(offer.id, offers.send(&offer, || actor.is_running()).await)
+        });
+    }
+
+    async fn end_offer(&self, ctx: &Context<Self>, offer: OfferId, cause: OfferEndCause) {
+        let command = Command::OfferEnd { booking: self.id, offer, fate: cause };
+        let ended: Result<Booking, Refusal> = self.store.propose::<Booking>(None, command).await;
+        if let Err(refusal) = ended {
+            debug!(%offer, %refusal, "failed to end an offer");
+            recover_later(ctx);
+        }
+    }
+}
+
+/// Returns the event for the core after a trip has moved, if its booking keeps the driver.
+///
+/// `current` is the booking's trip now. If it is another one, the driver who was asked has the
+/// booking, and a release would free them during their trip. That happens if the actor was not told
+/// of the change, because the outcome of `Assign` was unknown at first.
+fn kept(moved: TripId, current: Option<TripId>) -> Option<Event> {
+    (current == Some(moved)).then_some(Event::Kept)
+}
+
+/// Reads the record again after a pause, because the outcome of a command is unknown.
+fn recover_later(ctx: &Context<ReassignActor>) {
+    ctx.send_after(RETRY_DELAY, Message::Recover);
+}
+
+impl Dispatcher {
+    /// Starts to watch for a better driver, if the policy allows a change. Called when a trip was
+    /// created, and when its driver repeats the accept.
+    pub(crate) fn trip_assigned(&self, trip: &Trip) {
+        let message = Message::Assigned(trip.id);
+        if trip.state != TripState::Assigned {
+            return;
+        }
+        let is_private = trip.spec.company == Company::Alone && trip.pickup_at.is_none();
+        let Env { policy, clock, .. } = &*self.env;
+        let policy = policy.load();
+        // Most drivers are so near that no other can gain enough. Their bookings need no actor.
+        let may_gain = trip.spec.pickup_by.since(clock.wall()) >= policy.reassign_gain_ms.into();
+        if is_private && trip.after.is_none() && policy.reassign_max > 0 && may_gain {
+            self.reassigns.send(trip.booking, message);
+        } else {
+            self.reassigns.send_if_running(trip.booking, message);
+        }
+    }
+
+    /// Reports that a trip has moved. From the arrival at the pickup on, its booking keeps the
+    /// driver.
+    pub(crate) fn trip_advanced(&self, trip: &Trip) {
+        if trip.state != TripState::Assigned {
+            self.reassigns.send_if_running(trip.booking, Message::TripAdvanced(trip.id));
+        }
+    }
+
+    /// Requests that a booking yield its driver. Nothing happens if it has another driver by now.
+    pub(crate) fn yield_driver(&self, booking: BookingId, driver: DriverId) {
+        if self.env.policy.load().yield_ms > 0 {
+            self.reassigns.send(booking, Message::Yield(driver));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use domain::matching::dispatch::cost::{self, BookingFactors};
+    use proto::record::positions::cell::Crowd;
+
+    #[test]
+    fn a_booking_without_a_driver_comes_first_even_with_a_long_ride() {
+        let factors = BookingFactors {
+            age_ms: 0,
+            crowd: Crowd::default(),
+            attempt: 1,
+            ride_ms: 4 * 60 * 60 * 1_000,
+            origin: domain::matching::dispatch::Origin::default(),
+            stranded: false,
+            nearest_free_ms: None,
+        };
+        let policy = Policy { ride_weight_pct: 100, ..Policy::default() };
+        assert!(cost::priority_ms(&policy, factors, 0) > PRIORITY_MS);
+    }
+
+    #[test]
+    fn the_end_of_a_trip_releases_nobody_if_another_driver_has_the_booking() {
+        let [former, current] = [1, 2].map(TripId::from_raw);
+        assert_eq!(kept(former, Some(former)), Some(Event::Kept));
+        assert_eq!(kept(former, Some(current)), None);
+        assert_eq!(kept(former, None), None, "the booking must be read again");
+    }
+}

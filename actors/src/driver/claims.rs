@@ -1,0 +1,83 @@
+//! Claims on a driver: decides which of the claiming bookings gets the driver.
+
+use super::{DriverActor, Message, reply};
+use crate::supervisor::{Context, Reply};
+use domain::matching::claim;
+use domain::matching::claim::Claim;
+use proto::BookingId;
+use proto::record::Key;
+use proto::rpc::ClaimResponse;
+use std::time::Duration;
+
+impl DriverActor {
+    pub(super) fn claim(
+        &mut self,
+        ctx: &Context<Self>,
+        claim: Claim,
+        joins: Option<u64>,
+        reply: Reply<ClaimResponse>,
+    ) {
+        self.next_ticket += 1;
+        let ticket = self.next_ticket;
+        self.claimants.insert(ticket, reply);
+        let now = self.env.clock.mono();
+        if !self.is_free()
+            && let Some(driver) = self.store.applied(Key::Driver(self.id))
+        {
+            // A change may be committed after this actor has given up on it.
+            self.set_record(driver);
+        }
+        // A refused offer costs the booking a backoff, so it must learn now if its insertion is out of date.
+        let is_current = self.record.as_ref().is_some_and(|driver| joins == Some(driver.version));
+        let free = self.is_free() || is_current && self.has_room();
+        let claim = Claim { ticket, ..claim };
+        let mut effects = Vec::new();
+        self.claims.claim(now, claim, free, &self.env.policy.load(), &mut effects);
+        self.act_on_claims(ctx, effects);
+    }
+
+    /// Responds to a booking that would wait for the end of the driver's ride. If the driver has
+    /// become free since, the waiting bookings have received that, and this one searches again.
+    pub(super) fn count_on(&mut self, booking: BookingId, score_ms: i64, to: Reply<ClaimResponse>) {
+        let driver = self.record.as_ref();
+        let response = if driver.is_some_and(|driver| self.tracker.has_rider_aboard(driver)) {
+            let now = self.env.clock.mono();
+            let claim = Claim { ticket: 0, booking, score_ms, contended: false };
+            self.claims.count_on(now, claim)
+        } else {
+            ClaimResponse::Busy(self.committed_to())
+        };
+        reply(to, Ok(response));
+    }
+
+    pub(super) fn close_claims(&mut self, ctx: &Context<Self>) {
+        let now = self.env.clock.mono();
+        let free = self.is_free() || self.has_room();
+        let mut effects = Vec::new();
+        self.claims.tick(now, free, &self.env.policy.load(), &mut effects);
+        self.act_on_claims(ctx, effects);
+    }
+
+    pub(super) fn act_on_claims(&mut self, ctx: &Context<Self>, effects: Vec<claim::Effect>) {
+        let counters = &self.env.counters;
+        for effect in effects {
+            match effect {
+                claim::Effect::Response(ticket, response) => {
+                    let counter = match response {
+                        ClaimResponse::Granted => &counters.claims_granted,
+                        ClaimResponse::Lost(_) => &counters.claims_lost,
+                        ClaimResponse::Busy(_) => &counters.claims_busy,
+                    };
+                    counter.add(1);
+                    if let Some(to) = self.claimants.remove(&ticket) {
+                        reply(to, Ok(response.or_busy_with(self.committed_to())));
+                    }
+                }
+                claim::Effect::WakeAt(at) => {
+                    let wait_ms = at.since(self.env.clock.mono());
+                    ctx.send_after(Duration::from_millis(wait_ms), Message::ClaimWindowEnded);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The offer to a driver: hold, expiry, decline and release.
+
+use super::{DriverActor, Message, recover_later};
+use crate::retry::RETRY_DELAY;
+use crate::supervisor::Context;
+use domain::rides::driver;
+use domain::seeded_bugs::SeededBug;
+use proto::OfferId;
+use proto::code::{Code, Refusal};
+use proto::record::command::{Command, Idempotency};
+use proto::record::rides::driver::OfferEnd;
+use proto::record::rides::trip::Ended;
+use proto::record::{Driver, Offer};
+use proto::rpc::{HoldResponse, OfferNews, Push};
+use tracing::warn;
+
+impl DriverActor {
+    /// Stores a recorded offer at the driver, if it fits their jobs.
+    ///
+    /// A reservation for another booking does not count. Recording an offer may take longer than
+    /// its own reservation lasts, and a refusal costs the booking a backoff.
+    pub(super) async fn hold(
+        &mut self,
+        ctx: &Context<Self>,
+        offer: Offer,
+    ) -> Result<HoldResponse, Refusal> {
+        self.env.counters.holds.add(1);
+        let booking = offer.booking;
+        let now = self.env.clock.wall();
+        let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
+        if !self.holds(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
+            // The verification ended while the driver was on duty. A trip still goes on.
+            let off_duty = Command::SetDuty { driver: self.id, online: false };
+            let _on_a_trip = self.change(off_duty, None).await;
+            self.claims.settle(booking);
+            self.env.counters.holds_refused.add(1);
+            return Ok(HoldResponse::Busy);
+        }
+        let held = self.propose(None, Command::Hold { offer: offer.clone() }).await;
+        self.claims.settle(booking);
+        match held {
+            Ok(()) => {
+                self.start_offer_timer(ctx, &offer);
+                let idle_since = self.record.as_ref().map(|driver| driver.idle_since);
+                let free_since = idle_since.unwrap_or_default().max(self.freed_at);
+                let matchable_since = self.tracker.matchable_since(&offer, free_since);
+                self.phone.offer(ctx, offer, matchable_since);
+                Ok(HoldResponse::Held)
+            }
+            Err(refusal) => {
+                let busy = matches!(refusal.code, Code::DriverBusy | Code::DriverOffline);
+                let response = match (busy, refusal.code == Code::OfferExpired) {
+                    (true, _) => HoldResponse::Busy,
+                    (false, true) => HoldResponse::Gone,
+                    (false, false) => {
+                        recover_later(ctx);
+                        return Err(refusal);
+                    }
+                };
+                self.env.counters.holds_refused.add(1);
+                Ok(response)
+            }
+        }
+    }
+
+    /// Handles an offer whose time limit has passed. An early, late or repeated timer is harmless:
+    /// the command frees only a driver who still has this offer.
+    pub(super) async fn expire_offer(&mut self, ctx: &Context<Self>, offer: OfferId) {
+        let driver = self.id;
+        let frees_any = self.env.seeded_bugs.has(SeededBug::TtlFreesTaken);
+        let job = self.record.as_ref().and_then(|driver| driver.job(offer));
+        let Some(booking) =
+            job.filter(|job| job.is_offered() || frees_any).map(|job| job.offer.booking)
+        else {
+            return;
+        };
+        if let Err(refusal) = self.propose(None, Command::ExpireHold { driver, offer }).await {
+            warn!(%driver, %offer, %refusal, "failed to expire an offer, retrying");
+            ctx.send_after(RETRY_DELAY, Message::OfferTimeout(offer));
+            return;
+        }
+        if !self.holds(offer) {
+            self.notify_booking(booking, offer, OfferNews::Expired);
+            let ended = Push::OfferEnded { offer, how: OfferEnd::Expired };
+            self.phone.push(ctx, ended);
+        }
+    }
+
+    pub(super) async fn decline(
+        &mut self,
+        offer: OfferId,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Driver, Refusal> {
+        let driver = self.id;
+        let booking =
+            self.record.as_ref().and_then(|driver| driver.job(offer)).map(|job| job.offer.booking);
+        self.propose(idempotency, Command::Decline { driver, offer }).await?;
+        if let Some(booking) = booking {
+            self.notify_booking(booking, offer, OfferNews::Declined);
+        }
+        self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
+    }
+
+    pub(super) async fn release(
+        &mut self,
+        ctx: &Context<Self>,
+        offer: OfferId,
+        ended: Option<Ended>,
+        with_strike: bool,
+    ) -> Result<(), Refusal> {
+        let driver = self.id;
+        let was_held = self.holds(offer);
+        let known = |known: &Driver| driver::outcome(known, offer).is_some();
+        let is_over = !was_held && self.record.as_ref().is_some_and(known);
+        if is_over && !self.env.seeded_bugs.has(SeededBug::ReleasePostsAgain) {
+            return Ok(()); // An end is final, so an old record of it is enough.
+        }
+        self.propose(None, Command::Release { driver, offer, ended, with_strike }).await?;
+        if was_held {
+            // Also sent after a finished ride, so that the phone shows what comes next even if it
+            // reads the log late.
+            let how = if ended.is_some() { OfferEnd::Done } else { OfferEnd::Taken };
+            self.phone.push(ctx, Push::OfferEnded { offer, how });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,39 @@
+//! Takes back a driver whose phone has a trip that this region has lost, or never had.
+
+use super::DriverActor;
+use crate::supervisor::Context;
+use proto::TripId;
+use proto::code::{Code, Refusal};
+use proto::record::command::Command;
+use proto::record::rides::driver::OfferEnd;
+use proto::record::{Driver, Offer, Trip};
+use proto::rpc::{OfferNews, Push};
+
+impl DriverActor {
+    /// Binds the driver to the trip. An offer that they have not responded to ends.
+    pub(super) async fn readmit(
+        &mut self,
+        ctx: &Context<Self>,
+        copy: Box<Driver>,
+        offer: Box<Offer>,
+        (trip, after): (TripId, Option<TripId>),
+    ) -> Result<Driver, Refusal> {
+        let held =
+            self.record.as_ref().and_then(Driver::offered).filter(|held| held.id != offer.id);
+        let requested = held.map(|held| (held.booking, held.id));
+        self.propose(None, Command::Readmit { driver: copy, offer, trip, after }).await?;
+        if let Some((booking, offer)) = requested {
+            self.notify_booking(booking, offer, OfferNews::Declined);
+            let ended = Push::OfferEnded { offer, how: OfferEnd::Taken };
+            self.phone.push(ctx, ended);
+        }
+        self.record.clone().ok_or_else(|| Code::DriverNotFound.into())
+    }
+
+    /// Tells the phone that the trip goes on in this region, as after an accept.
+    pub(super) fn resumed(&mut self, ctx: &Context<Self>, trip: &Trip) {
+        self.record.iter().for_each(|record| self.tracker.track_new_trip(record, trip));
+        let goes_on = Push::Trip { trip: trip.id, state: trip.state };
+        self.phone.push(ctx, goes_on);
+    }
+}

@@ -1,0 +1,72 @@
+//! The environment of all actors: identity, time, randomness, settings and metrics. Nothing in it
+//! reaches the ledger, the network or another actor.
+
+use crate::counters::Counters;
+use crate::deps::RandomSource;
+use crate::eta::Estimator;
+use crate::stages::{Part, Stage, Stages};
+use arc_swap::ArcSwap;
+use domain::policy::rulebook::Rulebook;
+use domain::seeded_bugs::SeededBugs;
+use proto::units::Clock;
+use proto::{BookingId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub(crate) struct Env {
+    pub(crate) node: NodeId,
+    pub(crate) region: RegionId,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) rng: Arc<dyn RandomSource>,
+    pub(crate) eta: Arc<Estimator>,
+    pub(crate) policy: Arc<ArcSwap<Rulebook>>,
+    /// The features that an operator has turned off.
+    pub(crate) off: Arc<ArcSwap<BTreeSet<String>>>,
+    pub(crate) seeded_bugs: SeededBugs,
+    pub(crate) stages: Arc<dyn Stages>,
+    pub(crate) counters: Counters,
+}
+
+impl Env {
+    /// Creates the id of a booking that is made now.
+    pub(crate) fn booking_id(&self, slot: Slot) -> BookingId {
+        BookingId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
+    }
+
+    /// Creates the id of a trip that begins now.
+    pub(crate) fn trip_id(&self, slot: Slot) -> TripId {
+        TripId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)
+    }
+
+    /// Creates the id of an offer.
+    pub(crate) fn offer_id(&self, slot: Slot, at: WallMs) -> OfferId {
+        OfferId::generate(slot, at, self.rng.random()).made_in(self.region)
+    }
+
+    /// Returns true while no card may be charged or refunded, as after a restore.
+    pub(crate) fn are_payments_off(&self) -> bool {
+        self.off.load().contains("payments")
+    }
+
+    /// Returns the tenant of a slot, or [`Scope::All`] in a cluster without tenants.
+    pub(crate) fn scope_of(&self, slot: Slot) -> Scope {
+        self.policy.load().scope_of(slot)
+    }
+
+    /// Returns the time at which a stage begins.
+    pub(crate) fn stage_begins(&self) -> u64 {
+        self.clock.wall_us()
+    }
+
+    /// Reports a stage that ends now.
+    pub(crate) fn stage_ended(
+        &self,
+        booking: BookingId,
+        part: Part,
+        began_us: u64,
+        outcome: &'static str,
+    ) {
+        let ended_us = self.clock.wall_us();
+        self.stages.ended(Stage { booking, part, began_us, ended_us, outcome });
+    }
+}

@@ -1,0 +1,154 @@
+//! Driving times for the actors. The cores receive them as values. What is stored (a quote) is
+//! computed before the command.
+
+use arc_swap::ArcSwap;
+use domain::geo;
+use domain::geo::Drive;
+use domain::matching::travel_times::{area_of, corrected_ms};
+use domain::policy::Policy;
+use domain::policy::rulebook::Rulebook;
+use parking_lot::RwLock;
+use proto::record::CityId;
+use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
+use proto::units::Clock;
+use proto::{Point, WallMs};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The switch that turns the learned factors off. Learning goes on.
+pub const SWITCH: &str = "learned-eta";
+
+/// Gives plain estimates of driving times, in milliseconds. Without better data, or if the policy's `roads_eta` is
+/// false, it uses the straight line and the speed in the policy.
+pub trait Eta: Send + Sync + 'static {
+    /// Returns the time from each of these cars to one stop, in their order. A car can be on any street, but a
+    /// stop is never on a motorway or in a tunnel.
+    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64>;
+    /// Returns the time for each pair of indices into `places`, from the first to the second. A place to which
+    /// no pair leads is a car.
+    fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
+        pairs.iter().map(|(from, to)| self.drive(policy, places[*from], places[*to]).ms).collect()
+    }
+
+    /// Returns the drive from one stop to another.
+    fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive;
+    /// Returns the nearest place where a car can stop. `None` if no road is near.
+    fn nearest_stop(&self, _: &Policy, place: Point) -> Option<Point> {
+        Some(place)
+    }
+
+    /// Returns true if the estimates come from a road file.
+    fn is_by_road(&self, _: &Policy) -> bool {
+        false
+    }
+}
+
+/// Estimates a straight line with a detour, at one speed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct StraightLine;
+
+impl Eta for StraightLine {
+    fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
+        from.iter().map(|place| self.drive(policy, *place, to).ms).collect()
+    }
+
+    fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
+        geo::straight_drive(from, to, policy.speed_cms, policy.detour_pct)
+    }
+}
+
+/// The estimates of a node: the plain ones, corrected by what each city has
+/// [learned](domain::matching::travel_times).
+pub struct Estimator {
+    pub(crate) plain: Arc<dyn Eta>,
+    clock: Arc<dyn Clock>,
+    policy: Arc<ArcSwap<Rulebook>>,
+    off: Arc<ArcSwap<BTreeSet<String>>>,
+    /// The tables that have factors, as this node last read them.
+    tables: RwLock<BTreeMap<TravelTimesId, Arc<TravelTimes>>>,
+}
+
+impl Estimator {
+    /// Creates an estimator that has learned nothing. `off` has the features that are turned off.
+    pub fn new(
+        plain: Arc<dyn Eta>,
+        clock: Arc<dyn Clock>,
+        policy: Arc<ArcSwap<Rulebook>>,
+        off: Arc<ArcSwap<BTreeSet<String>>>,
+    ) -> Self {
+        Self { plain, clock, policy, off, tables: RwLock::default() }
+    }
+
+    /// Returns the estimates for drives that begin now. Without a city, they are the plain ones.
+    pub fn of(&self, city: impl Into<Option<CityId>>) -> Estimates<'_> {
+        self.at(city, None)
+    }
+
+    /// Returns the estimates for drives that begin at a time. `None` is now.
+    pub fn at(&self, city: impl Into<Option<CityId>>, at: Option<WallMs>) -> Estimates<'_> {
+        let learned = city.into().and_then(|city| {
+            let table = Arc::clone(self.tables.read().get(&self.id(city))?);
+            let hour = self.hour(city, at.unwrap_or_else(|| self.clock.wall()));
+            (!self.off.load().contains(SWITCH)).then_some((table, hour))
+        });
+        Estimates { plain: &*self.plain, learned }
+    }
+
+    /// Returns the table of a city that belongs to the current plain estimates.
+    pub fn id(&self, city: CityId) -> TravelTimesId {
+        TravelTimesId { city, by_road: self.plain.is_by_road(&self.policy.load()) }
+    }
+
+    /// Returns the hour of the week in a city's time zone.
+    pub(crate) fn hour(&self, city: CityId, at: WallMs) -> u8 {
+        u8::try_from(self.policy.load().cities().minute_of_week(city, at) / 60).unwrap_or(0)
+    }
+
+    pub(crate) fn set(&self, id: TravelTimesId, table: TravelTimes) {
+        let mut tables = self.tables.write();
+        match table.city_bp {
+            Some(_) => tables.insert(id, Arc::new(table)),
+            None => tables.remove(&id),
+        };
+    }
+}
+
+/// The estimates of one city at one time. The methods are those of [`Eta`], with the learned factors.
+pub struct Estimates<'a> {
+    plain: &'a dyn Eta,
+    /// The city's table, and the hour of the week.
+    learned: Option<(Arc<TravelTimes>, u8)>,
+}
+
+impl Estimates<'_> {
+    /// Returns the nearest place where a car can stop. `None` if no road is near.
+    pub fn nearest_stop(&self, policy: &Policy, place: Point) -> Option<Point> {
+        self.plain.nearest_stop(policy, place)
+    }
+
+    /// Returns the time from each of these places to one, in their order.
+    pub fn to_one(&self, policy: &Policy, from: &[Point], to: Point) -> Vec<u64> {
+        let plain = self.plain.to_one(policy, from, to);
+        let Some((table, hour)) = &self.learned else { return plain };
+        let to = area_of(to);
+        let corrected =
+            |(ms, from): (u64, &Point)| corrected_ms(table, *hour, [area_of(*from), to], ms);
+        plain.into_iter().zip(from).map(corrected).collect()
+    }
+
+    /// Returns the time for each pair of indices into `places`, from the first to the second.
+    pub fn between(&self, policy: &Policy, places: &[Point], pairs: &[(usize, usize)]) -> Vec<u64> {
+        let plain = self.plain.between(policy, places, pairs);
+        let Some((table, hour)) = &self.learned else { return plain };
+        let areas: Vec<u64> = places.iter().copied().map(area_of).collect();
+        let ends = pairs.iter().map(|(from, to)| [areas[*from], areas[*to]]);
+        plain.into_iter().zip(ends).map(|(ms, ends)| corrected_ms(table, *hour, ends, ms)).collect()
+    }
+
+    /// Returns the drive from one place to another. Its distance is never corrected.
+    pub fn drive(&self, policy: &Policy, from: Point, to: Point) -> Drive {
+        let plain = self.plain.drive(policy, from, to);
+        let Some((table, hour)) = &self.learned else { return plain };
+        Drive { ms: corrected_ms(table, *hour, [from, to].map(area_of), plain.ms), ..plain }
+    }
+}

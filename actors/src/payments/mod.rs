@@ -1,0 +1,466 @@
+//! The payment actors: one for each payment whose card is being charged, and for each refund under
+//! way. An actor calls the provider, and stores each result before it takes the next step.
+//!
+//! A charge has these steps. Only the fourth one moves money.
+//!
+//! 1. The entry that ends the trip opens the payment.
+//! 2. The actor creates a payment intent with the card.
+//! 3. It commits the reference of the intent. If the payment has one already, that one counts.
+//! 4. It confirms the committed intent, and the provider charges the card.
+//! 5. It commits the result.
+//!
+//! After a lost response or a change of the leader, the next actor looks up the committed intent.
+//! An intent succeeds at most once, so even an actor of a former leader does no harm.
+
+mod collect;
+mod refund;
+
+use crate::IN_FLIGHT_MAX;
+use crate::deps::RecoveredAt;
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::outbox::Outbox;
+use crate::store::Store;
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use collect::Progress;
+use domain::payments::provider::Provider;
+use futures_util::future::join_all;
+use ledger::Partitions;
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::record::command::Idempotency;
+use proto::record::payments::PaymentState;
+use proto::record::{Key, Payment, Refunds, Trip};
+use proto::rpc::{GetBills, GetPayments, PaymentReply};
+use proto::slot::frozen_hash;
+use proto::{BookingId, GroupId, PaymentId, RiderId, TripId, WallMs};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+
+/// Maximum number of actors, besides those that requests start. While a provider is down, their
+/// number grows. The payments beyond it wait in the state, and a later scan finds them. An actor
+/// takes some kilobytes.
+const ACTORS_MAX: usize = 16_384;
+/// Maximum number of calls to providers at once. At one second each, that is 20 times the rides of
+/// a partition in a large city.
+const CALLS_MAX: usize = 512;
+/// Maximum number of callers that wait for an actor at once: a quarter of the requests in progress.
+/// Requests about rides can use the rest, however slow a provider is.
+const CALLERS_MAX: usize = IN_FLIGHT_MAX / 4;
+/// A caller gets a response after this time, even if the provider has not responded yet.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A caller whose request is queued behind others of the same payment gives up after this time.
+const CALLER_TIMEOUT: Duration = Duration::from_secs(9);
+/// Maximum number of payments or bills in one response.
+const PAGE_MAX: usize = 50;
+
+pub(crate) enum Message {
+    /// Read the records and continue what is under way.
+    Resume,
+    /// Charge the card again after a failure.
+    Pay { rider: RiderId, idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    /// Query the provider for the state. With `audit`, also for the refunds and disputes.
+    LookUp { audit: bool, reply: Reply<PaymentReply> },
+    /// Cancel the intent and give up the amount.
+    WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    /// Refund an amount, or all that is left.
+    Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: Reply<Refunds> },
+}
+
+impl Message {
+    /// Returns true if the caller has given up.
+    fn is_abandoned(&self) -> bool {
+        match self {
+            Self::Resume => false,
+            Self::Pay { reply, .. } | Self::LookUp { reply, .. } | Self::WriteOff { reply, .. } => {
+                reply.is_closed()
+            }
+            Self::Refund { reply, .. } => reply.is_closed(),
+        }
+    }
+}
+
+pub(crate) struct PaymentActor {
+    /// The timer of the next [`Message::Resume`], if one is set.
+    timer: Option<AbortHandle>,
+    retries: RetryState,
+    processor: Processor,
+}
+
+/// Takes the steps of one payment: calls to the provider, and commits of their results.
+struct Processor {
+    id: PaymentId,
+    env: Arc<Env>,
+    store: Arc<Store>,
+    outbox: Arc<Outbox>,
+    provider: Arc<dyn Provider>,
+    recovered_at: RecoveredAt,
+    in_flight: Arc<InFlight>,
+}
+
+#[derive(Default)]
+struct RetryState {
+    /// Number of calls in a row that brought no result.
+    polls: u32,
+    /// Whether the log says that the settings lack the payment's provider.
+    is_reported: bool,
+    /// The last request with an idempotency key.
+    request: String,
+    /// How often the provider has responded to it with status 5xx. Each needs a new key for the
+    /// next try.
+    failures: u16,
+}
+
+/// The delay before the next poll of the provider, in milliseconds. `None` if nothing is under way.
+type NextPoll = Option<u64>;
+
+/// Returns a time from half of a delay to all of it, different for each payment. A new leader
+/// starts thousands of actors at once, and a provider refuses most calls of one moment.
+fn with_jitter(payment: PaymentId, polls: u32, delay_ms: u64) -> u64 {
+    let seed = [&payment.to_raw().to_be_bytes()[..], &polls.to_be_bytes()].concat();
+    delay_ms / 2 + frozen_hash(&seed) % (delay_ms / 2 + 1)
+}
+
+impl Actor for PaymentActor {
+    type Key = PaymentId;
+    type Message = Message;
+    const KIND: ActorKind = ActorKind::Payment;
+    const ON_RESTART: Option<Message> = Some(Message::Resume);
+
+    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
+        if message.is_abandoned() {
+            if self.timer.is_none() {
+                self.stop(ctx);
+            }
+            return;
+        }
+        // Each message polls the provider, so the last poll decides when the next one is due.
+        // After a lost response, that is sooner than while the payer authenticates.
+        if let Some(timer) = self.timer.take() {
+            timer.abort();
+        }
+        let Self { processor, retries: state, .. } = self;
+        let next_poll = match message {
+            Message::Resume => processor.resume(state).await,
+            Message::Pay { rider, idempotency, reply } => {
+                processor.respond(reply, Box::pin(processor.pay(state, rider, idempotency))).await
+            }
+            Message::LookUp { audit, reply } => {
+                let work = async {
+                    let progress = processor.look_up(state).await?;
+                    if audit {
+                        processor.audit(&progress.payment).await?;
+                    }
+                    Ok(progress)
+                };
+                processor.respond(reply, work).await
+            }
+            Message::WriteOff { idempotency, reply } => {
+                processor.respond(reply, Box::pin(processor.write_off(state, idempotency))).await
+            }
+            Message::Refund { minor, idempotency, reply } => {
+                processor.respond_to_refund(state, minor, idempotency, reply).await
+            }
+        };
+        match next_poll {
+            Some(delay_ms) => {
+                let delay = Duration::from_millis(with_jitter(processor.id, state.polls, delay_ms));
+                self.timer = Some(ctx.send_after(delay, Message::Resume));
+            }
+            None => self.stop(ctx),
+        }
+    }
+
+    fn booking(&self, _: &Message) -> Option<BookingId> {
+        let Processor { id, store, .. } = &self.processor;
+        store.applied(Key::Payment(*id)).map(|payment: Payment| payment.booking)
+    }
+
+    fn partition(id: PaymentId, partitions: &Partitions) -> Option<GroupId> {
+        Some(partitions.group(id.slot()))
+    }
+}
+
+impl PaymentActor {
+    /// Stops this actor. If work remains after all, the next scan for open work finds it.
+    fn stop(&self, ctx: &Context<Self>) {
+        self.processor.in_flight.open.lock().remove(&self.processor.id);
+        ctx.stop_when_drained();
+    }
+}
+
+impl Processor {
+    /// Continues the charge or the refund that is under way.
+    async fn resume(&self, state: &mut RetryState) -> NextPoll {
+        let payment = self.store.payment(self.id).await.ok()?;
+        match payment.state {
+            PaymentState::Processing => self.collect(state, payment).await.ok()?.next_poll,
+            PaymentState::Paid => {
+                let refunds = self.store.refunds(self.id).await.ok()??;
+                self.continue_refund(state, &payment, refunds).await.ok()?.1
+            }
+            PaymentState::Failed(_) | PaymentState::WrittenOff => None,
+        }
+    }
+
+    /// Sends the result of some work to a caller. If the work takes long, the caller gets the
+    /// payment as it is, and the work continues.
+    async fn respond(
+        &self,
+        reply: Reply<PaymentReply>,
+        work: impl Future<Output = Result<Progress, Refusal>>,
+    ) -> NextPoll {
+        let mut work = pin!(work);
+        let Ok(done) = timeout(RESPONSE_TIMEOUT, &mut work).await else {
+            let payment = self.store.payment(self.id).await;
+            let _caller_gone = reply.send(match payment {
+                Ok(payment) => with_refunds(&self.store, payment, None).await,
+                Err(refusal) => Err(refusal),
+            });
+            return work.await.ok()?.next_poll;
+        };
+        let (response, next_poll) = match done {
+            Ok(Progress { payment, client_secret, next_poll }) => {
+                (with_refunds(&self.store, payment, client_secret).await, next_poll)
+            }
+            Err(refusal) => (Err(refusal), None),
+        };
+        let _caller_gone = reply.send(response);
+        next_poll
+    }
+}
+
+/// Adds the refunds to a payment. Only a paid one can have any.
+async fn with_refunds(
+    store: &Store,
+    payment: Payment,
+    client_secret: Option<String>,
+) -> Result<PaymentReply, Refusal> {
+    let refunds = match payment.state {
+        PaymentState::Paid => store.refunds(payment.id).await?,
+        PaymentState::Processing | PaymentState::Failed(_) | PaymentState::WrittenOff => None,
+    };
+    Ok(PaymentReply { payment, refunds, client_secret })
+}
+
+/// Tracks and limits the work in progress of all payment actors.
+pub(crate) struct InFlight {
+    /// When the current attempt of each payment without a result began.
+    open: Mutex<BTreeMap<PaymentId, WallMs>>,
+    calls: Semaphore,
+    callers: Semaphore,
+}
+
+impl InFlight {
+    fn new() -> Self {
+        Self {
+            open: Mutex::default(),
+            calls: Semaphore::new(CALLS_MAX),
+            callers: Semaphore::new(CALLERS_MAX),
+        }
+    }
+
+    /// Acquires a permit for a caller that waits for an actor. Refuses the caller if too many wait.
+    fn admit_caller(&self) -> Result<SemaphorePermit<'_>, Refusal> {
+        self.callers.try_acquire().map_err(|_| Code::Overloaded.into())
+    }
+
+    /// Notes a payment without a result. A rider may pay days after the ride, so only the current
+    /// attempt counts.
+    fn track(&self, payment: &Payment) {
+        self.open.lock().insert(payment.id, payment.tried_at);
+    }
+
+    /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
+    pub(crate) fn open_ms(&self, now: WallMs) -> u64 {
+        self.open.lock().values().min().map_or(0, |tried_at| now.since(*tried_at))
+    }
+
+    pub(crate) fn remove_where(&self, matches: impl Fn(&PaymentId) -> bool) {
+        self.open.lock().retain(|payment, _| !matches(payment));
+    }
+}
+
+/// The payments of the partitions that this node leads.
+pub(crate) struct Payments {
+    actors: Arc<Mailboxes<PaymentActor>>,
+    pub(crate) in_flight: Arc<InFlight>,
+    store: Arc<Store>,
+}
+
+impl Payments {
+    pub(crate) fn new(
+        infra: &Infra,
+        outbox: Arc<Outbox>,
+        provider: Arc<dyn Provider>,
+        recovered_at: RecoveredAt,
+    ) -> Arc<Self> {
+        let in_flight = Arc::new(InFlight::new());
+        let actors = infra.mailboxes({
+            let in_flight = in_flight.clone();
+            move |infra, id| PaymentActor {
+                timer: None,
+                retries: RetryState::default(),
+                processor: Processor {
+                    id,
+                    env: infra.env.clone(),
+                    store: infra.store.clone(),
+                    outbox: outbox.clone(),
+                    provider: provider.clone(),
+                    recovered_at: recovered_at.clone(),
+                    in_flight: in_flight.clone(),
+                },
+            }
+        });
+        Arc::new(Self { actors, in_flight, store: infra.store.clone() })
+    }
+
+    /// Charges the card of a payment or continues its refund, unless its actor does so already.
+    pub(crate) fn resume(&self, id: PaymentId) {
+        if !self.actors.contains(id) && self.actors.running() < ACTORS_MAX {
+            self.actors.send(id, Message::Resume);
+        }
+    }
+
+    /// Sends a message with a reply channel, and waits for the reply. Refuses the caller if too
+    /// many wait already.
+    pub(crate) async fn request<T>(
+        &self,
+        id: PaymentId,
+        message: impl FnOnce(Reply<T>) -> Message,
+    ) -> Result<T, Refusal> {
+        let _permit = self.in_flight.admit_caller()?;
+        // A payment that does not exist needs no actor.
+        self.store.payment(id).await?;
+
+        let response = timeout(CALLER_TIMEOUT, self.actors.call(id, message)).await;
+        let response = response.unwrap_or_else(|_| {
+            let detail = "other requests for this payment take long, so the result is unknown; \
+                          send the request again to see it";
+            Err(Refusal::new(Code::Retry, detail))
+        });
+        // A part of the work may be done.
+        response.map_err(Refusal::after_effect)
+    }
+
+    /// Returns some payments of a rider, without those that do not exist.
+    pub(crate) async fn list(&self, request: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
+        if request.payments.len() > PAGE_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let read = request.payments.into_iter().map(|id| async move {
+            match self.store.payment(id).await {
+                Ok(payment) => with_refunds(&self.store, payment, None).await.map(Some),
+                Err(refusal) if refusal.code == Code::PaymentNotFound => Ok(None),
+                Err(refusal) => Err(refusal),
+            }
+        });
+        let found: Result<Vec<_>, Refusal> = join_all(read).await.into_iter().collect();
+        Ok(found?.into_iter().flatten().collect())
+    }
+
+    /// Returns what a rider pays for some of their trips, without those that have no bill.
+    pub(crate) async fn bills(&self, request: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
+        if request.trips.len() > PAGE_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let read = request.trips.into_iter().map(|id| self.store.trip(id));
+        let trips: Result<Vec<Trip>, Refusal> = join_all(read).await.into_iter().collect();
+        let total = |trip: Trip| trip.bill.map(|bill| (trip.id, bill.total_minor()));
+        Ok(trips?.into_iter().filter_map(total).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use domain::payments::provider::ProviderError;
+    use tokio::sync::oneshot;
+
+    #[test]
+    fn callers_that_wait_for_a_provider_leave_places_to_rides() {
+        let payments = InFlight::new();
+        let entered = (0..IN_FLIGHT_MAX).map_while(|_| payments.admit_caller().ok());
+        let waiting: Vec<_> = entered.collect();
+        assert!((1..=IN_FLIGHT_MAX / 2).contains(&waiting.len()), "{} wait", waiting.len());
+        let refused = payments.admit_caller().map(drop).map_err(|refusal| refusal.code);
+        assert_eq!(refused, Err(Code::Overloaded));
+        drop(waiting);
+        assert!(payments.admit_caller().is_ok());
+    }
+
+    #[test]
+    fn a_rider_who_pays_a_day_late_does_not_look_like_a_payment_that_waits_for_a_day() {
+        let payments = InFlight::new();
+        let next_day = WallMs(24 * 60 * 60 * 1_000);
+        payments.track(&Payment {
+            id: PaymentId::from_raw(1),
+            payer: RiderId::from_raw(1),
+            payee: proto::DriverId::from_raw(1),
+            total_minor: 500,
+            currency: "EUR".parse().unwrap(),
+            card: None,
+            intent: None,
+            attempt: 2,
+            state: PaymentState::Processing,
+            opened_at: WallMs(0),
+            tried_at: next_day,
+            settled_at: None,
+            booking: samples::booking_id(1),
+            city: samples::terms().need.city,
+            class: samples::terms().need.kind,
+            method: proto::record::payments::Method::Card,
+        });
+        assert_eq!(payments.open_ms(next_day.plus_ms(2_000)), 2_000);
+    }
+
+    /// After an hour without the provider, 16,000 payments wait. With a poll every 10 s, most calls
+    /// were refused for ever, because the provider serves a hundred a second.
+    #[test]
+    fn payments_that_wait_for_long_call_a_provider_rarely_and_not_together() {
+        let mut state = RetryState::default();
+        let pauses: Vec<u64> = (0..50).map(|_| state.next_delay_ms()).collect();
+        assert_eq!(pauses[..5], [1_000, 2_000, 4_000, 10_000, 10_000]);
+        let short: u64 = pauses.iter().filter(|next_poll| **next_poll <= 10_000).sum();
+        assert_eq!((short, pauses[49]), (307_000, 120_000), "the first five minutes");
+
+        let mut seconds = BTreeMap::new();
+        for n in 0..16_000 {
+            let delay_ms = with_jitter(PaymentId::from_raw(n), 40, 120_000);
+            *seconds.entry(delay_ms / 1_000).or_insert(0) += 1;
+        }
+        assert_eq!(seconds.first_key_value().map(|(second, _)| *second), Some(60));
+        assert!(seconds.len() <= 61 && seconds.values().all(|calls| *calls < 400), "{seconds:?}");
+    }
+
+    /// A request without a response may still take effect. With another key, the provider would
+    /// refund a second time.
+    #[test]
+    fn only_a_response_that_the_provider_has_failed_leads_to_another_key() {
+        let mut state = RetryState::default();
+        assert_eq!(state.key("refund 1"), "refund 1");
+        let mut key_after = |error: fn(String) -> ProviderError| {
+            let _failed = state.record_result::<()>(Err(error(String::new())));
+            state.key("refund 1")
+        };
+        assert_eq!(key_after(ProviderError::Lost), "refund 1");
+        assert_eq!(key_after(ProviderError::Limited), "refund 1");
+        assert_eq!(key_after(ProviderError::Failed), "refund 1-2");
+        assert_eq!(key_after(ProviderError::Lost), "refund 1-2");
+        assert_eq!(state.key("refund 2"), "refund 2");
+    }
+
+    #[test]
+    fn a_request_is_dropped_if_its_caller_has_given_up() {
+        let (reply, response) = oneshot::channel();
+        let request = Message::LookUp { audit: false, reply };
+        assert!(!request.is_abandoned() && !Message::Resume.is_abandoned());
+        drop(response);
+        assert!(request.is_abandoned());
+    }
+}

@@ -1,0 +1,241 @@
+//! Responds to the followers of bookings and drivers: events of a partition's log after a log
+//! position.
+//!
+//! A log position is the same on every replica. So any replica can respond, and a follower can continue
+//! on another node. No follower is registered here, because each query contains its log position. A
+//! query costs a check for new log entries. Records are read only if there are some.
+
+mod page;
+mod tail;
+
+use crate::driver::tracker::DriverTracker;
+use crate::infra::Infra;
+use crate::store::Store;
+use futures_util::future::join_all;
+use ledger::Cursor;
+use page::{Page, PageCache, cursor, mark};
+use proto::GroupId;
+use proto::code::{Code, Refusal};
+use proto::record::events::event::EventKind;
+use proto::record::{Booking, Key, Trip};
+use proto::rpc::{CurrentRecords, FollowTarget, Followed, FollowedEvent, Following, Mark};
+use std::sync::Arc;
+use std::time::Duration;
+use tail::Tails;
+use tokio::time::timeout;
+
+/// Maximum number of queries in one request.
+const FOLLOWS_MAX: usize = 256;
+/// Timeout for reading records. One reply contains the responses to all queries, and the caller
+/// waits half a second for it. A query whose records are late gets its response the next time, and
+/// does not delay the others.
+const READ_TIMEOUT: Duration = Duration::from_millis(300);
+/// Maximum size of the responses in one reply, in bytes, by the estimates below. A frame takes 1
+/// MiB. A query whose response does not fit gets it the next time.
+const REPLY_MAX: usize = 700_000;
+/// Size of an event. The largest is an offer to a driver.
+const EVENT_SIZE: usize = 256;
+/// Size of a booking with 64 offers and a trip with a hundred pauses.
+const BOOKING_SIZE: usize = 24_000;
+/// Size of a driver with four jobs and the outcomes of the last offers.
+const DRIVER_SIZE: usize = 5_000;
+
+/// Returns true if a response contains the records. For a driver, the events are enough after the
+/// first response.
+const fn wants_records(query: &Following, response: &Followed) -> bool {
+    match query.of {
+        FollowTarget::Booking { .. } => {
+            query.confirm || response.afresh || !response.events.is_empty()
+        }
+        FollowTarget::Former { .. } => true,
+        FollowTarget::Driver(_) => response.afresh,
+    }
+}
+
+/// Returns the maximum size of a response in a reply, in bytes.
+const fn size(query: &Following, response: &Followed) -> usize {
+    let records = match query.of {
+        FollowTarget::Booking { .. } | FollowTarget::Former { .. } => BOOKING_SIZE,
+        FollowTarget::Driver(_) => DRIVER_SIZE,
+    };
+    let records = if wants_records(query, response) { records } else { 0 };
+    records + EVENT_SIZE * response.events.len()
+}
+
+/// Serves the streams that follow bookings and drivers.
+pub struct Followers {
+    tails: Tails,
+    store: Arc<Store>,
+    tracker: Arc<DriverTracker>,
+}
+
+impl Followers {
+    pub(crate) fn new(infra: &Infra, tracker: &Arc<DriverTracker>) -> Self {
+        Self { tails: Tails::default(), store: infra.store.clone(), tracker: tracker.clone() }
+    }
+
+    /// Responds to each query from its log position on.
+    pub(crate) async fn follow(
+        &self,
+        follows: Vec<Following>,
+    ) -> Result<Vec<Option<Followed>>, Refusal> {
+        if follows.len() > FOLLOWS_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        // If the response must cover everything acknowledged, a record is read before the log.
+        // After that read, this replica has applied all of it.
+        let to_confirm = follows.iter().filter(|query| query.confirm);
+        let mut confirmed =
+            join_all(to_confirm.map(|it| self.is_confirmed(it.of))).await.into_iter();
+        let mut cache = PageCache::default();
+        let mut room = REPLY_MAX;
+        let mut responses: Vec<Option<Followed>> = vec![None; follows.len()];
+        let partitions = &self.store.partitions;
+        let mut order: Vec<usize> = (0..follows.len()).collect();
+        order.retain(|place| !follows[*place].confirm || confirmed.next() == Some(true));
+        order.sort_by_cached_key(|place| {
+            let Following { of, after, .. } = follows[*place];
+            (partitions.group(of.slot()), after)
+        });
+        let mut end: Option<(GroupId, Option<Cursor>)> = None;
+        for place in order {
+            let query = &follows[place];
+            let group = partitions.group(query.of.slot());
+            if end.is_none_or(|(of, _)| of != group) {
+                end = Some((group, self.extend_tail(group).await));
+            }
+            let Some((_, Some(newest))) = end else { continue };
+            let response = self.new_events(query, newest, &mut cache).await;
+            let left = response.as_ref().and_then(|it| room.checked_sub(size(query, it)));
+            room = left.unwrap_or(room);
+            responses[place] = response.filter(|_| left.is_some());
+        }
+        for (query, place) in follows.iter().zip(&mut responses) {
+            if let Some(response) = place
+                && self.complete(query, response).await.is_none()
+            {
+                *place = None;
+            }
+        }
+        Ok(responses)
+    }
+
+    /// Adds the records to a response that needs them. Returns `None` if it must not be sent.
+    async fn complete(&self, query: &Following, response: &mut Followed) -> Option<()> {
+        if wants_records(query, response) {
+            // The events were read here, so the records are at least as new.
+            let now = self.applied_records(query.of)?;
+            // The records must match the response's log position. Otherwise the next response
+            // would repeat events that they already contain.
+            if response.afresh && self.has_later_events(&now, response.upto).await? {
+                return None;
+            }
+            response.now = Some(now);
+        }
+        for FollowedEvent { what, .. } in &mut response.events {
+            if let EventKind::OfferPut { offer } = what {
+                self.tracker.set_time_left(offer);
+            }
+        }
+        Some(())
+    }
+
+    /// Returns true if the log has events of these records after a log position.
+    async fn has_later_events(&self, now: &CurrentRecords, upto: Mark) -> Option<bool> {
+        let of = match now {
+            CurrentRecords::Booking(ride) => {
+                FollowTarget::Booking { booking: ride.0.id, trip: ride.0.trip }
+            }
+            CurrentRecords::Driver(driver) => FollowTarget::Driver(driver.id),
+        };
+        self.extend_tail(self.store.partitions.group(of.slot())).await?;
+        let (happened, ..) = self.page(of, cursor(upto), &mut PageCache::default()).await?;
+        Some(!happened.is_empty())
+    }
+
+    /// Returns the events of a booking or driver after a log position, the position that they
+    /// reach, and whether there may be more.
+    async fn page(
+        &self,
+        of: FollowTarget,
+        after: Cursor,
+        cache: &mut PageCache,
+    ) -> Option<(Vec<FollowedEvent>, Mark, bool)> {
+        let partitions = &self.store.partitions;
+        let group = partitions.group(of.slot());
+        if let Some(found) = self.tails.after(group, after, |tail| tail.events_for(of, after)) {
+            return Some(found);
+        }
+        if let Some(page) = cache.at(group, after) {
+            return Some(page.events_for(of, after));
+        }
+        let max = cache.room()?;
+        let ledger = partitions.ledger();
+        let page =
+            Page::load(after, max, |from, max| ledger.events(group, from, max)).await.ok()?;
+        Some(cache.replace(group, page).events_for(of, after))
+    }
+
+    /// Returns the response to a query, without records. Returns `None` if this replica can't
+    /// respond.
+    async fn new_events(
+        &self,
+        query: &Following,
+        newest: Cursor,
+        cache: &mut PageCache,
+    ) -> Option<Followed> {
+        let after = match query.after.map(cursor) {
+            Some(after) if after <= newest => after,
+            // The position is beyond this log. Without a confirmed read, this replica may only lag.
+            // With one, the position belongs to another log, and the response starts afresh.
+            Some(_) if !query.confirm => return None,
+            Some(_) | None => {
+                let upto = mark(newest);
+                let events = Vec::new();
+                return Some(Followed { upto, afresh: true, more: false, events, now: None });
+            }
+        };
+        let (events, upto, more) = self.page(query.of, after, cache).await?;
+        Some(Followed { upto, afresh: false, more, events, now: None })
+    }
+
+    /// Returns the records of a followed booking or driver, as this replica has applied them.
+    fn applied_records(&self, of: FollowTarget) -> Option<CurrentRecords> {
+        match of {
+            FollowTarget::Booking { booking, .. } => {
+                let booking: Booking = self.store.applied(Key::Booking(booking))?;
+                let trip = match booking.trip {
+                    Some(trip) => Some(self.store.applied(Key::Trip(trip))?),
+                    None => None,
+                };
+                Some(CurrentRecords::Booking(Box::new((booking, trip))))
+            }
+            FollowTarget::Former { booking, trip } => {
+                let booking: Booking = self.store.applied(Key::Booking(booking))?;
+                let trip: Trip = self.store.applied(Key::Trip(trip))?;
+                let same = trip.booking == booking.id;
+                same.then(|| CurrentRecords::Booking(Box::new((booking, Some(trip)))))
+            }
+            FollowTarget::Driver(driver) => {
+                let driver = self.store.applied(Key::Driver(driver))?;
+                Some(CurrentRecords::Driver(Box::new(self.tracker.with_times_left(driver))))
+            }
+        }
+    }
+
+    /// Returns true if a quorum confirms this leader in time.
+    async fn is_confirmed(&self, of: FollowTarget) -> bool {
+        matches!(timeout(READ_TIMEOUT, self.confirm(of)).await, Ok(Ok(())))
+    }
+
+    /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips are
+    /// in the same partition, so that confirms them too.
+    async fn confirm(&self, of: FollowTarget) -> Result<(), Refusal> {
+        match of {
+            FollowTarget::Booking { booking, .. } | FollowTarget::Former { booking, .. } => {
+                self.store.booking(booking).await.map(drop)
+            }
+            FollowTarget::Driver(driver) => self.store.driver(driver).await.map(drop),
+        }
+    }
+}

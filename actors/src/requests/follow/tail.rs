@@ -1,0 +1,91 @@
+//! Follows the event log of each replica on this node, and says whose events are new.
+
+use super::Followers;
+use super::page::{Page, TAIL_MAX};
+use ledger::Cursor;
+use parking_lot::Mutex;
+use proto::GroupId;
+use proto::record::Key;
+use std::collections::BTreeMap;
+
+/// The newest events of each replica.
+#[derive(Default)]
+pub(crate) struct Tails(Mutex<BTreeMap<GroupId, Tail>>);
+
+struct Tail {
+    page: Page,
+    /// The end of the log when it was last read.
+    read: Cursor,
+    /// The position up to which [`Followers::changed_subjects`] has returned the subjects.
+    announced: Cursor,
+}
+
+impl Tail {
+    const fn at(end: Cursor) -> Self {
+        Self { page: Page::empty(end), read: end, announced: end }
+    }
+}
+
+impl Tails {
+    /// Calls `read` with the tail of a partition, if it has all events after a log position.
+    pub(super) fn after<T>(
+        &self,
+        group: GroupId,
+        after: Cursor,
+        read: impl FnOnce(&Page) -> T,
+    ) -> Option<T> {
+        let tails = self.0.lock();
+        tails.get(&group).map(|tail| &tail.page).filter(|page| page.begins_by(after)).map(read)
+    }
+}
+
+impl Followers {
+    /// Extends the tail of a partition to the end of this node's replica, and returns that end. `None`
+    /// if there is no replica, or its log cannot be read.
+    pub(super) async fn extend_tail(&self, group: GroupId) -> Option<Cursor> {
+        let ledger = self.store.partitions.ledger();
+        let tails = &self.tails.0;
+        let (end, mut from) = {
+            let mut tails = tails.lock();
+            let Ok(end) = ledger.newest(group) else {
+                tails.remove(&group);
+                return None;
+            };
+            let tail = tails.entry(group).or_insert(Tail::at(end));
+            // The replica was replaced, or has caught up with a long log.
+            if end < tail.read || end.index - tail.read.index > TAIL_MAX as u64 {
+                *tail = Tail::at(end);
+            }
+            if tail.read == end {
+                return Some(end);
+            }
+            (end, tail.page.upto())
+        };
+        loop {
+            let logged = ledger.events(group, from, TAIL_MAX).await.ok()?;
+            let mut tails = tails.lock();
+            let tail = tails.get_mut(&group).filter(|tail| from <= tail.page.upto())?;
+            tail.page.extend(&logged);
+            from = tail.page.upto();
+            if logged.is_empty() {
+                tail.read = tail.read.max(end);
+                tail.page.trim();
+                return Some(end);
+            }
+        }
+    }
+
+    /// Returns the bookings, trips and drivers that have got events on this node's replicas since the
+    /// last call. It may miss some while a replica catches up. Only one task may call it.
+    pub async fn changed_subjects(&self) -> Vec<Key> {
+        let mut subjects = Vec::new();
+        for group in self.store.partitions.groups() {
+            self.extend_tail(group).await;
+            if let Some(Tail { page, announced, .. }) = self.tails.0.lock().get_mut(&group) {
+                subjects.extend(page.subjects_after(*announced));
+                *announced = page.upto();
+            }
+        }
+        subjects
+    }
+}

@@ -1,0 +1,331 @@
+//! Serves the requests that this node owns. Each request has a short arm that names the actor or
+//! the command.
+
+pub(crate) mod admission;
+pub(crate) mod backup;
+pub(crate) mod follow;
+mod people;
+mod people_search;
+pub(crate) mod reports;
+mod totals;
+
+use crate::deps::Sockets;
+use crate::dispatch::Dispatcher;
+use crate::driver::Drivers;
+use crate::driver::tracker::DriverTracker;
+use crate::env::Env;
+use crate::load_shedding::LoadShedder;
+use crate::outbox::Outbox;
+use crate::payments::Payments;
+use crate::peers::Peers;
+use crate::queue::Queues;
+use crate::stages::{Part, outcome};
+use crate::store::Store;
+use crate::supply::Cells;
+use crate::supply::search::Searcher;
+use crate::trip::Trips;
+use crate::{driver, payments};
+use backup::PhoneBackups;
+use domain::rides::trip::StepInitiator;
+use follow::Followers;
+use people_search::Scans;
+use proto::code::{Code, Refusal};
+use proto::record::admin::map::NodeStats;
+use proto::record::command::{CarLocation, Command, Entity};
+use proto::record::payments::{AdjustmentKind, BalanceChange};
+use proto::record::people::party::Party;
+use proto::record::positions::cell::Demand;
+use proto::record::{Initiator, Key};
+use proto::rpc::{Accept, ActorRequest, Rpc, Submit};
+use proto::{DriverId, RiderId};
+use reports::Reports;
+use std::sync::Arc;
+
+/// Routes each request to the actor or service that handles it. No actor has access to this.
+pub(crate) struct Handlers {
+    pub(crate) env: Arc<Env>,
+    pub(crate) store: Arc<Store>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) shedder: Arc<LoadShedder>,
+    pub(crate) outbox: Arc<Outbox>,
+    pub(crate) cells: Arc<Cells>,
+    pub(crate) searcher: Arc<Searcher>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
+    pub(crate) trips: Arc<Trips>,
+    pub(crate) drivers: Arc<Drivers>,
+    pub(crate) tracker: Arc<DriverTracker>,
+    pub(crate) payments: Arc<Payments>,
+    pub(crate) queues: Arc<Queues>,
+    pub(crate) backups: Arc<PhoneBackups>,
+    pub(crate) followers: Followers,
+    pub(crate) reports: Reports,
+    pub(crate) scans: Scans,
+    pub(crate) sockets: Arc<dyn Sockets>,
+    pub(crate) figures: Arc<dyn Fn() -> NodeStats + Send + Sync>,
+}
+
+/// A `match` over all requests. Each arm returns the response type of its request, which is then encoded.
+macro_rules! respond {
+    ($request:ident; $($name:ident($rpc:ident) => $response:expr,)+) => {
+        match $request {
+            $(ActorRequest::$name($rpc) => $rpc.responder().encode($response),)+
+        }
+    };
+}
+
+fn initiator(by: Initiator, driver: Option<DriverId>, rider: Option<RiderId>) -> StepInitiator {
+    StepInitiator { by, driver, rider, car: CarLocation::default() }
+}
+
+impl Handlers {
+    /// Serves a request that came at `received_us`, in microseconds since 1970.
+    #[expect(clippy::too_many_lines, reason = "a table of all requests")]
+    async fn serve(&self, request: ActorRequest, received_us: u64) -> Result<Vec<u8>, Refusal> {
+        // Rare handlers with large futures are boxed, so that other requests need no memory for them.
+        respond! { request;
+            // Supply
+            Pings(rpc) => self.cells.apply_pings(&rpc.pings),
+            Search(rpc) => {
+                let began_us = self.env.stage_begins();
+                let post = rpc.post;
+                let found = self.searcher.search_local(rpc);
+                if let Some(Demand { booking, age_ms, .. }) = post {
+                    let part = Part::Cells { age_ms, node: self.env.node };
+                    self.env.stage_ended(booking, part, began_us, outcome(&found));
+                }
+                found
+            },
+            UpdateCopy(rpc) => {
+                self.cells.update_availability(rpc.ring_key, rpc.availability);
+                Ok(())
+            },
+            Withdraw(rpc) => {
+                let view = self.peers.membership.view();
+                for ring_key in view.owners_within(rpc.pickup, rpc.radius_m).into_values().flatten()
+                {
+                    self.cells.withdraw(ring_key, rpc.booking, rpc.found);
+                }
+                Ok(())
+            },
+            UpdateAvailability(rpc) => {
+                self.cells.update_availability(rpc.ring_key, rpc.availability);
+                Ok(())
+            },
+            Moved(rpc) => {
+                for (ring_key, driver, at) in rpc.moved {
+                    self.cells.forget(ring_key, driver, at);
+                }
+                Ok(())
+            },
+            GetPositions(rpc) => self.cells.positions(rpc.sought),
+            Areas(rpc) => self.cells.areas(rpc.scope, rpc.of),
+            Loads(rpc) => Ok(self.cells.busiest()),
+            GetMapView(rpc) => Ok(self.cells.map_view(rpc.scope, rpc.query, || self.node_stats()).await),
+            SearchSharing(rpc) => Ok(self.searcher.search_sharing(&rpc.query, &rpc.ring_keys)),
+
+            // Dispatch
+            CreateBooking(rpc) => self.dispatcher.create(rpc, received_us).await,
+            CancelBooking(rpc) => self.dispatcher.cancel(rpc).await,
+            SearchAgain(rpc) => Box::pin(self.dispatcher.search_again(rpc)).await,
+            OfferTo(rpc) => self.dispatcher.offer_to(rpc).await,
+            YieldDriver(rpc) => {
+                self.dispatcher.yield_driver(rpc.booking, rpc.driver);
+                Ok(())
+            },
+            TellBooking(rpc) => {
+                self.dispatcher.offer_ended(rpc.booking, rpc.offer, rpc.news);
+                Ok(())
+            },
+            Wake(rpc) => {
+                for (booking, car) in rpc.woken {
+                    self.dispatcher.wake(booking, car);
+                }
+                Ok(())
+            },
+            Explain(rpc) => Ok(self.dispatcher.explain(rpc.booking).await),
+
+            // Trips
+            GetCancellationFee(rpc) => Box::pin(self.trips.cancellation_fee(rpc.trip)).await,
+            AssignBooking(rpc) => self.trips.assign(rpc).await,
+            DriverStep(rpc) => {
+                let by = initiator(Initiator::Driver, Some(rpc.driver), None);
+                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+            },
+            RiderStep(rpc) => {
+                let by = initiator(Initiator::Rider, None, Some(rpc.rider));
+                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+            },
+            OperatorStep(rpc) => {
+                let by = initiator(Initiator::System, None, None);
+                self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
+            },
+            AddTrail(rpc) => self.trips.add_trail(rpc).await,
+            ReadTrail(rpc) => self.trips.trail(rpc).await,
+            AnswerSafetyCheck(rpc) => Box::pin(self.trips.answer_safety_check(rpc)).await,
+
+            // Drivers
+            GetDriver(rpc) => {
+                let driver = self.store.driver(rpc.driver).await;
+                driver.map(|driver| self.tracker.with_times_left(driver))
+            },
+            Claim(rpc) => {
+                let message = |reply| driver::Message::Claim {
+                    booking: rpc.booking,
+                    score_ms: rpc.cost_ms.saturating_sub(rpc.priority_ms),
+                    contended: rpc.contended,
+                    soon: rpc.soon,
+                    joins: rpc.joins,
+                    reply,
+                };
+                self.drivers.actors.call(rpc.driver, message).await
+            },
+            HoldDriver(rpc) => {
+                let driver = rpc.offer.driver;
+                let message = |reply| driver::Message::Hold { offer: Box::new(rpc.offer), reply };
+                self.drivers.actors.call(driver, message).await
+            },
+            Accept(rpc) => {
+                let Accept { driver, offer, idempotency } = rpc;
+                let message = |reply| driver::Message::Accept { offer, idempotency, reply };
+                self.drivers.actors.call(driver, message).await
+            },
+            Decline(rpc) => {
+                let message = |reply| driver::Message::Decline {
+                    offer: rpc.offer,
+                    idempotency: rpc.idempotency,
+                    reply,
+                };
+                self.drivers.actors.call(rpc.driver, message).await
+            },
+            ReleaseDriver(rpc) => {
+                let message = |reply| driver::Message::Release {
+                    offer: rpc.offer,
+                    ended: rpc.ended,
+                    with_strike: rpc.with_strike,
+                    reply,
+                };
+                self.drivers.actors.call(rpc.driver, message).await
+            },
+            RegisterSession(rpc) => self.drivers.register_session(rpc.driver, rpc.session).await,
+            RefreshSessions(rpc) => self.drivers.refresh_sessions(rpc.sessions),
+            GetAvailability(rpc) => self.tracker.availabilities(rpc),
+            GetDriverCells(rpc) => self.tracker.cells_of(&rpc.drivers),
+            SetProgress(rpc) => {
+                self.tracker.update_progress(rpc);
+                Ok(())
+            },
+            AdviseDriver(rpc) => self.tracker.advise(rpc).await,
+
+            // Payments
+            GetPayments(rpc) => self.payments.list(rpc).await,
+            PayAgain(rpc) => {
+                let rider = rpc.rider;
+                let idempotency = rpc.idempotency;
+                let message = |reply| payments::Message::Pay { rider, idempotency, reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            LookUpPayment(rpc) => {
+                let message = |reply| payments::Message::LookUp { audit: rpc.audit, reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            WriteOff(rpc) => {
+                let idempotency = rpc.idempotency;
+                let message = |reply| payments::Message::WriteOff { idempotency, reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            RefundPayment(rpc) => {
+                let minor = rpc.minor;
+                let idempotency = rpc.idempotency;
+                let message = |reply| payments::Message::Refund { minor, idempotency, reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            GetBills(rpc) => self.payments.bills(rpc).await,
+
+            // Queue zones
+            NextInQueue(rpc) => self.queues.next_in_queue(rpc).await,
+            GetQueue(rpc) => self.store.queue(rpc.zone).await,
+
+            // Copies of trips on phones
+            ExchangeCopies(rpc) => Box::pin(self.backups.exchange(rpc.phone)).await,
+            GetPhone(rpc) => Ok(self.backups.phones.phone(rpc.driver)),
+            GetRideCopy(rpc) => self.backups.ride_copy(rpc.trip).await,
+            RestoreTrip(rpc) => self.backups.restore_trip(rpc.copy).await,
+            SettleTrip(rpc) => self.backups.settle_trip(rpc).await,
+
+            // Requests that need no actor
+            Submit(rpc) => self.submit(rpc).await,
+            WalletEntries(rpc) => self.store.wallet_entries(rpc).await,
+            DriverAdjustments(rpc) => self.store.adjustments_of(rpc).await,
+            GetAccounts(rpc) => self.store.accounts(rpc.slot, rpc.scope).await,
+            GetTotals(rpc) => self.reports.totals(rpc).await,
+            GetStatement(rpc) => Box::pin(self.reports.statement(rpc)).await,
+            ReadDaybook(rpc) => Box::pin(self.reports.daybook(rpc)).await,
+            GetRider(rpc) => self.store.rider(rpc.rider).await,
+            GetBooking(rpc) => self.store.booking(rpc.booking).await,
+            GetTrip(rpc) => self.trip_with_driver(rpc.trip).await,
+            RateTrip(rpc) => self.rate(rpc).await,
+            OneWay(rpc) => self.peers.serve_one_way(rpc).await,
+            ListRecords(rpc) => self.store.list(&rpc.query).await,
+            ListJobs(rpc) => self.store.jobs(rpc.query).await,
+            FindPeople(rpc) => self.find_people(rpc.scope, &rpc.text).await,
+            RiderBookings(rpc) => self.store.bookings_of(rpc).await,
+            DriverTrips(rpc) => self.store.trips_of(rpc).await,
+            PushDown(rpc) => Ok(self.sockets.push_and_flush(rpc.session, rpc.push).await),
+            Follow(rpc) => self.followers.follow(rpc.follows).await,
+            GetSurgeTables(rpc) => self.store.surge_tables(rpc).await,
+            GetTravelTimes(rpc) => self.store.travel_times(rpc.id).await,
+            GetLogins(rpc) => self.store.logins(rpc.person).await,
+            GetReach(rpc) => self.reach(rpc.party).await,
+            HasSocket(rpc) => Ok(self.sockets.has(rpc.session)),
+        }
+    }
+
+    fn node_stats(&self) -> NodeStats {
+        let lag_ms = u32::try_from(self.shedder.overload().mean_us() / 1_000).unwrap_or(u32::MAX);
+        NodeStats { lag_ms, ..(self.figures)() }
+    }
+
+    /// Proposes a command. The actor of a driver is the only writer of their record, so a command
+    /// that changes it passes through that actor.
+    async fn submit(&self, Submit { command, idempotency }: Submit) -> Result<Entity, Refusal> {
+        if let Command::MergePerson { copy } = *command {
+            return self.merge_person(copy).await;
+        }
+        if let Command::Erase { party: Party::Driver(id), .. } = *command {
+            let erased = self.store.commit(None, *command).await?;
+            self.forget_driver(id);
+            return Ok(erased);
+        }
+        if let Command::AdjustBalance { change: BalanceChange::Post { adjustment, force }, .. } =
+            *command
+            && adjustment.kind == AdjustmentKind::Payout
+            && !force
+            && self.env.are_payments_off()
+        {
+            let detail = "payments are off; record only payouts that have been made, with `force`, \
+                          and then run `hansom on payments`";
+            return Err(Refusal::new(Code::NotReady, detail));
+        }
+        let leaves_record = matches!(
+            *command,
+            Command::RegisterDriver { .. }
+                | Command::ChangeContacts { .. }
+                | Command::Rehearse { .. }
+        );
+        if let Key::Driver(id) = command.subject()
+            && !leaves_record
+        {
+            let driver = self.drivers.change(id, idempotency, *command).await?;
+            return Ok(Entity::Driver(Box::new(driver)));
+        }
+        let moves_money = matches!(
+            *command,
+            Command::FundWallet { .. } | Command::PayShare { .. } | Command::CreditShare { .. }
+        );
+        let entity = self.store.commit(idempotency, *command).await?;
+        if moves_money && let Entity::Rider(rider) = &entity {
+            self.outbox.flush(rider.id);
+        }
+        Ok(entity)
+    }
+}

@@ -1,0 +1,111 @@
+//! What a rider paid or a driver earned on each day. The partition reads the history, newest first,
+//! until it is past the first day.
+
+use super::reports::Reports;
+use domain::payments::totals::{DAYS_MAX, Totals};
+use domain::rides::booking::schedule::AHEAD_MAX_MS;
+use proto::code::{Code, Refusal};
+use proto::record::Booking;
+use proto::record::payments::DayTotal;
+use proto::record::people::party::Party;
+use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
+use proto::{DriverId, RiderId, TripId, WallMs};
+
+/// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
+const PAGES_MAX: usize = 40;
+/// Entries in a page.
+const PAGE_SIZE: u16 = 50;
+/// A booking from before the first day can end on that day, in milliseconds.
+const RIDE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
+
+impl Reports {
+    /// Returns the totals of a rider or driver.
+    pub(crate) async fn totals(&self, request: GetTotals) -> Result<Vec<DayTotal>, Refusal> {
+        let GetTotals { party, days } = request;
+        let Some((first, end)) = days.first().copied().zip(days.last().copied()) else {
+            return Ok(Vec::new());
+        };
+        if days.len() > usize::from(DAYS_MAX) + 1 {
+            return Err(Code::TooLarge.into());
+        }
+        let mut totals = Totals::default();
+        match party {
+            Party::Rider(rider) => self.add_bookings(rider, &days, first, &mut totals).await?,
+            Party::Driver(driver) => {
+                self.add_trips(driver, &days, (first, end), &mut totals).await?;
+            }
+        }
+        Ok(totals.rows())
+    }
+
+    async fn add_trips(
+        &self,
+        driver: DriverId,
+        days: &[WallMs],
+        (first, end): (WallMs, WallMs),
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = Some((end, TripId::from_raw(0)));
+        for _ in 0..PAGES_MAX {
+            let page = self.store.trips_of(DriverTrips { driver, before, max: PAGE_SIZE }).await?;
+            for driven in &page {
+                if let Some(earned) = driven.earned {
+                    totals.add(days, driven.at, earned.currency, (earned.driver_minor, 0));
+                }
+            }
+            match page.last() {
+                Some(last) if page.len() == usize::from(PAGE_SIZE) && last.at >= first => {
+                    before = Some((last.at, last.trip));
+                }
+                Some(_) | None => return Ok(()),
+            }
+        }
+        Err(too_many())
+    }
+
+    async fn add_bookings(
+        &self,
+        rider: RiderId,
+        days: &[WallMs],
+        first: WallMs,
+        totals: &mut Totals,
+    ) -> Result<(), Refusal> {
+        let mut before = None;
+        let mut is_complete = false;
+        for _ in 0..PAGES_MAX {
+            let page =
+                self.store.bookings_of(RiderBookings { rider, before, max: PAGE_SIZE }).await?;
+            // A ride may have been booked long before it began.
+            let may_count = |booking: &&Booking| booking.opened_at.plus_ms(RIDE_MAX_MS) >= first;
+            for trip in page.iter().filter(may_count).filter_map(|booking| booking.trip) {
+                let trip = self.store.trip(trip).await?;
+                let ended_at = trip.transitions.last().map(|last| last.at);
+                if let Some((earned, at)) = domain::rides::trip::earned(&trip).zip(ended_at) {
+                    let refunds = match domain::payments::payment::is_charged(&trip) {
+                        true => self.store.refunds(proto::PaymentId::of(trip.id)).await?,
+                        false => None,
+                    };
+                    let refunded_minor = refunds.map_or(0, |refunds| refunds.refunded_minor);
+                    totals.add(days, at, earned.currency, (earned.total_minor, refunded_minor));
+                }
+            }
+            match page.last() {
+                Some(last)
+                    if page.len() == usize::from(PAGE_SIZE)
+                        && last.created_at.plus_ms(AHEAD_MAX_MS + RIDE_MAX_MS) >= first =>
+                {
+                    before = Some(last.id);
+                }
+                Some(_) | None => return Ok(()),
+            }
+            is_complete =
+                page.last().is_some_and(|last| last.created_at.plus_ms(RIDE_MAX_MS) < first);
+        }
+        // A rider with thousands of earlier bookings does not lose their totals for that.
+        if is_complete { Ok(()) } else { Err(too_many()) }
+    }
+}
+
+fn too_many() -> Refusal {
+    Refusal::new(Code::TooLarge, "these days have more than 2,000 rides; request fewer days")
+}

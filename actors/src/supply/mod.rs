@@ -1,0 +1,305 @@
+//! The supply actor: one for each H3 cell (ring key) on this node. It owns the cell's index of cars and
+//! its demand board: it creates them, hands them over and drops them. After a panic it restarts empty,
+//! and the next pings fill it again.
+//!
+//! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
+//! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
+//! more than its content: a bare call to a ractor actor takes some 500 ns, and a whole ping takes
+//! 300 to 700.
+//!
+//! The actor does what is rare, takes time or must be ordered. It removes old entries, requests the
+//! availability of drivers from their partitions, and wakes bookings when a driver becomes free. It
+//! also hands the cell over when the ring assigns it to another node.
+
+mod areas;
+mod availability_lookup;
+pub(crate) mod cell;
+mod handover;
+mod leader_changes;
+mod loads;
+mod map;
+mod ownership;
+pub(crate) mod pings_by_cell;
+pub(crate) mod replicas;
+mod ring_key_cache;
+pub(crate) mod search;
+mod table;
+
+use crate::BATCH_MAX;
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::peers::Peers;
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
+use availability_lookup::{AvailabilityLookup, Sighting};
+use cell::{ApplyAvailability, Cell, State};
+use domain::positions::index::Supply;
+use ledger::Partitions;
+use parking_lot::Mutex;
+use proto::code::{Code, Refusal};
+use proto::record::rides::driver::DriverAvailability;
+use proto::rpc::{LastPosition, Wake};
+use proto::slot::frozen_hash;
+use proto::{BookingId, DriverId, GroupId, MonoMs, NodeId, WallMs};
+use replicas::Topology;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use table::CellTable;
+use tokio::sync::mpsc;
+use tracing::debug;
+
+/// Interval at which a cell removes old entries, verifies drivers and checks whether it is still
+/// needed, in milliseconds.
+const TICK_MS: u64 = 500;
+
+/// Drivers without a ping for this long are removed, in milliseconds. It is far above any freshness
+/// that searches use, so that drivers do not disappear and reappear.
+const EXPIRE_MS: u64 = 60_000;
+/// Maximum number of drivers removed or verified in one tick. 512 ids with their availability fill
+/// a frame of some 20 KB.
+const SWEEP_MAX: usize = 512;
+/// Number of ticks without any entry after which the cell is removed: a minute.
+const EMPTY_TICKS: u32 = 120;
+
+/// Maximum number of cells on one node, times `cell_replicas`: enough for a country.
+/// Invented places can't create more.
+const CELLS_MAX: usize = 8_192;
+
+/// Messages to the actor of a cell.
+pub(crate) enum Message {
+    /// The booking no longer waits. True if it got a driver.
+    Withdraw(BookingId, bool),
+    UpdateAvailability(Vec<DriverAvailability>),
+    /// Availability from replicas that do not lead, so it may be stale.
+    StaleAvailability(Vec<DriverAvailability>),
+    Forget(DriverId, Option<WallMs>),
+    /// The ring or the split table has changed.
+    RingChanged,
+    /// The previous actor failed, so availabilities that were sent since are lost.
+    Restarted,
+    Tick,
+}
+
+pub(crate) struct SupplyActor {
+    cell: Arc<Cell>,
+    /// Number of consecutive ticks at which the cell was empty.
+    empty_ticks: u32,
+    env: Arc<Env>,
+    peers: Arc<Peers>,
+    topology: Arc<Topology>,
+    table: Arc<CellTable>,
+    lookup: AvailabilityLookup,
+}
+
+impl Actor for SupplyActor {
+    type Key = u64;
+    type Message = Message;
+    const KIND: ActorKind = ActorKind::Supply;
+    const ON_RESTART: Option<Message> = Some(Message::Restarted);
+
+    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
+        match message {
+            Message::Withdraw(booking, found) => {
+                let mut state = self.cell.state.lock();
+                let market = self.cell.market(&mut state, booking.slot());
+                market.board.withdraw(booking);
+                debug!(found, "removed booking from the demand board");
+                if found {
+                    market.riders.found(booking);
+                }
+            }
+            Message::UpdateAvailability(availabilities) => {
+                availabilities.iter().for_each(|availability| {
+                    self.update_availability(availability, Supply::update_availability)
+                });
+            }
+            Message::StaleAvailability(availabilities) => {
+                availabilities.iter().for_each(|availability| {
+                    self.update_availability(availability, Supply::apply_stale)
+                });
+            }
+            Message::Forget(driver, at) => {
+                self.cell.state.lock().supply.forget(driver, at);
+            }
+            Message::RingChanged => self.check_ownership(ctx),
+            Message::Restarted => self.cell.refresh(&self.lookup, self.env.clock.mono(), |_| true),
+            Message::Tick => self.tick(ctx),
+        }
+    }
+
+    fn started(&self, ctx: &Context<Self>) {
+        // Hundreds of cells may be created at the same moment. The phase spreads their ticks.
+        let phase_ms = frozen_hash(&self.cell.ring_key.to_be_bytes()) % TICK_MS;
+        ctx.send_after(Duration::from_millis(TICK_MS + phase_ms), Message::Tick);
+    }
+
+    fn stopped(&mut self) {
+        self.table.remove_if(&self.cell, |_| true);
+    }
+
+    fn booking(&self, message: &Message) -> Option<BookingId> {
+        if let Message::Withdraw(booking, _) = message { Some(*booking) } else { None }
+    }
+
+    fn partition(_: u64, _: &Partitions) -> Option<GroupId> {
+        None
+    }
+}
+
+impl SupplyActor {
+    fn update_availability(&self, availability: &DriverAvailability, apply: ApplyAvailability) {
+        let now = self.env.clock.mono();
+        let mut by_node: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for (booking, candidate) in
+            self.cell.update_availability(availability, apply, &self.env.policy.load(), now)
+        {
+            if let Some(node) = self.peers.partitions.leader(booking.slot()) {
+                by_node.entry(node).or_default().push((booking, candidate));
+            }
+        }
+        for (node, woken) in by_node {
+            // A booking that misses this message searches again within a second.
+            self.peers.send_one_way(Wake { node, woken });
+        }
+    }
+
+    /// Drops the cell and stops, if `condition` holds. The next ping creates a new cell.
+    fn close_if(&self, ctx: &Context<Self>, condition: impl FnOnce(&State) -> bool) {
+        ctx.stop_when_drained_if(|| self.table.remove_if(&self.cell, condition));
+        if !ctx.is_running() {
+            debug!("dropped cell");
+        }
+    }
+
+    fn tick(&mut self, ctx: &Context<Self>) {
+        let now = self.env.clock.mono();
+        let mut state = self.cell.state.lock();
+        state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
+        for market in state.markets.values_mut() {
+            market.board.expire(now);
+            market.riders.expire(now);
+        }
+        self.cell.verify(&self.lookup, &mut state, now);
+        let empty = state.is_empty(now);
+        self.empty_ticks = if empty { self.empty_ticks + 1 } else { 0 };
+        let is_unused = self.empty_ticks >= EMPTY_TICKS;
+        drop(state);
+        self.check_ownership(ctx);
+        if is_unused {
+            self.close_if(ctx, |state| state.is_empty(now));
+        }
+        ctx.send_after(Duration::from_millis(TICK_MS), Message::Tick);
+    }
+}
+
+/// The cells of this node, and their actors.
+pub struct Cells {
+    actors: Arc<Mailboxes<SupplyActor>>,
+    table: Arc<CellTable>,
+    env: Arc<Env>,
+    peers: Arc<Peers>,
+    pub(crate) topology: Arc<Topology>,
+    lookup: AvailabilityLookup,
+    /// When the loads were last read.
+    loads_read_at: Mutex<Option<MonoMs>>,
+}
+
+impl Cells {
+    /// Also returns the queue that [`Self::look_up_availability`] must serve.
+    pub(crate) fn new(
+        infra: &Infra,
+        replica_count: usize,
+    ) -> (Arc<Self>, mpsc::Receiver<Sighting>) {
+        let (lookup, requests) = AvailabilityLookup::new();
+        let topology = Arc::new(Topology::new(infra, replica_count));
+        let table = Arc::<CellTable>::default();
+        let actors = infra.mailboxes({
+            let (topology, table, lookup) = (topology.clone(), table.clone(), lookup.clone());
+            move |infra, ring_key| {
+                let cell = table.get_or_insert(ring_key, &topology);
+                SupplyActor {
+                    cell,
+                    empty_ticks: 0,
+                    env: infra.env.clone(),
+                    peers: infra.peers.clone(),
+                    topology: topology.clone(),
+                    table: table.clone(),
+                    lookup: lookup.clone(),
+                }
+            }
+        });
+        let cells = Self {
+            actors,
+            table,
+            env: infra.env.clone(),
+            peers: infra.peers.clone(),
+            topology,
+            lookup,
+            loads_read_at: Mutex::default(),
+        };
+        (Arc::new(cells), requests)
+    }
+
+    /// Returns the cell of a ring key, and starts its actor if there is none. Returns `None` if the node is
+    /// full ([`CELLS_MAX`]).
+    fn get_or_create(&self, ring_key: u64) -> Option<Arc<Cell>> {
+        self.table.get(ring_key).or_else(|| {
+            let limit = CELLS_MAX * self.topology.replica_count;
+            // While a failed actor waits for its restart, pings already fill the cell of its successor.
+            self.actors
+                .with_actor(ring_key, limit, || self.table.get_or_insert(ring_key, &self.topology))
+        })
+    }
+
+    /// Removes a booking from the demand board of a ring key. `found` is true if it got a driver.
+    pub(crate) fn withdraw(&self, ring_key: u64, booking: BookingId, found: bool) {
+        self.actors.send_if_running(ring_key, Message::Withdraw(booking, found));
+    }
+
+    /// Sends a driver's new availability to the cell that last saw them.
+    pub(crate) fn update_availability(&self, ring_key: u64, availability: DriverAvailability) {
+        self.actors.send_if_running(ring_key, Message::UpdateAvailability(vec![availability]));
+    }
+
+    /// Removes a driver who was seen in another cell at this time.
+    pub(crate) fn forget(&self, ring_key: u64, driver: DriverId, at: WallMs) {
+        self.actors.send_if_running(ring_key, Message::Forget(driver, Some(at)));
+    }
+
+    /// Returns the positions of those drivers who are in this node's cells.
+    pub(crate) fn positions(
+        &self,
+        sought: Vec<(DriverId, u64)>,
+    ) -> Result<Vec<LastPosition>, Refusal> {
+        if sought.len() > BATCH_MAX {
+            return Err(Code::TooLarge.into());
+        }
+        let mut by_key: BTreeMap<u64, Vec<DriverId>> = BTreeMap::new();
+        for (driver, ring_key) in sought {
+            by_key.entry(ring_key).or_default().push(driver);
+        }
+        let cells = by_key.into_iter().filter_map(|(ring_key, drivers)| {
+            let cell = self.table.get(ring_key)?;
+            Some(cell.positions(&drivers))
+        });
+        Ok(cells.flatten().collect())
+    }
+
+    /// Makes all cells check their owner when the ring or the split table changes.
+    pub(crate) async fn follow_ring(self: Arc<Self>) {
+        let mut views = self.peers.membership.watch();
+        let mut known = None;
+        loop {
+            views.mark_unchanged();
+            let view = self.topology.placement().view;
+            let versions = Some((view.ring_version(), view.split_version()));
+            if known != versions {
+                self.actors.broadcast(|| Message::RingChanged);
+            }
+            known = versions;
+            if views.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+}

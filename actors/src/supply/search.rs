@@ -1,0 +1,450 @@
+//! Searches over several owners: one message to each, in parallel. Only responses within the
+//! deadline count. The copies of cells stand in for an owner that is slow, has failed or is new.
+
+mod ending_rides;
+mod local;
+mod sharing;
+
+use super::Cells;
+use super::replicas::{ReadPreference, Topology};
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::peers::Peers;
+use crate::stages::{Part, outcome};
+use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::matching::dispatch::Prospect;
+use domain::matching::hedge::Hedge;
+use domain::policy::Policy;
+use domain::positions::index::{ENDING_MAX, Query};
+use futures_util::future::{FusedFuture, join_all};
+use futures_util::{FutureExt, future};
+use membership::NearbyKey;
+use parking_lot::Mutex;
+use proto::code::Refusal;
+use proto::record::CityId;
+use proto::record::matching::explain::{DROPPED_MAX, Dropped};
+use proto::record::positions::cell::{Candidate, Crowd, Demand, Ending, StatusFilter};
+use proto::record::rides::booking::Need;
+use proto::rpc::{Found, Search};
+use proto::{MonoMs, NodeId, Point, Scope};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The time that an owner gets for a search, besides the round trip, in milliseconds.
+const SEARCH_WORK_MS: u32 = 20;
+/// How long a booking's search waits for the owner before a backup request, in microseconds. Only the
+/// owner knows the competing bookings, so the time covers a round of a busy node on each side.
+const BOOKING_BACKUP_DELAY_US: u64 = 50_000;
+
+/// Searches for cars in the cells of all nodes.
+pub struct Searcher {
+    env: Arc<Env>,
+    peers: Arc<Peers>,
+    cells: Arc<Cells>,
+    pub(crate) topology: Arc<Topology>,
+    round_trip_max_ms: u32,
+    /// Decides when a search is also sent to the nodes with copies.
+    hedge: Mutex<Hedge>,
+}
+
+/// A query for drivers around a place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct NearbyQuery {
+    /// The centre of the circle.
+    pub center: Point,
+    /// The radius in metres.
+    pub radius_m: u32,
+    /// What the drivers must be able to do. `None` returns all drivers.
+    pub need: Option<Need>,
+    /// Which drivers to return, by what they are doing.
+    pub seek: StatusFilter,
+    /// Maximum number of drivers.
+    pub max: u16,
+    /// Maximum age of a position, in milliseconds. `None` uses the value in the policy.
+    pub fresh_ms: Option<u32>,
+    /// Also returns drivers whose rides end in the circle within this many milliseconds. 0 returns
+    /// none.
+    pub within_ms: u32,
+    /// Whose drivers to return.
+    pub scope: Scope,
+}
+
+/// The results of all owners together.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NearbyResult {
+    /// The drivers, nearest first.
+    pub candidates: Vec<Candidate>,
+    /// Drivers whose rides end soon, shortest way to the pickup first. Only for a booking's search.
+    pub ending: Vec<Ending>,
+    /// Drivers whose rides end in the circle soon, as they will be then. Only if `within_ms` is not
+    /// 0.
+    pub expected: Vec<Prospect>,
+    /// Number of other bookings that wait there, from the owner that counted the most.
+    pub waiting: u32,
+    /// True if an owner did not respond in time, so there may be more drivers.
+    pub partial: bool,
+    /// Drivers whom the owners checked and left out. Only for a booking's search.
+    pub dropped: Vec<Dropped>,
+    /// The other bookings in the searched cells. Only for a booking's search.
+    pub crowd: Crowd,
+}
+
+impl From<NearbyResult> for Found {
+    fn from(result: NearbyResult) -> Self {
+        let NearbyResult { candidates, ending, waiting, dropped, crowd, .. } = result;
+        Self { candidates, ending, waiting, dropped, crowd }
+    }
+}
+
+/// An owner, the ring keys that it was queried for, and its response if it came in time.
+pub(crate) type OwnerResponse = (NodeId, Vec<u64>, Option<Result<Found, Refusal>>);
+
+impl Searcher {
+    pub(crate) fn new(infra: &Infra, cells: &Arc<Cells>, round_trip_max_ms: u32) -> Arc<Self> {
+        Arc::new(Self {
+            env: infra.env.clone(),
+            peers: infra.peers.clone(),
+            cells: cells.clone(),
+            topology: cells.topology.clone(),
+            round_trip_max_ms,
+            hedge: Mutex::default(),
+        })
+    }
+
+    /// Returns the timeout for the response of an owner: 200 ms by default. A healthy one responds in under one. An
+    /// overloaded one may wait a tenth of a second for a core, and a lost response means a worse match
+    /// and wasted work. Only an owner that has failed and is still in the ring takes all of it.
+    fn search_timeout_ms(&self) -> u32 {
+        self.round_trip_max_ms + SEARCH_WORK_MS
+    }
+
+    /// Returns the nearest drivers for a client. It reads this node's copies in place of their owners.
+    pub async fn nearby(&self, wanted: NearbyQuery) -> NearbyResult {
+        self.nearest(wanted, ReadPreference::Local).await
+    }
+
+    /// Returns the nearest drivers for a decision.
+    pub(crate) async fn nearby_at_owners(&self, wanted: NearbyQuery) -> NearbyResult {
+        self.nearest(wanted, ReadPreference::Owner).await
+    }
+
+    /// Searches the cells within a circle. Those on this node come first, nearest first, and only
+    /// as many as can improve the result. Then the other owners that still can are queried, all in
+    /// parallel.
+    async fn nearest(&self, wanted: NearbyQuery, prefer: ReadPreference) -> NearbyResult {
+        let NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope } = wanted;
+        let fresh_ms = fresh_ms.unwrap_or(self.env.policy.load().fresh_ms);
+        let mut query = Query { center, radius_m, need, seek, fresh_ms, max, ending_m: 0, scope };
+        let placement = self.topology.placement();
+        let mut others: Vec<NearbyKey> = Vec::new();
+        let now = self.env.clock.mono();
+        let mut found: Vec<Candidate> = Vec::new();
+        for key in placement.view.keys_within(center, radius_m) {
+            let NearbyKey { ring_key, nearest_m, owner, .. } = key;
+            if nearest_m > query.radius_m {
+                break;
+            }
+            let needs_backup = placement.is_cold(self.env.node, ring_key)
+                && placement.backups(self.env.node, &[ring_key]).is_some();
+            if needs_backup || placement.source(owner, ring_key, prefer) != self.env.node {
+                others.push(key);
+                continue;
+            }
+            let Some(cell) = self.cells.table.get(ring_key) else { continue };
+            let more = cell.search(&query, None, now).candidates;
+            add_candidates(&mut found, more, &mut query);
+        }
+        let mut owners: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
+        for key in others.iter().filter(|key| key.nearest_m <= query.radius_m) {
+            owners.entry(key.owner).or_default().push(key.ring_key);
+        }
+        let mut partial = false;
+        let request = Search {
+            node: self.env.node,
+            center,
+            radius_m: query.radius_m,
+            need,
+            seek,
+            max,
+            fresh_ms,
+            ending_m: 0,
+            post: None,
+            ring_keys: Vec::new(),
+            copies: false,
+            scope,
+        };
+        for (.., response) in self.query_owners(request, owners).await {
+            match response {
+                Some(Ok(response)) => add_candidates(&mut found, response.candidates, &mut query),
+                Some(Err(_)) | None => partial = true,
+            }
+        }
+        if partial {
+            self.env.counters.searches_partial.add(1);
+        }
+        let (expected, missed) = match within_ms {
+            0 => (Vec::new(), false),
+            _ => self.expected(wanted, within_ms, prefer).await,
+        };
+        let ending = Vec::new();
+        let dropped = Vec::new();
+        let partial = partial || missed;
+        let crowd = Crowd::default();
+        NearbyResult { candidates: found, ending, expected, waiting: 0, partial, dropped, crowd }
+    }
+
+    /// Returns the nearest drivers in this node's cells and warm copies, apart from those `searched` already. It visits
+    /// only cells that exist, so empty land costs nothing.
+    pub(crate) fn search_far(
+        &self,
+        query: Query,
+        searched: &BTreeSet<u64>,
+        now: MonoMs,
+    ) -> Vec<Candidate> {
+        let placement = self.topology.placement();
+        let is_owned = |key| placement.view.cell_owner(key) == Some(self.env.node);
+        let is_left = |key| !searched.contains(&key);
+        let mut query = Query { ending_m: 0, ..query };
+        let mut found = Vec::new();
+        for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_left) {
+            if nearest_m > query.radius_m {
+                break;
+            }
+            if is_owned(cell.ring_key) || placement.is_warm_here(cell.ring_key) {
+                add_candidates(&mut found, cell.search(&query, None, now).candidates, &mut query);
+            }
+        }
+        found
+    }
+
+    /// Returns drivers whose rides end soon, with the estimated driving time until then.
+    pub(crate) fn ending_prospects(
+        &self,
+        policy: &Policy,
+        city: Option<CityId>,
+        ending: Vec<Ending>,
+        pickup: Point,
+    ) -> Vec<Prospect> {
+        let Env { eta, clock, .. } = &*self.env;
+        let (eta, now) = (eta.of(city), clock.wall());
+        let ends: Vec<Point> = ending.iter().map(|it| it.ends).collect();
+        let prospect = |(it, eta_ms): (Ending, u64)| {
+            // At least one millisecond, because the driver is not free yet.
+            let free_in_ms = eta.to_one(policy, &[it.car.point], it.ends)[0].max(1);
+            let car = Candidate { point: it.ends, ..it.car };
+            Prospect { free_in_ms, ..Prospect::free(car, eta_ms, now) }
+        };
+        ending.into_iter().zip(eta.to_one(policy, &ends, pickup)).map(prospect).collect()
+    }
+
+    /// Queries each owner for its ring keys, all in parallel.
+    pub(crate) async fn query_owners(
+        &self,
+        request: Search,
+        owners: BTreeMap<NodeId, Vec<u64>>,
+    ) -> Vec<OwnerResponse> {
+        let requests = owners.into_iter().map(|(node, ring_keys)| {
+            let request = Search { node, ring_keys: ring_keys.clone(), ..request.clone() };
+            async move {
+                let began_us = self.env.stage_begins();
+                let post = request.post;
+                let response = self.query_owner(request).await;
+                if let Some(Demand { booking, age_ms, .. }) = post {
+                    let outcome = response.as_ref().map_or("NO_ANSWER", outcome);
+                    self.env.stage_ended(booking, Part::Owner { age_ms, node }, began_us, outcome);
+                }
+                (node, ring_keys, response)
+            }
+        });
+        join_all(requests).await
+    }
+
+    /// Returns one owner's response, if it comes in time. An owner that has just got some of its
+    /// cells may lack their cars, so those of the copies are added.
+    async fn query_owner(&self, request: Search) -> Option<Result<Found, Refusal>> {
+        // A far search goes to all nodes, and each of them includes its copies.
+        let is_far = request.radius_m > SEARCH_RADIUS_MAX_M || request.ring_keys.is_empty();
+        if self.topology.replica_count <= 1 || is_far {
+            return self.query_one(request).await;
+        }
+        let placement = self.topology.placement();
+        let is_cold = |key: &u64| placement.is_cold(request.node, *key);
+        let cold: Vec<u64> = request.ring_keys.iter().copied().filter(is_cold).collect();
+        let backups = placement.backups(request.node, &cold).unwrap_or_default();
+        let (owner, copies) =
+            future::join(self.query_hedged(&request), self.query_backups(&request, backups)).await;
+        if copies.is_empty() || !matches!(owner, Some(Ok(_))) {
+            return owner;
+        }
+        Some(Ok(merge(copies.into_iter().chain([owner]), request.max).into()))
+    }
+
+    /// Queries an owner. If it is slower than nearly all are, the nodes with copies are queried too.
+    /// The first response counts. The other request is cancelled, unless it posts a demand.
+    async fn query_hedged(&self, request: &Search) -> Option<Result<Found, Refusal>> {
+        if request.node == self.env.node {
+            return self.query_one(request.clone()).await;
+        }
+        let begun_us = self.env.clock.precise_us();
+        let p95_us = self.hedge.lock().requested();
+        let wait_us = if request.post.is_some() { BOOKING_BACKUP_DELAY_US } else { p95_us };
+        let (peers, to_owner) = (Arc::clone(&self.peers), request.clone());
+        let timeout_ms = self.search_timeout_ms();
+        let mut owner =
+            Box::pin(async move { query_node(&peers, to_owner, timeout_ms).await }.fuse());
+        let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
+        let alone = match first {
+            Ok(response) => Some(response),
+            Err(_) if self.hedge.lock().spend() => None,
+            Err(_) => Some(owner.as_mut().await),
+        };
+        let response = match alone {
+            Some(Some(Ok(found))) => Some(Ok(found)),
+            // The nodes with copies replace an owner that failed, as long as most of them respond.
+            // If they fail too, the cluster is overloaded, and the budget for slow owners applies.
+            Some(refused) if !self.hedge.lock().replace_owner() => refused,
+            Some(refused) => self.query_copies(request).await.map(Ok).or(refused),
+            None => {
+                let copies = self.query_copies(request);
+                tokio::pin!(copies);
+                tokio::select! {
+                    biased;
+                    Some(Ok(found)) = &mut owner => Some(Ok(found)),
+                    Some(found) = &mut copies => Some(Ok(found)),
+                    else => None,
+                }
+            }
+        };
+        if request.post.is_some() && !owner.is_terminated() {
+            tokio::spawn(owner);
+        }
+        self.hedge.lock().responded(self.env.clock.precise_us().saturating_sub(begun_us));
+        response
+    }
+
+    /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
+    /// not respond.
+    async fn query_copies(&self, request: &Search) -> Option<Found> {
+        let backups = self.topology.placement().backups(request.node, &request.ring_keys)?;
+        self.env.counters.searches_hedged.add(1);
+        let found = merge(self.query_backups(request, backups).await, request.max);
+        self.hedge.lock().replicas_responded(!found.partial);
+        (!found.partial).then(|| {
+            self.env.counters.hedges_won.add(1);
+            found.into()
+        })
+    }
+
+    /// Repeats a search at nodes with copies. It posts no demand, which only owners count.
+    async fn query_backups(
+        &self,
+        request: &Search,
+        backups: BTreeMap<NodeId, Vec<u64>>,
+    ) -> Vec<Option<Result<Found, Refusal>>> {
+        let requests = backups.into_iter().map(|(node, ring_keys)| {
+            self.query_one(Search { node, post: None, ring_keys, copies: true, ..request.clone() })
+        });
+        join_all(requests).await
+    }
+
+    fn query_one(&self, request: Search) -> impl Future<Output = Option<Result<Found, Refusal>>> {
+        query_node(&self.peers, request, self.search_timeout_ms())
+    }
+
+    pub(crate) fn merged(
+        &self,
+        responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+        max: u16,
+    ) -> NearbyResult {
+        let nearby = merge(responses, max);
+        if nearby.partial {
+            self.env.counters.searches_partial.add(1);
+        }
+        nearby
+    }
+}
+
+/// Returns a node's response, or `None` after the timeout.
+async fn query_node(
+    peers: &Peers,
+    request: Search,
+    timeout_ms: u32,
+) -> Option<Result<Found, Refusal>> {
+    let response = peers.request_within(request, timeout_ms);
+    timeout(Duration::from_millis(timeout_ms.into()), response).await.ok()
+}
+
+/// Adds a response to the drivers found. Once there are enough, the search ends at the farthest of
+/// them.
+fn add_candidates(found: &mut Vec<Candidate>, more: Vec<Candidate>, query: &mut Query) {
+    if !found.is_empty() {
+        // A driver who moves from one ring key to another may be in both. The newest ping counts.
+        found.retain(|known| !more.iter().any(|other| supersedes(other, known)));
+        let more =
+            more.into_iter().filter(|other| found.iter().all(|known| known.driver != other.driver));
+        let more: Vec<Candidate> = more.collect();
+        found.extend(more);
+        found.sort_unstable_by_key(|candidate| (candidate.distance_m, candidate.driver));
+        found.truncate(query.max.into());
+    } else {
+        *found = more;
+    }
+    if let Some(worst) = found.last()
+        && found.len() >= query.max.into()
+    {
+        query.radius_m = worst.distance_m;
+    }
+}
+
+/// Returns true if `newer` is a later observation of the same driver.
+fn supersedes(newer: &Candidate, older: &Candidate) -> bool {
+    newer.driver == older.driver && (newer.at, newer.version) > (older.at, older.version)
+}
+
+/// Merges the owners' responses. If two owners return the same driver, the newest ping counts.
+pub(crate) fn merge(
+    responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
+    max: u16,
+) -> NearbyResult {
+    let mut newest: BTreeMap<proto::DriverId, Candidate> = BTreeMap::new();
+    let mut riding: BTreeMap<proto::DriverId, Ending> = BTreeMap::new();
+    let mut waiting = 0;
+    let mut partial = false;
+    let mut dropped = Vec::new();
+    let mut crowd = Crowd::default();
+    for response in responses {
+        let Some(Ok(found)) = response else {
+            partial = true;
+            continue;
+        };
+        waiting = waiting.max(found.waiting);
+        crowd = crowd.plus(found.crowd);
+        dropped.extend(found.dropped);
+        for candidate in found.candidates {
+            let known = newest.entry(candidate.driver).or_insert(candidate);
+            if (known.at, known.version) < (candidate.at, candidate.version) {
+                *known = candidate;
+            }
+        }
+        for it in found.ending {
+            let known = riding.entry(it.car.driver).or_insert(it);
+            if supersedes(&it.car, &known.car) {
+                *known = it;
+            }
+        }
+    }
+    // A driver who is free by now has no ride that will end.
+    riding.retain(|driver, it| newest.get(driver).is_none_or(|free| !supersedes(free, &it.car)));
+    let mut ending: Vec<Ending> = riding.into_values().collect();
+    ending.sort_by_key(|it| (it.way_m(), it.car.driver));
+    ending.truncate(ENDING_MAX);
+    let mut candidates: Vec<Candidate> = newest.into_values().collect();
+    candidates.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
+    candidates.truncate(max.into());
+    dropped.sort_by_key(|dropped: &Dropped| (dropped.distance_m, dropped.driver));
+    dropped.dedup_by_key(|dropped| dropped.driver);
+    dropped.truncate(DROPPED_MAX);
+    NearbyResult { candidates, ending, expected: Vec::new(), waiting, partial, dropped, crowd }
+}

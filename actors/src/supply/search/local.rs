@@ -1,0 +1,65 @@
+//! The receiving side of a search: reads the cells of this node.
+
+use super::{NearbyResult, Searcher, merge};
+use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::positions::index::{Hits, Query};
+use proto::code::{Code, Refusal};
+use proto::record::positions::cell::Crowd;
+use proto::rpc::{Found, Search};
+use std::collections::BTreeSet;
+
+impl Searcher {
+    /// Searches this node's cells within the circle, and those that the caller names. A demand is
+    /// posted to every cell that the ring assigns to this node, even to one without any pings. Other
+    /// waiting bookings are counted in the nearest of these cells. Its board contains every booking
+    /// that searches this far. A far search also gets the cars of this node's other cells.
+    pub(crate) fn search_local(&self, request: Search) -> Result<Found, Refusal> {
+        let now = self.env.clock.mono();
+        let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
+            request;
+        let query =
+            Query { center, radius_m, need, seek, fresh_ms, max, ending_m, scope: request.scope };
+        let circle_m = post.map_or(radius_m, |demand| demand.radius_m).min(SEARCH_RADIUS_MAX_M);
+        // Both nodes may have different rings for a moment, so the ring keys of either count.
+        let mut ring_keys: BTreeSet<u64> = request.ring_keys.into_iter().collect();
+        let mut owned = Vec::new();
+        if copies {
+            let placement = self.topology.placement();
+            if !ring_keys.iter().all(|key| placement.is_warm_here(*key)) {
+                return Err(Refusal::new(Code::NotOwner, "copies are missing or too new"));
+            }
+        } else {
+            let near = self.peers.membership.view().keys_within(center, circle_m);
+            let mine = near.into_iter().filter(|key| key.owner == self.env.node);
+            owned.extend(mine.map(|key| key.ring_key));
+            ring_keys.extend(&owned);
+        }
+        let cell_of = |ring_key: u64| match post {
+            Some(_) if owned.contains(&ring_key) => self.cells.get_or_create(ring_key),
+            Some(_) | None => self.cells.table.get(ring_key),
+        };
+        let nearest = owned.first().copied().and_then(cell_of);
+        let waiting = nearest.zip(post).map_or(0, |(cell, demand)| cell.waiting_near(&demand, now));
+        // Older bookings have expired, unless a rule lets some of them search for longer.
+        let within_ms = u64::from(self.env.policy.load().booking_ttl_ms);
+        let far = (radius_m > circle_m).then(|| {
+            let candidates = self.search_far(query, &ring_keys, now);
+            Ok(Found {
+                candidates,
+                ending: Vec::new(),
+                waiting,
+                dropped: Vec::new(),
+                crowd: Crowd::default(),
+            })
+        });
+        let found = ring_keys.into_iter().filter_map(|ring_key| {
+            let cell = cell_of(ring_key)?;
+            let Hits { candidates, ending, dropped } = cell.search(&query, post, now);
+            let crowd = post.map(|demand| cell.crowd(&demand, within_ms, now)).unwrap_or_default();
+            Some(Ok(Found { candidates, ending, waiting, dropped, crowd }))
+        });
+        let NearbyResult { candidates, ending, dropped, crowd, .. } =
+            merge(found.chain(far).map(Some), max);
+        Ok(Found { candidates, ending, waiting, dropped, crowd })
+    }
+}

@@ -1,0 +1,86 @@
+//! Cars that a shared ride or a delivery could join. The owners of the cells rank them by straight lines,
+//! and this node inserts the booking into the best ones with road times.
+
+use super::Searcher;
+use crate::env::Env;
+use crate::supply::replicas::ReadPreference;
+use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::matching::dispatch::{Prospect, cost};
+use domain::matching::insertion;
+use domain::matching::insertion::Limits;
+use domain::policy::Policy;
+use domain::positions::index::best_first;
+use futures_util::future::join_all;
+use proto::record::positions::cell::{Sharing, SharingQuery};
+use proto::record::rides::booking::Need;
+use proto::record::rides::itinerary::Company;
+use proto::rpc::SearchSharing;
+use proto::{NodeId, Point};
+
+/// While an operator has this feature off, no rider joins another.
+const SWITCH: &str = "sharing";
+
+impl Searcher {
+    /// Returns the cars into whose itineraries a ride fits, with a pickup within `wait_max_ms`.
+    pub(crate) async fn cars_to_share(
+        &self,
+        policy: &Policy,
+        need: Need,
+        (pickup, dropoff): (Point, Point),
+        wait_max_ms: u64,
+        prefer: ReadPreference,
+    ) -> Vec<Prospect> {
+        let Env { clock, eta, off, .. } = &*self.env;
+        let is_off = need.company == Company::Riders && off.load().contains(SWITCH);
+        if need.company == Company::Alone || is_off {
+            return Vec::new();
+        }
+        let reach_m = cost::drives_m(policy, wait_max_ms.try_into().unwrap_or(u32::MAX));
+        let radius_m = reach_m.min(SEARCH_RADIUS_MAX_M);
+        let query = SharingQuery { pickup, dropoff, radius_m, need, fresh_ms: policy.fresh_ms };
+        let sources =
+            self.topology.placement().sources_within(pickup, radius_m, prefer).into_iter();
+        let requests = sources.map(|(node, ring_keys)| self.query_sharing(query, node, ring_keys));
+        let mut cars: Vec<Sharing> = join_all(requests).await.into_iter().flatten().collect();
+        if cars.is_empty() {
+            return Vec::new();
+        }
+        best_first(&mut cars);
+        let limits = Limits::of(policy, wait_max_ms);
+        let eta = eta.of(need.city);
+        let times = |places: &[Point], pairs: &[(usize, usize)]| eta.between(policy, places, pairs);
+        let fits =
+            insertion::cheapest_of_each(clock.wall(), (pickup, dropoff), &cars, limits, times);
+        cars.iter()
+            .zip(fits)
+            .filter_map(|(it, fit)| Some(Prospect::sharing(it.car, fit?)))
+            .collect()
+    }
+
+    /// Queries a node for cars with room, or the other replicas if it does not respond in time.
+    async fn query_sharing(
+        &self,
+        query: SharingQuery,
+        node: NodeId,
+        ring_keys: Vec<u64>,
+    ) -> Vec<Sharing> {
+        let search = |(node, ring_keys)| {
+            self.peers
+                .request_within(SearchSharing { node, query, ring_keys }, self.search_timeout_ms())
+        };
+        if let Ok(cars) = search((node, ring_keys.clone())).await {
+            return cars;
+        }
+        let backups = self.topology.placement().backups(node, &ring_keys).unwrap_or_default();
+        join_all(backups.into_iter().map(search)).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// Searches some of this node's cells for cars with room.
+    pub(crate) fn search_sharing(&self, query: &SharingQuery, ring_keys: &[u64]) -> Vec<Sharing> {
+        let clock = &self.env.clock;
+        let cells = ring_keys.iter().filter_map(|key| self.cells.table.get(*key));
+        let mut cars = cells.flat_map(|cell| cell.sharing(query, clock.mono())).collect();
+        best_first(&mut cars);
+        cars
+    }
+}

@@ -1,0 +1,284 @@
+//! Stand-ins for what a node gives its actors.
+
+use crate::Runtime;
+use crate::deps::*;
+use crate::stages::{Stage, Stages};
+use domain::machine::Machine;
+use domain::payments::provider::*;
+use ledger::{
+    BoxFuture, Committed, Cursor, Leadership, Ledger, LiveRecords, LoggedPage, Pair, Refused, Term,
+};
+use parking_lot::Mutex;
+use proto::code::Refusal;
+use proto::machine::{Level, StateMachine};
+use proto::record::backup::{Backup, BackupKey};
+use proto::record::matching::explain::Explanation;
+use proto::record::payments::{Card, RefundState, Returned};
+use proto::rpc::{Push, Request, Session};
+use proto::slot::SlotMap;
+use proto::units::Clock;
+use proto::{
+    BookingId, DriverId, GroupId, IncidentId, MonoMs, NodeId, PaymentId, RiderId, TripId, WallMs,
+};
+use std::collections::BTreeMap;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+pub(super) const NODE: NodeId = NodeId(1);
+
+/// Follows tokio's paused time.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct VirtualClock(Instant);
+
+#[expect(clippy::disallowed_methods, reason = "this is the clock")]
+impl VirtualClock {
+    pub(super) fn new() -> Self {
+        Self(Instant::now())
+    }
+    fn elapsed_ms(self) -> u64 {
+        self.0.elapsed().as_millis().try_into().unwrap()
+    }
+}
+
+impl Clock for VirtualClock {
+    fn mono(&self) -> MonoMs {
+        MonoMs(self.elapsed_ms())
+    }
+    fn wall(&self) -> WallMs {
+        WallMs(1_800_000_000_000 + self.elapsed_ms())
+    }
+}
+
+/// One partition with the real state machine, a router to the same node, and a payment provider.
+pub(super) struct Fakes {
+    pub(super) clock: VirtualClock,
+    pub(super) runtime: OnceLock<Runtime>,
+    pub(super) leadership: watch::Sender<Leadership>,
+    /// How often a card was charged.
+    pub(super) charges: AtomicU64,
+    machine: Mutex<Machine>,
+    archive: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
+    sequence: AtomicU64,
+}
+
+impl Fakes {
+    pub(super) fn new() -> Self {
+        Self {
+            clock: VirtualClock::new(),
+            runtime: OnceLock::new(),
+            leadership: watch::Sender::new(
+                SlotMap::even(1).groups().map(|it| (it, Term(1))).collect(),
+            ),
+            charges: AtomicU64::new(0),
+            machine: Mutex::default(),
+            archive: Mutex::default(),
+            sequence: AtomicU64::new(1),
+        }
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
+        let machine = self.machine.lock();
+        machine.read(key).or_else(|| machine.open(key, self.archive.lock().get(key)?.clone()))
+    }
+
+    fn current(&self) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        let is_charged = self.charges.load(Relaxed) > 0;
+        let state = if is_charged { IntentState::Succeeded } else { IntentState::Ready };
+        ok(Intent { reference: "pi_1".into(), state })
+    }
+}
+
+fn ok<T: Send + 'static, E>(value: T) -> BoxFuture<'static, Result<T, E>> {
+    Box::pin(async { Ok(value) })
+}
+
+impl Ledger for Fakes {
+    fn propose(&self, _: GroupId, command: Vec<u8>) -> BoxFuture<'_, Result<Committed, Refused>> {
+        let at = self.clock.wall();
+        let applied = self.machine.lock().apply(at, Level::KNOWN, &command);
+        self.archive.lock().extend(applied.archived);
+        ok(Committed { index: self.sequence.fetch_add(1, Relaxed), at, outcome: applied.outcome })
+    }
+    fn read(&self, _: GroupId, key: Vec<u8>) -> BoxFuture<'_, Result<Option<Vec<u8>>, Refused>> {
+        ok(self.get(&key))
+    }
+    fn read_stale(&self, _: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
+        Ok(self.get(key))
+    }
+    fn replicas(&self, _: GroupId) -> Vec<NodeId> {
+        vec![NODE]
+    }
+    fn page(
+        &self,
+        _: GroupId,
+        _: Vec<u8>,
+        _: Option<Vec<u8>>,
+        _: usize,
+    ) -> BoxFuture<'_, Result<Vec<Pair>, Refused>> {
+        ok(Vec::new())
+    }
+    fn live(&self, _: GroupId) -> BoxFuture<'_, Result<LiveRecords, Refused>> {
+        unimplemented!()
+    }
+    fn open_work(&self, _: GroupId) -> BoxFuture<'_, Result<Vec<Vec<u8>>, Refused>> {
+        // The periodic scan finds nothing, so only the supervisor can resume work.
+        ok(Vec::new())
+    }
+    fn event_page(
+        &self,
+        _: GroupId,
+        _: Cursor,
+        _: usize,
+    ) -> BoxFuture<'_, Result<LoggedPage, Refused>> {
+        unimplemented!()
+    }
+    fn event_before(&self, _: GroupId, _: WallMs) -> Result<Cursor, Refused> {
+        unimplemented!()
+    }
+    fn newest(&self, _: GroupId) -> Result<Cursor, Refused> {
+        unimplemented!()
+    }
+    fn applied_until(&self, _: GroupId) -> Result<(u64, WallMs), Refused> {
+        unimplemented!()
+    }
+    fn applied(&self) -> watch::Receiver<()> {
+        unimplemented!()
+    }
+    fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.subscribe()
+    }
+    fn leader(&self, _: GroupId) -> Option<NodeId> {
+        Some(NODE)
+    }
+}
+
+impl Router for Fakes {
+    fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
+        let Request::Actors(request) = request else { unimplemented!() };
+        Box::pin(self.runtime.get().unwrap().serve(request, context))
+    }
+}
+
+impl Provider for Fakes {
+    fn create(&self, _: NewIntent) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        self.current()
+    }
+    fn find(&self, _: NewIntent) -> BoxFuture<'_, Result<Option<Intent>, ProviderError>> {
+        unimplemented!()
+    }
+    fn set_card(&self, _: IntentRef, _: Card) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        unimplemented!()
+    }
+    fn confirm(&self, _: IntentRef, _: Payer) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        self.charges.fetch_add(1, Relaxed);
+        self.current()
+    }
+    fn look_up(&self, _: IntentRef) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        self.current()
+    }
+    fn cancel(&self, _: IntentRef) -> BoxFuture<'_, Result<Intent, ProviderError>> {
+        unimplemented!()
+    }
+    fn refund(&self, _: NewRefund) -> BoxFuture<'_, Result<RefundState, ProviderError>> {
+        unimplemented!()
+    }
+    fn look_up_refund(
+        &self,
+        _: IntentRef,
+        _: PaymentId,
+        _: u16,
+    ) -> BoxFuture<'_, Result<Option<RefundState>, ProviderError>> {
+        unimplemented!()
+    }
+    fn returned(&self, _: IntentRef) -> BoxFuture<'_, Result<Returned, ProviderError>> {
+        unimplemented!()
+    }
+    fn payment_of(&self, _: IntentRef) -> BoxFuture<'_, Result<Option<PaymentId>, ProviderError>> {
+        unimplemented!()
+    }
+    fn start_setup(
+        &self,
+        _: RiderId,
+        _: Option<Card>,
+    ) -> BoxFuture<'_, Result<Setup, ProviderError>> {
+        unimplemented!()
+    }
+    fn start_checkout(
+        &self,
+        _: RiderId,
+        _: Option<Card>,
+        _: String,
+    ) -> BoxFuture<'_, Result<Checkout, ProviderError>> {
+        unimplemented!()
+    }
+    fn finish_setup(
+        &self,
+        _: RiderId,
+        _: String,
+    ) -> BoxFuture<'_, Result<Option<Card>, ProviderError>> {
+        unimplemented!()
+    }
+    fn statement(&self, _: StatementQuery) -> BoxFuture<'_, Result<StatementPage, ProviderError>> {
+        unimplemented!()
+    }
+}
+
+impl RandomSource for Fakes {
+    fn random(&self) -> u64 {
+        self.sequence.fetch_add(1, Relaxed)
+    }
+}
+
+impl Sockets for Fakes {
+    fn push(&self, _: Session, _: Push) -> bool {
+        unimplemented!()
+    }
+    fn has(&self, _: Session) -> bool {
+        unimplemented!()
+    }
+    fn push_and_flush(&self, _: Session, _: Push) -> BoxFuture<'static, bool> {
+        unimplemented!()
+    }
+}
+
+impl Explanations for Fakes {
+    fn save(&self, _: BookingId, _: Explanation) {}
+    fn load(&self, _: BookingId) -> BoxFuture<'_, Vec<Explanation>> {
+        unimplemented!()
+    }
+}
+
+impl Notifications for Fakes {
+    fn committed(&self, _: GroupId, _: u64) {}
+}
+
+impl Alarms for Fakes {
+    fn raise(&self, _: Alarm) -> BoxFuture<'_, Result<IncidentId, Refusal>> {
+        unimplemented!()
+    }
+    fn is_safe(&self, _: TripId) -> BoxFuture<'_, ()> {
+        unimplemented!()
+    }
+}
+
+impl Vault for Fakes {
+    fn has_keys(&self) -> bool {
+        unimplemented!()
+    }
+    fn seal(&self, _: DriverId, _: &BackupKey, _: &Backup) -> Option<Vec<u8>> {
+        unimplemented!()
+    }
+    fn open(&self, _: DriverId, _: &BackupKey, _: &[u8]) -> Option<Backup> {
+        unimplemented!()
+    }
+    fn count_check(&self, _: DriverId, _: &str, _: BackupStatus) {}
+    fn count_restoration(&self, _: Restoration) {}
+}
+
+impl Stages for Fakes {
+    fn ended(&self, _: Stage) {}
+    fn decided(&self, _: u64) {}
+    fn assigned(&self, _: u64) {}
+}

@@ -1,0 +1,215 @@
+//! Tests of the actors in virtual time, without a node, a network or a disk.
+
+mod fakes;
+mod panics;
+mod rides;
+mod supervisor;
+
+use crate::deps::Context;
+use crate::eta::{Estimator, StraightLine};
+use crate::{ActorKind, FailPoint, NearbyQuery, Runtime, RuntimeDeps};
+use arc_swap::ArcSwap;
+use domain::policy::Policy;
+use fakes::{Fakes, NODE};
+use ledger::Partitions;
+use membership::{Member, Membership, View};
+use parking_lot::Mutex;
+use proto::code::Code;
+use proto::envelope::Subject;
+use proto::record::command::{Command, TripStep};
+use proto::record::payments::Method;
+use proto::record::positions::cell::{Ping, StatusFilter};
+use proto::record::positions::pings::PingBatch;
+use proto::record::{Booking, Driver, DriverStatus, Key, Trip};
+use proto::rpc::{Accept, CreateBooking, DriverStep, Pings, Rpc, Submit};
+use proto::slot::SlotMap;
+use proto::units::Clock;
+use proto::{BookingId, DriverId, OfferId, Point, RegionId, Scope, codec};
+use samples::{ada, dee, point};
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use std::time::Duration;
+
+async fn advance(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
+}
+
+/// Returns a place near the sample pickup, by steps of about 100 m.
+fn offset(north: i32, east: i32) -> Point {
+    let (lat, lng) = point().to_e7();
+    Point::from_e7(lat + north * 10_000, lng + east * 10_000).unwrap()
+}
+
+/// The actors of one node, with the rider `ada`.
+struct World {
+    runtime: Runtime,
+    fakes: Arc<Fakes>,
+    next_panic: Arc<Mutex<Option<(ActorKind, FailPoint)>>>,
+}
+
+impl World {
+    async fn new(policy: Policy) -> Self {
+        let fakes = Arc::new(Fakes::new());
+        let clock = Arc::new(fakes.clock);
+        let policy = Arc::new(ArcSwap::from_pointee(policy.into()));
+        let eta =
+            Estimator::new(Arc::new(StraightLine), clock.clone(), policy.clone(), Arc::default());
+        let me = Member::at(NODE, "127.0.0.1:1".parse().unwrap());
+        let next_panic = Arc::new(Mutex::new(None));
+        let armed = next_panic.clone();
+        let runtime = Runtime::start(RuntimeDeps {
+            node: NODE,
+            region: RegionId::FIRST,
+            membership: Membership::fixed(View::of(NODE, vec![me])),
+            partitions: Partitions::new(SlotMap::even(1), fakes.clone()),
+            router: fakes.clone(),
+            sockets: fakes.clone(),
+            explanations: fakes.clone(),
+            notifications: fakes.clone(),
+            alarms: fakes.clone(),
+            provider: fakes.clone(),
+            vault: fakes.clone(),
+            stages: fakes.clone(),
+            rng: fakes.clone(),
+            clock,
+            eta: Arc::new(eta),
+            policy,
+            off: Arc::default(),
+            cell_replicas: 1,
+            round_trip_max_ms: 180,
+            control_runtime: tokio::runtime::Handle::current(),
+            pace: Default::default(),
+            monitor: Default::default(),
+            may_have_left: Arc::new(|_| false),
+            recovered_at: Arc::new(|| None),
+            serves: Arc::new(|_| true),
+            figures: Arc::new(Default::default),
+            seeded_bugs: Default::default(),
+            panic_injector: Some(Arc::new(move |kind, point| {
+                armed.lock().take_if(|next| *next == (kind, point)).is_some()
+            })),
+        });
+        fakes.runtime.get_or_init(|| runtime.clone());
+        let world = Self { runtime, fakes, next_panic };
+        world.submit(samples::register_rider(samples::rider(ada(), "ada"))).await;
+        world.submit(Command::SetCard { rider: ada(), card: Some(samples::card()) }).await;
+        world
+    }
+
+    /// Returns a world in which `dee` waits at the pickup.
+    async fn with_driver() -> Self {
+        let world = Self::new(Policy::default()).await;
+        world.add_driver(dee(), point()).await;
+        world
+    }
+
+    async fn request<R: Rpc>(&self, request: R) -> Result<R::Response, Code> {
+        let context = Context {
+            trace: 0,
+            subject: Subject::Node(NODE),
+            deadline_ms: 1_000,
+            scope: Scope::All,
+        };
+        let router: &dyn crate::deps::Router = &*self.fakes;
+        router.request(request, context).await.map_err(|refusal| refusal.code)
+    }
+
+    async fn submit(&self, command: Command) {
+        self.request(Submit { command: Box::new(command), idempotency: None }).await.unwrap();
+    }
+
+    fn record<T: DeserializeOwned>(&self, key: Key) -> T {
+        codec::decode(&self.fakes.get(&key.to_bytes()).unwrap()).unwrap()
+    }
+
+    fn driver(&self, id: DriverId) -> Driver {
+        self.record(Key::Driver(id))
+    }
+
+    fn offer_to(&self, driver: DriverId) -> OfferId {
+        self.driver(driver).offered().expect("the driver has an offer").id
+    }
+
+    async fn add_driver(&self, driver: DriverId, at: Point) {
+        self.submit(samples::register_driver(samples::driver(driver, "dee"))).await;
+        self.submit(Command::SetDuty { driver, online: true }).await;
+        self.ping(driver, at).await;
+    }
+
+    async fn ping(&self, driver: DriverId, point: Point) {
+        let at = self.fakes.clock.wall();
+        let ping = Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 5, at };
+        self.request(Pings { node: NODE, pings: PingBatch::from_pings(&[ping]) }).await.unwrap();
+        advance(100).await;
+    }
+
+    async fn free_cars(&self) -> Vec<DriverId> {
+        let query = NearbyQuery {
+            center: point(),
+            radius_m: 500,
+            need: None,
+            seek: StatusFilter::Free,
+            max: 8,
+            fresh_ms: None,
+            within_ms: 0,
+            scope: Scope::All,
+        };
+        self.runtime
+            .searcher()
+            .nearby(query)
+            .await
+            .candidates
+            .iter()
+            .map(|car| car.driver)
+            .collect()
+    }
+
+    /// Books a ride, and leaves a second for the search.
+    async fn book(&self) -> BookingId {
+        let terms = samples::terms_paid_by(Method::Card, 0);
+        let request = CreateBooking {
+            rider: ada(),
+            details: samples::details(),
+            terms: Ok(terms),
+            idempotency: None,
+        };
+        let booking = self.request(request).await.unwrap();
+        advance(1_000).await;
+        booking.id
+    }
+
+    async fn accept(&self, driver: DriverId) -> Result<Trip, Code> {
+        let trip =
+            self.request(Accept { driver, offer: self.offer_to(driver), idempotency: None }).await;
+        advance(100).await;
+        trip
+    }
+
+    async fn step(&self, trip: &Trip, step: TripStep) -> Result<Trip, Code> {
+        let request =
+            DriverStep { trip: trip.id, driver: trip.driver, step, staff: None, idempotency: None };
+        let trip = self.request(request).await;
+        advance(100).await;
+        trip
+    }
+
+    async fn start_trip(&self) -> Trip {
+        self.book().await;
+        let trip = self.accept(dee()).await.unwrap();
+        self.step(&trip, TripStep::Start { pin: None }).await.unwrap()
+    }
+
+    async fn end_trip(&self, trip: &Trip) -> Result<Trip, Code> {
+        self.step(trip, TripStep::End(Default::default())).await
+    }
+
+    fn panic_once(&self, kind: ActorKind, point: FailPoint) {
+        *self.next_panic.lock() = Some((kind, point));
+    }
+
+    /// Returns the number of running actors of a kind, and of their failures.
+    fn stats(&self, kind: ActorKind) -> (usize, u64) {
+        let stats = self.runtime.actor_stats().into_iter().find(|it| it.kind == kind).unwrap();
+        (stats.running, stats.failures)
+    }
+}

@@ -1,0 +1,94 @@
+//! The supply, dispatch and trip actors when nothing fails.
+
+use super::*;
+use proto::rpc::Decline;
+
+#[tokio::test(start_paused = true)]
+async fn a_supply_actor_tracks_free_cars_and_drops_its_cell_when_it_is_empty() {
+    let world = World::with_driver().await;
+    assert_eq!((world.free_cars().await, world.stats(ActorKind::Supply)), (vec![dee()], (1, 0)));
+    world.submit(Command::SetDuty { driver: dee(), online: false }).await;
+    advance(10).await;
+    assert_eq!(world.free_cars().await, []);
+    advance(600_000).await;
+    assert_eq!(world.stats(ActorKind::Supply), (0, 0));
+    world.submit(Command::SetDuty { driver: dee(), online: true }).await;
+    world.ping(dee(), point()).await;
+    assert_eq!(world.free_cars().await, [dee()]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dispatch_actor_asks_the_next_driver_after_a_decline() {
+    let world = World::with_driver().await;
+    let next = DriverId::from_raw(77);
+    world.add_driver(next, offset(4, 0)).await;
+    let booking = world.book().await;
+    assert_eq!(world.stats(ActorKind::Dispatch), (1, 0));
+    let offer = world.offer_to(dee());
+    world.request(Decline { driver: dee(), offer, idempotency: None }).await.unwrap();
+    advance(1_000).await;
+    assert_eq!(world.accept(next).await.unwrap().booking, booking);
+    assert_eq!(world.stats(ActorKind::Dispatch), (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_trip_actor_releases_the_driver_and_stops() {
+    let world = World::with_driver().await;
+    let trip = world.start_trip().await;
+    assert_eq!((world.free_cars().await, world.stats(ActorKind::Trip)), (vec![], (1, 0)));
+    world.end_trip(&trip).await.unwrap();
+    assert_eq!((world.free_cars().await, world.stats(ActorKind::Trip)), (vec![dee()], (0, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_actors_of_a_lost_partition_stop_and_cells_stay() {
+    let world = World::with_driver().await;
+    world.book().await;
+    world.fakes.leadership.send_modify(|groups| groups.clear());
+    advance(10).await;
+    let running = ActorKind::ALL.into_iter().filter(|kind| world.stats(*kind).0 > 0);
+    assert_eq!(running.collect::<Vec<_>>(), [ActorKind::Supply]);
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Vec<u8>>>);
+
+impl std::io::Write for Log {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn searching_the_log_for_a_booking_shows_its_life() {
+    // With only one subscriber, tracing would cache that the threads of other tests have none.
+    let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    let log = Log::default();
+    let writer = log.clone();
+    let logger = tracing_subscriber::fmt().with_max_level(tracing::Level::DEBUG).with_ansi(false);
+    let _guard =
+        tracing::subscriber::set_default(logger.with_writer(move || writer.clone()).finish());
+    let world = World::with_driver().await;
+    let trip = world.start_trip().await;
+    world.end_trip(&trip).await.unwrap();
+
+    let log = String::from_utf8(log.0.lock().clone()).unwrap();
+    let (booking, driver) = (trip.booking, trip.driver);
+    let dispatch = ["dispatch started", "searching", "claimed driver", "sent offer", "ASSIGNED"];
+    for (actor, events) in [
+        (format!("kind=dispatch key={booking}"), &dispatch[..]),
+        ("kind=supply".to_owned(), &["removed booking"]),
+        (format!("kind=driver key={driver}"), &["Offered", "Accepted", "Free"]),
+        (format!("kind=trip key={}", trip.id), &["InProgress", "Completed", "driver released"]),
+        ("kind=payment".to_owned(), &["Paid"]),
+    ] {
+        let mut lines = log.lines().filter(|line| line.contains(&format!("booking={booking}")));
+        for event in events {
+            let is_logged = lines.any(|line| line.contains(&actor) && line.contains(event));
+            assert!(is_logged, "{actor} did not log {event:?}:\n{log}");
+        }
+    }
+}

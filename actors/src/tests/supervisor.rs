@@ -1,0 +1,109 @@
+//! The supervisor's rules, with an actor that fails on request.
+
+use super::advance;
+use super::fakes::VirtualClock;
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply, Supervisor};
+use ledger::Partitions;
+use proto::{Code, GroupId};
+use std::sync::Arc;
+
+/// The key of an actor that panics whenever it recovers.
+const POISONED: u8 = 0;
+
+enum Message {
+    Recover,
+    Ping(Reply<()>),
+    Panic,
+    PanicInTask,
+    PanicWhileDraining,
+}
+
+struct Fragile(u8);
+
+impl Actor for Fragile {
+    type Key = u8;
+    type Message = Message;
+    const KIND: ActorKind = ActorKind::Trip;
+    const ON_RESTART: Option<Message> = Some(Message::Recover);
+
+    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
+        match message {
+            Message::Recover => assert_ne!(self.0, POISONED),
+            Message::Ping(reply) => reply.send(Ok(())).unwrap(),
+            Message::Panic => panic!("on request"),
+            Message::PanicInTask => ctx.spawn(async { panic!("on request") }),
+            Message::PanicWhileDraining => {
+                ctx.stop_when_drained();
+                advance(10).await;
+                panic!("on request");
+            }
+        }
+    }
+
+    fn partition(_: u8, _: &Partitions) -> Option<GroupId> {
+        None
+    }
+}
+
+/// Also returns a function that reads the numbers of running actors and of failures.
+fn start() -> (Arc<Mailboxes<Fragile>>, impl Fn() -> (usize, u64)) {
+    let supervisor = Supervisor::start(Arc::new(VirtualClock::new()), None);
+    (Mailboxes::new(&supervisor, Fragile), move || {
+        let stats = supervisor.stats()[0];
+        (stats.running, stats.failures)
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_actors_are_not_counted_as_running_until_they_restart() {
+    let (actors, stats) = start();
+    (1..=50).for_each(|key| actors.send(key, Message::Panic));
+    (51..=100).for_each(|key| actors.send(key, Message::PanicInTask));
+    advance(10).await;
+    assert_eq!(stats(), (0, 100));
+    advance(50).await;
+    assert_eq!(stats(), (100, 100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_do_not_bypass_the_backoff_of_an_actor_that_always_panics() {
+    let (actors, stats) = start();
+    actors.send(POISONED, Message::Recover);
+    for _ in 0..1_200 {
+        assert_eq!(actors.call(POISONED, Message::Ping).await.unwrap_err().code, Code::Retry);
+        advance(100).await;
+    }
+    assert_eq!(stats(), (0, 13), "11 failures in 51 s, and then one every 30 s");
+    actors.call(1, Message::Ping).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backoff_is_reset_once_an_actor_has_been_healthy() {
+    let (actors, stats) = start();
+    for failures in 1..5 {
+        actors.send(1, Message::Panic);
+        advance(60).await;
+        assert_eq!(stats(), (1, failures));
+        advance(10_000).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_failure_does_not_evict_the_successor() {
+    let (actors, stats) = start();
+    actors.send(1, Message::PanicWhileDraining);
+    advance(1).await;
+    actors.call(1, Message::Ping).await.unwrap();
+    advance(20).await;
+    assert_eq!(stats(), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_actor_that_is_stopped_during_its_backoff_does_not_restart() {
+    let (actors, stats) = start();
+    actors.send(1, Message::Panic);
+    advance(10).await;
+    actors.stop_where(|_| true);
+    advance(1_000).await;
+    assert_eq!(stats(), (0, 1));
+}

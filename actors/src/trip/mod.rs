@@ -1,0 +1,293 @@
+//! The trip actor: applies a trip's steps in order, and releases the driver once the trip is over,
+//! with retries until that succeeds.
+
+mod live_positions;
+mod progress;
+mod safety;
+pub(crate) mod samples;
+mod steps;
+mod trail;
+mod watch;
+
+use crate::IN_FLIGHT_MAX;
+use crate::deps::Alarms;
+use crate::dispatch::Dispatcher;
+use crate::env::Env;
+use crate::infra::Infra;
+use crate::outbox::Outbox;
+use crate::payments::Payments;
+use crate::peers::Peers;
+use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY, retry};
+use crate::store::Store;
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
+use domain::payments::payment;
+use domain::people::strikes;
+use domain::seeded_bugs::SeededBug;
+use ledger::Partitions;
+use live_positions::ActiveTrips;
+use proto::code::{Code, Refusal};
+use proto::record::command::{Command, Idempotency};
+use proto::record::rides::trip::Ended;
+use proto::record::{Key, Trip};
+use proto::rpc::{ReleaseDriver, Request, Rpc};
+use proto::{BookingId, GroupId, PaymentId, TripId, WallMs};
+use safety::Checks;
+use samples::Samples;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tracing::{debug, warn};
+use trail::TrailActor;
+use watch::Watch;
+
+/// An actor without work stops after this time.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) enum Message {
+    Step {
+        command: Box<Command>,
+        idempotency: Option<Idempotency>,
+        reply: Reply<Trip>,
+    },
+    /// Read the record and do the pending work. This node has just become the leader of the
+    /// partition, or the outcome of a step is unknown.
+    Recover,
+    /// The driver has been released.
+    Released,
+    /// Check a trip that waits for its driver, or whose driver waits.
+    Check,
+    /// The waiting car was elsewhere at this time, or was not found.
+    CarAbsent(WallMs),
+    IdleCheck,
+}
+
+pub(crate) struct TripActor {
+    id: TripId,
+    /// True once a task is releasing the driver.
+    releasing: bool,
+    was_active: bool,
+    watch: Watch,
+    env: Arc<Env>,
+    store: Arc<Store>,
+    peers: Arc<Peers>,
+    live: Arc<ActiveTrips>,
+    samples: Arc<Samples>,
+    outbox: Arc<Outbox>,
+    payments: Arc<Payments>,
+    dispatcher: Arc<Dispatcher>,
+}
+
+impl Actor for TripActor {
+    type Key = TripId;
+    type Message = Message;
+    const KIND: ActorKind = ActorKind::Trip;
+    const ON_RESTART: Option<Message> = Some(Message::Recover);
+
+    async fn handle(&mut self, ctx: &Context<Self>, message: Message) {
+        match message {
+            Message::Step { mut command, idempotency, reply } => {
+                if let Command::StepTrip { car, .. } = &mut *command {
+                    car.away_at = self.watch.unseen_at(&*self.env.clock);
+                }
+                self.was_active = true;
+                let stepped = self.store.propose::<Trip>(idempotency, *command).await;
+                match &stepped {
+                    Ok(trip) => self.follow_up(ctx, trip),
+                    // The step may have been committed all the same.
+                    Err(refusal) if refusal.code.retryable() => {
+                        ctx.send_after(RETRY_DELAY, Message::Recover);
+                    }
+                    // A new leader begins to watch the car now.
+                    Err(refusal) if refusal.code == Code::WaitLonger && !self.watch.is_active() => {
+                        ctx.send(Message::Recover);
+                    }
+                    Err(_) => {}
+                }
+                let _caller_gone = reply.send(stepped);
+            }
+            Message::Recover => match self.store.trip(self.id).await {
+                Ok(trip) => self.follow_up(ctx, &trip),
+                Err(refusal) if refusal.code == Code::NotOwner => {
+                    ctx.stop_when_drained();
+                }
+                Err(refusal) => {
+                    warn!(trip = %self.id, %refusal, "failed to recover a trip, retrying");
+                    ctx.send_after(RETRY_DELAY, Message::Recover);
+                }
+            },
+            Message::Released => {
+                let command = Command::Released { trip: self.id };
+                match self.store.propose::<Trip>(None, command).await {
+                    Ok(trip) => {
+                        debug!(driver = %trip.driver, "driver released");
+                        assert!(!self.env.seeded_bugs.has(SeededBug::TripActorPanics));
+                        self.samples.add_trip(&self.store, &trip);
+                        if payment::is_charged(&trip) {
+                            self.outbox.flush(trip.rider);
+                        }
+                        ctx.stop_when_drained();
+                    }
+                    Err(_) => {
+                        ctx.send_after(RETRY_DELAY, Message::Released);
+                    }
+                }
+            }
+            Message::Check => self.check(ctx),
+            Message::CarAbsent(at) => self.watch.away_at = Some(at),
+            Message::IdleCheck => {
+                if self.releasing || self.watch.is_active() || self.was_active {
+                    self.was_active = false;
+                    ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
+                } else {
+                    ctx.stop_when_drained();
+                }
+            }
+        }
+    }
+
+    fn started(&self, ctx: &Context<Self>) {
+        ctx.send_after(IDLE_TIMEOUT, Message::IdleCheck);
+    }
+
+    fn booking(&self, _: &Message) -> Option<BookingId> {
+        self.store.applied(Key::Trip(self.id)).map(|trip: Trip| trip.booking)
+    }
+
+    fn partition(id: TripId, partitions: &Partitions) -> Option<GroupId> {
+        Some(partitions.group(id.slot()))
+    }
+}
+
+impl TripActor {
+    /// Starts what follows from the new state of a trip.
+    fn follow_up(&mut self, ctx: &Context<Self>, trip: &Trip) {
+        // A repeated step gets its first response, and the trip may have ended since.
+        match self.store.applied::<Trip>(Key::Trip(self.id)) {
+            Some(newest) => {
+                debug!(state = ?newest.state, "trip updated");
+                self.live.update(&newest);
+                self.schedule_check(ctx, &newest);
+            }
+            None => self.live.remove_where(|trip| trip == self.id),
+        }
+        self.release_if_due(ctx, trip);
+        self.report_progress(ctx, trip);
+        self.dispatcher.trip_advanced(trip);
+        if trip.release_due && payment::is_charged(trip) {
+            self.payments.resume(PaymentId::of(trip.id));
+        }
+        if let Some(booking) = trip.replaced_by {
+            // If this node fails before that, the next leader finds the open booking.
+            self.dispatcher.recover(booking);
+        }
+    }
+
+    /// Sends the release to the driver's actor until the actor has stored that the driver is free.
+    fn release_if_due(&mut self, ctx: &Context<Self>, trip: &Trip) {
+        let Some(request) = release_request(trip).filter(|_| !self.releasing) else { return };
+        self.releasing = true;
+        let (peers, actor) = (Arc::clone(&self.peers), ctx.clone());
+        ctx.spawn(async move {
+            let release = || peers.send(request.clone());
+            let is_erased = |refusal: &Refusal| refusal.code == Code::DriverNotFound;
+            // If this actor stops, its successor continues the release.
+            let should_retry = |refusal: &Refusal| !is_erased(refusal) && actor.is_running();
+            let released = retry(Backoff::up_to(BACKOFF_MAX_MS), release, should_retry).await;
+            if released.as_ref().err().is_none_or(is_erased) {
+                actor.send(Message::Released);
+            }
+        });
+    }
+}
+
+/// Returns the request that frees the driver of a trip that is over. `None` if they are free, or if
+/// they must first report the cash.
+pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
+    if !trip.release_due || payment::awaits_cash(trip) {
+        return None;
+    }
+    let driver = trip.driver;
+    let offer = trip.offer;
+    let earned = domain::rides::trip::earned(trip);
+    let ended = Ended { trip: trip.id, state: trip.state, earned };
+    let with_strike = strikes::is_for_driver(&trip.transitions, strikes::has_not_waited(trip));
+    Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())
+}
+
+/// The trips of the partitions that this node leads.
+pub(crate) struct Trips {
+    pub(crate) actors: Arc<Mailboxes<TripActor>>,
+    trails: Arc<Mailboxes<TrailActor>>,
+    /// Limits the trail uploads in progress. Each waits up to a second for its batch, and must not
+    /// crowd out other requests.
+    trail_permits: Semaphore,
+    checks: Checks,
+    live: Arc<ActiveTrips>,
+    pub(crate) samples: Arc<Samples>,
+    env: Arc<Env>,
+    store: Arc<Store>,
+    peers: Arc<Peers>,
+    dispatcher: Arc<Dispatcher>,
+    alarms: Arc<dyn Alarms>,
+}
+
+impl Trips {
+    pub(crate) fn new(
+        infra: &Infra,
+        dispatcher: Arc<Dispatcher>,
+        payments: Arc<Payments>,
+        outbox: Arc<Outbox>,
+        alarms: Arc<dyn Alarms>,
+    ) -> Arc<Self> {
+        let (live, samples) = (Arc::<ActiveTrips>::default(), Arc::<Samples>::default());
+        let actors = infra.mailboxes({
+            let (live, samples, dispatcher) = (live.clone(), samples.clone(), dispatcher.clone());
+            move |infra, id| TripActor {
+                id,
+                releasing: false,
+                was_active: false,
+                watch: Watch::default(),
+                env: infra.env.clone(),
+                store: infra.store.clone(),
+                peers: infra.peers.clone(),
+                live: live.clone(),
+                samples: samples.clone(),
+                outbox: outbox.clone(),
+                payments: payments.clone(),
+                dispatcher: dispatcher.clone(),
+            }
+        });
+        Arc::new(Self {
+            actors,
+            trails: infra.mailboxes(|infra, _| TrailActor::new(infra)),
+            trail_permits: Semaphore::new(IN_FLIGHT_MAX / 4),
+            checks: Checks::default(),
+            live,
+            samples,
+            env: infra.env.clone(),
+            store: infra.store.clone(),
+            peers: infra.peers.clone(),
+            dispatcher,
+            alarms,
+        })
+    }
+
+    /// Returns true if an open trip needs no recovery. A trip in progress needs no actor, but one that has
+    /// ended does until its driver is released.
+    pub(crate) fn is_attended(&self, id: TripId) -> bool {
+        let is_release_due =
+            || self.store.applied(Key::Trip(id)).is_none_or(|trip: Trip| trip.release_due);
+        self.actors.contains(id) || self.live.has(id) && !is_release_due()
+    }
+
+    /// Returns the age of the oldest trip under way, in milliseconds. 0 if there is none.
+    pub(crate) fn oldest_ms(&self, now: WallMs) -> u64 {
+        self.live.under_way().keys().map(|trip| now.since(trip.created_at())).max().unwrap_or(0)
+    }
+
+    /// Drops the soft state of trips whose partition has another leader.
+    pub(crate) fn remove_where(&self, matches: impl Fn(&TripId) -> bool) {
+        self.live.remove_where(|trip| matches(&trip));
+        self.checks.remove_where(matches);
+    }
+}

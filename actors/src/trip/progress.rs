@@ -1,0 +1,39 @@
+//! Reports the progress of a trip to the [driver's tracker](crate::driver::tracker).
+
+use super::TripActor;
+use crate::driver::tracker::progress_report;
+use crate::retry::{RETRY_DELAY, retry};
+use crate::supervisor::Context;
+use domain::payments::payment::awaits_cash;
+use proto::record::rides::itinerary::Company;
+use proto::record::rides::itinerary::Stage;
+use proto::record::{Key, Trip};
+use std::iter::repeat_n;
+use std::sync::Arc;
+
+/// Maximum number of times that the progress of a trip is sent. That covers half a minute without a
+/// response.
+const ATTEMPTS_MAX: usize = 30;
+
+impl TripActor {
+    /// Sends the progress of a trip to its driver's partition. That has it from the assignment until the
+    /// start, and learns of the end by the release, unless the release waits for the cash.
+    pub(super) fn report_progress(&self, ctx: &Context<Self>, trip: &Trip) {
+        let has_changed = match trip.progress().stage {
+            Stage::Fetching => trip.route.changes > 0,
+            Stage::Driving | Stage::Paused => true,
+            Stage::Over => trip.spec.company != Company::Alone && awaits_cash(trip),
+        };
+        if !has_changed {
+            return;
+        }
+        let (store, peers, id) = (Arc::clone(&self.store), Arc::clone(&self.peers), self.id);
+        ctx.spawn(async move {
+            let report = || async {
+                let Some(trip) = store.applied::<Trip>(Key::Trip(id)) else { return Ok(()) };
+                peers.request(progress_report(&trip)).await
+            };
+            let _lost = retry(repeat_n(RETRY_DELAY, ATTEMPTS_MAX - 1), report, |_| true).await;
+        });
+    }
+}

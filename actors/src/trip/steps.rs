@@ -1,0 +1,143 @@
+//! Creates trips and prepares their steps. Lookups on other nodes happen here, so they never block the actor.
+
+use super::{Message, Trips};
+use crate::env::Env;
+use crate::peers::Peers;
+use crate::penalties::penalise_rider;
+use domain::policy::StartRule;
+use domain::rides::trip::{Stamp, StepInitiator, is_no_show};
+use proto::code::{Code, Refusal};
+use proto::record::command::{CarLocation, CodeRule, Command, Idempotency, TripRules, TripStep};
+use proto::record::people::party::{PIN_COUNT, Pin};
+use proto::record::rides::itinerary::Company;
+use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::rpc::{AssignBooking, GetTrip};
+use proto::{BookingId, Point, TripId};
+
+impl Trips {
+    /// Gives a booking to the driver who accepted its offer, which creates the trip.
+    pub(crate) async fn assign(&self, request: AssignBooking) -> Result<Trip, Refusal> {
+        let AssignBooking { booking, offer, driver, card, after } = request;
+        let (trip, rules) = (self.env.trip_id(booking.slot()), self.rules_for(booking));
+        let command = Command::Assign { booking, offer, driver, trip, card, after, rules };
+        let trip: Trip = self.store.propose(None, command).await?;
+        self.dispatcher.trip_assigned(&trip);
+        if trip.after.is_some() {
+            // Its actor makes sure that it does not wait for the earlier trip for ever.
+            self.actors.send(trip.id, Message::Recover);
+        }
+        self.dispatcher.assigned(booking, offer);
+        Ok(trip)
+    }
+
+    /// Returns the settings that the trip of a booking keeps. This node leads the partition of the booking,
+    /// so its replica has the record.
+    fn rules_for(&self, booking: BookingId) -> TripRules {
+        let Env { policy, rng, .. } = &*self.env;
+        let digits = || Pin(u16::try_from(rng.random() % u64::from(PIN_COUNT)).unwrap_or_default());
+        let book = policy.load();
+        let booking: Option<Booking> = self.store.applied(Key::Booking(booking));
+        let own = booking.as_ref().map(|booking| book.of(booking));
+        let policy = own.as_deref().unwrap_or(&book);
+        let code = match policy.start_code {
+            StartRule::None => CodeRule::None,
+            StartRule::PerTrip => CodeRule::Trip(digits()),
+            StartRule::Pin => CodeRule::RiderOr(digits()),
+        };
+        let is_shared = booking.is_some_and(|booking| booking.need.company == Company::Riders);
+        let no_show_ms = if is_shared { policy.no_show_shared_ms } else { policy.no_show_ms };
+        TripRules { code, top_speed_kmh: policy.top_speed_kmh, no_show_ms }
+    }
+
+    /// Looks up what a step needs from other nodes. The steps of a plain ride need nothing.
+    async fn locate_for_step(&self, id: TripId, step: &TripStep) -> Result<CarLocation, Refusal> {
+        let unknown = CarLocation::default();
+        let begins = matches!(step, TripStep::Arrive | TripStep::Start { .. });
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let has_place =
+            matches!(step, TripStep::Reach { .. } | TripStep::NoShow | TripStep::Undeliverable);
+        if !begins && !cancels && !has_place {
+            return Ok(unknown);
+        }
+        // A new leader may not have applied the trip yet.
+        let trip: Trip = match self.store.applied(Key::Trip(id)) {
+            Some(trip) => trip,
+            None => self.store.trip(id).await?,
+        };
+        let is_clear = begins
+            && (trip.state != TripState::Assigned
+                || has_earlier_trip_ended(&self.peers, &trip).await?);
+        let may_charge = matches!(step, TripStep::Start { .. })
+            && domain::rides::trip::waiting::is_past_free_time(&trip, self.env.clock.wall());
+        let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
+        let at = if needs_car { car_position(&self.peers, &trip).await } else { None };
+        Ok(CarLocation { at, is_clear, ..unknown })
+    }
+
+    /// Returns what it would cost the rider to cancel a trip now, in minor units.
+    pub(crate) async fn cancellation_fee(&self, id: TripId) -> Result<u64, Refusal> {
+        let trip = self.store.trip(id).await?;
+        let booking = self.store.booking(trip.booking).await?;
+        let car = if trip.state == TripState::Arrived {
+            car_position(&self.peers, &trip).await
+        } else {
+            None
+        };
+        let stamp = Stamp { at: self.env.clock.wall(), region: self.env.region };
+        Ok(domain::rides::trip::cancellation_fee(trip, &booking, car, stamp)?)
+    }
+
+    /// Applies a step to a trip.
+    pub(crate) async fn step(
+        &self,
+        trip: TripId,
+        step: TripStep,
+        initiator: StepInitiator,
+        staff: Option<String>,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Trip, Refusal> {
+        let by = initiator.by;
+        let cancels = matches!(step, TripStep::Cancel { .. });
+        let car = Box::pin(self.locate_for_step(trip, &step)).await?;
+        let command =
+            step_command(&self.env, trip, step, StepInitiator { car, ..initiator }, staff);
+        let trip =
+            self.actors.call(trip, |reply| Message::Step { command, idempotency, reply }).await?;
+        if cancels && by == Initiator::Rider || is_no_show(&trip) {
+            penalise_rider(&self.env, &self.store, trip.booking);
+        }
+        Ok(trip)
+    }
+}
+
+/// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
+pub(super) async fn car_position(peers: &Peers, trip: &Trip) -> Option<Point> {
+    let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
+    peers.last_position(driver).await.map(|seen| seen.point)
+}
+
+/// Returns true if the trip that this one follows has ended. The read is safe, because an ended trip
+/// never begins again. A trip that was lost with its region counts as over.
+pub(super) async fn has_earlier_trip_ended(peers: &Peers, trip: &Trip) -> Result<bool, Refusal> {
+    let Some(earlier) = trip.after else { return Ok(true) };
+    match peers.request(GetTrip { trip: earlier }).await {
+        Ok(earlier) => Ok(earlier.state.is_over()),
+        Err(refusal) if refusal.code == Code::TripNotFound => Ok(true),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+/// Returns the command for a step. If it leaves the rider without a driver, it names their next booking.
+pub(super) fn step_command(
+    env: &Env,
+    trip: TripId,
+    step: TripStep,
+    initiator: StepInitiator,
+    staff: Option<String>,
+) -> Box<Command> {
+    let StepInitiator { by, driver, rider, car } = initiator;
+    let driver_cancels = matches!(step, TripStep::Cancel { .. }) && by == Initiator::Driver;
+    let rebook = (driver_cancels || step == TripStep::Replace).then(|| env.booking_id(trip.slot()));
+    let region = env.region;
+    Box::new(Command::StepTrip { trip, step, by, driver, rider, rebook, car, region, staff })
+}

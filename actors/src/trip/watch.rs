@@ -1,0 +1,131 @@
+//! What the actor of a trip checks while nobody takes a step.
+//!
+//! * A next ride whose driver is still on the earlier trip long after the planned pickup is replaced.
+//! * The car of a driver who [waits](domain::rides::trip::waiting) is looked up twice a minute. This is soft
+//!   state: with a new leader, or after a step of the clock, the wait begins again.
+
+use super::steps::{car_position, has_earlier_trip_ended, step_command};
+use super::{Message, TripActor};
+use crate::supervisor::Context;
+use domain::pricing::fare;
+use domain::rides::trip::{StepInitiator, waiting};
+use proto::WallMs;
+use proto::record::command::{CarLocation, TripStep};
+use proto::record::{Booking, Initiator, Key, Trip, TripState};
+use proto::units::{Agreement, Clock};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tracing::debug;
+
+/// The longest interval between checks, in milliseconds. Most riders are on board before the first.
+const CHECK_INTERVAL_MS: u64 = 30_000;
+/// The interval for a next ride that is overdue, in milliseconds.
+const OVERDUE_INTERVAL_MS: u64 = 5_000;
+/// A driver who has waited for so long has forgotten the trip, in milliseconds.
+const WAIT_MAX_MS: u64 = 60 * 60 * 1_000;
+
+/// The state of the checks.
+#[derive(Default)]
+pub(super) struct Watch {
+    /// When the car was last found elsewhere while its driver said that they waited.
+    pub(super) away_at: Option<WallMs>,
+    is_needed: bool,
+    has_timer: bool,
+}
+
+impl Watch {
+    /// Returns true if the actor must stay.
+    pub(super) const fn is_active(&self) -> bool {
+        self.is_needed
+    }
+
+    /// Returns the last time at which the waiting car is not known to have been at its place.
+    pub(super) fn unseen_at(&self, clock: &dyn Clock) -> Option<WallMs> {
+        let (now, stepped_at) = (clock.wall(), clock.agreement().and_then(Agreement::stepped_at));
+        let away_at = self.away_at.filter(|at| *at <= now || stepped_at.is_none());
+        if self.is_needed { away_at.max(stepped_at) } else { Some(now) }
+    }
+}
+
+impl TripActor {
+    /// Sets the timer for the next check, if the trip needs one.
+    pub(super) fn schedule_check(&mut self, ctx: &Context<Self>, trip: &Trip) {
+        let now = self.env.clock.wall();
+        let waits = waiting::place(trip).filter(|(_, since)| now.since(*since) < WAIT_MAX_MS);
+        let in_ms = match self.gives_up_at(trip) {
+            Some(at) if at <= now => Some(OVERDUE_INTERVAL_MS),
+            Some(at) => Some(at.since(now).min(CHECK_INTERVAL_MS)),
+            None => waits.filter(|_| trip.top_speed_kmh > 0).map(|_| CHECK_INTERVAL_MS),
+        };
+        if !self.watch.is_needed
+            && waits.is_some_and(|(_, since)| now.since(since) > CHECK_INTERVAL_MS)
+        {
+            self.watch.away_at = Some(now);
+        }
+        self.watch.is_needed = in_ms.is_some();
+        if let Some(in_ms) = in_ms.filter(|_| !self.watch.has_timer) {
+            self.watch.has_timer = true;
+            ctx.send_after(Duration::from_millis(in_ms), Message::Check);
+        }
+    }
+
+    /// Returns when a next ride stops waiting for its driver. `None` for other trips.
+    fn gives_up_at(&self, trip: &Trip) -> Option<WallMs> {
+        trip.after.filter(|_| trip.state == TripState::Assigned)?;
+        let booking: Booking = self.store.applied(Key::Booking(trip.booking))?;
+        let patience_ms = self.env.policy.load().of(&booking).next_patience_ms;
+        Some(trip.spec.pickup_by.plus_ms(patience_ms.into()))
+    }
+
+    /// Checks the trip, in a task.
+    pub(super) fn check(&mut self, ctx: &Context<Self>) {
+        self.watch.has_timer = false;
+        let Some(trip) = self.store.applied::<Trip>(Key::Trip(self.id)) else {
+            self.watch.is_needed = false;
+            return;
+        };
+        self.schedule_check(ctx, &trip);
+        let (env, peers, actor) = (Arc::clone(&self.env), Arc::clone(&self.peers), ctx.clone());
+        let now = env.clock.wall();
+        let is_overdue = self.gives_up_at(&trip).is_some_and(|at| at <= now);
+        ctx.spawn(async move {
+            if let Some((place, _)) = waiting::place(&trip).filter(|_| trip.top_speed_kmh > 0) {
+                if !car_position(&peers, &trip).await.is_some_and(|car| fare::is_at(place, car)) {
+                    actor.send(Message::CarAbsent(now));
+                }
+            } else if is_overdue && has_earlier_trip_ended(&peers, &trip).await == Ok(false) {
+                let car = CarLocation::default();
+                let initiator =
+                    StepInitiator { by: Initiator::System, driver: None, rider: None, car };
+                let command = step_command(&env, trip.id, TripStep::Replace, initiator, None);
+                let (reply, response) = oneshot::channel();
+                actor.send(Message::Step { command, idempotency: None, reply });
+                if let Ok(Err(refusal)) = response.await {
+                    debug!(trip = %trip.id, %refusal, "failed to replace a next ride");
+                }
+            }
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ledger::replicated::AgreedClock;
+    use proto::units::{Reading, Trust};
+    use samples::ManualClock;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_wait_begins_again_after_a_step_of_the_clock() {
+        let clock = AgreedClock::new(Arc::new(ManualClock(900_000.into())));
+        let watch = Watch { away_at: Some(WallMs(800_000)), is_needed: true, has_timer: true };
+        assert_eq!(watch.unseen_at(&clock), watch.away_at);
+        for machine in [WallMs(5_000_000), WallMs(1_000)] {
+            let other = Reading { machine, trust: Trust::Confirmed, agreed: Some(machine) };
+            clock.compare(&[(clock.mono(), other); 2], 3);
+            assert_eq!(watch.unseen_at(&clock), Some(machine));
+        }
+    }
+}
