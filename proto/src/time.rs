@@ -29,15 +29,18 @@ impl From<WallMs> for LogTime {
 /// A step of a partition's time between two entries, during which no real time has passed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Correction {
+    /// All times from this one on are known to come from the wrong clock.
+    pub since: WallMs,
     pub from: WallMs,
     pub to: WallMs,
 }
 
 impl Correction {
     /// Moves the time of a past event along with the step, so that it keeps its age. Returns true if it
-    /// has moved. At a step back, a time that is still in the past stays: it is from before the clock went wrong.
+    /// has moved. At a step back, a time before `since` stays if it is still in the past, because the clock
+    /// may have been right then.
     pub fn apply(self, at: &mut WallMs) -> bool {
-        let moves = self.to > self.from || *at > self.to;
+        let moves = self.to > self.from || *at > self.to || *at >= self.since;
         if moves {
             *at = WallMs(at.plus_ms(self.to.0).since(self.from));
         }

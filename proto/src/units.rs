@@ -62,6 +62,10 @@ pub trait Clock: Send + Sync + fmt::Debug {
     fn doubt(&self) -> Option<Doubt> {
         self.agreement()?.doubt()
     }
+    /// Returns the latest time that may be right: the wall-clock time, unless that is in doubt.
+    fn latest(&self) -> WallMs {
+        self.doubt().map_or_else(|| self.wall(), |doubt| doubt.trusted.max(doubt.machine))
+    }
     /// Returns the time by which things expire: the wall-clock time, unless that is in doubt.
     fn trusted(&self) -> WallMs {
         self.doubt().map_or_else(|| self.wall(), |doubt| doubt.trusted)
@@ -77,8 +81,8 @@ pub trait Agreement: Send + Sync {
     fn compare(&self, others: &[(MonoMs, Reading)], members: usize);
     /// See [`Clock::doubt`].
     fn doubt(&self) -> Option<Doubt>;
-    /// Returns the time just after its last step. A duration that began earlier has the step in it.
-    fn stepped_at(&self) -> Option<WallMs>;
+    /// Returns the last step of the agreed time.
+    fn last_step(&self) -> Option<crate::time::Correction>;
     /// Returns how far the machine's clock was ahead of the other machines or of the agreed time at the last
     /// comparison, in milliseconds. Of two nodes that differ, both see a difference.
     fn machine_ahead_ms(&self) -> i64;

@@ -269,7 +269,10 @@ impl Processor {
     /// Returns the intent that the cluster created for a payment before it was restored, and has forgotten.
     /// The provider forgets idempotency keys after a day, so a new intent could charge the rider again.
     async fn lost_intent(&self, new: &NewIntent) -> Result<Option<Intent>, ProviderError> {
-        if (self.recovered_at)() < Some(self.id.trip().created_at()) {
+        let Some(recovered_at) = (self.recovered_at)() else { return Ok(None) };
+        // A trip with a date in the future began under a wrong clock, perhaps before the restore.
+        let created_at = self.id.trip().created_at();
+        if recovered_at < created_at && created_at <= self.env.clock.wall() {
             return Ok(None);
         }
         let found = self.call(|provider| provider.find(new.clone())).await?;

@@ -42,7 +42,8 @@ impl Watch {
 
     /// Returns the last time at which the waiting car is not known to have been at its place.
     pub(super) fn unseen_at(&self, clock: &dyn Clock) -> Option<WallMs> {
-        let (now, stepped_at) = (clock.wall(), clock.agreement().and_then(Agreement::stepped_at));
+        let now = clock.wall();
+        let stepped_at = clock.agreement().and_then(Agreement::last_step).map(|step| step.to);
         let away_at = self.away_at.filter(|at| *at <= now || stepped_at.is_none());
         if self.is_needed { away_at.max(stepped_at) } else { Some(now) }
     }

@@ -40,8 +40,8 @@ fn ride_from(mut base: WallMs) -> Trip {
         let seen = vec![(trip, TrailPoint { point, recorded_at: at, accuracy_m: 0 })];
         apply(machine, at, [Command::Sighted { seen }]);
         if second == 45 {
+            machine.correct(Correction { since: base, from: at, to: TODAY.plus_ms(since_ms) });
             base = TODAY;
-            machine.correct(Correction { from: at, to: base.plus_ms(since_ms) });
         }
     }
     apply(
@@ -56,7 +56,7 @@ fn ride_from(mut base: WallMs) -> Trip {
 fn a_ride_across_a_correction_has_the_bill_and_dates_of_any_other() {
     let right = ride_from(TODAY);
     assert!(right.bill.is_some() && right.live.taken == 90, "{right:?}");
-    for wrong in [WallMs(DAY_MS), WallMs(365 * DAY_MS)].map(ride_from) {
+    for wrong in [WallMs(DAY_MS), TODAY.plus_ms(30_000), WallMs(365 * DAY_MS)].map(ride_from) {
         assert_eq!((wrong.bill, &wrong.live), (right.bill, &right.live));
         assert_eq!(wrong.transitions, right.transitions);
     }

@@ -19,7 +19,7 @@
 //! A wrong time is accepted if a majority starts with it, or keeps it for five minutes.
 
 use parking_lot::{Mutex, MutexGuard};
-use proto::time::TOLERANCE_MS;
+use proto::time::{Correction, TOLERANCE_MS};
 use proto::units::{Agreement, Clock, Doubt, Reading, Trust};
 use proto::{MonoMs, WallMs};
 use std::cmp::Reverse;
@@ -86,7 +86,8 @@ struct State {
     /// The time that was trusted before the present one. A jump to it is a correction.
     previous: Option<RangeInclusive<i64>>,
     is_trusted: bool,
-    stepped_at: Option<MonoMs>,
+    started_at: MonoMs,
+    last_step: Option<Correction>,
     machine_ahead_ms: i64,
 }
 
@@ -101,7 +102,7 @@ impl State {
         let gap_ms = stored.map(|stored| self.machine.saturating_sub(stored));
         let gap_ms = gap_ms.filter(|gap_ms| (-START_GAP_MS..START_GAP_MS).contains(gap_ms));
         let downtime_ms = gap_ms.unwrap_or(START_GAP_MS).max(0);
-        self.stored = stored;
+        (self.stored, self.started_at) = (stored, now);
         self.previous = stored.map(|stored| around(stored, stored.saturating_add(downtime_ms)));
         self.distrust = gap_ms.is_none().then_some((Trust::Unconfirmed, now));
     }
@@ -129,8 +130,12 @@ impl State {
         // A member that reaches nobody commits nothing, but it could delete its emergencies.
         let is_isolated = members > 1 && votes.is_empty();
         let is_first_start = members == 1 && self.stored.or(self.agreed).is_none();
-        self.distrust.take_if(|(_, since)| {
-            is_first_start || !is_isolated && now.since(*since) >= DOUBT_TIMEOUT_MS
+        let is_before_stored =
+            members > 1 && self.agreed.is_none() && Some(self.machine) < self.stored;
+        self.distrust.take_if(|(trust, since)| {
+            // Only a majority can confirm a start that the node's own disk contradicts.
+            let needs_others = is_isolated || is_before_stored && *trust == Trust::Unconfirmed;
+            is_first_start || !needs_others && now.since(*since) >= DOUBT_TIMEOUT_MS
         });
         votes.push(self.vote());
         votes.sort_by_key(|vote| vote.machine);
@@ -151,6 +156,12 @@ impl State {
         let source = majority.or(best.filter(|best| best.trust >= least).map(|best| best.machine));
         if let Some(time) = source.or(held) {
             self.follow(time, now);
+            // Otherwise a rolling restart would collect a majority for a wrong time.
+            if let Some((trust, _)) = &mut self.distrust
+                && (has_jump || majority.is_some())
+            {
+                *trust = Trust::Jumped;
+            }
         }
         self.is_trusted = majority.is_some()
             || self.distrust.is_none() && (source.is_some() || self.agreed.is_none());
@@ -167,12 +178,11 @@ impl State {
         let before = self.offset();
         if agree(time, self.machine) {
             (time, self.distrust) = (self.machine, None);
-        } else if let Some((trust, _)) = &mut self.distrust {
-            // Otherwise a rolling restart would collect a majority for a wrong time.
-            *trust = Trust::Jumped;
         }
         if !agree(time, before) {
-            self.stepped_at = Some(now);
+            let since = wall(before, self.started_at);
+            self.last_step =
+                Some(Correction { since, from: wall(before, now), to: wall(time, now) });
             let is_correction = self.previous.take_if(|it| it.contains(&time)).is_some();
             if self.agreed.is_some() && !is_correction {
                 self.previous = Some(around(before, before));
@@ -271,9 +281,8 @@ impl Agreement for AgreedClock {
         })
     }
 
-    fn stepped_at(&self) -> Option<WallMs> {
-        let state = self.state.lock();
-        state.stepped_at.map(|at| wall(state.offset(), at))
+    fn last_step(&self) -> Option<Correction> {
+        self.state.lock().last_step
     }
 
     fn machine_ahead_ms(&self) -> i64 {
@@ -350,9 +359,9 @@ mod tests {
             let mut nodes = Nodes::start(n, &right);
             assert_eq!(nodes.after_s(290, &jumped), vec![RIGHT_IN_DOUBT; n]);
             assert_eq!(nodes.after_s(2, &right), vec![RIGHT; n]);
-            assert_eq!(nodes.states[0].stepped_at, None);
+            assert_eq!(nodes.states[0].last_step, None);
             assert_eq!(nodes.after_s(304, &jumped), vec![(jump, true); n]);
-            assert!(nodes.states[0].stepped_at.is_some());
+            assert!(nodes.states[0].last_step.is_some());
             assert_eq!(nodes.after_s(2, &right), vec![RIGHT; n], "a correction counts at once");
             assert_eq!(nodes.after_s(2, &jumped), vec![RIGHT_IN_DOUBT; n]);
         }
@@ -377,6 +386,17 @@ mod tests {
         assert_eq!(single.after_s(290, &[DAY]), [(DAY, false)]);
         assert_eq!(single.after_s(10, &[DAY]), [(DAY, true)]);
         assert_eq!(Nodes::start(3, &[DAY]).after_s(600, &[DAY]), [(DAY, false)], "it is isolated");
+    }
+
+    #[test]
+    fn after_a_long_downtime_a_clock_that_is_behind_does_not_overrule_right_ones() {
+        // The first machine has no battery, and resumes with the time of its shutdown.
+        let mut nodes = Nodes::start(3, &[0, DAY]);
+        nodes.add(DAY);
+        assert_eq!(nodes.after_s(4, &[0, DAY, DAY]), [(DAY, true); 3]);
+        let machines = [-365 * DAY, DAY];
+        let times = Nodes::start(3, &machines).after_s(310, &machines);
+        assert_eq!(times, [(DAY, true); 2]);
     }
 
     #[test]

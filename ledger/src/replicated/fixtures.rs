@@ -89,7 +89,11 @@ fn header() -> Header {
         timeline: Timeline {
             clock: AT,
             trusted: WallMs(16),
-            last_correction: Some(Correction { from: WallMs(18), to: WallMs(17) }),
+            last_correction: Some(Correction {
+                since: WallMs(15),
+                from: WallMs(18),
+                to: WallMs(17),
+            }),
         },
     };
     let waiting_since = [(Class::Trail, AT)].into();
@@ -189,6 +193,7 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
             name,
             StampedCommand {
                 at: AT,
+                step: None,
                 is_in_doubt: false,
                 level: LEVEL,
                 command: BYTES,

@@ -222,7 +222,12 @@ impl Replicated {
             at = machine.max(self.applied_until(group)?.1);
         }
         let level = self.0.level();
-        let stamped = StampedCommand { at, is_in_doubt, level, command, upkeep };
+        let step = self.0.clock.agreement().and_then(|clock| clock.last_step());
+        let is_pending = |step: &_| {
+            self.applied_until(group).is_ok_and(|(_, last)| state::timeline::precedes(last, step))
+        };
+        let step = step.filter(is_pending).map(Box::new);
+        let stamped = StampedCommand { at, step, is_in_doubt, level, command, upkeep };
         let proposed = tokio::time::timeout(PROPOSE_TIMEOUT, here.replica.propose(stamped)).await;
         let proposed = proposed.unwrap_or(Err(Refused::Unknown));
         if proposed.is_ok() {

@@ -193,6 +193,7 @@ pub(super) fn recovery_entry(group: GroupId, change: &Change, at: WallMs) -> Sta
     let command = if group == CLUSTER_GROUP { codec::encode(change) } else { Vec::new() };
     StampedCommand {
         at,
+        step: None,
         is_in_doubt: false,
         level: Level::FIRST,
         command: command.into(),

@@ -23,7 +23,7 @@ use crate::replicated::state::values::{
 use crate::store::scan_back_to;
 use proto::WallMs;
 use proto::machine::{Applied, Class, Level, StateMachine};
-use proto::time::LogTime;
+use proto::time::{Correction, LogTime};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -95,12 +95,9 @@ impl State {
             self.write_back();
         }
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
-        let (at, correction) = progress.timeline.advance(progress.at, stamped.at);
+        let (at, correction) = progress.timeline.advance(progress.at, stamped);
         if let Some(correction) = correction {
             self.changed.extend(self.machine.correct(correction));
-        }
-        if !stamped.is_in_doubt {
-            progress.timeline.trusted = at;
         }
         let level = stamped.level.max(progress.level);
         if progress.swept.created_at == WallMs(0) {
@@ -187,7 +184,10 @@ impl State {
         let wanted = self.machine.events_wanted();
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
         let oldest = WallMs(now.0.saturating_sub(ms));
-        let oldest_wanted = WallMs(now.0.saturating_sub(wanted_ms));
+        let oldest_wanted = match progress.timeline.has_returned_within(wanted_ms) {
+            true => WallMs(0),
+            false => WallMs(now.0.saturating_sub(wanted_ms)),
+        };
         let is_over = |place: EventPosition, at: WallMs| {
             let is_wanted = wanted.is_some_and(|wanted| place > wanted) && at >= oldest_wanted;
             at < oldest && !is_wanted
@@ -346,6 +346,8 @@ impl State {
 pub(crate) struct StampedCommand {
     /// The proposer's agreed clock.
     pub(crate) at: WallMs,
+    /// The last step of that clock, if the group may not have made it yet.
+    pub(crate) step: Option<Box<Correction>>,
     /// Nothing grows old by a time that is in doubt.
     pub(crate) is_in_doubt: bool,
     /// The cluster's feature level, as the proposer last received it. `apply` never lowers it.
@@ -392,6 +394,7 @@ mod tests {
         let command = bytes::Bytes::copy_from_slice(command.as_bytes());
         StampedCommand {
             at: WallMs(at),
+            step: None,
             is_in_doubt: false,
             level: Level(level),
             command,
@@ -541,6 +544,16 @@ mod tests {
             state.apply(301, &stamped(now + 2 * SOME.ms, 1, "a=b"));
             assert_eq!(all_events(&state).len(), 1);
         }
+    }
+
+    #[test]
+    fn the_step_that_ends_a_doubt_does_not_age_what_was_written_in_it() {
+        let (mut state, to) = (state(0), 100 * SOME.ms);
+        state.apply(1, &StampedCommand { is_in_doubt: true, ..stamped(1_000, 1, "a=b") });
+        let step = Correction { since: WallMs(0), from: WallMs(2_000), to: WallMs(to) };
+        state.apply(2, &StampedCommand { step: Some(Box::new(step)), ..stamped(to + 5, 1, "a=b") });
+        assert_eq!(state.lazy().progress.timeline.last_correction, Some(step));
+        assert_eq!(all_events(&state).len(), 2);
     }
 
     #[test]

@@ -259,6 +259,7 @@ pub struct VerifiedToken {
     holder: Arc<str>,
     /// When its holder signed in, or else when it was made; 0 if it says neither.
     since: WallMs,
+    verified_at: WallMs,
 }
 
 /// Why a token is refused. The messages never repeat the token.
@@ -459,7 +460,8 @@ impl Verifier {
 
     /// Checks whether a verified token is still valid. Long connections call this every few seconds.
     pub(crate) fn revalidate(&self, token: &VerifiedToken) -> Result<(), TokenError> {
-        if token.until < self.clock.trusted() {
+        let is_from_future = token.verified_at > self.clock.latest().plus_ms(LEEWAY_MS);
+        if is_from_future || token.until < self.clock.trusted() {
             return Err(TokenError::Expired);
         }
         if !self.has_key(token.key) {
@@ -487,13 +489,13 @@ impl Verifier {
 
     /// Verifies a token without checking its expiry.
     fn verify_ignoring_expiry(&self, token: &str) -> Result<VerifiedToken, TokenError> {
+        // While the time is in doubt, the issuer may have either of the two.
+        let now = self.clock.latest();
         let known = self.verified.lock().get(token).cloned();
-        if let Some(known) = known {
+        // After the time has gone back, a token may be valid for too long.
+        if let Some(known) = known.filter(|known| known.verified_at <= now) {
             return Ok(known);
         }
-        // While the time is in doubt, the issuer may have either of the two.
-        let now =
-            self.clock.doubt().map_or_else(|| self.clock.wall(), |it| it.trusted.max(it.machine));
         // The lock is held until the result is cached, so that no key is removed in between.
         let keys = self.keys.read();
         let verified = self.verify(&keys, token, now)?;
@@ -575,6 +577,7 @@ impl Verifier {
             is_member,
             holder,
             since,
+            verified_at: now,
         })
     }
 }

@@ -302,3 +302,16 @@ fn while_the_time_is_in_doubt_tokens_of_both_times_are_valid() {
         assert_eq!(verifier.identify(&token).is_ok(), is_valid, "{exp}");
     }
 }
+
+#[test]
+fn a_token_from_a_wrong_clock_ends_with_the_correction() {
+    let Fixture { verifier, clock, .. } = fixture();
+    let next_year_s = NOW_S + 365 * 24 * 3_600;
+    let claims = Claims { exp: next_year_s + 600, ..claims(Role::Operator, None) };
+    let token = token(Some("new"), NEW_SECRET, &claims);
+    clock.0.store(next_year_s * 1_000, Ordering::Relaxed);
+    let verified = verifier.identify(&token).unwrap();
+    clock.0.store(NOW_S * 1_000, Ordering::Relaxed);
+    assert_eq!(verifier.identify(&token).err(), Some(TokenError::LifetimeTooLong(24)));
+    assert_eq!(verifier.revalidate(&verified), Err(TokenError::Expired));
+}

@@ -159,6 +159,7 @@ impl<S: Store> Restore<S> {
         let first = recovery_entry(group, &Change::Recover(node, self.disk, self.recovery), at);
         let stamped = |command: Vec<u8>| StampedCommand {
             at,
+            step: None,
             is_in_doubt: false,
             level,
             command: command.into(),

@@ -305,7 +305,8 @@ impl RaftNetworkV2<Types> for Client {
         option: RPCOption,
     ) -> RpcResult<AppendResult<Types>> {
         truncate_to_frame(&mut rpc);
-        if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) {
+        // The bug begins after the first commit. Otherwise no follower would learn of its group.
+        if self.seeded_bugs.has(SeededBug::AckBeforeQuorum) && rpc.leader_commit.is_some() {
             let bytes = format::encode(&rpc).into();
             let request = RaftRequest { group: self.group, kind: Kind::Append, bytes };
             let sender = Arc::clone(&self.sender);

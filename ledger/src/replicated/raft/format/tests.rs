@@ -31,6 +31,7 @@ fn command() -> Entry {
     let command = b"command"[..].into();
     let stamped = StampedCommand {
         at: WallMs(1_700_000_000_000),
+        step: None,
         is_in_doubt: false,
         level: Level(1),
         command,

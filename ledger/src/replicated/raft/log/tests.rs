@@ -52,7 +52,14 @@ async fn what_a_newer_build_stamped_is_neither_applied_nor_installed() {
     let stamped = |level| {
         let at = WallMs(1);
         let command = b"a=1".as_slice().into();
-        StampedCommand { at, is_in_doubt: false, level: Level(level), command, upkeep: None }
+        StampedCommand {
+            at,
+            step: None,
+            is_in_doubt: false,
+            level: Level(level),
+            command,
+            upkeep: None,
+        }
     };
     let id = LogId::new_term_index(1, 1);
     let ((), _, store) = OnMemory.build().await.unwrap();
