@@ -204,11 +204,11 @@ impl Args {
         self.jobs.unwrap_or(cores).max(1)
     }
 
-    fn diet(&self) -> FaultWeights {
+    fn fault_weights(&self) -> FaultWeights {
         let seeded = self.seeded_bug().and_then(SeededBug::named);
         match seeded {
             _ if !self.only.is_empty() => of_kinds(&self.only),
-            Some(bug) => bug.diet(),
+            Some(bug) => bug.fault_weights(),
             None => usual(),
         }
     }
@@ -226,7 +226,7 @@ impl Args {
         let requested = requested.into_iter().find_map(|(is, scenario)| is.then_some(scenario));
         let scenario = requested.or(seeded.map(|it| it.scenario)).unwrap_or(Scenario::City);
         let is_ordinary =
-            !(paid || calls || map || regions || self.cities) && self.diet() == usual();
+            !(paid || calls || map || regions || self.cities) && self.fault_weights() == usual();
         let variant = self
             .variant
             .or(seeded.and_then(|it| it.variant))
@@ -234,11 +234,11 @@ impl Args {
         let job = if scenario != Scenario::City {
             Job::of(scenario, seed, detail)
         } else if rush {
-            Job::rush(seed, Schedule::rush(seed, &self.diet()), detail)
+            Job::rush(seed, Schedule::rush(seed, &self.fault_weights()), detail)
         } else if let Some(variant) = variant {
             Job::random(seed, variant.apply(seed, Schedule::random(seed, &usual())), detail)
         } else {
-            let random = Schedule::random(seed, &self.diet());
+            let random = Schedule::random(seed, &self.fault_weights());
             let random = if paid { random.with_payments() } else { random };
             let random = if calls { random.with_emergencies() } else { random };
             let random = if map { random.with_live_map() } else { random };

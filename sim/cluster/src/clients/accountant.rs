@@ -2,7 +2,7 @@
 //! nothing in the course of a run.
 
 use crate::clients::phone::Phone;
-use crate::clients::{City, LOOK_EVERY};
+use crate::clients::{City, POLL_INTERVAL};
 use crate::invariants::Violation;
 use crate::invariants::daybook::{INVARIANT, check};
 use crate::world::libc_overrides;
@@ -41,7 +41,7 @@ pub async fn audit(city: &City) -> Vec<Violation> {
         if found.is_empty() || libc_overrides::now() >= until {
             return found;
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

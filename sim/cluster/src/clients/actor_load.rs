@@ -4,7 +4,7 @@
 //! # Not done
 //! No invariant checks the order of the queue or the contents of trails.
 
-use super::{CORNER, City, id, now_ms};
+use super::{CITY_CENTRE, City, id, now_ms};
 use crate::clients::phone::Party;
 use proto::DriverId;
 use serde_json::json;
@@ -51,8 +51,7 @@ pub async fn upload_trails(city: Rc<City>) {
                 Some((trip, driver))
             });
         let Some((trip, driver)) = newest else { continue };
-        let point =
-            json!({ "lat": CORNER.0, "lng": CORNER.1, "recorded_at_ms": now_ms() - POINT_AGE_MS });
+        let point = json!({ "lat": CITY_CENTRE.0, "lng": CITY_CENTRE.1, "recorded_at_ms": now_ms() - POINT_AGE_MS });
         let upload = json!({ "locations": [point], "sent_at_ms": now_ms() });
         phone.sign_in(Party::Driver(driver.to_string()));
         phone.try_once("POST", &format!("/v1/trips/{trip}/location"), Some(&upload)).await;

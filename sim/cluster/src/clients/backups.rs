@@ -46,11 +46,13 @@ pub async fn run(city: Rc<City>) {
         stored.retain(|name, _| names.contains(name));
         match restore(&stored).await {
             Ok(ledger) => {
-                city.accuse(restored::check(&ledger, &before).await);
+                city.report_violations(restored::check(&ledger, &before).await);
                 ledger.stop().await;
                 tracing::info!(objects = stored.len(), "restored and verified a backup");
             }
-            Err(error) => city.accuse([Violation::new(restored::NAME, error.to_string())]),
+            Err(error) => {
+                city.report_violations([Violation::new(restored::NAME, error.to_string())])
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The consumer of the events of a run with faults.
 
-use super::{City, LOOK_EVERY};
+use super::{City, POLL_INTERVAL};
 use crate::invariants::Violation;
 use crate::world::libc_overrides;
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub async fn check(city: &City) -> Vec<Violation> {
     let until = city.plan.end.saturating_sub(LEFT_AT_END);
     let at_end = city.at_end.borrow().clone();
     while !sink.check(&at_end).is_empty() && libc_overrides::now() < until {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
     let violations = sink.check(&at_end).into_iter();
     violations.map(|one| Violation::new(one.invariant(), one.to_string())).collect()

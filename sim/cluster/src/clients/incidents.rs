@@ -1,7 +1,7 @@
 //! Emergencies in a run with faults. Callers press the emergency button, and their phones do what `proto`
 //! says. Support takes over and closes. At the end, all nodes must show the same.
 
-use super::{CORNER, City, ms, now_ms};
+use super::{CITY_CENTRE, City, ms, now_ms};
 use crate::clients::phone::{get_once, sos_once};
 use crate::invariants::Violation;
 use crate::random::SeededRng;
@@ -137,7 +137,7 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
     let known_nodes = city.lines.known_nodes();
     let plan = CallerPlan::random(number, |n| rng.one_of(0..n));
     let incident = IncidentId::from_raw(u128::from(bits) << 64 | u128::from(rng.bits()));
-    let at = Point::from_degrees(CORNER.0, CORNER.1).expect("a place");
+    let at = Point::from_degrees(CITY_CENTRE.0, CITY_CENTRE.1).expect("a place");
     let mut caller = Caller::new(incident, (known_nodes.len(), number), (at, None), plan, mono());
     let mut responses = FuturesUnordered::new();
     while !is_late(&city) {

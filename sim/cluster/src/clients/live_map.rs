@@ -1,7 +1,7 @@
 //! An operator who opens the live map now and then. Meanwhile a car far from all riders drives from
 //! one ring key to another and back, so that two nodes may know it.
 
-use super::{CORNER, City, id, now_ms, settled};
+use super::{CITY_CENTRE, City, id, now_ms, settled};
 use crate::clients::phone::{Party, Phone};
 use crate::invariants::live_map::{idle, once};
 use crate::world::hosts::http;
@@ -28,9 +28,9 @@ const PAUSE_MS: Range<u64> = 0..240;
 /// Timeout of a position. It is not repeated.
 const PING_TIMEOUT: Duration = Duration::from_millis(400);
 /// The latitude of the car: 55 km north of the riders.
-const NORTH: f64 = CORNER.0 + 0.5;
+const NORTH: f64 = CITY_CENTRE.0 + 0.5;
 /// The longitudes between which it drives, 8 km apart. They have different ring keys.
-const LONGITUDES: [f64; 2] = [CORNER.1 - 0.05, CORNER.1 + 0.05];
+const LONGITUDES: [f64; 2] = [CITY_CENTRE.1 - 0.05, CITY_CENTRE.1 + 0.05];
 /// The part of the map that is open: all cars.
 const BOX: &str = "40.6,-74.3,41.4,-73.6";
 /// After all faults have ended, nodes must have closed the map after so many of these periods.
@@ -40,7 +40,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// Opens and closes the map until all faults have ended.
 pub async fn run(city: Rc<City>) {
     // Nobody has opened a map since the nodes were started.
-    city.accuse(idle(&BTreeMap::new(), &city.cluster.map_requests()));
+    city.report_violations(idle(&BTreeMap::new(), &city.cluster.map_requests()));
     let mut phone = city.phone("wanderer");
     let body = json!({
         "name": "wanderer", "external_id": "wanderer", "vehicle": { "type": "SEDAN" },
@@ -72,7 +72,7 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
     while libc_overrides::now() < ends && !is_over(city) {
         let cars =
             timeout(SILENT_MAX, next_event(&mut map, "cars")).await.map_err(io::Error::other)??;
-        city.accuse(once(node, &cars));
+        city.report_violations(once(node, &cars));
         city.pictures.set(city.pictures.get() + 1);
         let pause = phone.rng().ms(PAUSE_MS);
         sleep(pause).await;
@@ -119,7 +119,7 @@ async fn check_idle_after_close(city: &City) {
             return;
         }
         if period == PERIODS_MAX {
-            city.accuse(violations);
+            city.report_violations(violations);
         }
     }
 }

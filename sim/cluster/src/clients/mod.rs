@@ -20,9 +20,9 @@ pub mod write_probe;
 use crate::clients::incidents::Emergencies;
 use crate::clients::office::Office;
 use crate::clients::people::{drive, ride, ride_from_outskirts};
-use crate::clients::phone::{Lines, Party, Phone, Refused, Rules, get_once};
+use crate::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode, get_once};
 use crate::invariants::Violation;
-use crate::invariants::converged::{self, Unrest};
+use crate::invariants::converged::{self, PendingWork};
 use crate::invariants::located::{self, Probe};
 use crate::invariants::recovered::RiderArrival;
 use crate::invariants::served::WriteAvailability;
@@ -55,7 +55,7 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::sleep;
 
 /// Poll interval of all waits for a state.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of polls in one wait: 360 polls of 250 ms are a minute and a half.
 const POLLS_MAX: u32 = 360;
 
@@ -99,7 +99,7 @@ pub struct City {
     /// How riders and drivers behave.
     pub workload: Workload,
     /// What all phones share.
-    pub lines: Rc<Lines>,
+    pub lines: Rc<ClientContext>,
     /// The machines, for checks that clients cannot make.
     pub cluster: Rc<Cluster>,
     /// Commands that the operator has not executed yet.
@@ -161,11 +161,11 @@ impl City {
     pub fn new(
         seed: u64,
         plan: Rc<Schedule>,
-        (workload, rules): (Workload, Rules),
+        (workload, rules): (Workload, RetryMode),
         cluster: Rc<Cluster>,
     ) -> Rc<Self> {
         let deadline = plan.end.saturating_sub(Duration::from_secs(2));
-        let lines = Lines::to(cluster.kept(), deadline, rules);
+        let lines = ClientContext::to(cluster.kept(), deadline, rules);
         let history = Arc::new(History::begin(Arc::new(TrueClock)));
         let counters = Arc::new(ClientCounters::new(MACHINES_MAX));
         let people = people::population(
@@ -224,7 +224,7 @@ impl City {
     pub async fn register(&self, phone: &mut Phone, path: &str, body: Value) -> Value {
         let next = self.cluster.next_region();
         if !next.is_empty() {
-            let lines = Lines::to(next, self.lines.until, self.lines.rules);
+            let lines = ClientContext::to(next, self.lines.until, self.lines.rules);
             let rng = SeededRng::of(self.seed, &format!("elsewhere {}", body["external_id"]));
             let mut elsewhere = Phone::new(Party::Nobody, rng, lines);
             settled("registering elsewhere", elsewhere.post(path, body.clone()).await);
@@ -266,7 +266,7 @@ impl City {
                 riders.iter().for_each(JoinHandle::abort);
                 return Ok(());
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
         for rider in riders {
             rider.await?;
@@ -339,7 +339,7 @@ impl City {
         self.wait_for(riders).await?;
         if self.workload == Workload::Chaotic {
             while !self.is_closing() {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
             position_probe::fresh(&self).await;
         }
@@ -366,24 +366,29 @@ impl City {
         *self.at_end.borrow_mut() = at_end;
         if let Some(payments) = self.people.settle_payments(&self.drivers()).await {
             let found = check_payments(&self.history.read(), &payments);
-            self.accuse(found.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
-            self.accuse(wallets::audit(&self, &payments).await);
+            self.report_violations(
+                found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
+            );
+            self.report_violations(wallets::audit(&self, &payments).await);
         }
-        self.accuse(events::check(&self).await);
+        self.report_violations(events::check(&self).await);
         if let Some(notes) = notes {
             office::audit(&self, notes).await;
         }
         if let Some(calls) = calls {
-            self.accuse(calls.await??);
+            self.report_violations(calls.await??);
         }
         if self.workload == Workload::Chaotic && self.rested.get().is_some() {
-            self.accuse(accountant::audit(&self).await);
+            self.report_violations(accountant::audit(&self).await);
         }
         // These riders are in no city of the office, and have no card.
         if self.plan.sets_clocks() && !self.plan.office && !self.plan.pays {
-            let found =
-                bills::check(self.people.take_honest_rides((CORNER.0 - 1.0, CORNER.1)).await);
-            self.accuse(found.iter().map(|one| Violation::new(one.invariant(), one.to_string())));
+            let found = bills::check(
+                self.people.take_honest_rides((CITY_CENTRE.0 - 1.0, CITY_CENTRE.1)).await,
+            );
+            self.report_violations(
+                found.iter().map(|one| Violation::new(one.invariant(), one.to_string())),
+            );
         }
         Ok(())
     }
@@ -417,22 +422,23 @@ impl City {
         let mut phone = self.phone("inspector");
         let until = self.deadline().max(libc_overrides::now() + converged::CLEANUP_GRACE);
         loop {
-            let unrest = self.unrest(&mut phone).await;
-            if unrest.is_none() {
+            let pending_work = self.pending_work(&mut phone).await;
+            if pending_work.is_none() {
                 return Some(libc_overrides::now().saturating_sub(self.plan.heal));
             }
-            let only_views = Unrest { views: None, ..unrest.clone() }.is_none();
+            let only_views = PendingWork { views: None, ..pending_work.clone() }.is_none();
             if libc_overrides::now() >= until + converged::RING * u32::from(only_views) {
-                self.violations.borrow_mut().extend(converged::check(&unrest));
+                self.violations.borrow_mut().extend(converged::check(&pending_work));
                 return None;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn unrest(&self, phone: &mut Phone) -> Unrest {
-        let mut unrest = Unrest { waiting: self.waiting.borrow().clone(), ..Unrest::default() };
-        unrest.waiting.extend(self.lines.unsettled.borrow().iter().cloned());
+    async fn pending_work(&self, phone: &mut Phone) -> PendingWork {
+        let mut pending_work =
+            PendingWork { waiting: self.waiting.borrow().clone(), ..PendingWork::default() };
+        pending_work.waiting.extend(self.lines.unsettled.borrow().iter().cloned());
         for driver in self.drivers() {
             if let Some(known) = phone.try_once("GET", &format!("/v1/drivers/{driver}"), None).await
             {
@@ -441,10 +447,10 @@ impl City {
                     .into_iter()
                     .any(bound)
                 {
-                    unrest.bound.push(format!("driver {driver} is not free: {known}"));
+                    pending_work.bound.push(format!("driver {driver} is not free: {known}"));
                 }
             } else {
-                unrest.bound.push(format!("driver {driver} cannot be read"));
+                pending_work.bound.push(format!("driver {driver} cannot be read"));
             }
         }
         let cluster = &self.cluster;
@@ -453,13 +459,14 @@ impl City {
         // joined.
         let is_blank = self.plan.faults.iter().any(|due| matches!(due.fault, Fault::Blank(_)));
         if !(is_blank && self.workload == Workload::Quiet) {
-            unrest.lacking =
+            pending_work.lacking =
                 cluster.replicas().check_fully_replicated(&cluster.wanted(), &on).err();
         } else if cluster.running().len() < self.plan.initial_nodes {
-            unrest.lacking = Some("the node with the blank disk has not joined yet".to_owned());
+            pending_work.lacking =
+                Some("the node with the blank disk has not joined yet".to_owned());
         }
-        unrest.views = self.views().await.err();
-        unrest
+        pending_work.views = self.views().await.err();
+        pending_work
     }
 
     /// Checks that all nodes list the same members, with the same start numbers, and have the same
@@ -496,7 +503,7 @@ impl City {
     }
 
     /// Records violations.
-    pub fn accuse(&self, violations: impl IntoIterator<Item = Violation>) {
+    pub fn report_violations(&self, violations: impl IntoIterator<Item = Violation>) {
         self.violations.borrow_mut().extend(violations);
     }
 }
@@ -525,7 +532,7 @@ pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T
         if let Some(found) = look().await {
             return found;
         }
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
     panic!("timed out waiting until {what}");
 }
@@ -535,18 +542,18 @@ pub fn settled(doing: &str, response: Result<Value, Refused>) -> Value {
     response.unwrap_or_else(|refused| panic!("{doing} was refused: {refused:?}"))
 }
 
-/// A random place, at most about this many metres north or south, and east or west, of [`CORNER`].
+/// A random place, at most about this many metres north or south, and east or west, of [`CITY_CENTRE`].
 pub fn place(rng: &mut SeededRng, metres: usize) -> Value {
     // A hundred-thousandth of a degree is about a metre.
     let mut off = |base: f64| {
         let off = i32::try_from(rng.one_of(0..2 * metres)).expect("small");
         base + f64::from(off - i32::try_from(metres).expect("small")) / 100_000.0
     };
-    json!({ "lat": off(CORNER.0), "lng": off(CORNER.1) })
+    json!({ "lat": off(CITY_CENTRE.0), "lng": off(CITY_CENTRE.1) })
 }
 
 /// The centre of the city.
-pub const CORNER: (f64, f64) = (40.7580, -73.9855);
+pub const CITY_CENTRE: (f64, f64) = (40.7580, -73.9855);
 
 /// A field of a JSON object. Panics if it is missing or has another type.
 fn field<T: DeserializeOwned>(value: &Value, name: &str) -> T {

@@ -4,8 +4,8 @@
 mod inspector;
 
 use super::prices::{sedan, surge_line, surge_of};
-use super::{CORNER, City, maybe_id, place, settled, text, until};
-use crate::clients::phone::{NO_RESPONSE, Phone, TRY_WITHIN, get_once};
+use super::{CITY_CENTRE, City, maybe_id, place, settled, text, until};
+use crate::clients::phone::{ATTEMPT_TIMEOUT, NO_RESPONSE, Phone, get_once};
 use crate::invariants::Violation;
 use crate::invariants::covered::Checks;
 use crate::world::hosts::name;
@@ -41,7 +41,7 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 const SURGE_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The meridian between the two cities. No pickup is exactly there.
-const BORDER_LNG: f64 = CORNER.1 + 0.000_005;
+const BORDER_LNG: f64 = CITY_CENTRE.1 + 0.000_005;
 /// Size of each city, in degrees.
 const SIZE: f64 = 0.2;
 /// Number of offers by operators between two changes of prices.
@@ -115,14 +115,16 @@ pub async fn check_cities(city: &City, at_end: &AtEnd) {
         let read = phone.get(&format!("/v1/drivers/{driver}")).await;
         homes.extend(read.ok().map(|value| (*driver, city_of(&value))));
     }
-    city.accuse(cities::check(&rides, &homes).into_iter().map(|what| Violation::new(CITIES, what)));
+    city.report_violations(
+        cities::check(&rides, &homes).into_iter().map(|what| Violation::new(CITIES, what)),
+    );
 }
 
 /// Creates the cities, and waits until all running nodes have them.
 pub async fn create_cities(city: &City) {
     let mut phone = city.phone("planner");
-    let south = CORNER.0 - SIZE / 2.0;
-    let north = CORNER.0 + SIZE / 2.0;
+    let south = CITY_CENTRE.0 - SIZE / 2.0;
+    let north = CITY_CENTRE.0 + SIZE / 2.0;
     for (number, west) in [(1, BORDER_LNG - SIZE), (2, BORDER_LNG)] {
         let east = west + SIZE;
         let body = json!({
@@ -237,7 +239,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     let destination = place(phone.rng(), 4_000);
     let ride = json!({ "pickup": pickup, "destination": destination });
     let quotes =
-        phone.try_at(node, TRY_WITHIN, ("POST", "/v1/quotes", "office", Some(&ride))).await;
+        phone.try_at(node, ATTEMPT_TIMEOUT, ("POST", "/v1/quotes", "office", Some(&ride))).await;
     let Ok(quotes) = quotes else { return };
     // A late request may have turned surge on. A node that has restarted may lack the last version.
     let is_off = switched_off(phone, node).await == Some(version);
@@ -245,14 +247,14 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     if is_off && city.cluster.is_on_since(node, since) && surge > 1.0 {
         let node = name(node);
         let what = format!("{node} quotes {surge} while it has version {version} of the switch");
-        city.accuse([Violation::new(SWITCH, what)]);
+        city.report_violations([Violation::new(SWITCH, what)]);
     }
 }
 
 /// The version of the switch at a node, if surge is off there.
 async fn switched_off(phone: &mut Phone, node: usize) -> Option<u64> {
     let path = "/v1/documents/off.surge";
-    let switch = phone.try_at(node, TRY_WITHIN, ("GET", path, "", None)).await.ok()?;
+    let switch = phone.try_at(node, ATTEMPT_TIMEOUT, ("GET", path, "", None)).await.ok()?;
     (switch["body"] == true).then(|| switch["version"].as_u64())?
 }
 
@@ -269,7 +271,7 @@ pub async fn audit(city: &City, notes: Notes) {
     for (node, known) in nodes.iter().zip(versions) {
         if !known.as_ref().is_ok_and(|(_, policy)| policy["version"] == version) {
             let what = format!("{} lacks version {version}: {known:?}", name(*node));
-            city.accuse([Violation::new(PROPAGATION, what)]);
+            city.report_violations([Violation::new(PROPAGATION, what)]);
         }
     }
     compare_quotes(city, &nodes).await;
@@ -282,7 +284,7 @@ async fn compare_quotes(city: &City, nodes: &[usize]) {
     let line = async |node: &usize| surge_line(&mut city.phone("passer-by"), *node).await;
     let lines: Result<Vec<_>, _> = join_all(nodes.iter().map(line)).await.into_iter().collect();
     let wrong = lines.as_deref().map_or_else(|refused| vec![refused.clone()], surge::check);
-    city.accuse(wrong.into_iter().map(|what| Violation::new(ONE_SURGE, what)));
+    city.report_violations(wrong.into_iter().map(|what| Violation::new(ONE_SURGE, what)));
     let slopes = lines.iter().flatten().filter(|line| line.varies()).count();
     city.office.count(|checks| checks.slopes += slopes);
 }
@@ -303,5 +305,5 @@ async fn read_history(city: &City, phone: &mut Phone, acked: &[AckedVersion]) {
         }
     }
     let wrong = documents::check(acked, &history);
-    city.accuse(wrong.into_iter().map(|what| Violation::new(HISTORY, what)));
+    city.report_violations(wrong.into_iter().map(|what| Violation::new(HISTORY, what)));
 }

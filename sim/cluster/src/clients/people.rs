@@ -3,9 +3,9 @@
 
 use super::network::ClientNetwork;
 use super::office::home_of;
-use super::phone::{Lines, Party, get_once};
+use super::phone::{ClientContext, Party, get_once};
 use super::wallets;
-use super::{CORNER, City, Workload, id, settled};
+use super::{CITY_CENTRE, City, Workload, id, settled};
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::libc_overrides;
@@ -35,7 +35,7 @@ pub const RIDES: usize = 2;
 /// ones then has time to show it.
 const SLOW_ONE_IN: u64 = 5;
 
-/// How far north of [`CORNER`] the outskirts begin and end, in degrees: 2.0 to 3.9 km. By the default
+/// How far north of [`CITY_CENTRE`] the outskirts begin and end, in degrees: 2.0 to 3.9 km. By the default
 /// policy's estimate, that is 6 to 16 minutes from every place in town.
 const OUTSKIRTS: (f64, f64) = (0.018, 0.035);
 
@@ -45,7 +45,7 @@ const TOLL: &str = "Toll";
 /// Creates the riders and drivers for a plan.
 pub(super) fn population(
     (seed, plan, workload): (u64, &Schedule, Workload),
-    (lines, cluster): (&Lines, &Cluster),
+    (lines, cluster): (&ClientContext, &Cluster),
     history: Arc<History>,
     counters: Arc<ClientCounters>,
 ) -> Population {
@@ -106,11 +106,11 @@ pub(super) fn population(
     Population::new(setup).expect("it has a transport")
 }
 
-/// Returns a random place at most 300 m north or south, and east or west, of [`CORNER`].
+/// Returns a random place at most 300 m north or south, and east or west, of [`CITY_CENTRE`].
 fn point(rng: &mut SeededRng) -> Point {
     // A hundred-thousandth of a degree is about a metre.
     let mut near = |degrees: f64| degrees + (rng.below(600) as f64 - 300.0) / 100_000.0;
-    Point::from_degrees(near(CORNER.0), near(CORNER.1)).expect("a place on earth")
+    Point::from_degrees(near(CITY_CENTRE.0), near(CITY_CENTRE.1)).expect("a place on earth")
 }
 
 /// Lets riders pay by card, in cash and from wallets, and waits until all nodes know it.
@@ -168,7 +168,7 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
     sleep(recovered.saturating_sub(libc_overrides::now()) + rng.ms(10..200)).await;
     let dropoff = point(&mut rng);
-    let lat = CORNER.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
+    let lat = CITY_CENTRE.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
     let pickup = Point::from_degrees(lat, dropoff.lng()).expect("a place on earth");
     city.people.ride(me, Request { at: CityMs(0), pickup, dropoff }, rng).await;
 }

@@ -25,25 +25,25 @@ use tokio::time::timeout;
 /// The code of a request that got no final response before the phone gave up. No node sends it.
 pub const NO_RESPONSE: &str = "NO_RESPONSE";
 /// Timeout of one try. It is longer than a node's own deadline.
-pub const TRY_WITHIN: Duration = Duration::from_secs(4);
+pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// For how long all phones of a run retry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Rules {
+pub enum RetryMode {
     /// Until the end of the run. The invariants need the outcome of every call.
-    ToTheEnd,
+    UntilEndOfRun,
     /// As the shipped client does by default, and no longer than the call is useful.
     Bounded,
     /// The seeded bug: for a minute, even if the call is useless by then.
     ForAMinute,
 }
 
-impl Rules {
+impl RetryMode {
     /// Returns the timeout of one try, in milliseconds. In a rush hour, healthy nodes respond within
     /// 0.3 s.
     pub const fn try_ms(self) -> u64 {
         match self {
-            Self::ToTheEnd => 4_000,
+            Self::UntilEndOfRun => 4_000,
             Self::Bounded | Self::ForAMinute => 600,
         }
     }
@@ -71,20 +71,20 @@ pub struct Refused {
 
 /// What all phones of a run share.
 #[derive(Debug)]
-pub struct Lines {
+pub struct ClientContext {
     /// The nodes that clients know.
     pub addresses: NodeAddresses,
     pub network: ClientNetwork,
     /// When phones stop retrying, at the end of the run.
     pub until: Duration,
-    pub rules: Rules,
+    pub rules: RetryMode,
     /// Requests that never got a final response.
     pub unsettled: RefCell<Vec<String>>,
 }
 
-impl Lines {
+impl ClientContext {
     /// Creates the shared state of phones that know these nodes.
-    pub fn to(nodes: Vec<usize>, until: Duration, rules: Rules) -> Rc<Self> {
+    pub fn to(nodes: Vec<usize>, until: Duration, rules: RetryMode) -> Rc<Self> {
         let addresses = NodeAddresses::new(nodes.into_iter().map(http).collect());
         let network = ClientNetwork::default();
         Rc::new(Self { addresses, network, until, rules, unsettled: RefCell::default() })
@@ -114,13 +114,13 @@ impl Lines {
 pub struct Phone {
     party: Party,
     rng: SeededRng,
-    lines: Rc<Lines>,
+    lines: Rc<ClientContext>,
     client: Client,
 }
 
 impl Phone {
     /// Creates the phone of `party`.
-    pub fn new(party: Party, rng: SeededRng, lines: Rc<Lines>) -> Self {
+    pub fn new(party: Party, rng: SeededRng, lines: Rc<ClientContext>) -> Self {
         let config = Config {
             routing: Routing::AnySeed,
             retry_policy: RetryPolicy {
@@ -181,15 +181,15 @@ impl Phone {
     ) -> Result<Value, Refused> {
         let now = libc_overrides::now();
         let until = match self.lines.rules {
-            Rules::ToTheEnd => self.lines.until,
-            Rules::Bounded => useful_until,
-            Rules::ForAMinute => now + Duration::from_secs(60),
+            RetryMode::UntilEndOfRun => self.lines.until,
+            RetryMode::Bounded => useful_until,
+            RetryMode::ForAMinute => now + Duration::from_secs(60),
         };
         let within_ms = until.min(self.lines.until).saturating_sub(now).as_millis();
         let within_ms = within_ms.try_into().unwrap_or(u64::MAX);
         let call = self.client.request(method.parse().expect("a method"), path, Some(&body));
         let mut call = call.with_key(Key(self.rng.bits().into()));
-        if self.lines.rules != Rules::Bounded || within_ms < RetryPolicy::default().timeout_ms {
+        if self.lines.rules != RetryMode::Bounded || within_ms < RetryPolicy::default().timeout_ms {
             call = call.within_ms(within_ms);
         }
         let call = match &self.party {
@@ -218,7 +218,7 @@ impl Phone {
     ) -> Option<Value> {
         let node = self.node();
         let key = format!("{:016x}", self.rng.bits());
-        self.try_at(node, TRY_WITHIN, (method, path, &key, body)).await.ok()
+        self.try_at(node, ATTEMPT_TIMEOUT, (method, path, &key, body)).await.ok()
     }
 
     /// Sends a request to this node once. The error says whether it was refused, or got no response.
@@ -243,7 +243,7 @@ impl Phone {
 
 /// Sends a GET request to one node, without a user and without retries. Returns status and body.
 pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
-    once(TRY_WITHIN, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
+    once(ATTEMPT_TIMEOUT, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
 }
 
 /// Returns the metrics of one node.

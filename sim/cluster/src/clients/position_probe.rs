@@ -1,6 +1,6 @@
 //! A client that checks, from both sides of a cut, whether nodes accept and show positions.
 
-use super::{CORNER, City, Split, maybe_id, now_ms, place};
+use super::{CITY_CENTRE, City, Split, maybe_id, now_ms, place};
 use crate::clients::phone::{Party, Phone};
 use crate::invariants::located::{self, Probe};
 use crate::world::hosts::{name, names};
@@ -92,7 +92,7 @@ pub async fn fresh(city: &City) {
                 break;
             }
             if tried == POLLS_MAX {
-                city.accuse(stale);
+                city.report_violations(stale);
                 break;
             }
             sleep(PROBE_INTERVAL).await;
@@ -101,7 +101,7 @@ pub async fn fresh(city: &City) {
 }
 
 async fn ages(city: &City, phone: &mut Phone, node: usize) -> Vec<(String, Option<Duration>)> {
-    let (lat, lng) = CORNER;
+    let (lat, lng) = CITY_CENTRE;
     let around = format!("/v1/nearby?lat={lat}&lng={lng}&radius_m=5000&limit=200");
     let shown =
         phone.try_at(node, REQUEST_TIMEOUT, ("GET", &around, "", None)).await.unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Reads the prices that nodes quote.
 
-use super::CORNER;
-use crate::clients::phone::{Phone, TRY_WITHIN};
+use super::CITY_CENTRE;
+use crate::clients::phone::{ATTEMPT_TIMEOUT, Phone};
 use crate::world::hosts::name;
 use serde_json::{Value, json};
 use sim_harness::checker::surge::{Line, latitudes};
@@ -12,14 +12,14 @@ const LINE_EAST: f64 = 0.000_1;
 
 /// Asks a node for prices along a line that begins in the centre. The error is its first refusal.
 pub async fn surge_line(phone: &mut Phone, node: usize) -> Result<Line, String> {
-    let south = CORNER.0;
-    let lng = CORNER.1 + LINE_EAST;
+    let south = CITY_CENTRE.0;
+    let lng = CITY_CENTRE.1 + LINE_EAST;
     let mut line = Line { node: name(node), surges: Vec::new() };
     for lat in latitudes(south) {
         let destination = json!({ "lat": lat + 0.01, "lng": lng });
         let ride = json!({ "pickup": { "lat": lat, "lng": lng }, "destination": destination });
         let request = ("POST", "/v1/quotes", "price", Some(&ride));
-        let quotes = phone.try_at(node, TRY_WITHIN, request).await;
+        let quotes = phone.try_at(node, ATTEMPT_TIMEOUT, request).await;
         let quotes = quotes.map_err(|why| format!("{} quotes no price: {why}", line.node))?;
         line.surges.push(surge_of(&sedan(&quotes)));
     }

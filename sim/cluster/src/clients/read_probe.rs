@@ -48,6 +48,6 @@ async fn probe(city: &City, rider: String, leader: usize, former: usize) {
     if let Ok(Ok((404, _))) = timeout(REQUEST_TIMEOUT, get_once(former, &path)).await {
         let what =
             format!("{} does not know {rider}, whom {} had confirmed", name(former), name(leader));
-        city.accuse([Violation::new(INVARIANT, what)]);
+        city.report_violations([Violation::new(INVARIANT, what)]);
     }
 }

@@ -2,7 +2,7 @@
 //! fault.
 
 use super::{FaultInjector, Targets};
-use crate::plan::fault::{Fault, Whom};
+use crate::plan::fault::{Fault, NodeSelector};
 use crate::world::hosts::MACHINES_MAX;
 use crate::world::replicas::Replicas;
 use proto::GroupId;
@@ -16,15 +16,15 @@ impl FaultInjector {
         &self,
         targets: &Targets<'_, '_>,
         replicas: &Replicas,
-        whom: Whom,
+        whom: NodeSelector,
     ) -> Result<usize, String> {
         match whom {
-            Whom::Leader(group) => {
+            NodeSelector::Leader(group) => {
                 let led = replicas.leader(GroupId(group)).map(|(index, _)| index);
                 let awake = led.filter(|index| !self.links.is_paused(*index));
                 awake.ok_or_else(|| format!("{group} has no leader"))
             }
-            Whom::AnyNode(n) => {
+            NodeSelector::AnyNode(n) => {
                 let running = targets.cluster.running();
                 let awake: Vec<usize> =
                     running.into_iter().filter(|index| !self.links.is_paused(*index)).collect();

@@ -9,8 +9,8 @@ use crate::clients::{City, DrainCommand};
 use crate::invariants::Violation;
 use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
-use crate::plan::fault::{Fault, Kind, Shape, Whom};
-use crate::plan::schedule::{Due, PARTITIONS, Schedule};
+use crate::plan::fault::{Fault, Kind, NodeSelector, Shape};
+use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
 use crate::world::hosts::{name, names};
 use crate::world::links::{self, LATENCY, Links};
 use crate::world::nodes::Cluster;
@@ -23,7 +23,7 @@ use std::time::Duration;
 /// A fault that had to wait longer than this is skipped.
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Interval at which waiting faults are tried, replicas are compared, and partitions are checked.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval at which a flapping link changes.
 const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -62,7 +62,7 @@ pub struct FaultInjector {
 
 /// The results of a simulation run.
 #[derive(Debug, Default)]
-pub struct Aftermath {
+pub struct InjectionReport {
     /// The result of each fault.
     pub faults: Vec<FaultRecord>,
     /// When which nodes were unhealthy.
@@ -129,9 +129,9 @@ impl FaultInjector {
             let active = self.active.swap_remove(at);
             self.end(targets, active);
         }
-        let is_poll_due = now >= self.last_poll + LOOK_EVERY;
+        let is_poll_due = now >= self.last_poll + POLL_INTERVAL;
         for fault in self.waiting.clone() {
-            let Due { at, fault: what, .. } = self.plan.faults[fault];
+            let ScheduledFault { at, fault: what, .. } = self.plan.faults[fault];
             let polls_each_step = matches!(what.kind(), Kind::CrashInSync | Kind::CrashUnsynced)
                 || self.plan.calls && what.kind() == Kind::PowerLoss;
             if !is_poll_due && !polls_each_step {
@@ -156,7 +156,7 @@ impl FaultInjector {
     fn skip(&mut self, fault: usize, note: String) {
         self.waiting.remove(&fault);
         let what = self.plan.faults[fault].fault;
-        let aimed = matches!(what.whom(), Some(Whom::Leader(_)));
+        let aimed = matches!(what.whom(), Some(NodeSelector::Leader(_)));
         let kind = what.kind();
         let whom = String::new();
         tracing::info!(target: "sim_cluster::fault", fault, ?what, note, "fault skipped");
@@ -165,7 +165,7 @@ impl FaultInjector {
 
     /// Begins a fault. The error says why it must wait.
     fn begin(&mut self, targets: &mut Targets<'_, '_>, fault: usize) -> Result<(), String> {
-        let Due { lasts, fault: what, .. } = self.plan.faults[fault];
+        let ScheduledFault { lasts, fault: what, .. } = self.plan.faults[fault];
         let now = targets.now;
         let cluster = targets.cluster;
         if let Fault::Crash(_, loss) = what
@@ -245,7 +245,7 @@ impl FaultInjector {
         tracing::info!(target: "sim_cluster::fault", fault, ?what, whom, ?led, note, "fault begins");
         let kind = what.kind();
         let led_now = led.len();
-        let aimed = matches!(what.whom(), Some(Whom::Leader(_)));
+        let aimed = matches!(what.whom(), Some(NodeSelector::Leader(_)));
         let at_ms = u64::try_from(now.as_millis()).ok();
         self.happened.insert(fault, FaultRecord { kind, at_ms, whom, led: led_now, aimed, note });
         if deposes_leaders(what) {
@@ -443,8 +443,8 @@ impl FaultInjector {
     }
 
     /// Returns the results.
-    pub fn aftermath(self) -> Aftermath {
-        Aftermath {
+    pub fn into_report(self) -> InjectionReport {
+        InjectionReport {
             faults: self.happened.into_values().collect(),
             violations: self.equality.violations(),
             compared: self.equality.compared(),

@@ -1,7 +1,7 @@
 //! Checks during a simulation run: whether replicas are equal, which partitions could serve, the
 //! sides of a network partition, and whether a node detects that its disk fails.
 
-use super::{Active, FaultInjector, LOOK_EVERY, Targets};
+use super::{Active, FaultInjector, POLL_INTERVAL, Targets};
 use crate::clients::Split;
 use crate::invariants::{Violation, able};
 use crate::plan::fault::{Fault, Shape};
@@ -40,7 +40,7 @@ impl FaultInjector {
         let replicas = cluster.replicas();
         if (1..=PARTITIONS).map(GroupId).any(|group| replicas.voters(group).contains(&victim)) {
             let what = format!("{} ran on for {lasted:?} with a failing disk", name(victim));
-            targets.city.accuse([Violation::new("a node whose disk fails stops", what)]);
+            targets.city.report_violations([Violation::new("a node whose disk fails stops", what)]);
         }
     }
 
@@ -60,10 +60,10 @@ impl FaultInjector {
             .cluster
             .kept()
             .into_iter()
-            .partition(|node| *node == middle || self.links.hears(middle, *node));
+            .partition(|node| *node == middle || self.links.delivers(middle, *node));
         // A node that joined during the cut can reach both sides. The cut is then a bridge.
-        let hears = |a: usize, b: usize| self.links.hears(a, b) || self.links.hears(b, a);
-        if few.iter().any(|a| many.iter().any(|b| hears(*a, *b))) {
+        let delivers = |a: usize, b: usize| self.links.delivers(a, b) || self.links.delivers(b, a);
+        if few.iter().any(|a| many.iter().any(|b| delivers(*a, *b))) {
             return None;
         }
         Some(Split { since: targets.now, sides: [few, many] })
@@ -117,7 +117,10 @@ impl FaultInjector {
             .retain(|node| !self.active.iter().filter(impairs).any(|it| it.victims.contains(node)));
         let members = targets.cluster.kept().len();
         let reached = |a: usize| {
-            sound.iter().filter(|b| self.links.hears(a, **b) && self.links.hears(**b, a)).count()
+            sound
+                .iter()
+                .filter(|b| self.links.delivers(a, **b) && self.links.delivers(**b, a))
+                .count()
         };
         sound.iter().copied().filter(|node| 2 * reached(*node) > members).collect()
     }
@@ -135,7 +138,7 @@ impl FaultInjector {
         let describe =
             |it: &Active| format!("{} of {}", it.what.kind(), names(it.victims.iter().copied()));
         let what = self.active.iter().map(describe).collect::<Vec<_>>().join(" + ");
-        let [start, end] = [targets.now, targets.now + LOOK_EVERY]
+        let [start, end] = [targets.now, targets.now + POLL_INTERVAL]
             .map(|at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));
         match self.periods.last_mut() {
             Some(last)
@@ -156,7 +159,7 @@ impl FaultInjector {
     fn could_have_leader(&self, running: &[usize], replicas: &Replicas, group: GroupId) -> bool {
         let mut electability = replicas.electability(group);
         electability.retain(|node, _| running.contains(node) && !self.links.is_paused(*node));
-        let connected = |a, b| self.links.hears(a, b) && self.links.hears(b, a);
+        let connected = |a, b| self.links.delivers(a, b) && self.links.delivers(b, a);
         able::could_have_leader(&electability, connected)
     }
 }

@@ -25,7 +25,7 @@ pub const CLEANUP_GRACE: Duration = Duration::from_secs(1);
 
 /// Everything that is not at rest.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Unrest {
+pub struct PendingWork {
     /// Clients that still wait, and what for.
     pub waiting: Vec<String>,
     /// Drivers that are held or taken without a reason.
@@ -36,7 +36,7 @@ pub struct Unrest {
     pub views: Option<String>,
 }
 
-impl Unrest {
+impl PendingWork {
     /// Whether everything is at rest.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
@@ -44,8 +44,8 @@ impl Unrest {
 }
 
 /// Returns a violation for everything that is not at rest when the time is over.
-pub fn check(unrest: &Unrest) -> Vec<Violation> {
-    let Unrest { waiting, bound, lacking, views } = unrest;
+pub fn check(pending_work: &PendingWork) -> Vec<Violation> {
+    let PendingWork { waiting, bound, lacking, views } = pending_work;
     let all = waiting.iter().chain(bound).chain(lacking).chain(views);
     all.map(|what| Violation::new(INVARIANT, what.clone())).collect()
 }
@@ -56,14 +56,14 @@ mod tests {
 
     #[test]
     fn each_unrest_is_named() {
-        assert_eq!(check(&Unrest::default()), []);
-        let unrest = Unrest {
+        assert_eq!(check(&PendingWork::default()), []);
+        let pending_work = PendingWork {
             waiting: vec!["rider 1 for a response".into()],
             bound: vec!["driver 2 is held".into()],
             lacking: Some("g1 has two votes".into()),
             views: Some("n1 sees two".into()),
         };
-        assert!(!unrest.is_none());
-        assert_eq!(check(&unrest).len(), 4);
+        assert!(!pending_work.is_none());
+        assert_eq!(check(&pending_work).len(), 4);
     }
 }

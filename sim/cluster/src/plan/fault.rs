@@ -5,7 +5,7 @@ use std::fmt;
 
 /// The node that a fault hits. Nodes join and leave, so it is chosen when the fault begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Whom {
+pub enum NodeSelector {
     /// The node that leads this partition.
     Leader(u16),
     /// The running node with this index, modulo their number.
@@ -16,19 +16,19 @@ pub enum Whom {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
     /// One node cannot reach any other, in both directions.
-    Isolate(Whom),
+    Isolate(NodeSelector),
     /// Two sides without contact: a minority that contains this node, and the rest.
-    Halves(Whom),
+    Halves(NodeSelector),
     /// No node receives messages of this node, which receives all of theirs.
-    Mute(Whom),
+    Mute(NodeSelector),
     /// This node receives no messages, but all nodes receive its own.
-    Deaf(Whom),
+    Deaf(NodeSelector),
     /// Two halves without contact. Only this node exchanges messages with both.
-    Bridge(Whom),
+    Bridge(NodeSelector),
     /// Each node exchanges messages with its two neighbours only.
     Ring,
     /// As [`Shape::Isolate`], but switched on and off every 200 ms.
-    Flap(Whom),
+    Flap(NodeSelector),
 }
 
 /// The state of the log disk that a crash waits for.
@@ -56,7 +56,7 @@ pub struct WriteLoss {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
     /// A machine loses power until the fault ends.
-    Crash(Whom, WriteLoss),
+    Crash(NodeSelector, WriteLoss),
     /// All machines lose power.
     PowerLoss(WriteLoss),
     /// A majority of the machines loses power.
@@ -65,35 +65,35 @@ pub enum Fault {
     /// disk writes complete then. Unlike under SIGSTOP, its own timers continue, so it takes
     /// decisions meanwhile that no other node receives. This is harder on the others, and easier on
     /// the machine itself.
-    Pause(Whom),
+    Pause(NodeSelector),
     /// Links are cut, and their messages are lost.
     Cut(Shape),
     /// All messages of a node, in both directions, take this many milliseconds.
-    SlowLink(Whom, u64),
+    SlowLink(NodeSelector, u64),
     /// The same with a random delay between these two.
-    JitteryLink(Whom, u64, u64),
+    JitteryLink(NodeSelector, u64, u64),
     /// A node's links lose packets. TCP turns loss into delay, here up to this many milliseconds.
-    LossyLink(Whom, u64),
+    LossyLink(NodeSelector, u64),
     /// A disk sync takes this many milliseconds.
-    SlowDisk(Whom, u64),
+    SlowDisk(NodeSelector, u64),
     /// Disk syncs fail. The node must stop itself. It is restarted at the end, with a working disk.
-    FailingDisk(Whom),
+    FailingDisk(NodeSelector),
     /// A wall clock is wrong by this many milliseconds. Monotonic time stays right.
-    ClockJump(Whom, i64),
+    ClockJump(NodeSelector, i64),
     /// All machines lose power. This one starts at once with such a clock, and so do the others with
     /// right ones, but for one that stays off until the fault ends.
-    ClockAtStart(Whom, i64),
+    ClockAtStart(NodeSelector, i64),
     /// A node joins.
     Join,
     /// An operator drains a node, and activates it again at the end.
-    Drain(Whom),
+    Drain(NodeSelector),
     /// A machine is lost permanently. At the end, one with another id joins. The fault waits until
     /// every partition has all its replicas, because a partition cannot survive the permanent loss
     /// of a majority of its disks.
-    Wipe(Whom),
+    Wipe(NodeSelector),
     /// A machine loses its disks, and starts again with the same flags. It must join under a new
     /// id.
-    Blank(Whom),
+    Blank(NodeSelector),
     /// The region in use loses all machines and disks. At the end, all clients use the next one.
     RegionLoss,
 }
@@ -231,7 +231,7 @@ impl Fault {
     }
 
     /// The node that it is aimed at. `None` if it is aimed at several nodes, or at none.
-    pub const fn whom(&self) -> Option<Whom> {
+    pub const fn whom(&self) -> Option<NodeSelector> {
         match self {
             Self::Crash(whom, _)
             | Self::Pause(whom)

@@ -1,6 +1,6 @@
 //! The plan of a run, as a pure function of its seed.
 
-use crate::plan::fault::{DiskState, Fault, Kind, Shape, Whom, WriteLoss};
+use crate::plan::fault::{DiskState, Fault, Kind, NodeSelector, Shape, WriteLoss};
 use crate::random::SeededRng;
 use std::fmt;
 use std::time::Duration;
@@ -85,7 +85,7 @@ fn is_pinned(seed: u64) -> bool {
 
 /// A fault with its times, since the beginning of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Due {
+pub struct ScheduledFault {
     /// When it should begin.
     pub at: Duration,
     /// How long it lasts.
@@ -128,7 +128,7 @@ pub struct Schedule {
     /// Whether actors panic now and then, in addition to `faults`.
     pub actor_panics: bool,
     /// All faults, in order of time.
-    pub faults: Vec<Due>,
+    pub faults: Vec<ScheduledFault>,
     /// When all faults end.
     pub heal: Duration,
     /// When the run must be over.
@@ -263,7 +263,7 @@ impl Schedule {
         let mut faults = self.faults;
         faults.retain(|due| due.fault.kind() != Kind::ClockJump);
         let place = faults.partition_point(|due| due.at <= at);
-        faults.insert(place, Due { at, lasts, fault });
+        faults.insert(place, ScheduledFault { at, lasts, fault });
         Self {
             initial_nodes: 3,
             regions: 2,
@@ -315,7 +315,8 @@ impl Schedule {
         let mut rng = SeededRng::of(seed, "disks");
         let sync_takes = rng.ms(2..120);
         let at = rng.ms(5_000..12_000);
-        let faults = fault.into_iter().map(|(fault, lasts)| Due { at, lasts, fault }).collect();
+        let faults =
+            fault.into_iter().map(|(fault, lasts)| ScheduledFault { at, lasts, fault }).collect();
         let heal = Duration::from_secs(40);
         let end = Duration::from_secs(90);
         Self {
@@ -348,12 +349,12 @@ fn faults(
     first_ms: std::ops::Range<u64>,
     heal_ms: u64,
     rng: &mut SeededRng,
-) -> Vec<Due> {
+) -> Vec<ScheduledFault> {
     let mut faults = Vec::new();
     let mut at = rng.ms(first_ms);
     while at < Duration::from_millis(heal_ms - 1_000) {
         let (fault, lasts) = of_kind(choose_kind(weights, rng), rng);
-        faults.push(Due { at, lasts, fault });
+        faults.push(ScheduledFault { at, lasts, fault });
         let gap = if rng.percent(LONG_GAP_PCT) { LONG_GAP_MS } else { GAP_MS };
         at += rng.ms(gap);
     }
@@ -375,9 +376,9 @@ fn choose_kind(weights: &FaultWeights, rng: &mut SeededRng) -> Kind {
 /// Chooses a fault of this kind, and its duration.
 fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
     let whom = if rng.percent(60) {
-        Whom::Leader(u16::try_from(rng.one_of(1..usize::from(PARTITIONS) + 1)).unwrap_or(1))
+        NodeSelector::Leader(u16::try_from(rng.one_of(1..usize::from(PARTITIONS) + 1)).unwrap_or(1))
     } else {
-        Whom::AnyNode(rng.one_of(0..64))
+        NodeSelector::AnyNode(rng.one_of(0..64))
     };
     let moments = [
         (Kind::CrashInSync, DiskState::MidSync),
@@ -442,7 +443,7 @@ impl fmt::Display for Schedule {
         if let Some(period) = self.actor_panic_period() {
             writeln!(f, "  actors panic during {period:?}")?;
         }
-        for Due { at, lasts, fault } in faults {
+        for ScheduledFault { at, lasts, fault } in faults {
             writeln!(f, "  {:>6} ms, for {:>5}: {fault:?}", at.as_millis(), lasts.as_millis())?;
         }
         Ok(())

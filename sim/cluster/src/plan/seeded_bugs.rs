@@ -158,7 +158,7 @@ impl SeededBug {
         workload.chain(self.variant.map(|it| it.flag().into())).chain(only).collect()
     }
     /// The weights of faults for its search.
-    pub fn diet(&self) -> FaultWeights {
+    pub fn fault_weights(&self) -> FaultWeights {
         if self.kinds.is_empty() { usual() } else { of_kinds(self.kinds) }
     }
 }

@@ -1,8 +1,8 @@
 //! Variants of an ordinary run. Its many short faults show whether anything gets lost. Whether riders
 //! are served shows only with long faults, and with bookings that wait long enough.
 
-use crate::plan::fault::{Fault, Shape, Whom};
-use crate::plan::schedule::{Due, Schedule};
+use crate::plan::fault::{Fault, NodeSelector, Shape};
+use crate::plan::schedule::{Schedule, ScheduledFault};
 use crate::random::SeededRng;
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Variant {
     /// Turns the ordinary plan of a seed into one of this variant.
     pub fn apply(self, seed: u64, plan: Schedule) -> Schedule {
         let mut rng = SeededRng::of(seed, "variant");
-        let whom = Whom::Leader(1 + u16::try_from(rng.one_of(0..8)).unwrap_or(0));
+        let whom = NodeSelector::Leader(1 + u16::try_from(rng.one_of(0..8)).unwrap_or(0));
         // Rides are under way by then.
         let at = rng.ms(7_000..10_000);
         let (initial_nodes, faults, heal) = match self {
@@ -71,7 +71,11 @@ impl Variant {
                         Shape::Flap(whom)
                     }),
                 ];
-                let due = Due { at, lasts: GRAY_DURATION, fault: all[rng.one_of(0..all.len())] };
+                let due = ScheduledFault {
+                    at,
+                    lasts: GRAY_DURATION,
+                    fault: all[rng.one_of(0..all.len())],
+                };
                 (
                     [3, 3, 5][rng.one_of(0..3)],
                     vec![due],
@@ -81,9 +85,13 @@ impl Variant {
             Self::Clocks => {
                 let mut offset_ms = || [1, -1, 365, -365][rng.one_of(0..4)] * DAY_MS;
                 let s = Duration::from_secs;
-                let jump = Due { at, lasts: s(10), fault: Fault::ClockJump(whom, offset_ms()) };
-                let start =
-                    Due { at: s(25), lasts: s(15), fault: Fault::ClockAtStart(whom, offset_ms()) };
+                let jump =
+                    ScheduledFault { at, lasts: s(10), fault: Fault::ClockJump(whom, offset_ms()) };
+                let start = ScheduledFault {
+                    at: s(25),
+                    lasts: s(15),
+                    fault: Fault::ClockAtStart(whom, offset_ms()),
+                };
                 (3, vec![jump, start], plan.heal)
             }
         };

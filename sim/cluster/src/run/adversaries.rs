@@ -15,7 +15,9 @@
 mod rides;
 
 use crate::clients::network::Traffic;
-use crate::clients::phone::{Lines, Party, Phone, Rules, get_once, sos_once, sos_once_as};
+use crate::clients::phone::{
+    ClientContext, Party, Phone, RetryMode, get_once, sos_once, sos_once_as,
+};
 use crate::clients::{settled, until};
 use crate::invariants::Violation;
 use crate::invariants::covered::{ClientStats, FaultRecord};
@@ -85,7 +87,7 @@ struct Call {
 /// What the clients of a run share.
 struct World {
     seed: u64,
-    lines: Rc<Lines>,
+    lines: Rc<ClientContext>,
     provider: Arc<SimulatedProvider>,
     /// The policy is set, and faults may begin.
     is_open: Cell<bool>,
@@ -120,7 +122,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let cluster = Cluster::start(&mut sim, plan);
     let world = Rc::new(World {
         seed,
-        lines: Lines::to(cluster.kept(), END, Rules::ToTheEnd),
+        lines: ClientContext::to(cluster.kept(), END, RetryMode::UntilEndOfRun),
         provider,
         is_open: Cell::default(),
         rides: RefCell::default(),
@@ -213,7 +215,7 @@ fn with_faults(
 }
 
 impl World {
-    fn accuse(&self, invariant: &str, what: String) {
+    fn report_violations(&self, invariant: &str, what: String) {
         self.violations.borrow_mut().push(Violation::new(invariant, what));
     }
 
@@ -273,7 +275,8 @@ impl World {
             match sos_once_as(rider.party(), node, SOS_TIMEOUT, ("POST", &path, Some(&tap))).await {
                 Ok((200 | 201, receipt)) if receipt["copies"] != 0 => return,
                 Ok((400..500, problem)) => {
-                    return self.accuse(HEARD, format!("{incident} was refused: {problem}"));
+                    return self
+                        .report_violations(HEARD, format!("{incident} was refused: {problem}"));
                 }
                 Ok(_) | Err(_) => sleep(FLOOD_INTERVAL).await,
             }
@@ -290,7 +293,10 @@ impl World {
                 charge.money.minor == ride.total_minor && ride.distance_km <= reach_km + 0.001
             };
             if !ride.is_some_and(is_possible) {
-                self.accuse(POSSIBLE, format!("{} was charged for {ride:?}", charge.money));
+                self.report_violations(
+                    POSSIBLE,
+                    format!("{} was charged for {ride:?}", charge.money),
+                );
             }
         }
     }
@@ -305,7 +311,7 @@ impl World {
         let backed_minor: u64 = backed.map(|ride| ride.driver_minor).sum();
         if i128::from(claim_minor) > i128::from(backed_minor) {
             let what = format!("{driver} can get {claim_minor}, but {backed_minor} are backed");
-            self.accuse(COLLECTED, what);
+            self.report_violations(COLLECTED, what);
         }
     }
 
@@ -325,7 +331,10 @@ impl World {
                     break;
                 }
                 if libc_overrides::now() >= until {
-                    self.accuse(HEARD, format!("{} shows {caller} as {shown}", name(node)));
+                    self.report_violations(
+                        HEARD,
+                        format!("{} shows {caller} as {shown}", name(node)),
+                    );
                     break;
                 }
                 sleep(SOS_TIMEOUT).await;

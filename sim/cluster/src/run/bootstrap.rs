@@ -107,14 +107,14 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     run.until_calm();
     run.until_formed();
     for (machine, error) in run.cluster.exit_errors() {
-        run.accuse(ALL_JOIN, format!("{} exited unexpectedly: {error}", name(machine)));
+        run.report_violations(ALL_JOIN, format!("{} exited unexpectedly: {error}", name(machine)));
     }
     let took_ms = u64::try_from(run.sim.elapsed().as_millis()).unwrap_or(u64::MAX);
     Outcome { took_ms, ..run.outcome }
 }
 
 impl Simulation<'_> {
-    fn accuse(&mut self, invariant: &str, what: String) {
+    fn report_violations(&mut self, invariant: &str, what: String) {
         self.outcome.violations.push(Violation::new(invariant, what));
     }
 
@@ -151,7 +151,7 @@ impl Simulation<'_> {
         }
         if self.wipes.1 <= 1 {
             let members = names(self.cluster.running());
-            self.accuse(
+            self.report_violations(
                 ALL_JOIN,
                 format!("members are: {members}; some partition may lack a leader"),
             );
@@ -255,14 +255,20 @@ impl Simulation<'_> {
             let reasons =
                 self.clusters.keys().filter_map(|old| self.survivor(*old, &initial.disks));
             for reason in reasons.collect::<Vec<_>>() {
-                self.accuse(ONE_CLUSTER, format!("{} began {cluster_id}, {reason}", name(machine)));
+                self.report_violations(
+                    ONE_CLUSTER,
+                    format!("{} began {cluster_id}, {reason}", name(machine)),
+                );
             }
             self.clusters
                 .insert(*cluster_id, (1..).map(NodeId).zip(initial.disks.clone()).collect());
         }
         let before = self.clusters.entry(*cluster_id).or_default().insert(*node, disk);
         if before.is_some_and(|before| before != disk) {
-            self.accuse(ONE_DISK, format!("{} took the id {node} with a new disk", name(machine)));
+            self.report_violations(
+                ONE_DISK,
+                format!("{} took the id {node} with a new disk", name(machine)),
+            );
         }
     }
 

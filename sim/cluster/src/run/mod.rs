@@ -3,9 +3,9 @@
 pub mod adversaries;
 pub mod bootstrap;
 
-use crate::clients::phone::Rules;
+use crate::clients::phone::RetryMode;
 use crate::clients::{City, Evidence, Workload, actor_load};
-use crate::injector::{Aftermath, FaultInjector};
+use crate::injector::{FaultInjector, InjectionReport};
 use crate::invariants::covered::{self, ClientStats, FaultRecord};
 use crate::invariants::recovered::{self, Served};
 use crate::invariants::takeover::Takeover;
@@ -312,9 +312,9 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let seeded = job.seeded_bug.iter().filter(|_| !of_phones);
     let seeded = seeded.flat_map(|name| ["--seeded-bug".to_owned(), name.clone()]);
     let rules = match job.workload {
-        Workload::Rush if of_phones => Rules::ForAMinute,
-        Workload::Rush => Rules::Bounded,
-        Workload::Quiet | Workload::Chaotic => Rules::ToTheEnd,
+        Workload::Rush if of_phones => RetryMode::ForAMinute,
+        Workload::Rush => RetryMode::Bounded,
+        Workload::Quiet | Workload::Chaotic => RetryMode::UntilEndOfRun,
     };
     let changing = if plan.changes { REASSIGN_FLAGS } else { &[] };
     let next = if plan.nexts { NEXT_RIDE_FLAGS } else { &[] };
@@ -365,14 +365,21 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let took_ms = u64::try_from(sim.elapsed().as_millis()).unwrap_or(u64::MAX);
     let exit_errors = cluster.exit_errors().into_iter().map(|(_, error)| error).collect();
     drop(sim);
-    let outcome = outcome(job, &city, injector.aftermath(), took_ms, &trace);
+    let outcome = outcome(job, &city, injector.into_report(), took_ms, &trace);
     let retry_responses = city.lines.traffic().retry_responses.clone();
     Run { trace, plan: job.plan.clone(), retry_responses, exit_errors, outcome }
 }
 
-fn outcome(job: &Job, city: &City, random: Aftermath, took_ms: u64, trace: &Trace) -> Outcome {
+fn outcome(
+    job: &Job,
+    city: &City,
+    random: InjectionReport,
+    took_ms: u64,
+    trace: &Trace,
+) -> Outcome {
     let Evidence { seen, at_end, mut violations, rested } = city.evidence();
-    let Aftermath { faults, periods, violations: unequal, compared, restarts, forgotten } = random;
+    let InjectionReport { faults, periods, violations: unequal, compared, restarts, forgotten } =
+        random;
     let mut restored = 0;
     // In a rush hour, records are not read back.
     let mut checked = match job.workload {

@@ -115,7 +115,7 @@ impl Links {
         self.held.values().any(|held| *held == machine)
     }
     /// Whether the second machine receives messages of the first.
-    pub fn hears(&self, from: usize, to: usize) -> bool {
+    pub fn delivers(&self, from: usize, to: usize) -> bool {
         !self.cuts.values().any(|pairs| pairs.contains(&(from, to)))
     }
 
@@ -125,8 +125,8 @@ impl Links {
             End::City => State { held: self.is_paused(x), ..State::default() },
             End::Machine(y) => State {
                 held: self.is_paused(x) || self.is_paused(y),
-                drops_forward: !self.hears(x, y),
-                drops_backward: !self.hears(y, x),
+                drops_forward: !self.delivers(x, y),
+                drops_backward: !self.delivers(y, x),
             },
         }
     }
@@ -175,9 +175,9 @@ fn transition(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: State, wanted: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::fault::Whom;
+    use crate::plan::fault::NodeSelector;
 
-    const X: Whom = Whom::AnyNode(0);
+    const X: NodeSelector = NodeSelector::AnyNode(0);
 
     fn mutual(shape: Shape, among: &[usize]) -> Vec<(usize, usize)> {
         let cut = pairs(shape, 1, among);
@@ -212,11 +212,11 @@ mod tests {
         links.cut(1, [(0, 1)].into());
         links.cut(2, [(0, 1), (1, 0)].into());
         links.repair(2);
-        assert!(!links.hears(0, 1) && links.hears(1, 0));
+        assert!(!links.delivers(0, 1) && links.delivers(1, 0));
         links.hold(3, 1);
         assert!(links.wanted(End::Machine(0), End::Machine(1)).held);
         assert!(links.wanted(End::Machine(1), End::City).held);
         links.repair(1);
-        assert!(links.hears(0, 1));
+        assert!(links.delivers(0, 1));
     }
 }

@@ -7,7 +7,7 @@
 //! syncs for each ride; `hansom bench rides` counts those.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules, metrics};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, metrics};
 use sim_cluster::clients::{now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -39,7 +39,7 @@ struct People {
 }
 
 impl People {
-    async fn register(lines: &Rc<Lines>) -> Self {
+    async fn register(lines: &Rc<ClientContext>) -> Self {
         let phone = |name| Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
         let (mut rider, mut driver) = (phone("ada"), phone("dee"));
         let ada = settled("registering", rider.post("/v1/riders", json!({ "name": "ada" })).await);
@@ -105,8 +105,12 @@ fn a_plain_ride_stays_within_its_budget() {
     visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let mut people =
-                People::register(&Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd)).await;
+            let mut people = People::register(&ClientContext::to(
+                vec![0, 1, 2],
+                TEST_TIMEOUT,
+                RetryMode::UntilEndOfRun,
+            ))
+            .await;
             people.ping().await;
             people.ride().await; // the first one starts actors and connections
             sleep(RIDE_TIME).await;

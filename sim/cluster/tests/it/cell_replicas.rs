@@ -1,7 +1,7 @@
 //! With default settings, no car goes out of sight when a node dies, or when it returns empty.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules, get_once};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, get_once};
 use sim_cluster::clients::{ms, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
@@ -28,7 +28,7 @@ fn now() -> Duration {
 
 /// Lets the car of a town report its position, and searches for it at all nodes.
 async fn watch(town: u32) {
-    let lines = Lines::to(HEALTHY.to_vec(), LONGEST, Rules::ToTheEnd);
+    let lines = ClientContext::to(HEALTHY.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
     let mut phone = Phone::new(Party::Nobody, SeededRng::of(town.into(), "driver"), lines);
     let body = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
     let id = text(&settled("registering", phone.post("/v1/drivers", body).await), "driver_id");

@@ -1,7 +1,9 @@
 //! Once a wrong clock is corrected, no harm remains. All settings are the defaults.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules, TRY_WITHIN, sos_once};
+use sim_cluster::clients::phone::{
+    ATTEMPT_TIMEOUT, ClientContext, Party, Phone, RetryMode, sos_once,
+};
 use sim_cluster::clients::{ms, now_ms, open, settled, text, until};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan};
@@ -30,7 +32,7 @@ fn at(north_m: u32) -> Value {
 
 /// Posts a request. Equal numbers give equal idempotency keys.
 async fn post_keyed(key: u64, party: &Party, path: &str, body: Value) -> Value {
-    let lines = Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd);
+    let lines = ClientContext::to(vec![0, 1, 2], LONGEST, RetryMode::UntilEndOfRun);
     settled(path, Phone::new(party.clone(), SeededRng::of(key, path), lines).post(path, body).await)
 }
 
@@ -39,7 +41,7 @@ async fn post(party: &Party, path: &str, body: Value) -> Value {
 }
 
 async fn get(path: &str) -> Value {
-    let lines = Lines::to(vec![0, 1, 2], LONGEST, Rules::ToTheEnd);
+    let lines = ClientContext::to(vec![0, 1, 2], LONGEST, RetryMode::UntilEndOfRun);
     settled(path, Phone::new(Party::Nobody, SeededRng::of(ms(), path), lines).get(path).await)
 }
 
@@ -117,7 +119,7 @@ fn leaves_no_harm(states: &'static [Machines]) {
         open(&[0, 1, 2]).await;
         let tap = json!({ "entries": [{ "n": 0, "raised": { "caller": { "name": "ada" } } }] });
         for (path, body) in [("/v1/sos/1", tap), ("/v1/sos/1/close", json!({ "taps": 1 }))] {
-            assert_eq!(sos_once(0, TRY_WITHIN, ("POST", path, Some(&body))).await?.0, 201);
+            assert_eq!(sos_once(0, ATTEMPT_TIMEOUT, ("POST", path, Some(&body))).await?.0, 201);
         }
         let (mut riders, mut bookings) = (Vec::new(), Vec::new());
         for _ in 0..RIDERS {
@@ -157,7 +159,7 @@ fn leaves_no_harm(states: &'static [Machines]) {
             );
         }
         for node in 0..3 {
-            let (_, incident) = sos_once(node, TRY_WITHIN, ("GET", "/v1/sos/1", None)).await?;
+            let (_, incident) = sos_once(node, ATTEMPT_TIMEOUT, ("GET", "/v1/sos/1", None)).await?;
             assert_eq!([&incident["state"], &incident["name"]], ["CLOSED", "ada"], "{incident}");
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! metres north of the pickup. Without a road file, a kilometre takes 217 s.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::{ms, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -34,13 +34,14 @@ fn in_town(flags: &'static [&'static str], story: impl AsyncFnOnce(Town) + Send 
     visit(1, flags, TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            story(Town(Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd))).await;
+            story(Town(ClientContext::to(vec![0, 1, 2], TEST_TIMEOUT, RetryMode::UntilEndOfRun)))
+                .await;
             Ok(())
         })
     });
 }
 
-struct Town(Rc<Lines>);
+struct Town(Rc<ClientContext>);
 
 impl Town {
     fn phone(&self, party: Party) -> Phone {

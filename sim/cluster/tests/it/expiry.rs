@@ -1,7 +1,7 @@
 //! A booking that finds no car expires, with the default policy.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::{open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -16,7 +16,7 @@ fn a_booking_without_a_car_expires_and_frees_its_rider() {
     visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let lines = Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd);
+            let lines = ClientContext::to(vec![0, 1, 2], TEST_TIMEOUT, RetryMode::UntilEndOfRun);
             let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, "ada"), lines);
             let rider = phone.post("/v1/riders", json!({ "name": "ada" })).await;
             let rider = text(&settled("registering", rider), "rider_id");

@@ -3,7 +3,7 @@
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::{live_map, now_ms, open, settled, text};
 use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
 use sim_cluster::random::SeededRng;
@@ -39,7 +39,7 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
         move || {
             Box::pin(async move {
                 open(&[0, 1, 2]).await;
-                let lines = Lines::to(healthy.to_vec(), LONGEST, Rules::ToTheEnd);
+                let lines = ClientContext::to(healthy.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
                 join_all((0..TOWNS).map(|town| serve(town, &lines))).await;
                 let mut stream = live_map::open(2, "nodes").await?;
                 let mut warnings = Value::Null;
@@ -59,7 +59,7 @@ fn all_towns_ride(healthy: &'static [usize], named: &'static [&str], fault: fn(&
     );
 }
 
-async fn serve(town: u8, lines: &Rc<Lines>) {
+async fn serve(town: u8, lines: &Rc<ClientContext>) {
     let phone = |party, name| Phone::new(party, SeededRng::of(town.into(), name), Rc::clone(lines));
     let place = move |lat: f64| json!({ "lat": lat, "lng": f64::from(town) });
     let mut office = phone(Party::Nobody, "office");

@@ -27,7 +27,7 @@ mod surge;
 
 use sim_cluster::clients::Workload;
 use sim_cluster::clients::people::RIDES;
-use sim_cluster::plan::fault::{DiskState, Fault, Whom, WriteLoss};
+use sim_cluster::plan::fault::{DiskState, Fault, NodeSelector, WriteLoss};
 use sim_cluster::plan::schedule::{Scenario, Schedule, usual};
 use sim_cluster::plan::variant::Variant;
 use sim_cluster::run::{Job, Outcome, Run, replay, run};
@@ -132,7 +132,7 @@ fn a_machine_that_loses_power_while_it_syncs_costs_nothing_that_was_acked() {
         let loss = WriteLoss { kept: usize::from(seed % 5 == 0), disk_state: DiskState::MidSync };
         let whom = usize::try_from(seed).expect("a small seed");
         let down = Duration::from_millis(1_000 + seed * 7_919 % 14_000);
-        let run = quiet(seed, Some((Fault::Crash(Whom::AnyNode(whom), loss), down)));
+        let run = quiet(seed, Some((Fault::Crash(NodeSelector::AnyNode(whom), loss), down)));
         check(seed, &run, Workload::Quiet);
         check_takeover(seed, &run, down);
         assert_eq!(run.exit_errors, [""; 0], "seed {seed}: a node ended by itself");
@@ -158,7 +158,7 @@ fn check_takeover(seed: u64, run: &Run, down: Duration) {
 fn a_machine_whose_disk_comes_back_empty_joins_as_a_new_node_and_costs_nothing_that_was_acked() {
     let seed = number("SIM_SEED").unwrap_or(1);
     let down = Duration::from_secs(5);
-    let run = quiet(seed, Some((Fault::Blank(Whom::Leader(1)), down)));
+    let run = quiet(seed, Some((Fault::Blank(NodeSelector::Leader(1)), down)));
     check(seed, &run, Workload::Quiet);
     assert_eq!(run.exit_errors, [""; 0], "seed {seed}: a node ended by itself");
     let joins = run.trace.grep(&["joined a cluster"]);
@@ -197,7 +197,7 @@ fn cheats_gain_nothing_and_a_flood_silences_no_rider() {
 #[test]
 fn a_node_whose_disk_fails_stops_itself() {
     let seed = number("SIM_SEED").unwrap_or(3);
-    let fault = Fault::FailingDisk(Whom::Leader(1));
+    let fault = Fault::FailingDisk(NodeSelector::Leader(1));
     let run = quiet(seed, Some((fault, Duration::from_secs(3))));
     check(seed, &run, Workload::Quiet);
     let stopped = matches!(&run.exit_errors[..], [error] if error.contains("write-ahead log"));

@@ -5,7 +5,7 @@
 use crate::number;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Refused, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode};
 use sim_cluster::clients::{now_ms, open, settled, text, until};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -48,7 +48,7 @@ where
     let took = visit(seed, flags, longest, move || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let lines = Lines::to(vec![0, 1, 2], longest, Rules::ToTheEnd);
+            let lines = ClientContext::to(vec![0, 1, 2], longest, RetryMode::UntilEndOfRun);
             let towns = (0..PAIRS).map(|n| {
                 let notes = Arc::clone(&notes);
                 let lines = Rc::clone(&lines);
@@ -85,7 +85,7 @@ fn only(endings: &BTreeMap<Ending, u64>, ways: &[(&str, &str)]) {
 /// A rider and two drivers, far from all other towns.
 struct Town {
     rng: SeededRng,
-    lines: Rc<Lines>,
+    lines: Rc<ClientContext>,
     lat: f64,
     rider: Phone,
     /// Another rider, for a second booking.
@@ -98,7 +98,7 @@ fn response_code(response: &Result<Value, Refused>) -> String {
 }
 
 impl Town {
-    async fn found(seed: u64, n: u64, lines: Rc<Lines>) -> Self {
+    async fn found(seed: u64, n: u64, lines: Rc<ClientContext>) -> Self {
         let phone =
             |who: &str| Phone::new(Party::Nobody, SeededRng::of(seed, who), Rc::clone(&lines));
         let mut people = Vec::new();

@@ -1,7 +1,7 @@
 //! Drivers whose phones send no positions go off duty.
 
 use serde_json::json;
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::{now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
@@ -24,7 +24,7 @@ struct OnDuty {
 
 impl OnDuty {
     /// Registers a driver who goes on duty and sends one position.
-    async fn begin(name: &str, lines: &Rc<Lines>) -> Self {
+    async fn begin(name: &str, lines: &Rc<ClientContext>) -> Self {
         let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
         let vehicle = json!({ "type": "SEDAN" });
         let body = json!({ "name": name, "vehicle": vehicle, "kyc_verified": true });
@@ -54,7 +54,7 @@ fn a_driver_without_positions_goes_off_duty_and_one_with_positions_stays() {
     visit(1, &[], TEST_TIMEOUT, || {
         Box::pin(async move {
             open(&[0, 1, 2]).await;
-            let lines = Lines::to(vec![0, 1, 2], TEST_TIMEOUT, Rules::ToTheEnd);
+            let lines = ClientContext::to(vec![0, 1, 2], TEST_TIMEOUT, RetryMode::UntilEndOfRun);
             let mut parked = OnDuty::begin("parked", &lines).await;
             let mut silent = OnDuty::begin("silent", &lines).await;
             let began = libc_overrides::now();

@@ -2,9 +2,9 @@
 //! crashes. No rider pays more than they were shown, and a switch ends it.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{Lines, Party, Phone, Rules};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::prices::{sedan, surge_line, surge_of};
-use sim_cluster::clients::{CORNER, now_ms, open, settled, text};
+use sim_cluster::clients::{CITY_CENTRE, now_ms, open, settled, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
 use sim_cluster::world::libc_overrides;
@@ -33,12 +33,12 @@ const SURGE_UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 const SURGE_OFF_TIMEOUT: Duration = Duration::from_secs(2);
 
 fn ride() -> Value {
-    let (lat, lng) = CORNER;
+    let (lat, lng) = CITY_CENTRE;
     let destination = json!({ "lat": lat + 0.02, "lng": lng });
     json!({ "pickup": { "lat": lat, "lng": lng }, "destination": destination })
 }
 
-async fn rider(name: &str, lines: &Rc<Lines>) -> Phone {
+async fn rider(name: &str, lines: &Rc<ClientContext>) -> Phone {
     let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
     let body = json!({ "name": name, "external_id": name });
     let known = settled("registering", phone.post("/v1/riders", body).await);
@@ -85,7 +85,7 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
     visit_with_crashes(1, &[], TEST_TIMEOUT, off, || {
         Box::pin(async move {
             open(&NODES).await;
-            let lines = Lines::to(NODES.into(), TEST_TIMEOUT, Rules::ToTheEnd);
+            let lines = ClientContext::to(NODES.into(), TEST_TIMEOUT, RetryMode::UntilEndOfRun);
             let mut operator =
                 Phone::new(Party::Nobody, SeededRng::of(1, "ann"), Rc::clone(&lines));
             let policy = json!({ "version": 0, "body": { "base": { "surge_max_bp": 20_000 } } });

@@ -1,8 +1,8 @@
 //! An operator who only observes, during all faults. They read lists page by page, look where
 //! riders see parked cars, and let both sides rate a trip twice.
 
-use crate::clients::phone::{Party, Phone, TRY_WITHIN};
-use crate::clients::{CORNER, City, id, ms, now_ms, settled};
+use crate::clients::phone::{ATTEMPT_TIMEOUT, Party, Phone};
+use crate::clients::{CITY_CENTRE, City, id, ms, now_ms, settled};
 use crate::invariants::Violation;
 use api::{BookingList, Cars};
 use proto::record::VehicleType;
@@ -30,9 +30,9 @@ const PAGE: usize = 2;
 const PARKED: VehicleType = VehicleType::SUV;
 /// Where they stand, in the first city. Two are in the same cell.
 const PLACES: [(f64, f64); 3] = [
-    (CORNER.0, CORNER.1 - 0.004),
-    (CORNER.0, CORNER.1 - 0.004),
-    (CORNER.0 + 0.004, CORNER.1 - 0.004),
+    (CITY_CENTRE.0, CITY_CENTRE.1 - 0.004),
+    (CITY_CENTRE.0, CITY_CENTRE.1 - 0.004),
+    (CITY_CENTRE.0 + 0.004, CITY_CENTRE.1 - 0.004),
 ];
 
 /// What the inspector has seen.
@@ -138,7 +138,7 @@ impl Observed {
         let minute = || now_ms() / 60_000;
         let requested_in = minute();
         let path = format!("/v1/cars?lat={}&lng={}", PLACES[0].0, PLACES[0].1);
-        let response = phone.try_at(node, TRY_WITHIN, ("GET", &path, "", None)).await;
+        let response = phone.try_at(node, ATTEMPT_TIMEOUT, ("GET", &path, "", None)).await;
         // Otherwise it is unknown to which minute the response belongs.
         let Some(response) = response.ok().filter(|_| minute() == requested_in) else { return };
         let Cars { cars } = serde_json::from_value(response).expect("cars");
@@ -164,7 +164,10 @@ impl Observed {
             match tokio::join!(rate(5), rate(4)) {
                 (None, None) => {}
                 (Some(_), Some(_)) => {
-                    city.accuse([Violation::new(RATINGS, format!("{side:?} rated {trip} twice"))]);
+                    city.report_violations([Violation::new(
+                        RATINGS,
+                        format!("{side:?} rated {trip} twice"),
+                    )]);
                 }
                 (Some(_), None) | (None, Some(_)) => city.office.count(|it| it.ratings += 1),
             }
@@ -175,8 +178,8 @@ impl Observed {
     pub(super) fn audit(&self, city: &City) {
         let Checked { expected, wrong } = lists::check(&city.history.read(), &self.lists);
         city.office.count(|checks| checks.listed += expected);
-        city.accuse(wrong.into_iter().map(|what| Violation::new(LISTS, what)));
+        city.report_violations(wrong.into_iter().map(|what| Violation::new(LISTS, what)));
         let wrong = cars::check(&self.shown, PLACES.len());
-        city.accuse(wrong.into_iter().map(|what| Violation::new(CARS, what)));
+        city.report_violations(wrong.into_iter().map(|what| Violation::new(CARS, what)));
     }
 }
