@@ -18,10 +18,11 @@ use tokio::time::sleep;
 
 /// The limit of each counter for one ride, over all three nodes, beyond what they count at rest.
 /// The frames include heartbeats that announce a commit, because a partition at rest skips them.
+/// About three of the forwards tell the cell's second replica of the driver's status.
 const BUDGET: [(&str, f64); 5] = [
     ("hansom_ledger_commands_total", 11.5),
     ("hansom_ledger_reads_total", 1.5),
-    ("hansom_forwards_total", 10.5),
+    ("hansom_forwards_total", 14.0),
     ("hansom_ledger_frames_total", 33.0),
     ("hansom_journal_syncs_total", 34.5),
 ];
