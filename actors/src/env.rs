@@ -4,7 +4,7 @@
 use crate::counters::Counters;
 use crate::deps::RandomSource;
 use crate::eta::Estimator;
-use crate::stages::{Part, Stage, Stages};
+use crate::stages::{DispatchPart, Stage, Stages};
 use arc_swap::ArcSwap;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
@@ -62,7 +62,7 @@ impl Env {
     pub(crate) fn stage_ended(
         &self,
         booking: BookingId,
-        part: Part,
+        part: DispatchPart,
         began_us: u64,
         outcome: &'static str,
     ) {

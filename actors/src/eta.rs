@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The switch that turns the learned factors off. Learning goes on.
-pub const SWITCH: &str = "learned-eta";
+pub const LEARNED_ETA_SWITCH: &str = "learned-eta";
 
 /// Gives plain estimates of driving times, in milliseconds. Without better data, or if the policy's `roads_eta` is
 /// false, it uses the straight line and the speed in the policy.
@@ -89,7 +89,7 @@ impl Estimator {
         let learned = city.into().and_then(|city| {
             let table = Arc::clone(self.tables.read().get(&self.id(city))?);
             let hour = self.hour(city, at.unwrap_or_else(|| self.clock.wall()));
-            (!self.off.load().contains(SWITCH)).then_some((table, hour))
+            (!self.off.load().contains(LEARNED_ETA_SWITCH)).then_some((table, hour))
         });
         Estimates { plain: &*self.plain, learned }
     }

@@ -11,7 +11,7 @@ use proto::{DriverId, NodeId};
 use std::collections::BTreeMap;
 
 /// What is needed to find drivers.
-pub struct Directory<'a> {
+pub struct DriverLocator<'a> {
     /// Contains the leader of each driver's partition.
     pub partitions: &'a Partitions,
     /// Contains the owner of each cell.
@@ -22,7 +22,7 @@ pub struct Directory<'a> {
     pub context: Context,
 }
 
-impl Directory<'_> {
+impl DriverLocator<'_> {
     /// Returns the last known positions of drivers. For both steps, each node gets one message for
     /// up to 8,192 drivers. The result omits drivers without a ping in the last minute, and drivers
     /// whose nodes do not respond.

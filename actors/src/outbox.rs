@@ -62,7 +62,10 @@ impl Outbox {
             }
             .await;
             if let Err(refusal) = delivered {
-                debug!(%rider, %refusal, "failed to send a rider's outbox, the next scan retries");
+                debug!(
+                    %rider, error = %refusal,
+                    "failed to send a rider's outbox, the next scan retries"
+                );
             }
         });
     }

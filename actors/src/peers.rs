@@ -5,7 +5,7 @@
 
 use crate::deps::{Context, Router};
 use crate::env::Env;
-use crate::locate::Directory;
+use crate::locate::DriverLocator;
 use futures_util::future::join_all;
 use ledger::{BoxFuture, Partitions};
 use membership::Membership;
@@ -78,7 +78,7 @@ impl Peers {
         drivers: impl IntoIterator<Item = DriverId>,
     ) -> BTreeMap<DriverId, LastPosition> {
         let Self { partitions, membership, router, .. } = self;
-        Directory { partitions, membership, router: &**router, context: self.context() }
+        DriverLocator { partitions, membership, router: &**router, context: self.context() }
             .locate(drivers)
             .await
     }

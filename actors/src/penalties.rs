@@ -11,7 +11,7 @@ use proto::record::{Booking, CityId, Key, Rider};
 use std::sync::Arc;
 
 /// While an operator has this feature off, strikes lead to no ban.
-const SWITCH: &str = "penalties";
+const PENALTIES_SWITCH: &str = "penalties";
 
 /// Returns the command that bans a party for their strikes. `None` if there are too few.
 pub(crate) fn ban_for_strikes(
@@ -23,7 +23,7 @@ pub(crate) fn ban_for_strikes(
     let policy = env.policy.load().of_city(city);
     let strikes_max = policy.strikes_max;
     let ban_s = strikes::ban_s(strikes, strikes_max, policy.strikes_ban_s)?;
-    let is_off = env.off.load().contains(SWITCH);
+    let is_off = env.off.load().contains(PENALTIES_SWITCH);
     (!is_off).then_some(Command::Penalise { party, strikes_max, ban_s })
 }
 

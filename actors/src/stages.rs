@@ -6,7 +6,7 @@ use proto::{BookingId, DriverId, NodeId};
 
 /// A part of a dispatch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
+pub enum DispatchPart {
     /// The whole search, from the creation of the booking until it has a driver or ends. It
     /// contains all other parts.
     Dispatch,
@@ -50,7 +50,7 @@ pub enum Part {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stage {
     pub booking: BookingId,
-    pub part: Part,
+    pub part: DispatchPart,
     /// When it began.
     pub began_us: u64,
     /// When it ended.

@@ -18,7 +18,7 @@ use proto::record::admin::list::{ListPage, ListQuery};
 use proto::record::command::{Command, Entity, Idempotency, Outcome, Proposal, StoredResponse};
 use proto::record::logins::{Logins, Person};
 use proto::record::matching::travel_times::{TravelTimes, TravelTimesId};
-use proto::record::notifications::{Contacts, Reach};
+use proto::record::notifications::{Contacts, RecipientDetails};
 use proto::record::payments::{Accounts, PastAdjustment};
 use proto::record::people::party::{Party, Profile};
 use proto::record::pricing::surge::SurgeTable;
@@ -72,7 +72,7 @@ pub(crate) fn read_applied<T: DeserializeOwned>(
 }
 
 /// The response to an idempotency key, and where it is.
-enum Stored {
+enum LocatedResponse {
     Live(StoredResponse),
     Archived(StoredResponse),
 }
@@ -83,10 +83,10 @@ fn stored_response(
     partitions: &Partitions,
     party: Party,
     key: u64,
-) -> Result<Option<Stored>, Refusal> {
+) -> Result<Option<LocatedResponse>, Refusal> {
     match read_applied(partitions, party.key(key))? {
-        Some(response) => Ok(Some(Stored::Live(response))),
-        None => Ok(read_applied(partitions, party.old_key(key))?.map(Stored::Archived)),
+        Some(response) => Ok(Some(LocatedResponse::Live(response))),
+        None => Ok(read_applied(partitions, party.old_key(key))?.map(LocatedResponse::Archived)),
     }
 }
 
@@ -136,15 +136,15 @@ impl Store {
             let stored = party.map(|party| stored_response(partitions, party, requested.key));
             let now = self.env.clock.trusted();
             match stored.transpose()?.flatten() {
-                Some(Stored::Live(response)) if now.since(response.at) <= RETENTION_MS => {
+                Some(LocatedResponse::Live(response)) if now.since(response.at) <= RETENTION_MS => {
                     until = response.position.saturating_sub(1);
                 }
-                Some(Stored::Archived(response)) => {
+                Some(LocatedResponse::Archived(response)) => {
                     if let Some(outcome) = repeated(&response, requested, now) {
                         return Ok(outcome?);
                     }
                 }
-                Some(Stored::Live(_)) | None => {}
+                Some(LocatedResponse::Live(_)) | None => {}
             }
             proposal.searched_until = Some(until);
         }
@@ -399,13 +399,13 @@ impl Store {
     }
 
     /// Returns a party's contact details. The ledger knows no sockets, so `is_connected` is false.
-    pub(crate) async fn contacts(&self, party: Party) -> Result<Reach, Refusal> {
+    pub(crate) async fn contacts(&self, party: Party) -> Result<RecipientDetails, Refusal> {
         let contacts: Contacts = self.find(Key::Contacts(party)).await?.unwrap_or_default();
         let Profile { phone, locale, .. } = match party {
             Party::Rider(rider) => self.rider(rider).await?.profile,
             Party::Driver(driver) => self.driver(driver).await?.profile,
         };
-        Ok(Reach { contacts, phone, locale, is_connected: false })
+        Ok(RecipientDetails { contacts, phone, locale, is_connected: false })
     }
 
     pub(crate) async fn logins(&self, person: Person) -> Result<Logins, Refusal> {

@@ -5,7 +5,7 @@
 //! any status. The service may have executed the request all the same. So a refusal is final only
 //! if the body shows that the service itself has made it.
 //!
-//! | status | body is the service's own | [`Verdict`] |
+//! | status | body is the service's own | [`ResponseClass`] |
 //! |---|---|---|
 //! | 2xx | yes, or it is no web page | success |
 //! | 429 | | not executed |
@@ -26,7 +26,7 @@ use std::time::Duration;
 
 /// What a response says about its request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ResponseClass {
     /// The service has executed it.
     Success,
     /// The service has refused it, and would refuse a repeat.
@@ -68,13 +68,13 @@ impl Response {
     }
 
     /// Returns what the response says, as in the table above.
-    pub fn verdict(&self, is_own: IsServiceBody) -> Verdict {
+    pub fn verdict(&self, is_own: IsServiceBody) -> ResponseClass {
         match self.status {
-            200..300 if !self.is_html || is_own(self) => Verdict::Success,
-            429 => Verdict::NotExecuted,
-            408 | 409 | 425 => Verdict::Unknown,
-            400..500 if is_own(self) => Verdict::Refused,
-            _ => Verdict::Unknown,
+            200..300 if !self.is_html || is_own(self) => ResponseClass::Success,
+            429 => ResponseClass::NotExecuted,
+            408 | 409 | 425 => ResponseClass::Unknown,
+            400..500 if is_own(self) => ResponseClass::Refused,
+            _ => ResponseClass::Unknown,
         }
     }
 }
@@ -101,7 +101,7 @@ impl std::fmt::Display for NoResponse {
 
 /// Sends the requests of this node to one service. Clones share its pauses.
 #[derive(Debug, Clone)]
-pub struct Caller {
+pub struct ServiceClient {
     /// The longest body that is read, in bytes.
     body_max: usize,
     /// The longest pause that `Retry-After` can cause for all requests.
@@ -110,7 +110,7 @@ pub struct Caller {
     pauses: Arc<AtomicUsize>,
 }
 
-impl Caller {
+impl ServiceClient {
     pub fn new(body_max: usize, pause_max: Duration) -> Self {
         Self { body_max, retry_after_max: pause_max, pauses: Arc::default() }
     }
@@ -207,15 +207,15 @@ mod tests {
         let page = "\n<!DOCTYPE html><title>Proxy</title>";
         let own = r#"{"error":"no"}"#;
         for (status, body, verdict) in [
-            (201, "", Verdict::Success),
-            (200, page, Verdict::Unknown),
-            (302, "", Verdict::Unknown),
-            (400, own, Verdict::Refused),
-            (404, "404 page not found", Verdict::Unknown),
-            (403, page, Verdict::Unknown),
-            (408, own, Verdict::Unknown),
-            (429, page, Verdict::NotExecuted),
-            (500, own, Verdict::Unknown),
+            (201, "", ResponseClass::Success),
+            (200, page, ResponseClass::Unknown),
+            (302, "", ResponseClass::Unknown),
+            (400, own, ResponseClass::Refused),
+            (404, "404 page not found", ResponseClass::Unknown),
+            (403, page, ResponseClass::Unknown),
+            (408, own, ResponseClass::Unknown),
+            (429, page, ResponseClass::NotExecuted),
+            (500, own, ResponseClass::Unknown),
         ] {
             let response = Response::new(status, body.as_bytes());
             assert_eq!(response.verdict(|it| it.json["error"].is_string()), verdict, "{status}");
@@ -240,7 +240,7 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(async move { axum::serve(listener, Router::new().fallback(busy)).await });
         let pause_max = Duration::from_secs(600);
-        let caller = Caller::new(0, pause_max);
+        let caller = ServiceClient::new(0, pause_max);
         let client = Client::builder().no_proxy().build().unwrap();
         let status = async || caller.call(client.get(&url)).await.map(|response| response.status);
         assert_eq!(status().await, Ok(429));

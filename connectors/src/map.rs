@@ -2,7 +2,7 @@
 //!
 //! What people search for is personal, so no error or log line contains it.
 
-use crate::http_client::{Caller, builder};
+use crate::http_client::{ServiceClient, builder};
 use api::{FoundPlace, LatLng, PlaceKind};
 use reqwest::{Client, Url};
 use serde_json::Value;
@@ -25,7 +25,7 @@ const RESULTS: &str = "20";
 pub struct Photon {
     url: Url,
     http: Client,
-    caller: Caller,
+    caller: ServiceClient,
     permits: Semaphore,
 }
 
@@ -33,7 +33,7 @@ impl Photon {
     /// Makes a client for the server whose `/api` and `/reverse` are below `url`.
     pub fn new(url: Url) -> reqwest::Result<Self> {
         let http = builder(&url, REQUEST_TIMEOUT).build()?;
-        let caller = Caller::new(BODY_MAX, RETRY_AFTER_MAX);
+        let caller = ServiceClient::new(BODY_MAX, RETRY_AFTER_MAX);
         Ok(Self { url, http, caller, permits: Semaphore::new(IN_PROGRESS_MAX) })
     }
 

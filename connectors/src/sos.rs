@@ -1,7 +1,7 @@
 //! The adapter for dispatch centres with an HTTP interface, and for other systems that take the
 //! same requests. Most centres need a gateway that translates them.
 
-use crate::http_client::{self, Caller};
+use crate::http_client::{self, ServiceClient};
 use crate::notifications::{Channel, Delivered, Failed, Notification, http};
 use crate::secret::Secret;
 use futures_util::future::BoxFuture;
@@ -22,14 +22,14 @@ pub struct Centre {
     url: Url,
     token: Option<Secret>,
     client: Client,
-    caller: Caller,
+    caller: ServiceClient,
 }
 
 impl Centre {
     /// Creates the client of a centre.
     pub fn new(name: &str, url: Url, token: Option<Secret>) -> reqwest::Result<Self> {
         let client = http_client::builder(&url, RESPONSE_TIMEOUT).build()?;
-        let caller = Caller::new(http::RESPONSE_MAX, RETRY_AFTER_MAX);
+        let caller = ServiceClient::new(http::RESPONSE_MAX, RETRY_AFTER_MAX);
         Ok(Self { name: name.to_owned(), url, token, client, caller })
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Clocks that differ by at most this agree, and a larger change of one is a jump, in milliseconds. With
 /// NTP, machines differ by less than 100 ms.
-pub const TOLERANCE_MS: u64 = 5_000;
+pub const CLOCK_SKEW_TOLERANCE_MS: u64 = 5_000;
 
 /// When a log entry is applied, in each of three meanings.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

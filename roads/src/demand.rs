@@ -31,7 +31,7 @@ pub struct Ride {
 
 /// A published result of another dispatcher for a city.
 #[derive(Debug, Clone, PartialEq, serde::Serialize)]
-pub struct Published {
+pub struct PublishedResult {
     /// Number of cars.
     pub fleet: u32,
     /// Name of the policy that assigned the cars.
@@ -100,7 +100,7 @@ pub fn stands(path: &Path) -> Result<Vec<Point>, SourceError> {
 }
 
 /// Reads the published results.
-pub fn published(path: &Path) -> Result<Vec<Published>, SourceError> {
+pub fn published(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
     let table = open(path)?;
     let fleet = table.column("fleet")?;
     let policy = table.column("policy")?;
@@ -108,7 +108,7 @@ pub fn published(path: &Path) -> Result<Vec<Published>, SourceError> {
     let mean = table.column("wait_mean")?;
     let p95 = table.column("wait_p95")?;
     table.collect(|row| {
-        Ok(Published {
+        Ok(PublishedResult {
             fleet: row.number(fleet)?,
             policy: row.text(policy).into(),
             served_share: row.amount(rate, 1.0)?,

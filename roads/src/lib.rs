@@ -47,8 +47,8 @@ mod tests;
 
 pub use address::Address;
 pub use atlas::gazetteer::{Found, FoundKind, Gazetteer, unmatched};
-pub use atlas::{Shape, Tile, ZOOM_MAX};
-pub use build::{BuildError, Plan, build};
+pub use atlas::{ClippedFeature, Tile, ZOOM_MAX};
+pub use build::{BuildError, BuildInput, build};
 pub use cli::output::{one_line, print, print_message, printable};
 pub use file::FileError;
 pub use geometry::metres;

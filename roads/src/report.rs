@@ -1,6 +1,6 @@
 //! The report of a build: what it read, kept and dropped, as a value and as a table.
 
-use crate::source::access::Closed;
+use crate::source::access::ClosureReason;
 use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ pub struct Read {
     /// Ways that cars may use.
     pub streets: u64,
     /// Ways that look like streets but were left out, by reason.
-    pub closed: BTreeMap<Closed, u64>,
+    pub closed: BTreeMap<ClosureReason, u64>,
     /// Nodes of streets that no car can pass.
     pub barriers: u64,
     /// Nodes of streets with a traffic light.
@@ -104,10 +104,10 @@ impl Report {
         row("  streets for cars", *streets);
         for (why, count) in closed {
             let why = match why {
-                Closed::NotForCars => "  dropped: paths, tracks, areas, under construction",
-                Closed::Ferry => "  dropped: ferries",
-                Closed::NoAccess => "  dropped: private or closed to cars",
-                Closed::Reversible => "  dropped: direction changes with the hour",
+                ClosureReason::NotForCars => "  dropped: paths, tracks, areas, under construction",
+                ClosureReason::Ferry => "  dropped: ferries",
+                ClosureReason::NoAccess => "  dropped: private or closed to cars",
+                ClosureReason::Reversible => "  dropped: direction changes with the hour",
             };
             row(why, *count);
         }

@@ -12,7 +12,7 @@ use crate::map::Map;
 use crate::network::{EDGE_UNITS, EdgeId, Network};
 use crate::routing::hierarchy::{Direction, Hierarchy, Times};
 use crate::routing::index::{Index, Snap, SnapError};
-use crate::routing::oracle::{self, Backward};
+use crate::routing::oracle::{self, IncomingTurns};
 use crate::routing::query::{End, Streets};
 use crate::routing::route::{Leg, Route};
 use proto::Point;
@@ -60,7 +60,7 @@ pub struct Roads {
 /// Data for Dijkstra's algorithm.
 #[derive(Debug)]
 pub(crate) struct Oracle {
-    backward: Backward,
+    backward: IncomingTurns,
     weights: Vec<u32>,
 }
 
@@ -115,7 +115,7 @@ impl Roads {
     }
 
     /// Returns what a map usually has and this one lacks, such as `house numbers`.
-    pub fn lacks(&self) -> Vec<&'static str> {
+    pub fn missing_map_data(&self) -> Vec<&'static str> {
         let has = |test: fn(&Feature) -> bool| self.network.features.iter().any(test);
         let parts = [
             ("street names", has(|it| it.kind.form() == Form::Street && !it.name.is_empty())),
@@ -205,8 +205,8 @@ impl Roads {
         })
     }
 
-    /// Computes the same with Dijkstra's algorithm.
-    pub(crate) fn slow(
+    /// Computes driving times with Dijkstra's algorithm, as a slow reference to check fast queries.
+    pub(crate) fn times_by_dijkstra(
         &self,
         oracle: &Oracle,
         direction: Direction,
@@ -221,7 +221,7 @@ impl Roads {
 
     pub(crate) fn oracle(&self) -> Oracle {
         let weights = self.network.weights(&self.network.edge_ms);
-        Oracle { backward: Backward::of(&self.network), weights }
+        Oracle { backward: IncomingTurns::of(&self.network), weights }
     }
 
     /// Returns the fastest drive, street by street. It begins and ends on the road. If a place is

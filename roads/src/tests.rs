@@ -4,12 +4,12 @@
 mod addresses;
 mod map;
 
-use crate::build::{BuildError, Plan, build, network};
+use crate::build::{BuildError, BuildInput, build, network};
 use crate::file::{FileError, load, save};
 use crate::places::Places;
 use crate::roads::{OFF_ROAD_MAX_M, Roads, Settings};
 use crate::routing::hierarchy::Direction;
-use crate::source::access::Closed;
+use crate::source::access::ClosureReason;
 use crate::{Map, Report, Road, SnapError, metres};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 fn town() -> (Roads, Report) {
     let source = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/town.osm");
-    let plan = Plan { sources: vec![source], ..Plan::default() };
+    let plan = BuildInput { sources: vec![source], ..BuildInput::default() };
     let (network, report) = network(&plan, &ProgressBar::hidden()).unwrap();
     (Roads::new(network, &Settings::default()), report)
 }
@@ -44,7 +44,7 @@ fn what_is_read_and_dropped_is_counted() {
     let (_, report) = town();
     let read = &report.read;
     let closed: Vec<_> = read.closed.iter().map(|(why, count)| (*why, *count)).collect();
-    assert_eq!(closed, [(Closed::NotForCars, 1), (Closed::Ferry, 1)]);
+    assert_eq!(closed, [(ClosureReason::NotForCars, 1), (ClosureReason::Ferry, 1)]);
     assert_eq!((read.barriers, read.signals), (1, 1));
     let r = &read.restrictions;
     assert_eq!((r.read, r.effective, r.through_ways), (10, 3, 1));
@@ -64,7 +64,8 @@ fn drawn(elements: &str) -> Roads {
 fn drawn_with(elements: &str, taxi_lanes: bool) -> Roads {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), format!("<osm version=\"0.6\">{elements}</osm>")).unwrap();
-    let plan = Plan { sources: vec![file.path().to_owned()], taxi_lanes, ..Plan::default() };
+    let plan =
+        BuildInput { sources: vec![file.path().to_owned()], taxi_lanes, ..BuildInput::default() };
     let (network, _) = network(&plan, &ProgressBar::hidden()).unwrap();
     Roads::new(network, &Settings::default())
 }
@@ -278,9 +279,9 @@ fn every_kind_of_query_says_what_dijkstra_says() {
         steps(20).flat_map(|x| steps(10).map(move |y| xy(x - 0.4, y))).collect();
     let snaps: Vec<_> = places.iter().map(|place| roads.snap(*place).unwrap()).collect();
     for (from, here) in places.iter().zip(&snaps).step_by(7) {
-        let out = roads.slow(&oracle, Direction::Out, here, &snaps);
+        let out = roads.times_by_dijkstra(&oracle, Direction::Out, here, &snaps);
         assert_eq!(roads.one_to_many(here, &snaps), out, "from {from:?}");
-        let into = roads.slow(&oracle, Direction::Into, here, &snaps);
+        let into = roads.times_by_dijkstra(&oracle, Direction::Into, here, &snaps);
         assert_eq!(roads.many_to_one(&snaps, here), into, "to {from:?}");
         // The same times from the other side: these queries begin in other states.
         let there = snaps.iter().map(|there| roads.one_to_many(there, std::slice::from_ref(here)));
@@ -370,9 +371,9 @@ fn two_tables_make_a_network_with_the_times_they_say() {
         "from,to,length_km,speed_kmh,travel_time_s\n0,1,0.1,9,40\n1,0,0.1,9,50\n1,2,0.1,9,7.5\n2,0,0.2,9,9\n",
     );
     let bar = ProgressBar::hidden();
-    let plan = |sources: &[&PathBuf]| Plan {
+    let plan = |sources: &[&PathBuf]| BuildInput {
         sources: sources.iter().copied().cloned().collect(),
-        ..Plan::default()
+        ..BuildInput::default()
     };
     let at = [(41.0, -8.0), (41.001, -8.0), (41.001, -7.999)];
     let at = at.map(|(lat, lng)| Point::from_degrees(lat, lng).unwrap());
@@ -402,7 +403,10 @@ fn porto_is_built_and_equals_dijkstra_where_its_data_are() {
     };
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("porto.roads");
-    let plan = Plan { sources: vec![data.join("osm/porto_portugal.osm.pbf")], ..Plan::default() };
+    let plan = BuildInput {
+        sources: vec![data.join("osm/porto_portugal.osm.pbf")],
+        ..BuildInput::default()
+    };
     let report = build(&plan, &path, &ProgressBar::hidden()).unwrap();
     assert_eq!(report.read.restrictions.read, 357);
     assert!(report.read.restrictions.effective > 300, "{:?}", report.read.restrictions);
@@ -413,9 +417,9 @@ fn porto_is_built_and_equals_dijkstra_where_its_data_are() {
     // 40 times 50 random drives, compared to the millisecond in both directions.
     for here in places(40) {
         let there = places(50);
-        let truth = roads.slow(&oracle, Direction::Out, &here, &there);
+        let truth = roads.times_by_dijkstra(&oracle, Direction::Out, &here, &there);
         assert_eq!(roads.one_to_many(&here, &there), truth);
-        let truth = roads.slow(&oracle, Direction::Into, &here, &there);
+        let truth = roads.times_by_dijkstra(&oracle, Direction::Into, &here, &there);
         assert_eq!(roads.many_to_one(&there, &here), truth);
     }
 }

@@ -7,7 +7,7 @@ use crate::infra::Infra;
 use crate::load_shedding::LoadShedder;
 use crate::peers::Peers;
 use crate::queue;
-use crate::stages::Part;
+use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supply::replicas::ReadPreference;
 use crate::supply::search::{NearbyQuery, NearbyResult, Searcher};
@@ -16,7 +16,7 @@ use domain::load_shedding::Work;
 use domain::matching::advice::CallLimiter;
 use domain::matching::dispatch;
 use domain::matching::dispatch::{
-    CANDIDATES_MAX, Findings, Prospect, SEARCH_RADII_M, WIDEST_M, cost,
+    CANDIDATES_MAX, Findings, Prospect, SEARCH_RADII_M, WIDEST_RADIUS_M, cost,
 };
 use domain::matching::reassign::CheckResult;
 use domain::policy::Policy;
@@ -98,9 +98,9 @@ impl Matcher {
         let queued = queue::apply_queue_order(policy, scope, turn, is_late, &mut nearby);
         let estimates_us = self.env.stage_begins();
         let findings = Findings { requested, ..self.estimate(policy, wanted, nearby, queued) };
-        self.env.stage_ended(booking, Part::Estimate { age_ms }, estimates_us, "OK");
+        self.env.stage_ended(booking, DispatchPart::Estimate { age_ms }, estimates_us, "OK");
         let outcome = if findings.partial { "PARTIAL" } else { "OK" };
-        self.env.stage_ended(booking, Part::Search { age_ms }, began_us, outcome);
+        self.env.stage_ended(booking, DispatchPart::Search { age_ms }, began_us, outcome);
         findings
     }
 
@@ -130,9 +130,9 @@ impl Matcher {
             (3, dispatch::far_radius_m(policy), CANDIDATES_MAX),
         ];
         for (attempt, radius_m, max) in searches {
-            let is_shed = radius_m > WIDEST_M
+            let is_shed = radius_m > WIDEST_RADIUS_M
                 && !self.shedder.overload().admits(self.env.clock.mono(), Work::RepeatedSearch);
-            let radius_m = if is_shed { WIDEST_M } else { radius_m };
+            let radius_m = if is_shed { WIDEST_RADIUS_M } else { radius_m };
             let wanted = CarQuery { scope, need, pickup, radius_m, max };
             let (mut nearby, _) = self.search_cells(policy, wanted, None).await;
             let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
@@ -174,7 +174,11 @@ impl Matcher {
         let scope = self.env.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
             center: pickup,
-            radius_m: if yields { WIDEST_M } else { distance_m(pickup, point).clamp(1, WIDEST_M) },
+            radius_m: if yields {
+                WIDEST_RADIUS_M
+            } else {
+                distance_m(pickup, point).clamp(1, WIDEST_RADIUS_M)
+            },
             need: Some(booking.need),
             seek: StatusFilter::Free,
             max: if yields { CANDIDATES_MAX } else { REASSIGN_CANDIDATES },
@@ -222,8 +226,8 @@ impl Matcher {
         };
         // Only an owner can take a demand.
         let prefer = if post.is_some() { ReadPreference::Owner } else { ReadPreference::Local };
-        let mut owners = placement.sources_within(pickup, radius_m.min(WIDEST_M), prefer);
-        if radius_m > WIDEST_M {
+        let mut owners = placement.sources_within(pickup, radius_m.min(WIDEST_RADIUS_M), prefer);
+        if radius_m > WIDEST_RADIUS_M {
             for member in placement.view.members().iter().filter(|member| member.weight > 0) {
                 owners.entry(member.id).or_default();
             }
@@ -258,7 +262,7 @@ impl Matcher {
         let etas_ms = self.env.eta.of(need.city).to_one(policy, &places, pickup);
         // Each ending ride costs a route, which a near free car makes unnecessary. If that car is not to be had, the
         // booking goes on to the widest radius.
-        let nearest_ms = etas_ms.iter().copied().min().filter(|_| radius_m < WIDEST_M);
+        let nearest_ms = etas_ms.iter().copied().min().filter(|_| radius_m < WIDEST_RADIUS_M);
         let ending_m = cost::ending_m(policy, nearest_ms, crowd);
         let now = self.env.clock.wall();
         let prospects = candidates.into_iter().zip(etas_ms);

@@ -18,7 +18,7 @@ use crate::infra::Infra;
 use crate::load_shedding::LoadShedder;
 use crate::peers::Peers;
 use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY};
-use crate::stages::Part;
+use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use crate::supply::replicas::ReadPreference;
@@ -211,7 +211,10 @@ impl DispatchActor {
                 ctx.send_after(RETRY_DELAY, Message::Recover);
             }
             Err(refusal) => {
-                warn!(booking = %self.id, %refusal, "failed to recover a booking");
+                warn!(
+                    booking = %self.id, error = %refusal,
+                    "failed to recover a booking; its dispatch stops"
+                );
                 ctx.stop_when_drained();
             }
         }
@@ -306,7 +309,7 @@ impl DispatchActor {
                     let command = Command::OfferEnd { booking: self.id, offer, fate: cause };
                     let ended = self.store.propose::<Booking>(None, command).await;
                     if let Err(refusal) = ended {
-                        debug!(%offer, %refusal, "failed to end an offer");
+                        debug!(%offer, error = %refusal, "failed to end an offer");
                     }
                 }
                 // If the release is lost, the offer timer of the driver's actor frees the driver.
@@ -324,7 +327,7 @@ impl DispatchActor {
                 Effect::Finish => {
                     let outcome = if running.found { "ASSIGNED" } else { "ENDED" };
                     let began_us = running.booking.opened_at.0.saturating_mul(1_000);
-                    self.env.stage_ended(self.id, Part::Dispatch, began_us, outcome);
+                    self.env.stage_ended(self.id, DispatchPart::Dispatch, began_us, outcome);
                     debug!(outcome, "dispatch finished");
                     self.withdraw(running);
                     self.save_explanation(running);
@@ -441,7 +444,7 @@ impl DispatchActor {
             let Offer { booking: id, driver, .. } = offer;
             let started = offers.record(&offer, None, command, || actor.is_running()).await;
             if let Err(refusal) = &started {
-                debug!(%refusal, "failed to start an offer");
+                debug!(error = %refusal, "failed to start an offer");
             }
             let ended = |refusal: &Refusal| {
                 matches!(refusal.code, Code::BookingEnded | Code::BookingAssigned)
@@ -508,7 +511,7 @@ impl DispatchActor {
                 }
             }
             Err(refusal) => {
-                debug!(%refusal, "failed to expire a booking, retrying");
+                debug!(error = %refusal, "failed to expire a booking, retrying");
                 ctx.send_after(running.expire_backoff.next_delay(), Message::Expire);
             }
         }
@@ -602,7 +605,7 @@ impl Dispatcher {
             // A booking for later has no actor until it is due.
         } else if booking.id == id {
             // This command has created the booking. A repeat returns an old snapshot.
-            self.env.stage_ended(booking.id, Part::Create, received_us, "OK");
+            self.env.stage_ended(booking.id, DispatchPart::Create, received_us, "OK");
             self.actors.send(id, Message::Begin(Box::new(booking.clone())));
         } else if !self.has_actor(booking.id) {
             // The first command may have been committed after this node gave up on it. Then
@@ -645,7 +648,7 @@ impl Dispatcher {
             match this.store.propose::<Booking>(None, command).await {
                 Ok(booking) if booking.state.is_searching() => this.recover(id),
                 Ok(_) => {}
-                Err(refusal) => debug!(booking = %id, %refusal, "failed to open a booking"),
+                Err(refusal) => debug!(booking = %id, error = %refusal, "failed to open a booking"),
             }
         });
     }

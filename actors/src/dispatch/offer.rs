@@ -5,7 +5,7 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
 use crate::retry::{BACKOFF_MIN_MS, Backoff, retry};
-use crate::stages::{Part, outcome};
+use crate::stages::{DispatchPart, outcome};
 use crate::store::Store;
 use domain::matching::dispatch::{Event, RankedCandidate, cost};
 use domain::matching::insertion::Limits;
@@ -119,7 +119,7 @@ impl Offers {
             None => "NO_ANSWER",
         };
         debug!(%driver, outcome, "claimed driver");
-        self.env.stage_ended(booking, Part::Claim(driver), began_us, outcome);
+        self.env.stage_ended(booking, DispatchPart::Claim(driver), began_us, outcome);
         response
     }
 
@@ -175,7 +175,7 @@ impl Offers {
         let began_us = self.env.stage_begins();
         let propose = || self.store.propose::<Booking>(idempotency, command.clone());
         let recorded = retry_until_known(propose, is_running).await;
-        self.env.stage_ended(booking, Part::Record(driver), began_us, outcome(&recorded));
+        self.env.stage_ended(booking, DispatchPart::Record(driver), began_us, outcome(&recorded));
         recorded
     }
 
@@ -209,7 +209,7 @@ impl Offers {
             None => "NO_ANSWER",
         };
         debug!(%driver, offer = %offer.id, outcome, "sent offer");
-        self.env.stage_ended(booking, Part::Hold(driver), began_us, outcome);
+        self.env.stage_ended(booking, DispatchPart::Hold(driver), began_us, outcome);
         response
     }
 }

@@ -277,7 +277,7 @@ impl ReassignActor {
             let started = match started {
                 Ok(_) => Event::Started(driver, Some(offer)),
                 Err(refusal) => {
-                    debug!(%refusal, "failed to start an offer to a better driver");
+                    debug!(error = %refusal, "failed to start an offer to a better driver");
                     if refusal.code.retryable() {
                         return recover_later(&actor); // it may have been recorded
                     }
@@ -299,7 +299,7 @@ impl ReassignActor {
         let command = Command::OfferEnd { booking: self.id, offer, fate: cause };
         let ended: Result<Booking, Refusal> = self.store.propose::<Booking>(None, command).await;
         if let Err(refusal) = ended {
-            debug!(%offer, %refusal, "failed to end an offer");
+            debug!(%offer, error = %refusal, "failed to end an offer");
             recover_later(ctx);
         }
     }

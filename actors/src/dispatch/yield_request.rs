@@ -13,7 +13,7 @@
 use super::candidates::Matcher;
 use crate::env::Env;
 use crate::supply::search::NearbyQuery;
-use domain::matching::dispatch::{CANDIDATES_MAX, WIDEST_M};
+use domain::matching::dispatch::{CANDIDATES_MAX, WIDEST_RADIUS_M};
 use domain::matching::reassign;
 use domain::matching::reassign::YIELD_CANDIDATES_MAX;
 use domain::policy::Policy;
@@ -102,7 +102,7 @@ impl Matcher {
         let scope = self.env.scope_of(booking.id.slot());
         let wanted = NearbyQuery {
             center: booking.pickup.point,
-            radius_m: WIDEST_M,
+            radius_m: WIDEST_RADIUS_M,
             need,
             seek,
             max,

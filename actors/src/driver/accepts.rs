@@ -111,7 +111,10 @@ impl DriverActor {
         if let Err(refusal) = stored {
             // The record still says *accepted*, so the booking is called again.
             recover_later(ctx);
-            warn!(%driver, %offer, %refusal, "failed to commit assignment result, retrying");
+            warn!(
+                %driver, %offer, error = %refusal,
+                "failed to commit assignment result, retrying"
+            );
             // The driver is bound already.
             let refusal = refusal.after_effect();
             for to in waiters {

@@ -37,7 +37,7 @@ impl DriverActor {
             return;
         };
         if let Err(refusal) = self.change(command, None).await {
-            debug!(driver = %self.id, %refusal, "failed to ban a driver for strikes");
+            debug!(driver = %self.id, error = %refusal, "failed to ban a driver for strikes");
         }
         self.drop_next_ride_if_ineligible(ctx);
     }

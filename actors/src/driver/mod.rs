@@ -279,7 +279,7 @@ fn refuse(message: Message, refusal: Refusal) {
         | Message::OfferTimeout(_)
         | Message::ClaimWindowEnded
         | Message::IdleCheck => {
-            debug!(%refusal, "dropped message: failed to read the driver's record")
+            debug!(error = %refusal, "dropped message: failed to read the driver's record")
         }
     }
 }

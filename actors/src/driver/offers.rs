@@ -75,7 +75,7 @@ impl DriverActor {
             return;
         };
         if let Err(refusal) = self.propose(None, Command::ExpireHold { driver, offer }).await {
-            warn!(%driver, %offer, %refusal, "failed to expire an offer, retrying");
+            warn!(%driver, %offer, error = %refusal, "failed to expire an offer, retrying");
             ctx.send_after(RETRY_DELAY, Message::OfferTimeout(offer));
             return;
         }

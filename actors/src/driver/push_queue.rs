@@ -4,7 +4,7 @@
 use super::DriverActor;
 use super::tracker::DriverTracker;
 use crate::env::Env;
-use crate::stages::{Part, outcome};
+use crate::stages::{DispatchPart, outcome};
 use crate::supervisor::Context;
 use futures_util::FutureExt;
 use futures_util::future::Shared;
@@ -81,7 +81,12 @@ impl PushQueue {
             if let Ok(false) = shown {
                 tracker.presence.detach(driver, session);
             } else if let Some(booking) = offered {
-                tracker.env.stage_ended(booking, Part::Push(driver), began_us, outcome(&shown));
+                tracker.env.stage_ended(
+                    booking,
+                    DispatchPart::Push(driver),
+                    began_us,
+                    outcome(&shown),
+                );
             }
             if let (Ok(true), Some(since)) = (shown, matchable_since) {
                 let Env { stages, clock, .. } = &*tracker.env;

@@ -63,7 +63,7 @@ impl Drivers {
         let has_left = (self.may_have_left)(availability.city);
         match self.change(driver, None, off_duty(driver, has_left)).await {
             Ok(_) => debug!(%driver, "took driver off duty: no position updates"),
-            Err(refusal) => debug!(%driver, %refusal, "failed to take a driver off duty"),
+            Err(refusal) => debug!(%driver, error = %refusal, "failed to take a driver off duty"),
         }
     }
 

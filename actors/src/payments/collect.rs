@@ -160,7 +160,10 @@ impl Processor {
         if error == ProviderError::TooSmall && payment.intent.is_none() {
             // The rider has done nothing wrong, and no card could ever pay it.
             let minor = payment.total_minor;
-            warn!(payment = %self.id, minor, "wrote off payment: below the provider's minimum");
+            warn!(
+                payment = %self.id, amount_minor = minor,
+                "wrote off payment: below the provider's minimum"
+            );
             let command = Command::WriteOff { payment: self.id, intent: None };
             return self.store.propose_payment(self.id, None, command).await.map(Progress::done);
         }
@@ -170,7 +173,7 @@ impl Processor {
                 Ok(Progress { payment, client_secret: None, next_poll: Some(delay_ms) })
             }
             Err(why) => {
-                error!(payment = %self.id, why, "payment rejected by provider");
+                error!(payment = %self.id, error = why, "payment rejected by provider");
                 let why = Failure::ProviderRefused;
                 self.settle(Charge::Failed { attempt, why }).await.map(Progress::done)
             }
@@ -373,7 +376,7 @@ impl Processor {
             }
             Ok(Prepared::UnderWay) => self.look_up(state).await,
             Err(StepError::Provider(ProviderError::Refused(why))) => {
-                error!(payment = %self.id, why, "payment retry rejected by provider");
+                error!(payment = %self.id, error = why, "payment retry rejected by provider");
                 Ok(Progress::done(payment))
             }
             Err(stop) => Err(stop.into()),

@@ -119,7 +119,7 @@ impl Processor {
             Err(StepError::Provider(error)) => match state.on_error(payment, error) {
                 Ok(delay_ms) => return Ok((refunds, Some(delay_ms))),
                 Err(why) => {
-                    error!(payment = %self.id, why, "refund rejected by provider");
+                    error!(payment = %self.id, error = why, "refund rejected by provider");
                     RefundState::Refused
                 }
             },

@@ -22,7 +22,7 @@ use proto::record::Queue;
 use proto::record::command::Command;
 use proto::record::matching::queue::QueueStep;
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::{NextInQueue, Turn};
+use proto::rpc::{NextInQueue, QueueHead};
 use proto::{BookingId, Code, DriverId, GroupId, MonoMs, ZoneId};
 use scan::ZoneReader;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ pub(crate) enum Message {
     /// What the drivers' records contain. `None` for a record that was not received.
     Read(Vec<(DriverId, Option<DriverRecord>)>),
     /// Return whose turn it is. After `until`, the caller no longer waits for the response.
-    Next { request: Box<NextInQueue>, until: MonoMs, reply: Reply<Turn> },
+    Next { request: Box<NextInQueue>, until: MonoMs, reply: Reply<QueueHead> },
 }
 
 pub(crate) struct QueueActor {
@@ -132,7 +132,7 @@ impl QueueActor {
                 true
             }
             Err(refusal) => {
-                debug!(zone = %self.zone, %refusal, "failed to read a queue");
+                debug!(zone = %self.zone, error = %refusal, "failed to load a zone's driver queue");
                 if let Some(ctx) = ctx.filter(|_| refusal.code == Code::NotOwner) {
                     // The current leader of the partition manages the queue.
                     ctx.stop_when_drained();
@@ -203,7 +203,7 @@ impl QueueActor {
         match self.store.propose::<Queue>(None, Command::MoveQueue { zone, steps }).await {
             Ok(queue) => self.set_queue(queue),
             Err(refusal) => {
-                debug!(%zone, %refusal, "failed to update a queue, reloading it");
+                debug!(%zone, error = %refusal, "failed to update a queue, reloading it");
                 self.queue = None;
             }
         }
@@ -293,7 +293,7 @@ impl Queues {
     }
 
     /// Queries the queue's actor for whose turn it is.
-    pub(crate) async fn next_in_queue(&self, request: NextInQueue) -> Result<Turn, Refusal> {
+    pub(crate) async fn next_in_queue(&self, request: NextInQueue) -> Result<QueueHead, Refusal> {
         let until = self.env.clock.mono().plus_ms(TURN_TIMEOUT_MS.into());
         let request = Box::new(request);
         self.actors.call(request.zone, |reply| Message::Next { request, until, reply }).await

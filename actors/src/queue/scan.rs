@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Width of the strip around a zone that is searched as well, in metres, so that drivers who leave
 /// are seen outside. At 30 km/h a car takes a minute for it.
-const MARGIN_M: u32 = 500;
+const ZONE_MARGIN_M: u32 = 500;
 /// Maximum number of drivers in a check: all who may wait, and as many passing through.
 const DRIVERS_MAX: usize = 2 * QUEUE_MAX;
 /// Timeout for reading a record, in milliseconds. A healthy partition responds in a few. A busy
@@ -40,7 +40,7 @@ impl ZoneReader {
         };
         let wanted = NearbyQuery {
             center,
-            radius_m: radius_m.saturating_add(MARGIN_M),
+            radius_m: radius_m.saturating_add(ZONE_MARGIN_M),
             need: None,
             seek: StatusFilter::All,
             max: u16::try_from(DRIVERS_MAX).unwrap_or(u16::MAX),

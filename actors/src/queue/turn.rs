@@ -10,7 +10,7 @@ use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
 use proto::record::matching::queue::QUEUE_MAX;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::rides::driver::DriverStatus;
-use proto::rpc::{NextInQueue, Turn};
+use proto::rpc::{NextInQueue, QueueHead};
 use proto::{DriverId, MonoMs, Point, Scope, WallMs};
 use std::collections::BTreeSet;
 
@@ -25,19 +25,19 @@ impl QueueActor {
     /// Returns whose turn it is. Only the current records count, so a driver's record is read
     /// before the driver is named. Nothing is read after `until`: requests must not pile up behind
     /// a partition that does not respond.
-    pub(super) async fn next(&mut self, request: &NextInQueue, until: MonoMs) -> Turn {
+    pub(super) async fn next(&mut self, request: &NextInQueue, until: MonoMs) -> QueueHead {
         if self.now() >= until || !self.load(None).await || !self.tracker.has_polled() {
-            return Turn::Wait;
+            return QueueHead::Wait;
         }
         let policy = self.env.policy.load_full();
         // The caller's policy has the zone. So one of the two nodes has not received the current
         // policy.
-        let Some((_, rules)) = self.zone(&policy) else { return Turn::Wait };
+        let Some((_, rules)) = self.zone(&policy) else { return QueueHead::Wait };
         let mut not: BTreeSet<DriverId> = request.passed_over.iter().copied().collect();
         let mut read = BTreeSet::new();
         let mut next = Vec::new();
         while next.len() < usize::from(request.max) {
-            let Some(queue) = &self.queue else { return Turn::Wait };
+            let Some(queue) = &self.queue else { return QueueHead::Wait };
             let booking = request.booking;
             let need = &request.need;
             let now = self.now();
@@ -56,13 +56,13 @@ impl QueueActor {
                     self.reconcile().await;
                 }
                 Pick::Wait => break,
-                Pick::Nobody if next.is_empty() => return Turn::Nobody,
+                Pick::Nobody if next.is_empty() => return QueueHead::Nobody,
                 Pick::Nobody => break,
             }
         }
         let named = next.len() as u64;
         self.env.counters.queue_offers.add(named);
-        if next.is_empty() { Turn::Wait } else { Turn::Next(next) }
+        if next.is_empty() { QueueHead::Wait } else { QueueHead::Next(next) }
     }
 
     /// Returns a driver in the form that a search returns. A driver whom this actor has not seen
@@ -99,7 +99,7 @@ pub(crate) async fn request_turn(
     policy: &Policy,
     demand: &Demand,
     passed_over: Vec<DriverId>,
-) -> Option<Turn> {
+) -> Option<QueueHead> {
     let Demand { booking, pickup, need, .. } = *demand;
     let zone = policy.queue_zones.at(scope, pickup)?.id();
     let max = policy.max_offers_per_attempt;
@@ -107,7 +107,7 @@ pub(crate) async fn request_turn(
 
     // Without an actor for the queue its bookings wait. That takes a second after a node has
     // failed.
-    Some(peers.request_within(request, TURN_TIMEOUT_MS).await.unwrap_or(Turn::Wait))
+    Some(peers.request_within(request, TURN_TIMEOUT_MS).await.unwrap_or(QueueHead::Wait))
 }
 
 /// Returns how many drivers a search requests, so that enough remain without those who wait in
@@ -130,12 +130,12 @@ pub(crate) fn likely_turn(
     scope: Scope,
     pickup: Point,
     cars: &[Candidate],
-) -> Option<Turn> {
+) -> Option<QueueHead> {
     let zone_at = |point| policy.queue_zones.at(scope, point).map(|zone| zone.id());
     let zone = zone_at(pickup)?;
     let waiting: Vec<Candidate> =
         cars.iter().copied().filter(|car| zone_at(car.point) == Some(zone)).collect();
-    (!waiting.is_empty()).then_some(Turn::Next(waiting))
+    (!waiting.is_empty()).then_some(QueueHead::Next(waiting))
 }
 
 /// Removes the drivers who wait in queues from a search's result, unless the booking is late. If the queue of the
@@ -143,22 +143,22 @@ pub(crate) fn likely_turn(
 pub(crate) fn apply_queue_order(
     policy: &Policy,
     scope: Scope,
-    turn: Option<Turn>,
+    turn: Option<QueueHead>,
     is_late: bool,
     nearby: &mut NearbyResult,
 ) -> bool {
     let zones = &policy.queue_zones;
     let found = std::mem::take(&mut nearby.candidates);
-    let by_turn = matches!(turn, Some(Turn::Next(_) | Turn::Wait));
+    let by_turn = matches!(turn, Some(QueueHead::Next(_) | QueueHead::Wait));
     let kept = |car: &Candidate| !by_turn && (is_late || zones.at(scope, car.point).is_none());
     let (kept, left): (Vec<Candidate>, Vec<Candidate>) = found.into_iter().partition(kept);
     nearby.candidates = match turn {
-        Some(Turn::Next(next)) => next,
-        Some(Turn::Wait) => {
+        Some(QueueHead::Next(next)) => next,
+        Some(QueueHead::Wait) => {
             nearby.partial = true;
             Vec::new()
         }
-        Some(Turn::Nobody) | None => kept,
+        Some(QueueHead::Nobody) | None => kept,
     };
     if by_turn {
         nearby.waiting = 0; // no other booking gets these drivers

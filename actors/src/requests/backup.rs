@@ -22,7 +22,7 @@ use crate::env::Env;
 use crate::peers::Peers;
 use crate::store::Store;
 use crate::trip::Trips;
-use exchange::{Exchange, PhoneCopy};
+use exchange::{BackupExchange, PhoneCopy};
 use phones::PhoneRegistry;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupOrders, PhoneState};
@@ -62,7 +62,7 @@ impl PhoneBackups {
             Err(refusal) if refusal.code == Code::DriverNotFound => None,
             Err(refusal) => return Err(refusal),
         };
-        let mut exchange = Exchange::new(self, driver, &app, record);
+        let mut exchange = BackupExchange::new(self, driver, &app, record);
         let mut trips = exchange.current();
         trips.extend(keys.iter().map(|key| key.trip));
         let mut seen = BTreeSet::new();

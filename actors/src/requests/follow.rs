@@ -13,7 +13,7 @@ use crate::infra::Infra;
 use crate::store::Store;
 use futures_util::future::join_all;
 use ledger::Cursor;
-use page::{Page, PageCache, cursor, mark};
+use page::{FollowedEvents, PageCache, cursor, mark};
 use proto::GroupId;
 use proto::code::{Code, Refusal};
 use proto::record::events::event::EventKind;
@@ -171,8 +171,9 @@ impl Followers {
         }
         let max = cache.room()?;
         let ledger = partitions.ledger();
-        let page =
-            Page::load(after, max, |from, max| ledger.events(group, from, max)).await.ok()?;
+        let page = FollowedEvents::load(after, max, |from, max| ledger.events(group, from, max))
+            .await
+            .ok()?;
         Some(cache.replace(group, page).events_for(of, after))
     }
 

@@ -19,7 +19,7 @@ use crate::outbox::Outbox;
 use crate::payments::Payments;
 use crate::peers::Peers;
 use crate::queue::Queues;
-use crate::stages::{Part, outcome};
+use crate::stages::{DispatchPart, outcome};
 use crate::store::Store;
 use crate::supply::Cells;
 use crate::supply::search::Searcher;
@@ -90,7 +90,7 @@ impl Handlers {
                 let post = rpc.post;
                 let found = self.searcher.search_local(rpc);
                 if let Some(Demand { booking, age_ms, .. }) = post {
-                    let part = Part::Cells { age_ms, node: self.env.node };
+                    let part = DispatchPart::Cells { age_ms, node: self.env.node };
                     self.env.stage_ended(booking, part, began_us, outcome(&found));
                 }
                 found
@@ -275,7 +275,7 @@ impl Handlers {
             GetSurgeTables(rpc) => self.store.surge_tables(rpc).await,
             GetTravelTimes(rpc) => self.store.travel_times(rpc.id).await,
             GetLogins(rpc) => self.store.logins(rpc.person).await,
-            GetReach(rpc) => self.reach(rpc.party).await,
+            GetReach(rpc) => self.recipient_details(rpc.party).await,
             HasSocket(rpc) => Ok(self.sockets.has(rpc.session)),
         }
     }

@@ -8,7 +8,7 @@ use domain::rides::history;
 use proto::code::{Code, Refusal};
 use proto::record::command::{Command, Entity};
 use proto::record::logins::Person;
-use proto::record::notifications::Reach;
+use proto::record::notifications::RecipientDetails;
 use proto::record::people::party::Party;
 use proto::record::regions::PersonCopy;
 use proto::record::{Driver, Key, Trip};
@@ -74,7 +74,10 @@ impl Handlers {
     }
 
     /// Returns how a party can be reached now.
-    pub(super) async fn reach(&self, party: Party) -> Result<Reach, Refusal> {
+    pub(super) async fn recipient_details(
+        &self,
+        party: Party,
+    ) -> Result<RecipientDetails, Refusal> {
         let mut reach = self.store.contacts(party).await?;
         if let Party::Driver(driver) = party {
             reach.is_connected = self.is_connected(driver).await;

@@ -87,7 +87,10 @@ fn scan(
         match matcher.scan(records.starting_at(first.clone()), in_time, &mut found) {
             Ok(true) => found.searched.push(*group),
             Ok(false) => break,
-            Err(error) => warn!(%group, %error, "people search failed to decode a record"),
+            Err(error) => warn!(
+                %group, %error,
+                "people search failed to decode a record; skipping the rest of the partition"
+            ),
         }
     }
     found

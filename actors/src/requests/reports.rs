@@ -4,7 +4,7 @@ use crate::store::{Store, malformed, read_applied, refusal};
 use domain::payments::daybook;
 use domain::payments::daybook::READ_MAX;
 use proto::code::Refusal;
-use proto::record::daybook::{Details, Line, Page, Position};
+use proto::record::daybook::{DaybookRows, Details, Line, Position};
 use proto::record::{Booking, Key, Payment, Rider};
 use proto::rpc::{DriverAdjustments, DriverTrips, GetStatement, ReadDaybook, Statement};
 use proto::{BookingId, PaymentId, Slot, TripId, WallMs, codec};
@@ -23,7 +23,7 @@ pub(crate) struct Reports {
 impl Reports {
     /// Returns rows of the partition's daybook, newest first. It stops at the filter's `since`, at `max`
     /// lines, or when it has read [`READ_MAX`] rows.
-    pub(crate) async fn daybook(&self, request: ReadDaybook) -> Result<Page, Refusal> {
+    pub(crate) async fn daybook(&self, request: ReadDaybook) -> Result<DaybookRows, Refusal> {
         let ReadDaybook { slot, filter, mut before, max, with_details } = request;
         let partitions = &self.store.partitions;
         let mut lines = Vec::new();
@@ -40,14 +40,14 @@ impl Reports {
                     return Err(malformed("not a row of the daybook"));
                 };
                 if at < filter.since {
-                    return Ok(Page { lines, next: None });
+                    return Ok(DaybookRows { lines, next: None });
                 }
                 if lines.len() >= usize::from(max) {
-                    return Ok(Page { lines, next: Some(before) });
+                    return Ok(DaybookRows { lines, next: Some(before) });
                 }
                 if read >= usize::from(READ_MAX) && at < before.at {
                     let booking = BookingId::generate(Slot(0), WallMs(0), 0);
-                    return Ok(Page { lines, next: Some(Position { booking, ..before }) });
+                    return Ok(DaybookRows { lines, next: Some(Position { booking, ..before }) });
                 }
                 before = Position { at, booking };
                 let row = codec::decode(value).map_err(malformed)?;
@@ -57,12 +57,12 @@ impl Reports {
                 }
             }
             if rows.len() < count {
-                return Ok(Page { lines, next: None });
+                return Ok(DaybookRows { lines, next: None });
             }
             read += count;
             yield_now().await;
         }
-        Ok(Page { lines, next: Some(before) })
+        Ok(DaybookRows { lines, next: Some(before) })
     }
 
     /// Adds what booking, rider and payment say now. They are in the partition of the row, which was read

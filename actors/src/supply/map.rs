@@ -39,7 +39,8 @@ impl Cells {
         let cells = self.table.select(|key| view.cell_owner(key) == Some(me));
         let now = self.env.clock.mono();
         let fresh_ms = self.env.policy.load().fresh_ms.into();
-        let mut reader = Reader { topology: &self.topology, scope, view, now, fresh_ms, read: 0 };
+        let mut reader =
+            CellReader { topology: &self.topology, scope, view, now, fresh_ms, read: 0 };
         let mut shown = MapView::default();
         if let Some(area) = query.area {
             if let Some(highest) = area.cars {
@@ -62,7 +63,7 @@ impl Cells {
 }
 
 /// Reads cells, and gives other tasks a turn in between.
-struct Reader<'a> {
+struct CellReader<'a> {
     topology: &'a Topology,
     scope: Scope,
     view: Arc<View>,
@@ -72,7 +73,7 @@ struct Reader<'a> {
     read: usize,
 }
 
-impl Reader<'_> {
+impl CellReader<'_> {
     async fn spend(&mut self, slots: usize) {
         self.read += slots;
         if self.read >= SLOTS_PER_YIELD {
@@ -154,7 +155,7 @@ impl Reader<'_> {
             return Vec::new();
         };
         let within = &area.within;
-        let mut sums = Sums { resolution, within, cells: BTreeMap::new() };
+        let mut sums = TotalsByCell { resolution, within, cells: BTreeMap::new() };
         for cell in near(cells, within, PARENT_REACH_E7) {
             for booking in self.waiting(cell, None).await {
                 sums.add(cell_of(booking.pickup), |sum| sum.waiting += 1);
@@ -203,13 +204,13 @@ impl Reader<'_> {
 }
 
 /// Supply and demand by H3 cell. `None` for cells that do not touch the box.
-struct Sums<'a> {
+struct TotalsByCell<'a> {
     resolution: Resolution,
     within: &'a MapBox,
     cells: BTreeMap<CellIndex, Option<MapCell>>,
 }
 
-impl Sums<'_> {
+impl TotalsByCell<'_> {
     /// Changes the sums of the cell that contains this one.
     fn add(&mut self, cell: CellIndex, change: impl FnOnce(&mut MapCell)) {
         let parent = cell.parent(self.resolution).unwrap_or(cell);

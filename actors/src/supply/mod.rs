@@ -54,7 +54,7 @@ const TICK_MS: u64 = 500;
 
 /// Drivers without a ping for this long are removed, in milliseconds. It is far above any freshness
 /// that searches use, so that drivers do not disappear and reappear.
-const EXPIRE_MS: u64 = 60_000;
+const DRIVER_EVICTION_AGE_MS: u64 = 60_000;
 /// Maximum number of drivers removed or verified in one tick. 512 ids with their availability fill
 /// a frame of some 20 KB.
 const SWEEP_MAX: usize = 512;
@@ -174,7 +174,7 @@ impl SupplyActor {
     fn tick(&mut self, ctx: &Context<Self>) {
         let now = self.env.clock.mono();
         let mut state = self.cell.state.lock();
-        state.supply.expire(now, EXPIRE_MS, SWEEP_MAX);
+        state.supply.expire(now, DRIVER_EVICTION_AGE_MS, SWEEP_MAX);
         for market in state.markets.values_mut() {
             market.board.expire(now);
             market.riders.expire(now);

@@ -6,7 +6,8 @@
 //! it is counted for surge, splits and the live map.
 //!
 //! A cell without cars does not exist, so a node cannot tell from its cells whether it has missed
-//! any. The recent rings tell: a replica is *warm* once it has had its ring key for [`WARM_MS`].
+//! any. The recent rings tell: a replica is *warm* once it has had its ring key for
+//! [`REPLICA_WARM_UP_MS`].
 
 use super::ring_key_cache::RingKeyCache;
 use crate::env::Env;
@@ -23,10 +24,10 @@ use std::sync::Arc;
 
 /// A new replica may lack drivers for this long, in milliseconds. The time covers the hand-over,
 /// and the next ping of each phone in case the hand-over was lost.
-const WARM_MS: u64 = 5_000;
-/// Maximum number of earlier rings. After more changes within [`WARM_MS`], all of this node's
-/// replicas are cold.
-const EARLIER_MAX: usize = 16;
+const REPLICA_WARM_UP_MS: u64 = 5_000;
+/// Maximum number of earlier rings. After more changes within [`REPLICA_WARM_UP_MS`], all of this
+/// node's replicas are cold.
+const PAST_TOPOLOGIES_MAX: usize = 16;
 
 /// Which replica a search reads first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +38,7 @@ pub(crate) enum ReadPreference {
     Local,
 }
 
-/// Where the replicas of cells are, and where they were during the last [`WARM_MS`].
+/// Where the replicas of cells are, and where they were during the last [`REPLICA_WARM_UP_MS`].
 #[derive(Clone)]
 pub(crate) struct Placement {
     pub(crate) view: Arc<View>,
@@ -45,7 +46,7 @@ pub(crate) struct Placement {
     pub(super) since: MonoMs,
     /// The views before it, each with the time at which it was replaced.
     earlier: Vec<(Arc<View>, MonoMs)>,
-    /// When this history began, unless that was more than [`WARM_MS`] ago.
+    /// When this history began, unless that was more than [`REPLICA_WARM_UP_MS`] ago.
     began: Option<MonoMs>,
     replica_count: usize,
 }
@@ -56,15 +57,15 @@ impl Placement {
     }
 
     fn update(&mut self, view: Arc<View>, now: MonoMs) {
-        self.earlier.retain(|(_, replaced)| now.since(*replaced) < WARM_MS);
-        self.began = self.began.filter(|began| now.since(*began) < WARM_MS);
+        self.earlier.retain(|(_, replaced)| now.since(*replaced) < REPLICA_WARM_UP_MS);
+        self.began = self.began.filter(|began| now.since(*began) < REPLICA_WARM_UP_MS);
         let versions = |view: &View| (view.ring_version(), view.split_version());
         let last = std::mem::replace(&mut self.view, view);
         if versions(&last) != versions(&self.view) {
             self.since = now;
             self.earlier.push((last, now));
         }
-        if self.earlier.len() > EARLIER_MAX {
+        if self.earlier.len() > PAST_TOPOLOGIES_MAX {
             self.earlier.remove(0);
             self.began = Some(now);
         }
@@ -224,7 +225,7 @@ mod tests {
         let (key, owner) = (key_of([2, 1]), NodeId(2));
         let mut placement = Placement::new(view(&[1, 2, 3]), 2, MonoMs(0));
         assert_eq!(placement.source(owner, key, ReadPreference::Local), owner);
-        placement.update(view(&[1, 2, 3]), MonoMs(WARM_MS));
+        placement.update(view(&[1, 2, 3]), MonoMs(REPLICA_WARM_UP_MS));
         assert_eq!(placement.source(owner, key, ReadPreference::Local), ME);
         assert_eq!(placement.source(owner, key, ReadPreference::Owner), owner);
         assert_eq!(placement.source(owner, key_of([2, 3]), ReadPreference::Local), owner);
@@ -234,11 +235,11 @@ mod tests {
     fn a_change_of_the_ring_makes_only_the_new_replicas_cold() {
         let (kept, gained) = (key_of([3, 1]), key_of([2, 3]));
         let mut placement = Placement::new(view(&[1, 2, 3]), 2, MonoMs(0));
-        placement.update(view(&[1, 2]), MonoMs(WARM_MS));
+        placement.update(view(&[1, 2]), MonoMs(REPLICA_WARM_UP_MS));
         assert!(placement.is_warm_here(kept) && !placement.is_warm_here(gained));
-        placement.update(view(&[1, 2]), MonoMs(2 * WARM_MS));
+        placement.update(view(&[1, 2]), MonoMs(2 * REPLICA_WARM_UP_MS));
         assert!(placement.is_warm_here(gained));
-        placement.update(view(&[1, 2, 3]), MonoMs(3 * WARM_MS));
+        placement.update(view(&[1, 2, 3]), MonoMs(3 * REPLICA_WARM_UP_MS));
         assert!(placement.is_cold(NodeId(3), kept) && placement.is_warm_here(kept));
         assert_eq!(placement.backups(NodeId(3), &[kept]), Some([(ME, vec![kept])].into()));
     }

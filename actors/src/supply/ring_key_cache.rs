@@ -34,7 +34,7 @@ const MARGIN_E7: i32 = 5_000;
 /// always called.
 const LAT_MAX_E7: u32 = 700_000_000;
 /// Stored in place of a key if the tile lies in several keys.
-const SEVERAL: u64 = 1;
+const SPANS_SEVERAL_KEYS: u64 = 1;
 
 /// The entries of one set, aligned to a cache line of the processor.
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl RingKeyCache {
         if lat_e7.unsigned_abs() <= LAT_MAX_E7 {
             for bits in TILE_BITS {
                 let key = self.tile(view, bits, lat_e7 >> bits, lng_e7 >> bits);
-                if key != SEVERAL {
+                if key != SPANS_SEVERAL_KEYS {
                     return key;
                 }
             }
@@ -105,9 +105,9 @@ impl RingKeyCache {
     }
 }
 
-/// Returns the key that contains a tile and its margin, or [`SEVERAL`]. A corner of an r8 cell has
-/// 100 degrees or more. So a corner that reaches into the tile is 130 m wide at the outer edge of
-/// the margin. The sample points there are at most 101 m apart.
+/// Returns the key that contains a tile and its margin, or [`SPANS_SEVERAL_KEYS`]. A corner of an
+/// r8 cell has 100 degrees or more. So a corner that reaches into the tile is 130 m wide at the
+/// outer edge of the margin. The sample points there are at most 101 m apart.
 fn survey(view: &View, bits: u32, south_e7: i32, west_e7: i32) -> u64 {
     // A degree of longitude is shorter than one of latitude, so the margin has more degrees there.
     let shrinks = (f64::from(south_e7.unsigned_abs().max(1)) / 1e7 + 0.01).to_radians().cos();
@@ -124,14 +124,14 @@ fn survey(view: &View, bits: u32, south_e7: i32, west_e7: i32) -> u64 {
             let lat = south_e7 - MARGIN_E7 + north;
             let lng = west_e7.saturating_sub(margin_east).saturating_add(east);
             // A margin that crosses the antimeridian can't be sampled.
-            let Ok(point) = Point::from_e7(lat, lng) else { return SEVERAL };
+            let Ok(point) = Point::from_e7(lat, lng) else { return SPANS_SEVERAL_KEYS };
             let here = view.ring_key(cell_of(point));
             if *key.get_or_insert(here) != here {
-                return SEVERAL;
+                return SPANS_SEVERAL_KEYS;
             }
         }
     }
-    key.unwrap_or(SEVERAL)
+    key.unwrap_or(SPANS_SEVERAL_KEYS)
 }
 
 /// Spreads the bits of a tile's number. Different numbers give different results (the finisher of
@@ -216,8 +216,9 @@ mod tests {
                         requested += 1;
                         let bits = TILE_BITS[1];
                         let corner = |e7: i32| e7 >> bits << bits;
-                        several +=
-                            i32::from(survey(&view, bits, corner(south), corner(west)) == SEVERAL);
+                        several += i32::from(
+                            survey(&view, bits, corner(south), corner(west)) == SPANS_SEVERAL_KEYS,
+                        );
                     }
                 }
                 assert!(

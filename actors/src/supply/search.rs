@@ -10,7 +10,7 @@ use super::replicas::{ReadPreference, Topology};
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
-use crate::stages::{Part, outcome};
+use crate::stages::{DispatchPart, outcome};
 use domain::geo::SEARCH_RADIUS_MAX_M;
 use domain::matching::dispatch::Prospect;
 use domain::matching::hedge::Hedge;
@@ -253,7 +253,12 @@ impl Searcher {
                 let response = self.query_owner(request).await;
                 if let Some(Demand { booking, age_ms, .. }) = post {
                     let outcome = response.as_ref().map_or("NO_ANSWER", outcome);
-                    self.env.stage_ended(booking, Part::Owner { age_ms, node }, began_us, outcome);
+                    self.env.stage_ended(
+                        booking,
+                        DispatchPart::Owner { age_ms, node },
+                        began_us,
+                        outcome,
+                    );
                 }
                 (node, ring_keys, response)
             }

@@ -72,7 +72,7 @@ impl SurgeUpdater {
         let last = match self.store.surge_tables(GetSurgeTables { city, before, max: 1 }).await {
             Ok(tables) => tables.into_iter().next(),
             Err(refusal) => {
-                debug!(city = city.0, %refusal, "failed to read a surge table");
+                debug!(city = city.0, error = %refusal, "failed to read a surge table");
                 return false;
             }
         };
@@ -85,7 +85,7 @@ impl SurgeUpdater {
         match self.store.commit(None, Command::SetSurge { surge_table }).await {
             Ok(_) => true,
             Err(refusal) => {
-                debug!(city = city.0, %refusal, "failed to commit a surge table");
+                debug!(city = city.0, error = %refusal, "failed to commit a surge table");
                 false
             }
         }
@@ -122,7 +122,10 @@ impl SurgeUpdater {
             match response {
                 Ok(counts) => counts.iter().for_each(|count| census.add(count)),
                 Err(refusal) => {
-                    debug!(city = city.0, %node, %refusal, "failed to fetch surge counts from a node");
+                    debug!(
+                        city = city.0, %node, error = %refusal,
+                        "failed to fetch surge counts from a node"
+                    );
                     unresponsive.insert(node);
                 }
             }

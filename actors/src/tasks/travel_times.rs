@@ -61,7 +61,10 @@ impl TravelTimeSync {
             let command = Box::new(Command::LearnTravelTimes { id, samples });
             let request = Submit { command, idempotency: None };
             if let Err(refusal) = self.peers.request(request).await {
-                debug!(city = id.city.0, %refusal, "failed to store samples of travel times");
+                debug!(
+                    city = id.city.0, error = %refusal,
+                    "failed to store samples of travel times"
+                );
             }
         }
     }

@@ -111,7 +111,7 @@ impl Actor for TripActor {
                     ctx.stop_when_drained();
                 }
                 Err(refusal) => {
-                    warn!(trip = %self.id, %refusal, "failed to recover a trip, retrying");
+                    warn!(trip = %self.id, error = %refusal, "failed to recover a trip, retrying");
                     ctx.send_after(RETRY_DELAY, Message::Recover);
                 }
             },

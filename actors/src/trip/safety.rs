@@ -136,7 +136,7 @@ impl Trips {
                 self.env.counters.safety_alarms.add(1);
             }
             Err(refusal) => {
-                debug!(trip = %id, %refusal, "failed to raise safety incident, retrying")
+                debug!(trip = %id, error = %refusal, "failed to raise safety incident, retrying")
             }
         }
     }

@@ -64,7 +64,7 @@ pub enum Start {
 
 /// A sink that gets events.
 #[derive(Clone)]
-pub struct Target {
+pub struct ConfiguredSink {
     /// The name. The cursors are stored under it.
     pub name: String,
     /// The topics. Empty for all but those of [`OPT_IN_TOPICS`].
@@ -76,13 +76,13 @@ pub struct Target {
     pub sink: Arc<dyn Sink>,
 }
 
-impl fmt::Debug for Target {
+impl fmt::Debug for ConfiguredSink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Target").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("ConfiguredSink").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
-impl Target {
+impl ConfiguredSink {
     /// Returns true if the sink gets messages of a topic.
     pub fn wants(&self, topic: &str) -> bool {
         self.topics.is_empty() && !OPT_IN_TOPICS.contains(&topic) || self.topics.contains(topic)

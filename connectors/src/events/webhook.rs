@@ -1,7 +1,7 @@
 //! Webhooks: one POST for each message, signed as Standard Webhooks describes.
 
 use super::{Sink, SinkError, failed};
-use crate::http_client::{Caller, Response, Verdict, builder};
+use crate::http_client::{Response, ResponseClass, ServiceClient, builder};
 use crate::secret::Secret;
 use api::Event;
 use base64::Engine as _;
@@ -28,7 +28,7 @@ const REJECTION_STATUSES: [u16; 3] = [400, 413, 422];
 /// A receiver of webhooks.
 pub struct Webhook {
     client: Client,
-    caller: Caller,
+    caller: ServiceClient,
     url: Url,
     /// The keys. Two are in use while one replaces the other.
     keys: Vec<Vec<u8>>,
@@ -43,7 +43,7 @@ pub fn key(secret: &Secret) -> Option<Vec<u8>> {
 
 impl Webhook {
     pub fn new(url: Url, keys: Vec<Vec<u8>>, clock: Arc<dyn Clock>) -> reqwest::Result<Self> {
-        let caller = Caller::new(BODY_MAX, RETRY_AFTER_MAX);
+        let caller = ServiceClient::new(BODY_MAX, RETRY_AFTER_MAX);
         Ok(Self { client: builder(&url, REQUEST_TIMEOUT).build()?, caller, url, keys, clock })
     }
 
@@ -91,9 +91,9 @@ fn classify(response: &Response) -> Result<(), SinkError> {
     let is_own =
         |it: &Response| it.status < 300 || !it.is_html && REJECTION_STATUSES.contains(&it.status);
     match response.verdict(is_own) {
-        Verdict::Success => Ok(()),
-        Verdict::Refused => Err(SinkError::Rejected(response.status)),
-        Verdict::NotExecuted | Verdict::Unknown => {
+        ResponseClass::Success => Ok(()),
+        ResponseClass::Refused => Err(SinkError::Rejected(response.status)),
+        ResponseClass::NotExecuted | ResponseClass::Unknown => {
             Err(failed(format!("status {}", response.status)))
         }
     }

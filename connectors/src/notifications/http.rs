@@ -1,7 +1,7 @@
 //! What the services with an HTTP API have in common.
 
 use super::{Failed, Notification};
-use crate::http_client::{self, Caller, IsServiceBody, NoResponse, Response, Verdict};
+use crate::http_client::{self, IsServiceBody, NoResponse, Response, ResponseClass, ServiceClient};
 use proto::WallMs;
 use reqwest::{Client, ClientBuilder, Url};
 use serde_json::{Value, json};
@@ -29,8 +29,8 @@ pub(super) fn client(
 }
 
 /// Returns a caller for a service whose `Retry-After` is about one device, and pauses no others.
-pub(super) fn caller() -> Caller {
-    Caller::new(RESPONSE_MAX, Duration::ZERO)
+pub(super) fn caller() -> ServiceClient {
+    ServiceClient::new(RESPONSE_MAX, Duration::ZERO)
 }
 
 /// Returns why a service has not delivered a notification. `code` is its reason, without data of
@@ -39,19 +39,19 @@ pub fn failure(response: &Response, code: &str) -> Failed {
     let why = format!("status {} {code}", response.status).trim_end().to_owned();
     let is_own: IsServiceBody = if code.is_empty() { |_| false } else { |_| true };
     match response.verdict(is_own) {
-        Verdict::Refused => Failed::Refused(why),
+        ResponseClass::Refused => Failed::Refused(why),
         // A notification is repeated within seconds, which would be too early.
-        Verdict::NotExecuted if response.retry_after > Some(RETRY_AFTER_MAX) => {
+        ResponseClass::NotExecuted if response.retry_after > Some(RETRY_AFTER_MAX) => {
             Failed::NoResponse(why)
         }
-        Verdict::NotExecuted => Failed::NotSent(why),
-        Verdict::Success | Verdict::Unknown => Failed::NoResponse(why),
+        ResponseClass::NotExecuted => Failed::NotSent(why),
+        ResponseClass::Success | ResponseClass::Unknown => Failed::NoResponse(why),
     }
 }
 
 /// Returns true if a service has taken a notification.
 pub fn is_accepted(response: &Response) -> bool {
-    response.verdict(|_| false) == Verdict::Success
+    response.verdict(|_| false) == ResponseClass::Success
 }
 
 impl From<NoResponse> for Failed {

@@ -16,14 +16,14 @@ const NO_COUNTRY: &str = "001";
 
 /// A phone number in its international form. It has no `Debug`, so that it enters no log.
 #[derive(Clone, PartialEq, Eq)]
-pub struct International {
+pub struct InternationalNumber {
     /// The country calling code, such as 351.
     pub code: u16,
     /// The digits after it.
     national: String,
 }
 
-impl fmt::Display for International {
+impl fmt::Display for InternationalNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "+{}{}", self.code, self.national)
     }
@@ -31,7 +31,7 @@ impl fmt::Display for International {
 
 /// How well a reading fits the plans of its country, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Fit {
+enum NumberingPlanMatch {
     None,
     /// It has the length of a number there. The range may be newer than the plans.
     Length,
@@ -49,7 +49,7 @@ pub fn is_calling_code(code: u16) -> bool {
     !plans(code).is_empty()
 }
 
-impl International {
+impl InternationalNumber {
     /// Reads a number. `home` is the calling code of numbers that have none. `None` if the text is
     /// no phone number, or needs a home that is not known.
     pub fn parse(text: &str, home: Option<u16>) -> Option<Self> {
@@ -72,7 +72,7 @@ impl International {
         // Of equally good readings, the first one wins.
         let best = readings.into_iter().rev().max_by_key(Self::fit);
         let as_written = || abroad.filter(|it| (8..=15).contains(&it.len())).and_then(Self::split);
-        best.filter(|number| number.fit() > Fit::None).or_else(as_written)
+        best.filter(|number| number.fit() > NumberingPlanMatch::None).or_else(as_written)
     }
 
     /// Splits digits after their calling code. No code is the beginning of another.
@@ -113,21 +113,21 @@ impl International {
         kind.is_some_and(|kind| self.has_length(kind) && kind.is_match(&self.national))
     }
 
-    fn fit(&self) -> Fit {
+    fn fit(&self) -> NumberingPlanMatch {
         let fit = |plan: &Metadata| {
             let kinds = plan.descriptors();
             let mut usual = kinds.mobile().into_iter().chain(kinds.fixed_line());
             if self.is(kinds.mobile()) {
-                Fit::Mobile
+                NumberingPlanMatch::Mobile
             } else if self.is(kinds.fixed_line()) {
-                Fit::FixedLine
+                NumberingPlanMatch::FixedLine
             } else if usual.any(|kind| self.has_length(kind)) {
-                Fit::Length
+                NumberingPlanMatch::Length
             } else {
-                Fit::None
+                NumberingPlanMatch::None
             }
         };
-        plans(self.code).into_iter().map(fit).max().unwrap_or(Fit::None)
+        plans(self.code).into_iter().map(fit).max().unwrap_or(NumberingPlanMatch::None)
     }
 
     /// Returns true if the number belongs to a satellite or international network, such as +882.
@@ -139,7 +139,7 @@ impl International {
     /// Returns true if it is a premium-rate number.
     pub fn is_premium(&self) -> bool {
         let is_premium = |plan: &&Metadata| self.is(plan.descriptors().premium_rate());
-        self.fit() < Fit::FixedLine && plans(self.code).iter().any(is_premium)
+        self.fit() < NumberingPlanMatch::FixedLine && plans(self.code).iter().any(is_premium)
     }
 }
 
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str, home: Option<u16>) -> Option<String> {
-        International::parse(text, home).map(|number| number.to_string())
+        InternationalNumber::parse(text, home).map(|number| number.to_string())
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn numbers_that_earn_their_owner_money_are_known() {
-        let number = |text| International::parse(text, None).unwrap();
+        let number = |text| InternationalNumber::parse(text, None).unwrap();
         assert!(
             number("+882 34 1234567").has_no_country() && number("+1 900 234 5678").is_premium()
         );

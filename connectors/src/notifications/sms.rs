@@ -7,9 +7,9 @@
 use super::inbound::{Form, InboundSms};
 use super::settings::{SmsBookings, SmsSettings, address};
 use super::{Budget, Delivered, Failed, Notification, http};
-use crate::http_client::Caller;
+use crate::http_client::ServiceClient;
 use crate::limiter::Limiter;
-use crate::notifications::phone_numbers::{International, is_calling_code};
+use crate::notifications::phone_numbers::{InternationalNumber, is_calling_code};
 use crate::secret::Secret;
 use governor::Quota;
 use proto::record::Phone;
@@ -37,7 +37,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Sms {
     url: Url,
     client: Client,
-    caller: Caller,
+    caller: ServiceClient,
     account: String,
     auth_token: Secret,
     from: String,
@@ -71,7 +71,7 @@ impl Sms {
             bookings: bookings.transpose()?,
             client: http::client(&url, |client| client)?,
             url,
-            caller: Caller::new(http::RESPONSE_MAX, RETRY_AFTER_MAX),
+            caller: ServiceClient::new(http::RESPONSE_MAX, RETRY_AFTER_MAX),
             account,
             auth_token: Secret::new(auth_token),
             from,
@@ -88,8 +88,8 @@ impl Sms {
     }
 
     /// Returns the number to send to, and counts the SMS. The error says why none is sent.
-    fn admit(&self, phone: &Phone, budget: Budget) -> Result<International, String> {
-        let to = International::parse(&phone.0, self.default_calling_code);
+    fn admit(&self, phone: &Phone, budget: Budget) -> Result<InternationalNumber, String> {
+        let to = InternationalNumber::parse(&phone.0, self.default_calling_code);
         let to = to.ok_or("the number is not valid, or has no country code")?;
         let is_allowed = match &self.countries {
             Some(countries) => countries.contains(&to.code),

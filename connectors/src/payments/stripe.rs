@@ -15,7 +15,7 @@
 
 use super::seconds;
 use super::settings::Settings;
-use crate::http_client::{self, Caller, NoResponse, Response, Verdict};
+use crate::http_client::{self, NoResponse, Response, ResponseClass, ServiceClient};
 use domain::payments::provider::{
     Checkout, Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup,
     StatementKind, StatementLine, StatementPage, StatementQuery,
@@ -53,7 +53,7 @@ const CURRENCIES_IN_HUNDREDTHS: [&str; 2] = ["ISK", "UGX"];
 pub(super) struct Stripe {
     pub(super) settings: Settings,
     client: Client,
-    caller: Caller,
+    caller: ServiceClient,
 }
 
 /// Why a request failed.
@@ -208,13 +208,17 @@ pub fn classify(response: &Response) -> Result<(), ProviderError> {
     let reason: String = reason.chars().take(REASON_MAX).collect();
     let why = format!("status {}: {reason}", response.status);
     Err(match (response.verdict(is_stripe_error), response.status) {
-        (Verdict::Success, _) => return Ok(()),
-        (Verdict::NotExecuted, _) => ProviderError::Limited(why),
-        (Verdict::Refused | Verdict::Unknown, 401 | 403) => ProviderError::Unavailable(why),
-        (Verdict::Refused, _) if error["code"] == "amount_too_small" => ProviderError::TooSmall,
-        (Verdict::Refused, _) => ProviderError::Refused(why),
-        (Verdict::Unknown, 500..) if is_stripe_error(response) => ProviderError::Failed(why),
-        (Verdict::Unknown, _) => ProviderError::Lost(why),
+        (ResponseClass::Success, _) => return Ok(()),
+        (ResponseClass::NotExecuted, _) => ProviderError::Limited(why),
+        (ResponseClass::Refused | ResponseClass::Unknown, 401 | 403) => {
+            ProviderError::Unavailable(why)
+        }
+        (ResponseClass::Refused, _) if error["code"] == "amount_too_small" => {
+            ProviderError::TooSmall
+        }
+        (ResponseClass::Refused, _) => ProviderError::Refused(why),
+        (ResponseClass::Unknown, 500..) if is_stripe_error(response) => ProviderError::Failed(why),
+        (ResponseClass::Unknown, _) => ProviderError::Lost(why),
     })
 }
 
@@ -275,7 +279,7 @@ impl Stripe {
     /// Creates the client of a service.
     pub(super) fn new(settings: Settings) -> reqwest::Result<Self> {
         let client = http_client::builder(&settings.url, RESPONSE_TIMEOUT).build()?;
-        Ok(Self { settings, client, caller: Caller::new(RESPONSE_MAX, RETRY_AFTER_MAX) })
+        Ok(Self { settings, client, caller: ServiceClient::new(RESPONSE_MAX, RETRY_AFTER_MAX) })
     }
 
     fn at(&self, path: &str) -> String {
@@ -308,7 +312,7 @@ impl Stripe {
         };
         let ErrorResponse { error: body } =
             ErrorResponse::deserialize(&response.json).unwrap_or_default();
-        let is_refused = response.verdict(is_stripe_error) == Verdict::Refused;
+        let is_refused = response.verdict(is_stripe_error) == ResponseClass::Refused;
         let status = StatusCode::from_u16(response.status).ok().filter(|_| is_refused);
         let key_reused = body.kind.as_deref() == Some("idempotency_error");
         Err(StripeError { error, status, intent: body.payment_intent, key_reused })
@@ -362,7 +366,7 @@ impl Stripe {
             tracing::warn!(
                 payment = %new.payment,
                 amount,
-                "found an existing payment intent from another region or from before a restore"
+                "Stripe already has this payment (region failover or restore); reusing it"
             );
         }
         found.map(intent).transpose()

@@ -393,7 +393,9 @@ impl Machine {
     fn archive_expired(&mut self, now: WallMs, max: usize, effects: &mut Effects) {
         for _ in 0..max {
             let Some((at, id)) = self.ended.first().copied() else { break };
-            if self.ended.len() <= history::ENDED_MAX && now.since(at) < history::ARCHIVE_AFTER_MS {
+            if self.ended.len() <= history::ENDED_BOOKINGS_MAX
+                && now.since(at) < history::ARCHIVE_AFTER_MS
+            {
                 break;
             }
             self.ended.pop_first();

@@ -41,7 +41,7 @@ mod trace;
 
 pub use asked::AskedDrivers;
 pub use events::{Effect, Event, Findings, Origin, Prospect, RankedCandidate, Start};
-pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_M, far_radius_m};
+pub use radius::{SEARCH_RADII_M, Step, WHOLE_CITY_M, WIDEST_RADIUS_M, far_radius_m};
 
 use crate::policy::Policy;
 use cost::BookingFactors;

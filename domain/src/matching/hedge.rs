@@ -16,7 +16,7 @@ const REQUESTS_PER_HEDGE: u32 = 20;
 /// Maximum number of hedged requests in a burst.
 const BURST_MAX: u32 = 10;
 /// After this many failures of replicas, less their responses, failed owners use the budget too.
-const TRUST_MAX: u32 = 10;
+const REPLICA_FAILURES_MAX: u32 = 10;
 
 /// The response time of requests, and the budget for second requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct Hedge {
 
 impl Default for Hedge {
     fn default() -> Self {
-        Self { p95_us: INITIAL_DELAY_US, earned: 0, trust: TRUST_MAX }
+        Self { p95_us: INITIAL_DELAY_US, earned: 0, trust: REPLICA_FAILURES_MAX }
     }
 }
 
@@ -73,7 +73,7 @@ impl Hedge {
     /// Counts a request to replicas, and whether they responded.
     pub fn replicas_responded(&mut self, responded: bool) {
         self.trust = match responded {
-            true => (self.trust + 1).min(TRUST_MAX),
+            true => (self.trust + 1).min(REPLICA_FAILURES_MAX),
             false => self.trust.saturating_sub(1),
         };
     }

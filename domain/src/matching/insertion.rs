@@ -65,7 +65,7 @@ impl Limits {
 
 /// The best insertion into one itinerary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fit {
+pub struct BestInsertion {
     pub insertion: Insertion,
     /// The time from now to the pickup, in milliseconds.
     pub wait_ms: u32,
@@ -76,7 +76,7 @@ pub struct Fit {
 /// The times at one stop before the insertion, in milliseconds. They are signed, because estimates need
 /// not obey the triangle inequality.
 #[derive(Debug, Clone, Copy, Default)]
-struct Planned {
+struct PlannedStopTimes {
     /// The arrival, counted from now.
     arrives: i64,
     /// How much later the car may arrive. It is 0 for a stop that is late already.
@@ -97,7 +97,7 @@ pub fn cheapest(
     stops: &[Stop],
     limits: Limits,
     drive_ms: impl Fn(Waypoint, Waypoint) -> u64,
-) -> Option<Fit> {
+) -> Option<BestInsertion> {
     let count = stops.len();
     if count + 2 > STOPS_MAX {
         return None;
@@ -106,7 +106,7 @@ pub fn cheapest(
     let before = |index: usize| index.checked_sub(1).map_or(Waypoint::Car, Waypoint::Stop);
     let stop = signed(limits.stop_ms);
     let direct = drive(Waypoint::Pickup, Waypoint::Dropoff);
-    let mut plan = [Planned::default(); STOPS_MAX];
+    let mut plan = [PlannedStopTimes::default(); STOPS_MAX];
     // When the car leaves the waypoint before each stop, and then the last stop.
     let mut leaves = [signed(leaves_in_ms); STOPS_MAX];
     let mut to_dropoff = [0; STOPS_MAX];
@@ -116,7 +116,8 @@ pub fn cheapest(
         let leg = drive(before(index), here);
         let arrives = leaves[index] + leg;
         let slack = (signed(by.since(now)) - arrives).max(0);
-        plan[index] = Planned { arrives, slack, leg, is_dropoff: *action == Action::Dropoff };
+        plan[index] =
+            PlannedStopTimes { arrives, slack, leg, is_dropoff: *action == Action::Dropoff };
         leaves[index + 1] = arrives + stop;
         to_dropoff[index + 1] = drive(here, Waypoint::Dropoff);
         from_dropoff[index] = drive(Waypoint::Dropoff, here);
@@ -161,7 +162,11 @@ pub fn cheapest(
         }
     }
     let (cost, wait, insertion) = best?;
-    Some(Fit { insertion, wait_ms: wait.try_into().ok()?, cost_ms: cost.try_into().ok()? })
+    Some(BestInsertion {
+        insertion,
+        wait_ms: wait.try_into().ok()?,
+        cost_ms: cost.try_into().ok()?,
+    })
 }
 
 /// Returns the [`cheapest`] insertion of a ride into each of some cars.
@@ -175,7 +180,7 @@ pub fn cheapest_of_each(
     cars: &[Sharing],
     limits: Limits,
     times: impl FnOnce(&[Point], &[(usize, usize)]) -> Vec<u64>,
-) -> Vec<Option<Fit>> {
+) -> Vec<Option<BestInsertion>> {
     const PICKUP: usize = 0;
     const DROPOFF: usize = 1;
     let mut places = vec![pickup, dropoff];
@@ -214,7 +219,7 @@ pub fn cheapest_of_each(
 
 /// Returns the sum of the delays of the drop-offs, if all these stops are `by` milliseconds later.
 /// Returns `None` if one of them cannot wait so long.
-fn delay(stops: &[Planned], by: i64) -> Option<i64> {
+fn delay(stops: &[PlannedStopTimes], by: i64) -> Option<i64> {
     stops.iter().map(|stop| (by <= stop.slack).then_some(by * i64::from(stop.is_dropoff))).sum()
 }
 
@@ -261,7 +266,7 @@ mod tests {
         let drive_ms = |from, to| i64::abs_diff(place(from), place(to)) * 1_000;
         let stops =
             Vec::from_iter(stops.iter().map(|(action, _, by_s)| stop(*action, 1_000 + by_s)));
-        let Fit { insertion, cost_ms, .. } = cheapest(NOW, 0, &stops, USUAL, drive_ms)?;
+        let BestInsertion { insertion, cost_ms, .. } = cheapest(NOW, 0, &stops, USUAL, drive_ms)?;
         Some((insertion.after_pickup, insertion.after_dropoff, cost_ms / 1_000))
     }
 
@@ -352,7 +357,7 @@ mod tests {
             let least = all.filter_map(judged).map(|(cost, _)| cost).min();
             let fit = cheapest(NOW, leaves_in_ms, &stops, USUAL, drive_ms);
             prop_assert_eq!(fit.map(|fit| i64::from(fit.cost_ms)), least);
-            if let Some(Fit { insertion, wait_ms, cost_ms }) = fit {
+            if let Some(BestInsertion { insertion, wait_ms, cost_ms }) = fit {
                 prop_assert_eq!(judged(insertion), Some((cost_ms.into(), wait_ms.into())));
             }
         }

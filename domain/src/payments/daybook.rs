@@ -3,7 +3,7 @@
 
 use crate::payments::accounts::signed;
 use crate::pricing::fare;
-use proto::record::daybook::{Amounts, Filter, Page, Row, RowKind};
+use proto::record::daybook::{Amounts, DaybookRows, Filter, Row, RowKind};
 use proto::record::payments::{Method, Ride};
 use proto::record::pricing::fare::Bill;
 use proto::record::{Booking, BookingState, Trip, TripState};
@@ -91,7 +91,7 @@ pub fn matches(filter: &Filter, Row { ride, kind, .. }: &Row) -> bool {
 ///
 /// A partition that stopped early may have more rows right behind its `next`. So the page ends at the
 /// latest of these positions, and older lines of other partitions are read again for the next page.
-pub fn merge(pages: Vec<Page>, max: usize) -> Page {
+pub fn merge(pages: Vec<DaybookRows>, max: usize) -> DaybookRows {
     let mut next = pages.iter().filter_map(|page| page.next).max();
     let mut lines: Vec<_> = pages.into_iter().flat_map(|page| page.lines).collect();
     lines.retain(|line| next.is_none_or(|end| line.position() >= end));
@@ -100,7 +100,7 @@ pub fn merge(pages: Vec<Page>, max: usize) -> Page {
         lines.truncate(max);
         next = lines.last().map(|line| line.position());
     }
-    Page { lines, next }
+    DaybookRows { lines, next }
 }
 
 /// The sums of some rows of one currency. Amounts are in minor units.
@@ -186,7 +186,7 @@ mod tests {
                 let own = own.filter(|(line, _)| line.position() < before);
                 let read: Vec<_> = own.take(reads[partition]).collect();
                 let next = read.get(reads[partition] - 1).map(|(line, _)| line.position());
-                Page { lines: read.into_iter().filter(|it| it.1).map(|it| it.0).collect(), next }
+                DaybookRows { lines: read.into_iter().filter(|it| it.1).map(|it| it.0).collect(), next }
             };
             let mut found = Vec::new();
             let mut cursor = Some(Position::start_of(WallMs(500)));

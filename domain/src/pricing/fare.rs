@@ -54,7 +54,7 @@ const ODOMETER_SLACK_M: u64 = 500;
 /// A trail with fewer points does not measure the distance.
 const TRAIL_POINTS_MIN: u32 = 2;
 /// A trail measures the distance only if it covers this share of the trip's time, in percent.
-const COVERED_PCT: u64 = 50;
+const TRAIL_COVERAGE_MIN_PCT: u64 = 50;
 /// An upload above this share of the quote, in percent, is not used if the live positions
 /// contradict it. The value is a first guess.
 const UPLOAD_MAX_PCT: u64 = 130;
@@ -271,7 +271,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
     let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
-    let BilledDistance { distance_mm, measure, doubt } = billed_distance(Evidence {
+    let BilledDistance { distance_mm, measure, doubt } = billed_distance(DistanceEvidence {
         quoted_mm,
         estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
         reach_mm,
@@ -435,7 +435,7 @@ pub fn was_driver_late(trip: &Trip, booking: &Booking) -> bool {
 
 /// What is known about the distance of a trip, in millimetres.
 #[derive(Debug, Clone, Copy)]
-struct Evidence {
+struct DistanceEvidence {
     quoted_mm: u64,
     /// The quote, or its part up to the dropoff. It is billed if no trail is usable.
     estimated_mm: u64,
@@ -459,8 +459,8 @@ struct BilledDistance {
 /// it. Both are too short where positions are missing, so the longer one counts. They come from one
 /// phone, so they can contradict each other, but never confirm each other. A trail that is
 /// contradicted or impossible is no evidence, and the estimate takes its place.
-fn billed_distance(evidence: Evidence) -> BilledDistance {
-    let Evidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
+fn billed_distance(evidence: DistanceEvidence) -> BilledDistance {
+    let DistanceEvidence { quoted_mm, estimated_mm, reach_mm, upload_mm, live_mm } = evidence;
     let estimate = |doubt: Option<Doubt>| BilledDistance {
         distance_mm: estimated_mm.min(reach_mm),
         measure: Measure::Quote,
@@ -489,7 +489,7 @@ fn covers(meter: &Meter, trip: &Trip, ended_at: WallMs) -> bool {
     let whole_ms = ended_at.since(started_at);
     let known_ms = meter.anchor.map_or(0, |last| last.recorded_at.since(started_at));
     meter.taken >= TRAIL_POINTS_MIN
-        && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(COVERED_PCT)
+        && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(TRAIL_COVERAGE_MIN_PCT)
 }
 
 /// Returns true if another region has started the ride than the one that ends it. The latter has no

@@ -14,7 +14,7 @@ use proto::record::{Booking, Driver, Key, Offer, Trip};
 use proto::{Point, TripId, WallMs, codec};
 
 /// Maximum number of ended bookings that a partition keeps: about a megabyte with their trips.
-pub const ENDED_MAX: usize = 256;
+pub const ENDED_BOOKINGS_MAX: usize = 256;
 /// How long an ended booking stays in the state, in milliseconds: ten minutes.
 pub const ARCHIVE_AFTER_MS: u64 = 10 * 60 * 1000;
 /// Maximum number of bookings that one command archives. One command ends at most one booking, so

@@ -26,7 +26,7 @@ use proto::rpc::LastPosition;
 use proto::{MonoMs, Point, WallMs};
 
 /// A driver looks for a parking space in this distance.
-const PARKING_M: u32 = 500;
+const PARKING_RADIUS_M: u32 = 500;
 /// Margins for distance and time, which prevent false alarms on short rides.
 const DETOUR_M: u32 = 2_000;
 const LATE_S: u64 = 600;
@@ -79,7 +79,7 @@ fn compare(state: TripState, away_m: u32, takes_s: u64, quote: &Quote) -> Option
     let far_m = quote.distance_m.saturating_add(DETOUR_M);
     let long_s = 2 * u64::from(quote.duration_s) + LATE_S;
     match state {
-        TripState::Arrived => (away_m > PARKING_M).then_some(Sign::NotStarted),
+        TripState::Arrived => (away_m > PARKING_RADIUS_M).then_some(Sign::NotStarted),
         TripState::InProgress if away_m > far_m => Some(Sign::Detour),
         TripState::InProgress => (takes_s > long_s).then_some(Sign::Late),
         TripState::Assigned | TripState::Paused | TripState::Completed | TripState::Cancelled => {
@@ -130,7 +130,8 @@ impl Check {
         wall: WallMs,
         response_ms: u32,
     ) -> Option<Due> {
-        let is_away = |car: &Point| geo::distance_m(*car, trip.destination.point) > PARKING_M;
+        let is_away =
+            |car: &Point| geo::distance_m(*car, trip.destination.point) > PARKING_RADIUS_M;
         if trip.state.is_over() && car.is_some_and(|car| !is_away(&car)) {
             self.question = Question::Over; // The ride has ended as planned.
         }

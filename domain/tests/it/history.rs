@@ -3,7 +3,7 @@
 
 use domain::machine::idempotency::RESPONSES_MAX;
 use domain::machine::{Machine, system};
-use domain::rides::history::{ARCHIVE_AFTER_MS, ENDED_MAX};
+use domain::rides::history::{ARCHIVE_AFTER_MS, ENDED_BOOKINGS_MAX};
 use proto::machine::Class;
 use proto::machine::{Applied, Level, StateMachine};
 use proto::record::command::{
@@ -106,12 +106,12 @@ impl Partition {
 #[test]
 fn the_last_few_bookings_stay_and_the_older_ones_leave_whole() {
     let mut partition = Partition::new();
-    let rides = ENDED_MAX as u64 + 40;
+    let rides = ENDED_BOOKINGS_MAX as u64 + 40;
     for n in 1..=rides {
         partition.ride(n);
     }
     let held = (1..=rides).filter(|n| partition.holds(*n)).count();
-    assert_eq!(held, ENDED_MAX);
+    assert_eq!(held, ENDED_BOOKINGS_MAX);
     for n in 1..=40 {
         assert!(!partition.holds(n));
         let record = |key: Key| partition.archive[&key.to_bytes()].clone();

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{
-    Action, Caller, Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, Fix, Incident, PHONE,
-    Raised, Turn,
+    Action, Caller, Delivery, DeliveryOutcome, DeliverySequence, Entry, EntryKey, EntryKind, Fix,
+    Incident, PHONE, Raised,
 };
 use proto::{DriverId, IncidentId, NodeId, Point, RiderId, WallMs};
 use std::collections::BTreeMap;
@@ -37,7 +37,7 @@ fn kind() -> impl Strategy<Value = EntryKind> {
             node: NodeId(node),
             action: Action::ALL[action],
             recipient: if centre { "city" } else { "" }.to_owned(),
-            turn: Turn { round, number },
+            turn: DeliverySequence { round, number },
             outcome: outcomes[outcome],
             detail: String::new(),
         })

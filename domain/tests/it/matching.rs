@@ -4,7 +4,7 @@
 use domain::geo;
 use domain::matching::claim::{self, Claim, Claims};
 use domain::matching::dispatch::{
-    self, Dispatch, Effect, Event, Findings, Prospect, RankedCandidate, Start, WIDEST_M,
+    self, Dispatch, Effect, Event, Findings, Prospect, RankedCandidate, Start, WIDEST_RADIUS_M,
 };
 use domain::policy::Policy;
 use domain::rides::booking;
@@ -257,7 +257,7 @@ fn points(max: usize) -> impl Strategy<Value = Vec<Point>> {
 fn reaches(policy: &Policy, driver: Point, pickup: Point) -> bool {
     let distance_m = geo::distance_m(driver, pickup);
     let eta_ms = geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
-    distance_m <= WIDEST_M && eta_ms <= u64::from(policy.pickup_cap_ms)
+    distance_m <= WIDEST_RADIUS_M && eta_ms <= u64::from(policy.pickup_cap_ms)
 }
 
 #[test]

@@ -226,7 +226,7 @@ fn bootstrap(
             |(at, status): &Response| Some(format!("seed {at} {}", status.as_ref().err()?));
         reasons.extend(seeds.iter().filter_map(silent));
     }
-    reasons.extend((0..empty.len()).filter_map(|place| disagreement(me, &empty, place)));
+    reasons.extend((0..empty.len()).filter_map(|place| seed_config_mismatch(me, &empty, place)));
     if !empty.is_empty() && !seeds.iter().any(|(_, status)| is_me(me, status)) {
         let reason = "no seed that responds is a member of a cluster, and none of them is this \
                       node, so it waits to join them";
@@ -252,7 +252,11 @@ fn bootstrap(
 }
 
 /// Returns why `me` cannot bootstrap with the seed at this place.
-fn disagreement(me: &EmptyNode, empty: &[(&Address, &EmptyNode)], place: usize) -> Option<String> {
+fn seed_config_mismatch(
+    me: &EmptyNode,
+    empty: &[(&Address, &EmptyNode)],
+    place: usize,
+) -> Option<String> {
     let (at, seed) = empty[place];
     let list = |node: &EmptyNode| node.seeds.iter().cloned().collect::<BTreeSet<Address>>();
     let text =

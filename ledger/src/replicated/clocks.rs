@@ -19,7 +19,7 @@
 //! A wrong time is accepted if a majority starts with it, or keeps it for five minutes.
 
 use parking_lot::{Mutex, MutexGuard};
-use proto::time::{Correction, TOLERANCE_MS};
+use proto::time::{CLOCK_SKEW_TOLERANCE_MS, Correction};
 use proto::units::{Agreement, Clock, Doubt, Reading, Trust};
 use proto::{MonoMs, WallMs};
 use std::cmp::Reverse;
@@ -48,11 +48,12 @@ fn wall(offset: i64, mono: MonoMs) -> WallMs {
 }
 
 fn agree(a: i64, b: i64) -> bool {
-    a.abs_diff(b) <= TOLERANCE_MS
+    a.abs_diff(b) <= CLOCK_SKEW_TOLERANCE_MS
 }
 
 fn around(first: i64, last: i64) -> RangeInclusive<i64> {
-    first.saturating_sub_unsigned(TOLERANCE_MS)..=last.saturating_add_unsigned(TOLERANCE_MS)
+    first.saturating_sub_unsigned(CLOCK_SKEW_TOLERANCE_MS)
+        ..=last.saturating_add_unsigned(CLOCK_SKEW_TOLERANCE_MS)
 }
 
 /// Returns the [`offset`] of a machine's clock. A pause of the process between reading its two clocks would

@@ -134,13 +134,13 @@ pub(crate) enum Change {
 }
 
 /// The nodes that should hold each group, preferred leader first. A pure function of the cluster.
-pub type Plan = BTreeMap<GroupId, Vec<NodeId>>;
+pub type ReplicaPlacement = BTreeMap<GroupId, Vec<NodeId>>;
 
 impl Cluster {
     /// Returns where replicas should be: the first distinct active nodes on the ring, in distinct
     /// zones while there are any. Leaders are spread by count, because the ring alone gives one of
     /// three nodes up to half of them.
-    pub fn plan(&self) -> Plan {
+    pub fn desired_placement(&self) -> ReplicaPlacement {
         let active = || self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
         // A node without a zone counts as a zone of its own. If all such nodes shared one zone, the
         // first nodes with a named zone would each get a replica of every group. No zone name

@@ -37,7 +37,8 @@ const RECOVERY: Recovery = Recovery { at: AT, replaces: CLUSTER };
 const CELL: SplitCell = SplitCell { cell: 0x0862_8308_2fff_ffff, load: 900, limit: 800 };
 const LAYOUT: Layout = Layout { partitions: 64, replicas: 3, tenancy: Tenancy::Single };
 const SEGMENT_ID: SegmentId = SegmentId { track: Track::Records(Class::Ride), number: 7 };
-const SEGMENT: Segment = Segment { bytes: 300, digest: 1 << 60, upto: (400, 1), at: AT };
+const SAMPLE_ARCHIVE_SEGMENT: Segment =
+    Segment { bytes: 300, digest: 1 << 60, upto: (400, 1), at: AT };
 const SYNCED: SyncCount = SyncCount { run: 70_000, writes: 500 };
 const STAMP: Stamp =
     Stamp { sender: SYNCED, sender_began: 450, receiver: SyncCount { run: 9, writes: 20 } };
@@ -106,7 +107,7 @@ fn pieces() -> Vec<Piece> {
         Piece::Value(b"key".into(), b"value".into()),
         Piece::Event(300, 1, AT, b"event".into()),
         Piece::Record(Class::Day, b"key".into(), b"record".into()),
-        Piece::Segment(SEGMENT_ID, SEGMENT),
+        Piece::Segment(SEGMENT_ID, SAMPLE_ARCHIVE_SEGMENT),
     ]
 }
 
@@ -227,7 +228,7 @@ fn snapshots_segments_and_backups_keep_their_bytes() {
         Position::Event((300, 1)),
     ];
     check("ledger/position.hex", each_variant(positions));
-    let parts = vec![object_id().part, images::Part::Segment(SEGMENT_ID, SEGMENT)];
+    let parts = vec![object_id().part, images::Part::Segment(SEGMENT_ID, SAMPLE_ARCHIVE_SEGMENT)];
     check("ledger/backup_part.hex", each_variant(parts));
 }
 
@@ -252,7 +253,7 @@ fn frames_between_ledgers_keep_their_bytes() {
         Body::SetDocument(new_document()),
         Body::IsMember(GROUP),
         Body::GetTime,
-        Body::GetSegment((GROUP, SEGMENT_ID), SEGMENT),
+        Body::GetSegment((GROUP, SEGMENT_ID), SAMPLE_ARCHIVE_SEGMENT),
         Body::Leads(GROUP),
         Body::Hold(77, GROUP),
         Body::Release(GROUP),

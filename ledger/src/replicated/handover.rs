@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// A hand-over that takes longer has failed: the group kept its leader and changed it much later.
 const HANDOVER_TIMEOUT_MS: u64 = 10_000;
 /// Gaps kept until they are read. Enough for 64 groups that are handed over several times each.
-const GAPS_MAX: usize = 1_024;
+const LEADERLESS_GAPS_MAX: usize = 1_024;
 
 /// The hand-overs of one node.
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl HandOvers {
         if gap > HANDOVER_TIMEOUT_MS {
             return None;
         }
-        if inner.gaps.len() == GAPS_MAX {
+        if inner.gaps.len() == LEADERLESS_GAPS_MAX {
             inner.gaps.pop_front();
         }
         inner.gaps.push_back(gap);

@@ -60,7 +60,9 @@ pub use crate::replicated::cluster::splits::{SplitCell, Splits};
 pub use clocks::AgreedClock;
 pub use cluster::documents::{Document, DocumentVersions, NewDocument, StoredVersion};
 pub use cluster::rejected::{ChangeRejected, DOCUMENT_BYTES_MAX};
-pub use cluster::{CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Plan, Recovery};
+pub use cluster::{
+    CLUSTER_GROUP, Cluster, Join, NodeEntry, NodeStatus, Recovery, ReplicaPlacement,
+};
 pub use journal::{Journal, JournalFailed};
 pub use origin::{LastAddresses, Origin, last_addresses};
 pub use redundancy::Redundancy;

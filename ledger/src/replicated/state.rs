@@ -552,7 +552,7 @@ mod tests {
         state.apply(1, &StampedCommand { is_in_doubt: true, ..stamped(1_000, 1, "a=b") });
         let step = Correction { since: WallMs(0), from: WallMs(2_000), to: WallMs(to) };
         state.apply(2, &StampedCommand { step: Some(Box::new(step)), ..stamped(to + 5, 1, "a=b") });
-        assert_eq!(state.lazy().progress.timeline.last_correction, Some(step));
+        assert_eq!(state.without_write_back().progress.timeline.last_correction, Some(step));
         assert_eq!(all_events(&state).len(), 2);
     }
 

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// How many takeovers are remembered.
 const RECENT_TAKEOVERS_MAX: usize = 256;
 /// Gaps kept until they are read.
-const GAPS_MAX: usize = 1_024;
+const LEADERLESS_GAPS_MAX: usize = 1_024;
 /// A leader that was heard later than this after it handed over has stayed, in milliseconds.
 const HANDOVER_GRACE_MS: u64 = 1_000;
 
@@ -110,7 +110,7 @@ impl Takeovers {
         if last.len() == RECENT_TAKEOVERS_MAX {
             last.pop_front();
         }
-        if gaps.len() == GAPS_MAX {
+        if gaps.len() == LEADERLESS_GAPS_MAX {
             gaps.pop_front();
         }
         last.push_back(takeover);
@@ -237,6 +237,6 @@ mod tests {
             (inner.last.len(), first(inner.last.front())),
             (RECENT_TAKEOVERS_MAX, Some(1_744))
         );
-        assert_eq!((inner.gaps.len(), inner.gaps.back()), (GAPS_MAX, Some(&1_999)));
+        assert_eq!((inner.gaps.len(), inner.gaps.back()), (LEADERLESS_GAPS_MAX, Some(&1_999)));
     }
 }

@@ -68,7 +68,7 @@ impl FromStr for PageCursor {
 }
 
 /// A page before its rows are converted.
-struct Page {
+struct RawListPage {
     rows: Vec<ListRow>,
     next_cursor: Option<String>,
     partial: bool,
@@ -79,7 +79,7 @@ async fn page(
     call: &RequestContext,
     wanted: &ListParams,
     of: ListKind,
-) -> Result<Page, Problem> {
+) -> Result<RawListPage, Problem> {
     call.identity().require_staff()?;
     let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
     if !(1..=PAGE_SIZE_MAX).contains(&limit) {
@@ -101,7 +101,7 @@ async fn page(
         from: 0,
         max: limit,
     };
-    let mut page = Page { rows: Vec::new(), next_cursor: None, partial: false };
+    let mut page = RawListPage { rows: Vec::new(), next_cursor: None, partial: false };
     let cursor = |group: GroupId, id: u128| Some(format!("{}.{id}", group.0));
     let began = app.clock.mono();
     for group in partitions.groups().skip_while(|group| *group < begins.group) {
@@ -174,7 +174,7 @@ macro_rules! lists {
             QueryParams(filter): QueryParams<$filter>,
         ) -> Reply {
             let of = $listed(filter.state);
-            let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, of).await?;
+            let RawListPage { rows, next_cursor, partial } = page(&app, &call, &wanted, of).await?;
             Ok(Json($list { $rows: $view(rows), next_cursor, partial }).into_response())
         }
     )*};
@@ -223,7 +223,8 @@ pub(crate) async fn holds(
     call: RequestContext,
     QueryParams(wanted): QueryParams<ListParams>,
 ) -> Reply {
-    let Page { rows, next_cursor, partial } = page(&app, &call, &wanted, ListKind::Holds).await?;
+    let RawListPage { rows, next_cursor, partial } =
+        page(&app, &call, &wanted, ListKind::Holds).await?;
     Ok(Json(HoldList { holds: listed_holds(rows), next_cursor, partial }).into_response())
 }
 
@@ -247,7 +248,7 @@ pub(crate) async fn payments(
     if wanted.city.is_some() {
         return Err(Problem::bad_request("city", "payments have no city; leave it out"));
     }
-    let Page { rows, next_cursor, partial } =
+    let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Payments).await?;
     Ok(Json(PaymentList { payments: listed_payments(rows), next_cursor, partial }).into_response())
 }

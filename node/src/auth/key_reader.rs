@@ -153,7 +153,7 @@ impl KeyReader {
         let directory = self.directory.clone();
         let written = tokio::task::spawn_blocking(move || write(&copy, &directory)).await;
         if let Ok(Err(error)) = written {
-            tracing::warn!(%error, "failed to cache token keys on disk");
+            tracing::warn!(%error, "failed to cache token keys on disk; keeping them in memory");
         }
         self.install(stored, usable);
         Ok(())
@@ -201,14 +201,14 @@ fn restore(directory: &Path, url: &Url) -> Option<StoredKeys> {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => {
-            tracing::warn!(%error, "failed to read cached token keys");
+            tracing::warn!(%error, "failed to read cached token keys; ignoring the cache");
             return None;
         }
     };
     match serde_json::from_slice::<StoredKeys>(&bytes) {
         Ok(stored) => Some(stored).filter(|stored| stored.url == url.as_str()),
         Err(error) => {
-            tracing::warn!(%error, "cached token keys are corrupt");
+            tracing::warn!(%error, "cached token keys are corrupt; ignoring the cache");
             None
         }
     }

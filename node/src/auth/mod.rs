@@ -71,7 +71,7 @@ const TOKEN_LEN_MAX: usize = 4_096;
 /// is cut off.
 const SUBJECT_LEN_MAX: usize = 255;
 /// The greatest difference between clocks, in milliseconds.
-const LEEWAY_MS: u64 = 30_000;
+const CLOCK_SKEW_LEEWAY_MS: u64 = 30_000;
 
 /// How long the expired token of a rider or driver counts in an emergency, in milliseconds.
 const EMERGENCY_GRACE_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
@@ -460,7 +460,7 @@ impl Verifier {
 
     /// Checks whether a verified token is still valid. Long connections call this every few seconds.
     pub(crate) fn revalidate(&self, token: &VerifiedToken) -> Result<(), TokenError> {
-        let is_from_future = token.verified_at > self.clock.latest().plus_ms(LEEWAY_MS);
+        let is_from_future = token.verified_at > self.clock.latest().plus_ms(CLOCK_SKEW_LEEWAY_MS);
         if is_from_future || token.until < self.clock.trusted() {
             return Err(TokenError::Expired);
         }
@@ -538,7 +538,8 @@ impl Verifier {
         {
             return Err(TokenError::OtherIssuer);
         }
-        if registered.nbf.is_some_and(|nbf| numeric_date_to_ms(nbf) > now.0 + LEEWAY_MS) {
+        if registered.nbf.is_some_and(|nbf| numeric_date_to_ms(nbf) > now.0 + CLOCK_SKEW_LEEWAY_MS)
+        {
             return Err(TokenError::NotYetValid);
         }
         let scope = self.scope(rules.tenant(&claims))?;
@@ -556,9 +557,9 @@ impl Verifier {
             | Identity::Staff(_)
             | Identity::AuthDisabled => rules.token_hours_max,
         };
-        let until = WallMs(numeric_date_to_ms(registered.exp)).plus_ms(LEEWAY_MS);
+        let until = WallMs(numeric_date_to_ms(registered.exp)).plus_ms(CLOCK_SKEW_LEEWAY_MS);
         // Twice the tolerance, because the issuer's clock may be ahead.
-        if until.since(now) > u64::from(hours_max) * 3_600_000 + 2 * LEEWAY_MS {
+        if until.since(now) > u64::from(hours_max) * 3_600_000 + 2 * CLOCK_SKEW_LEEWAY_MS {
             return Err(TokenError::LifetimeTooLong(hours_max));
         }
         let subject = rules.subject(&claims);

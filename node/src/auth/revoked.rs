@@ -3,7 +3,9 @@
 //! It maps each holder to two times in milliseconds. Tokens from before the first are refused. At the second,
 //! all of those have expired, and the entry may go. Both only grow, so regions merge their documents by union.
 
-use super::{GATEWAY_HOURS_MAX, Identity, LEEWAY_MS, TokenError, VerifiedToken, Verifier};
+use super::{
+    CLOCK_SKEW_LEEWAY_MS, GATEWAY_HOURS_MAX, Identity, TokenError, VerifiedToken, Verifier,
+};
 use arc_swap::ArcSwap;
 use proto::code::{Code, Refusal};
 use proto::record::logins::Person;
@@ -102,7 +104,7 @@ impl Verifier {
             Some(_) => self.own_rules.token_hours_max,
             None => self.own_rules.token_hours_max.max(GATEWAY_HOURS_MAX),
         };
-        u64::from(hours) * 3_600_000 + 2 * LEEWAY_MS
+        u64::from(hours) * 3_600_000 + 2 * CLOCK_SKEW_LEEWAY_MS
     }
 
     pub(super) fn check_revoked(&self, token: &VerifiedToken) -> Result<(), TokenError> {

@@ -4,7 +4,7 @@ use super::feed::{Feed, mark};
 use super::sender::{ErrorAction, Sender};
 use crate::telemetry::metrics::{Metrics, SinkLabels};
 use arc_swap::ArcSwap;
-use connectors::events::{SinkError, Target};
+use connectors::events::{ConfiguredSink, SinkError};
 use domain::policy::tenants::Tenants;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use parking_lot::Mutex;
@@ -125,7 +125,7 @@ impl Progress {
 pub(crate) struct Delivery {
     pub(crate) deps: DeliveryDeps,
     pub(crate) group: GroupId,
-    pub(crate) target: Target,
+    pub(crate) target: ConfiguredSink,
     pub(crate) limiter: Arc<SinkLimiter>,
     pub(crate) progress: Arc<Progress>,
 }
@@ -223,7 +223,10 @@ impl Delivery {
                     self.count("failed", 1);
                     let event = first.event_id;
                     if limiter.should_log_failure(deps.clock.mono()) {
-                        tracing::warn!(sink = target.name, %event, %error, "failed to deliver events to sink");
+                        tracing::warn!(
+                            sink = target.name, %event, %error,
+                            "failed to deliver events to sink; will retry"
+                        );
                     }
                     match sender.on_failed(&error) {
                         ErrorAction::RetryAfter { ms } => return Some(Duration::from_millis(ms)),

@@ -257,7 +257,7 @@ pub(crate) async fn rewind_sink(
     call.identity().require_staff()?;
     let at = WallMs(sent.value.at_ms);
     let by = call.author();
-    tracing::info!(sink = name, at_ms = at.0, by, "operator is moving event sink cursors");
+    tracing::info!(sink = name, at_ms = at.0, author = by, "operator is moving event sink cursors");
     let of = |slot| RewindSink { slot, sink: name.clone(), at };
     require_all(query_all_partitions(&app, call.context(), of).await?)?;
     sink(State(app), call, Id(name)).await
@@ -282,7 +282,7 @@ pub(crate) async fn forget_sink(
 ) -> Reply {
     call.identity().require_staff()?;
     let by = call.author();
-    tracing::info!(sink = name, by, "operator is deleting event sink cursors");
+    tracing::info!(sink = name, author = by, "operator is deleting event sink cursors");
     let of = |slot| ForgetSink { slot, sink: name.clone() };
     let known = require_all(query_all_partitions(&app, call.context(), of).await?)?;
     match known.contains(&true) {

@@ -27,7 +27,7 @@ pub(crate) fn predecessors(position: Mark) -> BTreeMap<String, Mark> {
 
 /// Messages in a row. Each names itself as its predecessor until a sender knows the right one.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Page {
+pub(crate) struct MessagePage {
     /// The messages. There are fewer than events.
     pub(crate) messages: Vec<Event>,
     /// The position of the last event. `None` at the end of the log.
@@ -59,7 +59,7 @@ impl Feed {
         after: Mark,
         max: usize,
         wants: &TopicFilter<'_>,
-    ) -> Result<Page, Refused> {
+    ) -> Result<MessagePage, Refused> {
         let read = self.partitions.ledger().event_page(group, cursor(after), max).await?;
         let LoggedPage { events, lost_upto } = read;
         let upto = events.last().map(|event| mark(event.cursor));
@@ -70,7 +70,7 @@ impl Feed {
             }
             tokio::task::yield_now().await;
         }
-        Ok(Page { messages, upto, lost_upto: lost_upto.map(mark) })
+        Ok(MessagePage { messages, upto, lost_upto: lost_upto.map(mark) })
     }
 
     fn message(

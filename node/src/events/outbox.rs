@@ -6,7 +6,7 @@ use super::feed::Feed;
 use super::partition::{Partition, ProgressTable};
 use crate::telemetry::metrics::{Metrics, SinkLabel, SinkLabels};
 use arc_swap::ArcSwap;
-use connectors::events::Target;
+use connectors::events::ConfiguredSink;
 use domain::policy::tenants::Tenants;
 use domain::seeded_bugs::SeededBugs;
 use ledger::{Ledger as _, Replicated, Term, restarted};
@@ -119,7 +119,7 @@ impl Outbox {
         &self,
         deps: DeliveryDeps,
         group: GroupId,
-        targets: Vec<(Target, Arc<SinkLimiter>)>,
+        targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
     ) -> impl Future<Output = ()> + use<> {
         let progresses = Arc::clone(&self.progresses);
         restarted("events of a partition", move || {
@@ -167,7 +167,7 @@ fn set_lags(metrics: &Metrics, measured: &mut BTreeSet<String>, lags: BTreeMap<S
 }
 
 /// Adds what the partitions share for each sink.
-fn with_limiters(targets: &Arc<Vec<Target>>) -> Vec<(Target, Arc<SinkLimiter>)> {
+fn with_limiters(targets: &Arc<Vec<ConfiguredSink>>) -> Vec<(ConfiguredSink, Arc<SinkLimiter>)> {
     targets.iter().map(|target| (target.clone(), Arc::default())).collect()
 }
 

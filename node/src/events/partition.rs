@@ -2,7 +2,7 @@
 
 use super::delivery::{Delivery, DeliveryDeps, Progress, SinkLimiter};
 use super::feed::{mark, predecessors};
-use connectors::events::{Start, Target};
+use connectors::events::{ConfiguredSink, Start};
 use domain::machine::system;
 use ledger::{Refused, restarted};
 use parking_lot::Mutex;
@@ -57,7 +57,7 @@ pub(crate) struct Partition {
     deps: DeliveryDeps,
     group: GroupId,
     slot: Slot,
-    targets: Vec<(Target, Arc<SinkLimiter>)>,
+    targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
     progresses: ProgressTable,
     running: BTreeMap<String, RunningDelivery>,
     /// Dropping it stops the deliveries.
@@ -80,7 +80,7 @@ impl Partition {
     pub(crate) fn new(
         deps: DeliveryDeps,
         group: GroupId,
-        targets: Vec<(Target, Arc<SinkLimiter>)>,
+        targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
         progresses: ProgressTable,
     ) -> Self {
         let slot = deps.feed.partitions().first_slot(group);
@@ -125,7 +125,7 @@ impl Partition {
     /// Logs the sinks whose cursors were not created, because the partition has no room for them.
     fn warn_of_missing(&self, stored: &Cursors) {
         let now = self.deps.clock.mono();
-        for (Target { name, .. }, limiter) in &self.targets {
+        for (ConfiguredSink { name, .. }, limiter) in &self.targets {
             if !stored.sinks.contains_key(name) && limiter.should_log_failure(now) {
                 tracing::warn!(
                     sink = name,
@@ -190,7 +190,7 @@ impl Partition {
         }
     }
 
-    fn start(&mut self, target: Target, limiter: Arc<SinkLimiter>, cursor: &SinkCursor) {
+    fn start(&mut self, target: ConfiguredSink, limiter: Arc<SinkLimiter>, cursor: &SinkCursor) {
         let name = target.name.clone();
         let progress = Arc::new(Progress::new(cursor.clone(), Arc::clone(&self.checkpoint_due)));
         let mut progresses = self.progresses.lock();

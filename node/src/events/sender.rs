@@ -1,7 +1,7 @@
 //! Decides what a sink gets next, when its cursor moves, and how long to pause after an error. It
 //! has no clock and no network.
 
-use super::feed::{Page, predecessors};
+use super::feed::{MessagePage, predecessors};
 use api::Event;
 use connectors::events::SinkError;
 use proto::record::events::event::Mark;
@@ -50,7 +50,7 @@ impl Sender {
     }
 
     /// Takes the events that follow the cursor, with the messages that the sink wants.
-    pub(crate) fn read(&mut self, page: Page, wants: impl Fn(&str) -> bool) {
+    pub(crate) fn read(&mut self, page: MessagePage, wants: impl Fn(&str) -> bool) {
         if let Some(lost) = page.lost_upto {
             // Each consumer then notices that messages are missing.
             self.cursor.last = predecessors(lost);
@@ -152,7 +152,7 @@ mod tests {
         (1..=events).map(|index| (at(index), topic(index))).collect()
     }
 
-    fn page(log: &[(Mark, Option<&'static str>)], after: Mark, max: usize) -> Page {
+    fn page(log: &[(Mark, Option<&'static str>)], after: Mark, max: usize) -> MessagePage {
         let next = log.iter().filter(|(position, _)| *position > after).take(max);
         let message = |(position, topic): &(Mark, Option<&'static str>)| {
             let id = position.id(GROUP);
@@ -166,7 +166,7 @@ mod tests {
                 content: BTreeMap::new(),
             })
         };
-        Page {
+        MessagePage {
             messages: next.clone().filter_map(message).collect(),
             upto: next.last().map(|(position, _)| *position),
             lost_upto: None,
@@ -242,7 +242,7 @@ mod tests {
     fn every_consumer_notices_lost_events() {
         let log = log(30);
         let mut sender = Sender::new(cursor(4), 5_000);
-        let page = Page { lost_upto: Some(at(10)), ..page(&log, at(10), 30) };
+        let page = MessagePage { lost_upto: Some(at(10)), ..page(&log, at(10), 30) };
         sender.read(page, |_| true);
         assert_eq!(ids(sender.batch(4)), [(10, 11), (10, 13), (13, 14), (10, 16)]);
     }

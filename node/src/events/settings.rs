@@ -5,7 +5,7 @@ use connectors::events::kafka::{Kafka, Mechanism};
 use connectors::events::nats::{Credentials, Nats, Servers};
 use connectors::events::postgres::{self, Postgres};
 use connectors::events::webhook::{Webhook, key};
-use connectors::events::{MAIL, Sink, Start, Target, tls};
+use connectors::events::{ConfiguredSink, MAIL, Sink, Start, tls};
 use connectors::secret::{Secret, secret_file};
 use proto::record::events::sink::{NAME_MAX, SINKS_MAX};
 use proto::units::Clock;
@@ -74,7 +74,7 @@ pub(crate) struct SinkEntry {
 pub(super) fn check(
     entries: Vec<SinkEntry>,
     clock: &Arc<dyn Clock>,
-) -> Result<Vec<Target>, SinkConfigError> {
+) -> Result<Vec<ConfiguredSink>, SinkConfigError> {
     if entries.len() > SINKS_MAX {
         return Err(SinkConfigError::Count);
     }
@@ -82,7 +82,7 @@ pub(super) fn check(
     let mut all = Vec::new();
     for (number, entry) in (1..).zip(entries) {
         let target = validate_entry(entry, clock);
-        let is_new = |target: Target| match names.insert(target.name.clone()) {
+        let is_new = |target: ConfiguredSink| match names.insert(target.name.clone()) {
             true => Ok(target),
             false => Err("name is used twice".to_owned()),
         };
@@ -94,7 +94,7 @@ pub(super) fn check(
     Ok(all)
 }
 
-fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, String> {
+fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<ConfiguredSink, String> {
     let SinkEntry { name, kind, address, credentials, sasl, topics: wanted, start, tenant } = entry;
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     if !(1..=NAME_MAX).contains(&name.len()) || !name.bytes().all(plain) {
@@ -118,7 +118,7 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Target, St
         StartPosition::Now => Start::Now,
         StartPosition::Oldest => Start::Oldest,
     };
-    Ok(Target { name, topics: wanted, start, tenant, sink })
+    Ok(ConfiguredSink { name, topics: wanted, start, tenant, sink })
 }
 
 fn read_secret(path: &Path) -> Result<Secret, String> {
@@ -234,7 +234,7 @@ mod tests {
     use crate::clock::SystemClock;
     use serde_json::{Value, json};
 
-    fn parsed(entries: &Value) -> Result<Vec<Target>, String> {
+    fn parsed(entries: &Value) -> Result<Vec<ConfiguredSink>, String> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
         let entries = serde_json::from_value(entries.clone()).map_err(|error| error.to_string())?;
         check(entries, &clock).map_err(|error| error.to_string())

@@ -70,7 +70,10 @@ pub(crate) async fn authorize(app: &App, request: &mut Request) -> Result<Identi
         let (method, path) = (request.method(), request.uri().path());
         let tenants = app.documents.current().tenants();
         let tenant = tenants.name(caller.scope);
-        tracing::info!(by, tenant, role = identity.role(), %method, path, trace_id, "audit: change requested by staff");
+        tracing::info!(
+            author = by, tenant, role = identity.role(), %method, path, trace_id,
+            "audit: change requested by staff"
+        );
     }
     tenants::admit(caller.scope, request).await?;
     request.extensions_mut().insert(caller);

@@ -98,7 +98,7 @@ impl ClientListener {
                     return (stream, place, replaced);
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "failed to accept client connection");
+                    tracing::warn!(%error, "failed to accept client connection; will retry");
                     sleep(ACCEPT_BACKOFF).await;
                 }
             }

@@ -78,6 +78,6 @@ fn remaining_stops(trip: &Trip) -> Vec<Point> {
         Stage::Driving | Stage::Paused => None,
         Stage::Over => return Vec::new(),
     };
-    let places = pickup.into_iter().chain(trip.route.those(StopState::Ahead));
+    let places = pickup.into_iter().chain(trip.route.stops_in_state(StopState::Ahead));
     places.chain([trip.dropoff()]).map(|place| place.point).collect()
 }

@@ -18,7 +18,7 @@ use governor::Quota;
 use ipnet::IpNet;
 use proto::code::{Code, Refusal};
 use proto::units::Clock;
-use roads::{Roads, Shape, Tile, ZOOM_MAX};
+use roads::{ClippedFeature, Roads, Tile, ZOOM_MAX};
 use std::net::Ipv4Addr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -165,7 +165,10 @@ pub(crate) async fn tile(
 }
 
 fn view(Tile { side_m, shapes }: Tile<'_>) -> MapTile {
-    let shape =
-        |Shape { kind, name, line }| MapShape { kind: kind.into(), name: name.into(), line };
+    let shape = |ClippedFeature { kind, name, line }| MapShape {
+        kind: kind.into(),
+        name: name.into(),
+        line,
+    };
     MapTile { side_m, shapes: shapes.into_iter().map(shape).collect() }
 }

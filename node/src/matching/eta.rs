@@ -117,12 +117,12 @@ impl Eta for RoadEstimator {
 mod tests {
     use super::*;
     use proto::WallMs;
-    use roads::{Plan, Settings, build};
+    use roads::{BuildInput, Settings, build};
 
     /// Returns the roads of the fictional town of the crate `roads`. The map file has a plan of it.
     fn town() -> RoadEstimator {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../roads/tests/town.osm");
-        let plan = Plan { sources: vec![source.into()], ..Plan::default() };
+        let plan = BuildInput { sources: vec![source.into()], ..BuildInput::default() };
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("town.roads");
         build(&plan, &file, &indicatif::ProgressBar::hidden()).unwrap();

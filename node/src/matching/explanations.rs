@@ -62,7 +62,10 @@ impl ExplanationStore {
         if !waiting.is_empty()
             && let Err(error) = self.index.put(&waiting, self.clock.trusted().0)
         {
-            tracing::warn!(count = waiting.len(), %error, "failed to store dispatch explanations");
+            tracing::warn!(
+                count = waiting.len(), %error,
+                "failed to store dispatch explanations; dropping them"
+            );
         }
     }
 

@@ -4,7 +4,7 @@ use crate::App;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
-use actors::eta::SWITCH;
+use actors::eta::LEARNED_ETA_SWITCH;
 use api::{CellFactor, HourFactor};
 use axum::Json;
 use axum::extract::State;
@@ -51,7 +51,7 @@ pub(crate) async fn travel_times(
     };
     let shown = api::TravelTimes {
         city_id: city,
-        in_use: !app.documents.current().is_off(SWITCH),
+        in_use: !app.documents.current().is_off(LEARNED_ETA_SWITCH),
         by_road: id.by_road,
         factor: table.city_bp.map(factor),
         trips: u32::try_from(table.recent_bp.len()).unwrap_or(u32::MAX),

@@ -11,7 +11,7 @@
 use super::{KILL_SWITCH, Notifier, OutgoingNotification};
 use crate::http::problem;
 use actors::refusal;
-use connectors::events::{MAIL, Sink, SinkError, Start, Target};
+use connectors::events::{ConfiguredSink, MAIL, Sink, SinkError, Start};
 use connectors::notifications::{Service, SmtpError};
 use domain::notifications::{Medium, sources};
 use ledger::{BoxFuture, Cursor, Ledger as _};
@@ -43,8 +43,8 @@ pub(crate) struct Receipts {
 
 impl Receipts {
     /// Returns the sink. It gets the events from its first start on.
-    pub(crate) fn target(notifier: Arc<Notifier>) -> Target {
-        Target {
+    pub(crate) fn target(notifier: Arc<Notifier>) -> ConfiguredSink {
+        ConfiguredSink {
             name: MAIL.to_owned(),
             topics: TOPICS.map(str::to_owned).into(),
             start: Start::Now,

@@ -4,11 +4,11 @@ use proto::RiderId;
 use proto::record::Phone;
 use proto::record::notifications::{Contact, Contacts, DeviceKind, Private};
 
-fn reach() -> Reach {
+fn reach() -> RecipientDetails {
     let private = |text: &str| Private(text.into());
     let device =
         |id, kind| Device { id: private(id), kind, token: private("token"), app: String::new() };
-    Reach {
+    RecipientDetails {
         contacts: Contacts {
             contact: Contact { mail: Some(private("ada@example.com")), emergency: Vec::new() },
             devices: vec![device("new", DeviceKind::Fcm), device("old", DeviceKind::Apns)],

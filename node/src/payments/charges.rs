@@ -143,7 +143,10 @@ pub(crate) async fn refund(
     call.identity().require_staff()?;
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (minor, reason) = validate::refund(sent.value)?;
-    tracing::info!(%payment, minor, reason, by = call.author(), "audit: refund requested by staff");
+    tracing::info!(
+        %payment, amount_minor = minor, reason, author = call.author(),
+        "audit: refund requested by staff"
+    );
     let request = RefundPayment { payment, minor, idempotency };
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
     json_reply(StatusCode::CREATED, app.router.send(request, context).await, views::refund)

@@ -152,8 +152,8 @@ impl Discovery {
                 return;
             }
             tracing::warn!(
-                %at,
-                problem,
+                address = %at,
+                error = problem,
                 "ignoring node of another cluster; check --seeds"
             );
         }

@@ -131,7 +131,10 @@ impl Services {
                 (Ok(stream), Some(inbox)) => inbox.serve(encrypted(stream), from).await,
                 (Ok(stream), None) => serve_calls(encrypted(stream), from, handler).await,
                 (Err(error), _) => {
-                    tracing::warn!(%from, %error, "failed to set up accepted peer connection")
+                    tracing::warn!(
+                        %from, %error,
+                        "failed to set up accepted peer connection; closing it"
+                    )
                 }
             }
         };
@@ -206,7 +209,7 @@ pub async fn listen(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "failed to accept peer connection");
+                tracing::warn!(%error, "failed to accept peer connection; will retry");
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }

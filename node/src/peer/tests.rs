@@ -400,7 +400,7 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
     assert!(nowhere.why.starts_with("RETRY"), "{nowhere}");
     assert_eq!(one.pool.counts(), (2, 2));
 
-    router.services().detach();
+    router.services().stop_serving();
     let late = peers.call(TWO, ledger::Lane::Consensus, frame()).await.unwrap_err();
     assert!(late.why.starts_with("NOT_READY"), "{late}");
 

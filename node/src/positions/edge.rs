@@ -51,7 +51,7 @@ pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>
                 ));
             }
             Err(error) => {
-                tracing::warn!(%error, "failed to accept edge gateway connection");
+                tracing::warn!(%error, "failed to accept edge gateway connection; will retry");
                 sleep(ACCEPT_BACKOFF).await;
             }
         }

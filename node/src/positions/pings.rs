@@ -15,7 +15,7 @@ use crate::telemetry::metrics::Metrics;
 use actors::{CellPings, PingsByCell, Runtime};
 use ledger::TaskMonitor;
 use membership::Membership;
-use outbox::{Outbox, PendingBatch, Role};
+use outbox::{CellRole, Outbox, PendingBatch};
 use parking_lot::Mutex;
 use proto::NodeId;
 pub use proto::record::positions::cell::PingResult;
@@ -91,8 +91,8 @@ impl Ingest {
     }
 
     /// Returns the replicas of a cell on other nodes.
-    fn peers(&self, group: &CellPings) -> impl Iterator<Item = (NodeId, Role)> {
-        let roles = [Role::Owner].into_iter().chain(std::iter::repeat(Role::Copy));
+    fn peers(&self, group: &CellPings) -> impl Iterator<Item = (NodeId, CellRole)> {
+        let roles = [CellRole::Owner].into_iter().chain(std::iter::repeat(CellRole::Copy));
         group.replicas().iter().copied().zip(roles).filter(|(node, _)| *node != self.me)
     }
 
@@ -150,10 +150,10 @@ impl BatchWriter {
         for group in groups.touched() {
             let is_here = group.replicas().contains(&ingest.me);
             for (node, role) in ingest.peers(group) {
-                let awaited = (role == Role::Owner || !is_here).then(|| {
+                let awaited = (role == CellRole::Owner || !is_here).then(|| {
                     let [owners, copies] =
                         forwarded.get_or_insert_with(|| [pings.len(); 2].map(PendingBatch::new));
-                    if role == Role::Owner { &*owners } else { &*copies }
+                    if role == CellRole::Owner { &*owners } else { &*copies }
                 });
                 ingest.outbox(node).add(pings, group.items(), role, awaited);
             }
@@ -196,7 +196,7 @@ mod tests {
         let ping =
             Ping { driver, point, heading_deg: 0, speed_cms: 0, accuracy_m: 0, at: WallMs(1) };
         let [owners, copies] = [1; 2].map(PendingBatch::new);
-        Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], Role::Owner, Some(&owners));
+        Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], CellRole::Owner, Some(&owners));
         for (result, is_done) in [(PingResult::Applied, true), (PingResult::Lost, false)] {
             let mut results = [result];
             assert_eq!(collect(&owners, &copies, &mut results).now_or_never().is_some(), is_done);

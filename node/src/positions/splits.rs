@@ -117,9 +117,12 @@ impl Balancer {
                 }
             }
             Ok(Err(objection)) => {
-                tracing::debug!(%objection, "failed to update table of split H3 cells")
+                tracing::debug!(error = %objection, "H3 cell split or merge rejected")
             }
-            Err(refused) => tracing::debug!(%refused, "failed to update table of split H3 cells"),
+            Err(refused) => tracing::debug!(
+                error = %refused,
+                "failed to commit H3 cell split or merge"
+            ),
         }
     }
 

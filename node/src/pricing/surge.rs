@@ -110,7 +110,10 @@ impl SurgeTables {
         async move {
             let read = router.send(request, context).await.result;
             read.inspect_err(|refusal| {
-                tracing::debug!(city = city.0, %refusal, "failed to read surge pricing table");
+                tracing::debug!(
+                    city = city.0, error = %refusal,
+                    "failed to read surge pricing table"
+                );
             })
         }
     }

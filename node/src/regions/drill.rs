@@ -92,7 +92,10 @@ impl RegionService {
                 DrillAction::Count(round) => self.collect_results(round).await,
             };
             if let Err(refusal) = done {
-                tracing::debug!(%refusal, "failed to store failover drill state; will retry");
+                tracing::debug!(
+                    error = %refusal,
+                    "failed to store failover drill state; will retry"
+                );
             }
         }
     }
@@ -251,7 +254,10 @@ impl RegionService {
             let live = match partitions.ledger().live(group).await {
                 Ok(live) => live,
                 Err(refused) => {
-                    tracing::warn!(%group, %refused, "failover drill skipped partition: failed to read its trips");
+                    tracing::warn!(
+                        %group, error = %refused,
+                        "failover drill skipped partition: failed to read its trips"
+                    );
                     continue;
                 }
             };
@@ -343,7 +349,10 @@ impl RegionService {
             Ok(_) => tracing::info!(%trip, "closed trip that ended in another region"),
             // The next drill tries it again.
             Err(refusal) => {
-                tracing::warn!(%trip, %refusal, "failed to close trip that ended in another region; will retry")
+                tracing::warn!(
+                    %trip, error = %refusal,
+                    "failed to close trip that ended in another region; will retry"
+                )
             }
         }
     }

@@ -89,7 +89,10 @@ impl RegionService {
                 }
             }
             Err(refusal) => {
-                tracing::warn!(%refusal, "failed to store the new region of a city; will retry")
+                tracing::warn!(
+                    error = %refusal,
+                    "failed to store the new region of a city; will retry"
+                )
             }
         }
     }
@@ -108,7 +111,10 @@ impl RegionService {
         match response {
             Ok(true) => tracing::info!(%region, "remote region is reachable"),
             Ok(false) => tracing::warn!(%region, "remote region has a different regions file"),
-            Err(error) => tracing::warn!(%region, %error, "remote region is unreachable"),
+            Err(error) => tracing::warn!(
+                %region, %error,
+                "remote region is unreachable; will retry"
+            ),
         }
     }
 }

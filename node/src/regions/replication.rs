@@ -116,7 +116,10 @@ fn log_transition(
     let fault = fault.map(|fault| fault.to_string());
     match &fault {
         _ if fault == *last => {}
-        Some(error) => tracing::warn!(%region, data = of, error, "cross-region replication failed"),
+        Some(error) => tracing::warn!(
+            %region, data = of, error,
+            "cross-region replication failed; will retry"
+        ),
         None => tracing::info!(%region, data = of, "cross-region replication recovered"),
     }
     *last = fault;

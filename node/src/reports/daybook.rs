@@ -20,7 +20,7 @@ use futures_util::future::try_join_all;
 use jiff::tz::TimeZone;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
-use proto::record::daybook::{Filter, Line, Page, Position};
+use proto::record::daybook::{DaybookRows, Filter, Line, Position};
 use proto::record::payments::Method;
 use proto::record::people::party::Party;
 use proto::record::pricing::fare::Currency;
@@ -185,7 +185,11 @@ fn incomplete_report(refusal: Refusal) -> Problem {
 }
 
 /// Returns the responses of partitions, in the order of the requests.
-async fn read(app: &App, context: Context, requests: &[ReadDaybook]) -> Result<Vec<Page>, Problem> {
+async fn read(
+    app: &App,
+    context: Context,
+    requests: &[ReadDaybook],
+) -> Result<Vec<DaybookRows>, Problem> {
     let mut pages = Vec::new();
     for some in requests.chunks(CONCURRENCY) {
         let reads =
@@ -265,7 +269,7 @@ pub(crate) async fn rows(
         |slot: &Slot| ReadDaybook { before, max, with_details: true, ..report.request(*slot) };
     let requests: Vec<ReadDaybook> = report.slots.iter().map(request).collect();
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
-    let Page { lines, next } = merge(read(&app, context, &requests).await?, limit.into());
+    let DaybookRows { lines, next } = merge(read(&app, context, &requests).await?, limit.into());
     let names = names(&app, context, lines.iter().filter_map(driver).collect()).await?;
     let view = |line: Line| {
         let name = driver(&line).and_then(|driver| names.get(&driver).cloned());
@@ -317,7 +321,7 @@ async fn sums<'a>(
     while !open.is_empty() {
         let some = open.split_off(open.len().saturating_sub(CONCURRENCY));
         let pages = read(app, context, &some).await?;
-        for (request, Page { lines, next }) in some.into_iter().zip(pages) {
+        for (request, DaybookRows { lines, next }) in some.into_iter().zip(pages) {
             for line in &lines {
                 if let Some(group) = GroupKey::of(line, by, &report.days) {
                     sums.entry((group, line.row.ride.currency)).or_default().add(&line.row);

@@ -74,12 +74,12 @@ pub(crate) async fn create(
     version: AppVersion,
     sent: JsonBody<NewBooking>,
 ) -> Reply {
-    book(app, call, version, sent, Source::Api).await
+    book(app, call, version, sent, BookingChannel::Api).await
 }
 
 /// How a booking has reached the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum BookingChannel {
     Api,
     Sms,
 }
@@ -90,7 +90,7 @@ pub(crate) async fn book(
     AdmittedRequest(call): AdmittedRequest,
     version: AppVersion,
     sent: JsonBody<NewBooking>,
-    source: Source,
+    source: BookingChannel,
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
@@ -100,7 +100,7 @@ pub(crate) async fn book(
         sent.value.tip_minor.is_some(),
     )?;
     let mut valid = validate::new_booking(sent.value, || random_delivery_code(&app))?;
-    if source == Source::Sms {
+    if source == BookingChannel::Sms {
         valid.details.desk.get_or_insert_default().by_sms = Some(true);
     }
     app.documents.ready()?;

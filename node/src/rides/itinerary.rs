@@ -109,8 +109,10 @@ fn places(trip: Option<&Trip>, stop: Stop) -> Vec<(StopAction, Place)> {
         (Action::Dropoff, None) => vec![(StopAction::Dropoff, bare())],
         (Action::Pickup, Some(trip)) => vec![(StopAction::Pickup, trip.pickup.clone())],
         (Action::Dropoff, Some(trip)) => {
-            let via =
-                trip.route.those(StopState::Ahead).map(|place| (StopAction::Stop, place.clone()));
+            let via = trip
+                .route
+                .stops_in_state(StopState::Ahead)
+                .map(|place| (StopAction::Stop, place.clone()));
             let last = if trip.is_returned() { StopAction::Return } else { StopAction::Dropoff };
             via.chain([(last, trip.dropoff().clone())]).collect()
         }

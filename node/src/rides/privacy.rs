@@ -17,7 +17,7 @@ const PLACES_VISIBLE_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// The role in which a caller reads data of a ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reader {
+pub(crate) enum ViewerRole {
     /// The rider of this ride.
     Rider,
     /// The driver of this ride.
@@ -26,7 +26,7 @@ pub(crate) enum Reader {
     Office,
 }
 
-impl Reader {
+impl ViewerRole {
     /// Returns the role of the caller. An earlier check admitted the caller.
     pub(crate) fn of(call: &RequestContext, rider: RiderId, driver: Option<DriverId>) -> Self {
         match (call.driver().ok(), call.rider().ok()) {
@@ -48,26 +48,26 @@ fn ended_at(trip: &Trip) -> Option<WallMs> {
 }
 
 /// Checks whether the reader may still see the trail of a trip. A driver may for a day after it.
-pub(crate) fn may_see_trail(reader: Reader, trip: &Trip, now: WallMs) -> Result<(), Refusal> {
+pub(crate) fn may_see_trail(reader: ViewerRole, trip: &Trip, now: WallMs) -> Result<(), Refusal> {
     let past = ended_at(trip).is_some_and(|at| are_places_hidden(at, now));
     match reader {
-        Reader::Driver if past => {
+        ViewerRole::Driver if past => {
             Err(Refusal::new(Code::Forbidden, "a driver sees the trail for a day after the ride"))
         }
-        Reader::Driver | Reader::Rider | Reader::Office => Ok(()),
+        ViewerRole::Driver | ViewerRole::Rider | ViewerRole::Office => Ok(()),
     }
 }
 
 /// Removes what the reader may not see of a trip.
-pub(crate) fn redact_trip(reader: Reader, mut trip: Trip, now: WallMs) -> Trip {
+pub(crate) fn redact_trip(reader: ViewerRole, mut trip: Trip, now: WallMs) -> Trip {
     let Some(ended_at) = ended_at(&trip).filter(|at| now.since(*at) >= PHONE_VISIBLE_MS) else {
         return trip;
     };
     match reader {
-        Reader::Office => {}
-        Reader::Rider => trip.driver_card.phone = None,
-        Reader::Driver if !are_places_hidden(ended_at, now) => hide_phones(&mut trip),
-        Reader::Driver => {
+        ViewerRole::Office => {}
+        ViewerRole::Rider => trip.driver_card.phone = None,
+        ViewerRole::Driver if !are_places_hidden(ended_at, now) => hide_phones(&mut trip),
+        ViewerRole::Driver => {
             hide_phones(&mut trip);
             trip.rider_card.note = None;
             trip.handover.iter_mut().for_each(|handover| hide_recipient(&mut handover.delivery));
@@ -119,7 +119,7 @@ pub(crate) fn redact_booking(
             .map(|(offer, _)| VisibleBooking::Offer(Box::new((offer, booking))))
             .ok_or_else(other);
     }
-    if Reader::of(call, booking.rider, driver) == Reader::Driver
+    if ViewerRole::of(call, booking.rider, driver) == ViewerRole::Driver
         && booking.state.is_over()
         && are_places_hidden(booking.updated_at, now)
     {
@@ -175,9 +175,9 @@ mod tests {
             (seen.rider_card.phone.is_some(), seen.driver_card.phone.is_some())
         };
         for (reader, later) in [
-            (Reader::Rider, (true, false)),
-            (Reader::Driver, (false, true)),
-            (Reader::Office, (true, true)),
+            (ViewerRole::Rider, (true, false)),
+            (ViewerRole::Driver, (false, true)),
+            (ViewerRole::Office, (true, true)),
         ] {
             assert_eq!(numbers(reader, PHONE_VISIBLE_MS), (true, true), "{reader:?}");
             assert_eq!(numbers(reader, 1 + PHONE_VISIBLE_MS), later, "{reader:?}");

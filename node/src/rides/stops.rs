@@ -80,7 +80,8 @@ async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refu
         Some(_) => app.streams.last_position(trip.driver).await,
         None => None,
     };
-    let stops: Vec<Point> = trip.route.those(StopState::Reached).map(|stop| stop.point).collect();
+    let stops: Vec<Point> =
+        trip.route.stops_in_state(StopState::Reached).map(|stop| stop.point).collect();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
     let behind = quotes::estimate_drive(
         app,

@@ -21,7 +21,7 @@ use crate::router::NodeRouter;
 use actors::Runtime;
 use actors::deps::Context;
 use actors::eta::Estimator;
-use actors::locate::Directory;
+use actors::locate::DriverLocator;
 use arc_swap::ArcSwap;
 use booking::BookingStream;
 pub(crate) use booking::{Records, RiderUpdate};
@@ -343,7 +343,7 @@ impl Streams {
         let Some(partitions) = router.partitions() else { return BTreeMap::new() };
         let router = &**router;
         let context = self.context();
-        Directory { partitions, membership, router, context }.locate(drivers).await
+        DriverLocator { partitions, membership, router, context }.locate(drivers).await
     }
 
     async fn request<A: Rpc>(&self, request: A) -> Option<A::Response> {

@@ -12,7 +12,7 @@ use crate::payments::charges;
 use crate::people::eligibility;
 use crate::regions::redirect;
 use crate::rides::itinerary::{self, DriverTrips};
-use crate::rides::privacy::{self, Reader};
+use crate::rides::privacy::{self, ViewerRole};
 use crate::rides::validate::{ValidPositions, recorded};
 use crate::rides::views::{
     self, Approach, trip_for, trip_status, with_approach, with_payment_status,
@@ -112,7 +112,7 @@ pub(crate) async fn trail(
     let before = page.cursor::<u64>()?.map(WallMs);
     let max = page.limit()?.min(TRAIL_PAGE_SIZE_MAX);
     let read = app.router.send(GetTrip { trip }, call.context()).await.and_then(|trip| {
-        let reader = Reader::of(&call, trip.rider, Some(trip.driver));
+        let reader = ViewerRole::of(&call, trip.rider, Some(trip.driver));
         privacy::may_see_trail(reader, &trip, app.clock.wall())?;
         call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
         Ok(trip)
@@ -208,7 +208,7 @@ pub(crate) async fn trip(
 
 /// Removes what the caller may not see of a trip.
 fn redact(app: &App, call: &RequestContext, trip: Trip) -> Trip {
-    let reader = Reader::of(call, trip.rider, Some(trip.driver));
+    let reader = ViewerRole::of(call, trip.rider, Some(trip.driver));
     privacy::redact_trip(reader, trip, app.clock.wall())
 }
 

@@ -83,7 +83,7 @@ impl Services {
     }
 
     /// Refuses all further requests.
-    pub fn detach(&self) {
+    pub fn stop_serving(&self) {
         self.actors.detach();
         self.events.detach();
         self.regions.detach();

@@ -30,7 +30,10 @@ impl Alarms for Sos {
             let (Some(id), _) = self.incidents_of(trip, false) else { return };
             let noted = self.note(id, AUTHOR, "The rider answers that they are safe.").await;
             if let Err(refusal) = noted {
-                tracing::warn!(incident = %id, %refusal, "failed to record that rider is safe");
+                tracing::warn!(
+                    incident = %id, error = %refusal,
+                    "failed to record that rider is safe"
+                );
             }
         })
     }

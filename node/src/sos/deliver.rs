@@ -12,7 +12,7 @@ use domain::sos::incident::escalation::{Due, due, is_responsible, order};
 use domain::sos::incident::{self, State, is_anonymous, lacks_records, state};
 use proto::record::Phone;
 use proto::record::sos::incident::{
-    Action, DETAIL_MAX, Delivery, DeliveryOutcome, EntryKind, Incident, Turn, cut,
+    Action, DETAIL_MAX, Delivery, DeliveryOutcome, DeliverySequence, EntryKind, Incident, cut,
 };
 use proto::{IncidentId, MonoMs, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ const REFUSED_RETRY_DELAY_MS: u64 = 60_000;
 const MESSAGE_TTL_MS: u64 = 3_600_000;
 
 /// A message that this node sends, by incident, action, recipient and turn.
-type DeliveryKey = (IncidentId, Action, String, Turn);
+type DeliveryKey = (IncidentId, Action, String, DeliverySequence);
 
 fn delivery_key(id: IncidentId, due: &Due) -> DeliveryKey {
     (id, due.action, due.recipient.clone(), due.turn)
@@ -145,7 +145,10 @@ fn read_records(sos: &Arc<Sos>, unread: &[IncidentId], now: MonoMs) {
         let sos = Arc::clone(sos);
         tokio::spawn(async move {
             if let Err(refusal) = Arc::clone(&sos).add_records(id).await {
-                tracing::debug!(incident = %id, %refusal, "failed to read emergency caller's records; will retry");
+                tracing::debug!(
+                    incident = %id, error = %refusal,
+                    "failed to read emergency caller's records; will retry"
+                );
             }
             let next_at = sos.clock.mono().plus_ms(RETRY_DELAYS_MS[0]);
             sos.lookups.lock().insert(id, Some(next_at));
@@ -224,7 +227,10 @@ async fn run_action(sos: Arc<Sos>, id: IncidentId, due: Due) {
         let delivery = Delivery { node, action, recipient, turn, outcome, detail };
         let noted = sos.write(id, |_| Ok(vec![EntryKind::Delivery(delivery)])).await;
         if let Err(refusal) = noted {
-            tracing::warn!(incident = %id, %refusal, "failed to record delivery of emergency message; it may be sent again");
+            tracing::warn!(
+                incident = %id, error = %refusal,
+                "failed to record delivery of emergency message; it may be sent again"
+            );
             if let Some(attempt) = sos.attempts.lock().get_mut(&job) {
                 attempt.next_at = Some(sos.clock.mono().plus_ms(RETRY_DELAYS_MS[0]));
             }

@@ -178,7 +178,10 @@ async fn deliver(sos: Weak<Sos>, to: NodeId, mut parcels: mpsc::Receiver<QueuedE
         let entries = SentEntries::new(some.iter().flat_map(|queued| queued.entries.iter()));
         let stored = peers.request(to, StoreEntries { node: to, entries }).await;
         if let Err(refusal) = &stored {
-            tracing::debug!(member = %to, %refusal, "failed to replicate emergency incidents to peer");
+            tracing::debug!(
+                member = %to, error = %refusal,
+                "failed to replicate emergency incidents to peer"
+            );
         }
         some.drain(..).for_each(|queued| (queued.on_synced)(stored.is_ok()));
     }
@@ -190,7 +193,10 @@ async fn run_anti_entropy(sos: Weak<Sos>, with: NodeId) {
         sleep(ANTI_ENTROPY_INTERVAL).await;
         let Some(sos) = sos.upgrade() else { return };
         if let Err(refusal) = fetch(&sos, with).await {
-            tracing::debug!(member = %with, %refusal, "failed to sync emergency incidents with peer");
+            tracing::debug!(
+                member = %with, error = %refusal,
+                "failed to sync emergency incidents with peer"
+            );
         }
     }
 }

@@ -23,7 +23,10 @@ pub(crate) async fn run(sos: Weak<Sos>) {
         let Some(sos) = sos.upgrade() else { return };
         let keep_ms = sos.settings.load().keep_ms;
         if let Err(refusal) = sos.store.archive_expired(keep_ms).await {
-            tracing::debug!(%refusal, "failed to delete expired emergency incidents; will retry");
+            tracing::debug!(
+                error = %refusal,
+                "failed to delete expired emergency incidents; will retry"
+            );
         }
         drop(sos);
         sleep(SWEEP_INTERVAL).await;

@@ -47,7 +47,7 @@ const PAGE_SIZE: usize = 1_000;
 /// Maximum number of bytes of entries in one response to another node.
 const FETCH_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of incidents in the response to a comparison.
-const DIFFERING_MAX: usize = 10_000;
+const DIFFERING_INCIDENTS_MAX: usize = 10_000;
 
 /// Called with true once entries are on disk, or with false if the disk has failed.
 pub(crate) type OnSynced = Box<dyn FnOnce(bool) + Send>;
@@ -366,7 +366,7 @@ impl IncidentStore {
     pub(crate) fn differing(&self, hashes: &[u64]) -> Vec<(IncidentId, u64)> {
         let now = self.clock.wall();
         let table = self.table();
-        let mut all = table.differing(hashes, DIFFERING_MAX);
+        let mut all = table.differing(hashes, DIFFERING_INCIDENTS_MAX);
         // Each node forgets incidents at its own moment. They must not come back meanwhile.
         let stays = |known: &StoredIncident| !retention::is_forgotten(&known.incident, now);
         all.retain(|(id, _)| table.get(*id).is_none_or(stays));

@@ -231,7 +231,9 @@ impl Table {
 mod tests {
     use super::*;
     use domain::sos::incident::escalation::{Recipients, due};
-    use proto::record::sos::incident::{Action, Delivery, DeliveryOutcome, EntryKey, Turn};
+    use proto::record::sos::incident::{
+        Action, Delivery, DeliveryOutcome, DeliverySequence, EntryKey,
+    };
     use proto::{NodeId, WallMs};
 
     fn entry(incident: u128, source: u64, n: u32, kind: EntryKind) -> Entry {
@@ -355,7 +357,7 @@ mod tests {
         assert!(empty.add(&tap, false, MonoMs(0)) && empty.add(&last, false, MonoMs(0)));
         for table in [restarted, empty] {
             assert_eq!(reminder(&table, 59_999), None);
-            assert_eq!(reminder(&table, 60_000), Some(Turn { round: 0, number: 34 }));
+            assert_eq!(reminder(&table, 60_000), Some(DeliverySequence { round: 0, number: 34 }));
         }
     }
 }

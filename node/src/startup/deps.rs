@@ -6,7 +6,7 @@ use crate::clock::MachineClock;
 use crate::net::{Net, Tcp};
 use crate::random::SeededRandom;
 use crate::startup::threads::PriorityThreads;
-use connectors::events::Target;
+use connectors::events::ConfiguredSink;
 use connectors::notifications::Channel;
 use domain::payments::provider::Provider;
 use ledger::replicated::{AgreedClock, Retention};
@@ -33,7 +33,7 @@ pub struct NodeDeps {
     /// Takes the messages of the emergency service. `None` to send them to the configured services.
     pub channel: Option<Arc<dyn Channel>>,
     /// Sinks of events, besides those in the configured file.
-    pub sinks: Vec<Target>,
+    pub sinks: Vec<ConfiguredSink>,
     /// Gets the tasks that end although the node needs them. The node then fails.
     pub monitor: TaskMonitor,
     /// Makes actors panic on purpose. `None` outside tests.

@@ -32,7 +32,7 @@ const LISTENER_NAME: &str = "emergencies";
 /// A file in the data directory that says that the store of incidents has failed while the node ran.
 const FAILURE_MARKER_FILE: &str = "incidents.failed";
 /// The rows that are verified at a time.
-const VERIFY_BATCH_SIZE: usize = 1_000;
+const INTEGRITY_SCAN_BATCH_ROWS: usize = 1_000;
 
 /// The running service.
 pub(super) struct Emergency {
@@ -110,7 +110,10 @@ async fn open_listener(
         Ok(_) | Err(_) => false,
     };
     if is_default && is_taken {
-        tracing::warn!(%at, "emergency port is in use; listening on a random port instead (set --sos)");
+        tracing::warn!(
+            address = %at,
+            "emergency port is in use; listening on a random port instead (set --sos)"
+        );
         return bind(&*net, SocketAddr::new(at.ip(), 0), LISTENER_NAME).await;
     }
     bound
@@ -152,7 +155,7 @@ pub(super) fn verify_at_next_start(data: &Path) {
 /// Reads all rows, which checks their checksums.
 fn verify(store: &DiskStore) -> Result<(), StoreError> {
     let mut after = Vec::new();
-    while let Some((last, _)) = store.scan(&[], &after, VERIFY_BATCH_SIZE)?.pop() {
+    while let Some((last, _)) = store.scan(&[], &after, INTEGRITY_SCAN_BATCH_ROWS)?.pop() {
         after = last;
     }
     Ok(())
@@ -180,7 +183,10 @@ fn open_directory(
             let aside = dir.with_extension(format!("damaged-{generation}"));
             let why: &dyn Error = &error;
             let kept = aside.display();
-            tracing::warn!(error = why, %kept, "emergency incident store is corrupt; moved it aside and starting empty");
+            tracing::warn!(
+                error = why, moved_to = %kept,
+                "emergency incident store is corrupt; moved it aside and starting empty"
+            );
             std::fs::rename(dir, &aside).map_err(|_| start_error(dir)(error))?;
             read()
         }

@@ -40,7 +40,10 @@ pub(super) async fn store(dir: PathBuf, membership: Membership) {
             match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::other).flatten()
             {
                 Ok(()) => stored = last,
-                Err(error) => tracing::warn!(%error, "failed to store peer addresses"),
+                Err(error) => tracing::warn!(
+                    %error,
+                    "failed to store peer addresses; will retry when membership changes"
+                ),
             }
         }
         if views.changed().await.is_err() {

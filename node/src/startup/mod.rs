@@ -138,7 +138,7 @@ impl Node {
         // If the disk hangs, the others must take over all the same. Until this node leaves, it
         // keeps the lead of its partitions, but no longer serves them.
         let _hangs = timeout(SOS_STOP_TIMEOUT, self.emergency.stop()).await;
-        self.parts.router.services().detach();
+        self.parts.router.services().stop_serving();
         self.parts.pool.close();
         self.parts.membership.stop().await;
         if let Some(runtime) = self.parts.runtime.get() {
@@ -151,7 +151,7 @@ impl Node {
 
 impl Drop for Node {
     fn drop(&mut self) {
-        self.parts.router.services().detach();
+        self.parts.router.services().stop_serving();
         self.parts.pool.close();
         if let Some(runtime) = self.parts.runtime.get() {
             runtime.stop();

@@ -13,7 +13,7 @@ use crate::random::SeededRandom;
 use crate::sos::{self, Sos};
 use crate::storage_keys;
 use crate::telemetry::metrics::{Metrics, gauge};
-use connectors::events::Target;
+use connectors::events::ConfiguredSink;
 use connectors::notifications::Channels;
 use connectors::payments::Providers;
 use ledger::StorageKeys;
@@ -61,7 +61,7 @@ impl Reloadable {
         clock: &Arc<dyn Clock>,
         rng: &Arc<SeededRandom>,
         metrics: &Arc<Metrics>,
-        more_sinks: Vec<Target>,
+        more_sinks: Vec<ConfiguredSink>,
     ) -> Result<(Self, sos::settings::Settings), StartError> {
         let open_keys = |sources| {
             Verifier::open(sources, &config.tokens, &config.cluster, Arc::clone(clock))

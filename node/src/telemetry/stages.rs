@@ -6,7 +6,7 @@
 use crate::telemetry::metrics::{Metrics, StageLabels};
 use crate::telemetry::traces::otlp::{KeyValue, Span};
 use crate::telemetry::traces::{Traces, span};
-use actors::stages::{Part, Stage, Stages};
+use actors::stages::{DispatchPart, Stage, Stages};
 use proto::BookingId;
 use proto::slot::frozen_hash;
 use std::sync::Arc;
@@ -48,61 +48,67 @@ impl Stages for DispatchStages {
     }
 }
 
-const fn name(part: Part) -> &'static str {
+const fn name(part: DispatchPart) -> &'static str {
     match part {
-        Part::Dispatch => "dispatch",
-        Part::Create => "create",
-        Part::Search { .. } => "search",
-        Part::Owner { .. } => "search.owner",
-        Part::Cells { .. } => "search.cells",
-        Part::Estimate { .. } => "search.estimate",
-        Part::Claim(_) => "claim",
-        Part::Record(_) => "record",
-        Part::Hold(_) => "hold",
-        Part::Push(_) => "push",
+        DispatchPart::Dispatch => "dispatch",
+        DispatchPart::Create => "create",
+        DispatchPart::Search { .. } => "search",
+        DispatchPart::Owner { .. } => "search.owner",
+        DispatchPart::Cells { .. } => "search.cells",
+        DispatchPart::Estimate { .. } => "search.estimate",
+        DispatchPart::Claim(_) => "claim",
+        DispatchPart::Record(_) => "record",
+        DispatchPart::Hold(_) => "hold",
+        DispatchPart::Push(_) => "push",
     }
 }
 
 /// Returns true for the stages that have a time budget.
-const fn has_histogram(part: Part) -> bool {
+const fn has_histogram(part: DispatchPart) -> bool {
     match part {
-        Part::Create
-        | Part::Search { .. }
-        | Part::Claim(_)
-        | Part::Record(_)
-        | Part::Hold(_)
-        | Part::Push(_) => true,
-        Part::Dispatch | Part::Owner { .. } | Part::Cells { .. } | Part::Estimate { .. } => false,
+        DispatchPart::Create
+        | DispatchPart::Search { .. }
+        | DispatchPart::Claim(_)
+        | DispatchPart::Record(_)
+        | DispatchPart::Hold(_)
+        | DispatchPart::Push(_) => true,
+        DispatchPart::Dispatch
+        | DispatchPart::Owner { .. }
+        | DispatchPart::Cells { .. }
+        | DispatchPart::Estimate { .. } => false,
     }
 }
 
 /// Returns the part that contains this one. `None` for the whole dispatch.
-const fn parent(part: Part) -> Option<Part> {
+const fn parent(part: DispatchPart) -> Option<DispatchPart> {
     match part {
-        Part::Dispatch => None,
-        Part::Owner { age_ms, .. } | Part::Estimate { age_ms } => Some(Part::Search { age_ms }),
-        Part::Cells { age_ms, node } => Some(Part::Owner { age_ms, node }),
-        Part::Create
-        | Part::Search { .. }
-        | Part::Claim(_)
-        | Part::Record(_)
-        | Part::Hold(_)
-        | Part::Push(_) => Some(Part::Dispatch),
+        DispatchPart::Dispatch => None,
+        DispatchPart::Owner { age_ms, .. } | DispatchPart::Estimate { age_ms } => {
+            Some(DispatchPart::Search { age_ms })
+        }
+        DispatchPart::Cells { age_ms, node } => Some(DispatchPart::Owner { age_ms, node }),
+        DispatchPart::Create
+        | DispatchPart::Search { .. }
+        | DispatchPart::Claim(_)
+        | DispatchPart::Record(_)
+        | DispatchPart::Hold(_)
+        | DispatchPart::Push(_) => Some(DispatchPart::Dispatch),
     }
 }
 
 /// Returns the id of a span. `began_us` tells repeated parts apart, such as two claims on a driver.
 /// Other nodes do not know it, so it does not count for parts that contain others.
-fn id(booking: BookingId, part: Part, began_us: u64) -> u64 {
+fn id(booking: BookingId, part: DispatchPart, began_us: u64) -> u64 {
     let (number, target_id) = match part {
-        Part::Dispatch => (0, 0),
-        Part::Search { age_ms } => (age_ms.into(), 0),
-        Part::Owner { age_ms, node } => (age_ms.into(), node.0),
-        Part::Create | Part::Estimate { .. } => (began_us, 0),
-        Part::Cells { node, .. } => (began_us, node.0),
-        Part::Claim(driver) | Part::Record(driver) | Part::Hold(driver) | Part::Push(driver) => {
-            (began_us, driver.to_raw())
-        }
+        DispatchPart::Dispatch => (0, 0),
+        DispatchPart::Search { age_ms } => (age_ms.into(), 0),
+        DispatchPart::Owner { age_ms, node } => (age_ms.into(), node.0),
+        DispatchPart::Create | DispatchPart::Estimate { .. } => (began_us, 0),
+        DispatchPart::Cells { node, .. } => (began_us, node.0),
+        DispatchPart::Claim(driver)
+        | DispatchPart::Record(driver)
+        | DispatchPart::Hold(driver)
+        | DispatchPart::Push(driver) => (began_us, driver.to_raw()),
     };
     let booking = booking.to_raw().to_be_bytes();
     let bytes =
@@ -120,19 +126,22 @@ fn span_of(stage: Stage) -> Span {
     }
     span.attributes.push(KeyValue::text("hansom.outcome", outcome));
     match part {
-        Part::Dispatch => {
+        DispatchPart::Dispatch => {
             span.attributes.push(KeyValue::text("hansom.booking_id", booking.to_string()));
         }
-        Part::Search { age_ms } => {
+        DispatchPart::Search { age_ms } => {
             span.attributes.push(KeyValue::number("hansom.age_ms", age_ms));
         }
-        Part::Owner { node, .. } | Part::Cells { node, .. } => {
+        DispatchPart::Owner { node, .. } | DispatchPart::Cells { node, .. } => {
             span.attributes.push(KeyValue::text("hansom.owner", node.to_string()));
         }
-        Part::Claim(driver) | Part::Record(driver) | Part::Hold(driver) | Part::Push(driver) => {
+        DispatchPart::Claim(driver)
+        | DispatchPart::Record(driver)
+        | DispatchPart::Hold(driver)
+        | DispatchPart::Push(driver) => {
             span.attributes.push(KeyValue::text("hansom.driver_id", driver.to_string()));
         }
-        Part::Create | Part::Estimate { .. } => {}
+        DispatchPart::Create | DispatchPart::Estimate { .. } => {}
     }
     span
 }
@@ -150,17 +159,17 @@ mod tests {
         let node = NodeId(2);
         let driver = DriverId::from_raw(9);
         let parts = [
-            Part::Dispatch,
-            Part::Create,
-            Part::Search { age_ms },
-            Part::Owner { age_ms, node },
-            Part::Cells { age_ms, node },
-            Part::Estimate { age_ms },
-            Part::Claim(driver),
-            Part::Claim(driver),
-            Part::Record(driver),
-            Part::Hold(driver),
-            Part::Push(driver),
+            DispatchPart::Dispatch,
+            DispatchPart::Create,
+            DispatchPart::Search { age_ms },
+            DispatchPart::Owner { age_ms, node },
+            DispatchPart::Cells { age_ms, node },
+            DispatchPart::Estimate { age_ms },
+            DispatchPart::Claim(driver),
+            DispatchPart::Claim(driver),
+            DispatchPart::Record(driver),
+            DispatchPart::Hold(driver),
+            DispatchPart::Push(driver),
         ];
         // Each node has a clock of its own, so no id may depend on the time of another span.
         let spans: Vec<Span> = (1..)
@@ -190,8 +199,8 @@ mod tests {
         let ended = |part| {
             stages.ended(Stage { booking, part, began_us: 0, ended_us: 40_000, outcome: "OK" });
         };
-        ended(Part::Search { age_ms: 1 });
-        ended(Part::Estimate { age_ms: 1 });
+        ended(DispatchPart::Search { age_ms: 1 });
+        ended(DispatchPart::Estimate { age_ms: 1 });
         stages.decided(700);
         let text = metrics.text();
         for line in [

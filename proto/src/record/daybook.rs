@@ -112,7 +112,7 @@ impl Line {
 
 /// Rows of one or several partitions, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Page {
+pub struct DaybookRows {
     pub lines: Vec<Line>,
     /// The last position that was read, if earlier rows may follow. It can be before the last line.
     pub next: Option<Position>,

@@ -89,7 +89,7 @@ pub enum ContactsChange {
 
 /// What a notification needs to know of a party.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Reach {
+pub struct RecipientDetails {
     /// Mail address and devices.
     pub contacts: Contacts,
     /// The phone number.

@@ -8,7 +8,7 @@ mod table;
 pub use responses::{
     Advice, AreaCount, AreaSet, AvailabilityReply, ClaimResponse, CurrentRecords, DrillCounts,
     EventPage, FollowTarget, Followed, FollowedEvent, Following, Found, HoldResponse, LastPosition,
-    Mark, OfferNews, PaymentReply, Push, Session, SinkState, Statement, Turn,
+    Mark, OfferNews, PaymentReply, Push, QueueHead, Session, SinkState, Statement,
 };
 
 pub use table::{Responder, Rpc};
@@ -27,7 +27,7 @@ use crate::record::daybook;
 use crate::record::logins::{Logins, Person};
 use crate::record::matching::explain::Explanation;
 use crate::record::matching::travel_times::{TravelTimes, TravelTimesId};
-use crate::record::notifications::Reach;
+use crate::record::notifications::RecipientDetails;
 use crate::record::payments::{Accounts, DayTotal, PastAdjustment, Refunds};
 use crate::record::people::party::Party;
 use crate::record::people::search::{FoundPeople, SearchText};
@@ -109,7 +109,7 @@ Actors(ActorRequest) {
     GetReach {
         /// The rider or driver.
         party: Party,
-    } -> Reach, |request| Route::Slot(request.party.slot());
+    } -> RecipientDetails, |request| Route::Slot(request.party.slot());
     /// Lists live records of one partition.
     ListRecords {
         /// Which records.
@@ -497,7 +497,7 @@ Actors(ActorRequest) {
         passed_over: Vec<DriverId>,
         /// Maximum number of drivers to return.
         max: u16,
-    } -> Turn, |request| Route::Slot(request.zone.slot());
+    } -> QueueHead, |request| Route::Slot(request.zone.slot());
     /// Reads the queue of a zone.
     GetQueue {
         zone: ZoneId,
@@ -607,7 +607,7 @@ Actors(ActorRequest) {
         max: u16,
         /// Whether to look up the booking, rider and payment of each row.
         with_details: bool,
-    } -> daybook::Page, |request| Route::Slot(request.slot);
+    } -> daybook::DaybookRows, |request| Route::Slot(request.slot);
 
     // Copies of trips on phones.
     /// The actors' part of [`BackUp`], after the checks that concern other regions.

@@ -59,7 +59,7 @@ pub enum HoldResponse {
 
 /// Which drivers are next in the queue of a zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Turn {
+pub enum QueueHead {
     /// These drivers, in order. For a moment, no other booking receives them.
     Next(Vec<Candidate>),
     /// No driver in the queue can serve the booking. Any driver nearby may get it.

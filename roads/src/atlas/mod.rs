@@ -21,7 +21,7 @@ const EXTENT: f64 = 4_096.0;
 /// How far a tile reaches into its neighbours, so that wide lines have no gaps at its border.
 const MARGIN: f64 = 128.0;
 /// How far a simplified line may be from the real one: a quarter of a pixel.
-const TOLERANCE: f64 = 2.0;
+const SIMPLIFICATION_TOLERANCE: f64 = 2.0;
 /// Smaller areas are left to higher zooms.
 const AREA_SIDE_MIN: f64 = 24.0;
 /// The width of the band that maps draw along a coast, in metres.
@@ -36,12 +36,12 @@ const EQUATOR_M: f64 = 40_075_017.0;
 pub struct Tile<'a> {
     /// The length of a side, in metres.
     pub side_m: f64,
-    pub shapes: Vec<Shape<'a>>,
+    pub shapes: Vec<ClippedFeature<'a>>,
 }
 
 /// The part of a feature that is in a tile.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shape<'a> {
+pub struct ClippedFeature<'a> {
     /// What it is, such as `WATER` or `MAIN_STREET`.
     pub kind: &'static str,
     /// May be empty.
@@ -127,7 +127,7 @@ impl Atlas {
                 // A line that is shorter than a unit would look like a point.
                 if line.len() > 2 || kind.form() == Form::Point {
                     numbers += line.len();
-                    shapes.push(Shape { kind: kind.name(), name, line });
+                    shapes.push(ClippedFeature { kind: kind.name(), name, line });
                 }
             }
             if numbers > NUMBERS_MAX {
@@ -175,7 +175,8 @@ fn touching(line: &[Coord], margin: f64) -> Vec<Vec<Coord>> {
 /// Simplifies a line (Ramer, Douglas and Peucker), and returns it in whole units.
 #[expect(clippy::cast_possible_truncation, reason = "the world has 2^28 units at the highest zoom")]
 fn rounded(line: Vec<Coord>) -> Vec<i32> {
-    let line = if line.len() > 2 { LineString(line).simplify(TOLERANCE).0 } else { line };
+    let line =
+        if line.len() > 2 { LineString(line).simplify(SIMPLIFICATION_TOLERANCE).0 } else { line };
     let mut points: Vec<[i32; 2]> =
         line.iter().map(|at| [at.x.round() as i32, at.y.round() as i32]).collect();
     points.dedup();

@@ -9,7 +9,7 @@ use proto::Point;
 use std::collections::BTreeSet;
 
 /// The middle of an area will do if a car can stop within this distance, in metres.
-const WALK_M: u32 = 100;
+const WALK_DISTANCE_MAX_M: u32 = 100;
 /// An airport that is drawn as a point has the terminals within this distance, in metres.
 const TERMINAL_RADIUS_M: f64 = 2_500.0;
 
@@ -25,7 +25,7 @@ pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network:
         let middle = if a == b { a } else { between(a, b, 0.5) };
         let door = line.iter().copied().filter(|at| doors.contains(at)).min_by_key(off_m);
         let entrance = door.or_else(|| {
-            let is_far = a != b && !kind.is_locality() && off_m(&middle) > WALK_M;
+            let is_far = a != b && !kind.is_locality() && off_m(&middle) > WALK_DISTANCE_MAX_M;
             is_far.then(|| line.iter().copied().chain([middle]).min_by_key(off_m))?
         });
         *line = [middle].into_iter().chain(entrance).collect();

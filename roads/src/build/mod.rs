@@ -60,7 +60,7 @@ pub enum BuildError {
 
 /// Input of a build.
 #[derive(Debug, Clone, Default)]
-pub struct Plan {
+pub struct BuildInput {
     /// One OpenStreetMap file, or two tables in any order.
     pub sources: Vec<PathBuf>,
     /// Whether cars drive on the left.
@@ -70,7 +70,10 @@ pub struct Plan {
 }
 
 /// Builds a network. Sets the bar's length, position and message.
-pub(crate) fn network(plan: &Plan, bar: &ProgressBar) -> Result<(Network, Report), BuildError> {
+pub(crate) fn network(
+    plan: &BuildInput,
+    bar: &ProgressBar,
+) -> Result<(Network, Report), BuildError> {
     let mut read = Read::default();
     let name = plan.sources.first().and_then(|path| path.file_name()).unwrap_or_default();
     let source = name.to_string_lossy().into_owned();
@@ -123,7 +126,7 @@ fn ordered(mut network: Network) -> Network {
 }
 
 /// Builds a network and writes it to a file.
-pub fn build(plan: &Plan, to: &Path, bar: &ProgressBar) -> Result<Report, BuildError> {
+pub fn build(plan: &BuildInput, to: &Path, bar: &ProgressBar) -> Result<Report, BuildError> {
     let (network, mut report) = self::network(plan, bar)?;
     bar.set_message("writing");
     report.file_bytes = file::save(&network, to)?;

@@ -6,7 +6,7 @@
 //! `via` to `to`.
 
 use super::grid::Grid;
-use super::rules::{Rule, Turn, Via};
+use super::rules::{Rule, TurnDirection, Via};
 use super::survey::Survey;
 use crate::geometry::{bearing_deg, length_m, number, turn_deg};
 use crate::report::Read;
@@ -101,13 +101,13 @@ fn via_node(
 /// Returns the pairs of edges that a rule means. If a way continues through the junction, several
 /// of its edges fit. Then the direction of the turn decides.
 fn pair(
-    turn: Turn,
+    turn: TurnDirection,
     from: &[u32],
     to: &[u32],
     grid: &Grid,
 ) -> Result<Vec<Sequence>, NoEffectReason> {
     let all = from.iter().flat_map(|f| to.iter().map(move |t| (*f, *t)));
-    if turn == Turn::U {
+    if turn == TurnDirection::U {
         let back: Vec<Sequence> = all
             .clone()
             .filter(|(f, t)| grid.edge(*f).twin == Some(*t))
@@ -121,11 +121,11 @@ fn pair(
         return Ok(vec![vec![*f, *t]]);
     }
     let wanted_deg = match turn {
-        Turn::Left => -90.0,
-        Turn::Right => 90.0,
-        Turn::Straight => 0.0,
-        Turn::U => 180.0,
-        Turn::Any => return Err(NoEffectReason::Ambiguous),
+        TurnDirection::Left => -90.0,
+        TurnDirection::Right => 90.0,
+        TurnDirection::Straight => 0.0,
+        TurnDirection::U => 180.0,
+        TurnDirection::Any => return Err(NoEffectReason::Ambiguous),
     };
     let off = |(f, t): &(u32, u32)| turn_deg(wanted_deg, angle_deg(grid, *f, *t)).abs();
     let nearest = all

@@ -6,7 +6,7 @@ use crate::source::{Member, MemberKind, Tags};
 
 /// The direction of the turn that a rule names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum TurnDirection {
     Left,
     Right,
     Straight,
@@ -29,7 +29,7 @@ pub(crate) enum Via {
 pub(crate) struct Rule {
     /// True if everything else is forbidden (`only_*`), false if this is forbidden (`no_*`).
     pub(crate) only: bool,
-    pub(crate) turn: Turn,
+    pub(crate) turn: TurnDirection,
     pub(crate) from: Vec<i64>,
     pub(crate) via: Via,
     pub(crate) to: Vec<i64>,
@@ -82,11 +82,11 @@ fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rul
         _ => return Err(IgnoreReason::Malformed),
     };
     let turn = match turn {
-        "left_turn" => Turn::Left,
-        "right_turn" => Turn::Right,
-        "straight_on" => Turn::Straight,
-        "u_turn" => Turn::U,
-        "entry" | "exit" => Turn::Any,
+        "left_turn" => TurnDirection::Left,
+        "right_turn" => TurnDirection::Right,
+        "straight_on" => TurnDirection::Straight,
+        "u_turn" => TurnDirection::U,
+        "entry" | "exit" => TurnDirection::Any,
         _ => return Err(IgnoreReason::Malformed),
     };
     let all = |role: &str, kind: MemberKind| -> Vec<i64> {
@@ -128,14 +128,17 @@ mod tests {
     #[test]
     fn a_rule_is_for_us_unless_it_says_otherwise() {
         for (tags, expected) in [
-            (&[("restriction", "no_left_turn")][..], Ok((false, Turn::Left))),
-            (&[("restriction", "only_straight_on")], Ok((true, Turn::Straight))),
+            (&[("restriction", "no_left_turn")][..], Ok((false, TurnDirection::Left))),
+            (&[("restriction", "only_straight_on")], Ok((true, TurnDirection::Straight))),
             (
                 &[("restriction:motorcar", "no_u_turn"), ("restriction", "no_left_turn")],
-                Ok((false, Turn::U)),
+                Ok((false, TurnDirection::U)),
             ),
             (&[("restriction:hgv", "no_left_turn")], Err(IgnoreReason::OtherVehicles)),
-            (&[("restriction", "no_left_turn"), ("except", "psv")], Ok((false, Turn::Left))),
+            (
+                &[("restriction", "no_left_turn"), ("except", "psv")],
+                Ok((false, TurnDirection::Left)),
+            ),
             (
                 &[("restriction", "no_left_turn"), ("except", "psv;motorcar")],
                 Err(IgnoreReason::OtherVehicles),

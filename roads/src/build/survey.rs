@@ -6,7 +6,7 @@ use crate::geometry::number;
 use crate::input::SourceError;
 use crate::report::Read;
 use crate::source::access;
-use crate::source::access::{Drive, NodeFlags, Vehicle};
+use crate::source::access::{CarAccess, NodeFlags, Vehicle};
 use crate::source::{self, Element, Format, Tags};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -22,7 +22,7 @@ pub(crate) struct Way {
     pub(crate) id: i64,
     /// Indexes into [`Survey::nodes`], in the order of the way.
     pub(crate) nodes: Vec<u32>,
-    pub(crate) drive: Drive,
+    pub(crate) drive: CarAccess,
     /// The number of its name in [`Survey::names`], from 1; 0 if it has none.
     pub(crate) name: u32,
 }
@@ -110,7 +110,7 @@ impl Survey {
                 relations.add(id, version, rule(&tags, members, vehicle));
             }
         })?;
-        let mut drawn: Vec<(i64, Vec<i64>, Drive, Option<String>)> = Vec::new();
+        let mut drawn: Vec<(i64, Vec<i64>, CarAccess, Option<String>)> = Vec::new();
         for (id, way) in ways.into_parts() {
             match way {
                 Ok((refs, drive, name)) => drawn.push((id, refs, drive, name)),

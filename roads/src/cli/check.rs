@@ -46,7 +46,8 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         let b = places.draw();
         let from = roads.snap(a)?;
         let to = roads.snap(b)?;
-        let truth = roads.slow(&oracle, Direction::Out, &from, std::slice::from_ref(&to))[0];
+        let truth =
+            roads.times_by_dijkstra(&oracle, Direction::Out, &from, std::slice::from_ref(&to))[0];
         let responses = [
             roads.one_to_many(&from, std::slice::from_ref(&to))[0],
             roads.many_to_one(std::slice::from_ref(&from), &to)[0],

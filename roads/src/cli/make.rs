@@ -1,7 +1,7 @@
 //! `hansom roads build`.
 
 use super::{Failure, bar, print_result};
-use crate::build::{Plan, build};
+use crate::build::{BuildInput, build};
 use proto::units::Clock;
 use std::path::PathBuf;
 
@@ -32,7 +32,7 @@ pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     let began = clock.mono();
     let bar = bar(0, "{elapsed_precise} [{bar:40}] {bytes}/{total_bytes} {msg}");
     let Args { sources, output, left_hand, taxi_lanes, json } = args;
-    let mut report = build(&Plan { sources, left_hand, taxi_lanes }, &output, &bar)?;
+    let mut report = build(&BuildInput { sources, left_hand, taxi_lanes }, &output, &bar)?;
     bar.finish_and_clear();
     report.took_ms = clock.mono().since(began);
     report.peak_kb = peak_kb();

@@ -52,19 +52,19 @@ impl fmt::Debug for Hierarchy {
 #[derive(Debug)]
 pub(crate) struct Times {
     metric: Metric,
-    out: Upward,
-    back: Upward,
+    out: UpwardArcs,
+    back: UpwardArcs,
 }
 
 /// The arcs from each node to higher nodes that a shortest drive can use in one direction. The
 /// target and the cost of an arc are stored together, since a query reads both.
 #[derive(Debug)]
-struct Upward {
+struct UpwardArcs {
     first: Vec<u32>,
     arcs: Vec<(u32, u32)>,
 }
 
-impl Upward {
+impl UpwardArcs {
     fn of(cch: &Cch, weights: &[u32], shortest: &[u32]) -> Self {
         let mut first = vec![0];
         let mut arcs = Vec::new();
@@ -190,8 +190,8 @@ impl Hierarchy {
     pub(crate) fn customize(&self, weights: &[u32]) -> Times {
         let metric = self.cch.customize(weights);
         let (up, down) = perfect::shortest(&self.cch, &metric);
-        let out = Upward::of(&self.cch, &metric.forward, &up);
-        let back = Upward::of(&self.cch, &metric.backward, &down);
+        let out = UpwardArcs::of(&self.cch, &metric.forward, &up);
+        let back = UpwardArcs::of(&self.cch, &metric.backward, &down);
         Times { metric, out, back }
     }
 
@@ -237,7 +237,7 @@ impl Scratch {
     fn run(
         &mut self,
         cch: &Cch,
-        (out, back): (&Upward, &Upward),
+        (out, back): (&UpwardArcs, &UpwardArcs),
         sources: &[(u32, u32)],
         targets: &[u32],
     ) -> Vec<u32> {

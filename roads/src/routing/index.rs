@@ -12,7 +12,7 @@ use rstar::primitives::{GeomWithData, Line};
 
 /// Streets that are at most this much farther away than the nearest one count as equally near, in
 /// metres. A place at a junction is then on all of its streets.
-const TIE_M: f32 = 1.0;
+const SNAP_TIE_DISTANCE_M: f32 = 1.0;
 /// A car is on a street where it cannot stop only within this distance, in metres: half the width of a
 /// motorway, and the error of a phone's position.
 const NO_STOPPING_RADIUS_M: f32 = 25.0;
@@ -138,7 +138,7 @@ impl Index {
                 continue;
             }
             let first_m = *nearest_m.get_or_insert(off_m);
-            if off_m > first_m + TIE_M || streets.len() == STREETS_MAX {
+            if off_m > first_m + SNAP_TIE_DISTANCE_M || streets.len() == STREETS_MAX {
                 break;
             }
             if !streets.contains(&street) {

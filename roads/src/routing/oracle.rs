@@ -10,12 +10,12 @@ use std::collections::BinaryHeap;
 
 /// The turns into each state, for searches backwards: the turn, and the state where it begins.
 #[derive(Debug)]
-pub(crate) struct Backward {
+pub(crate) struct IncomingTurns {
     first: Vec<u32>,
     turns: Vec<(u32, u32)>,
 }
 
-impl Backward {
+impl IncomingTurns {
     pub(crate) fn of(network: &Network) -> Self {
         let mut turns: Vec<(u32, u32, u32)> = Vec::with_capacity(network.head.len());
         for state in 0..network.states() {
@@ -38,7 +38,7 @@ impl Backward {
 /// are settled.
 pub(crate) fn times(
     network: &Network,
-    backward: &Backward,
+    backward: &IncomingTurns,
     weights: &[u32],
     direction: Direction,
     sources: &[(u32, u32)],

@@ -124,7 +124,7 @@ impl Vehicle {
 
 /// How cars use a street.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Drive {
+pub(crate) struct CarAccess {
     /// Speed in the direction of the way, in centimetres per second; 0 if that direction is not
     /// allowed.
     pub(crate) forward_cms: u32,
@@ -138,7 +138,7 @@ pub(crate) struct Drive {
 /// Why cars do not use a way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Closed {
+pub enum ClosureReason {
     /// A path, a track, an area, or a street under construction.
     NotForCars,
     /// A ferry that carries cars.
@@ -198,20 +198,20 @@ fn is_impassable(tags: &Tags<'_>) -> bool {
 }
 
 /// Returns how a vehicle uses a way; `None` if it is not a street.
-pub(crate) fn way(tags: &Tags<'_>, vehicle: Vehicle) -> Option<Result<Drive, Closed>> {
+pub(crate) fn way(tags: &Tags<'_>, vehicle: Vehicle) -> Option<Result<CarAccess, ClosureReason>> {
     if tags.get("route") == Some("ferry") {
-        return Some(Err(Closed::Ferry));
+        return Some(Err(ClosureReason::Ferry));
     }
     Some(street(tags, tags.get("highway")?, vehicle))
 }
 
-fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<Drive, Closed> {
+fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<CarAccess, ClosureReason> {
     let kmh_in = |classes: &[(&str, u16)]| classes.iter().find(|it| it.0 == highway).map(|it| it.1);
     let class_kmh = kmh_in(&CLASSES).or_else(|| kmh_in(&OTHER_CLASSES));
     let class_kmh =
-        class_kmh.filter(|_| tags.get("area") != Some("yes")).ok_or(Closed::NotForCars)?;
+        class_kmh.filter(|_| tags.get("area") != Some("yes")).ok_or(ClosureReason::NotForCars)?;
     let is_for_cars = kmh_in(&CLASSES).is_some() && tags.get("service") != Some("emergency_access");
-    let direction = direction(tags, highway, vehicle).ok_or(Closed::Reversible)?;
+    let direction = direction(tags, highway, vehicle).ok_or(ClosureReason::Reversible)?;
     let side = |side: &str, is_wrong_way: bool| {
         let (mode, value) = permission(tags, vehicle, Some(side)).unwrap_or(("access", "yes"));
         let is_invited = !matches!(mode, "vehicle" | "access")
@@ -236,9 +236,9 @@ fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<Drive, Clo
     let (back, back_cms) = side("backward", matches!(direction, Direction::Ahead));
     let access = ahead.max(back);
     if access == Access::Denied || is_impassable(tags) {
-        return Err(if is_for_cars { Closed::NoAccess } else { Closed::NotForCars });
+        return Err(if is_for_cars { ClosureReason::NoAccess } else { ClosureReason::NotForCars });
     }
-    Ok(Drive {
+    Ok(CarAccess {
         forward_cms: ahead_cms,
         backward_cms: back_cms,
         destination_only: access == Access::DestinationOnly,
@@ -340,7 +340,7 @@ mod tests {
         Tags(text.split_whitespace().filter_map(|pair| pair.split_once('=')).collect())
     }
 
-    fn way(tags: &Tags<'_>) -> Option<Result<Drive, Closed>> {
+    fn way(tags: &Tags<'_>) -> Option<Result<CarAccess, ClosureReason>> {
         super::way(tags, Vehicle::Car)
     }
 
@@ -393,15 +393,15 @@ mod tests {
     #[test]
     fn what_a_car_may_not_enter_says_why() {
         for (text, why) in [
-            ("highway=footway", Closed::NotForCars),
-            ("highway=construction", Closed::NotForCars),
-            ("highway=service area=yes", Closed::NotForCars),
-            ("route=ferry motor_vehicle=yes", Closed::Ferry),
-            ("highway=service access=military", Closed::NoAccess),
-            ("highway=residential motor_vehicle=no", Closed::NoAccess),
-            ("highway=residential access=no psv=yes", Closed::NoAccess),
-            ("highway=residential access=psv;bus", Closed::NoAccess),
-            ("highway=primary oneway=reversible", Closed::Reversible),
+            ("highway=footway", ClosureReason::NotForCars),
+            ("highway=construction", ClosureReason::NotForCars),
+            ("highway=service area=yes", ClosureReason::NotForCars),
+            ("route=ferry motor_vehicle=yes", ClosureReason::Ferry),
+            ("highway=service access=military", ClosureReason::NoAccess),
+            ("highway=residential motor_vehicle=no", ClosureReason::NoAccess),
+            ("highway=residential access=no psv=yes", ClosureReason::NoAccess),
+            ("highway=residential access=psv;bus", ClosureReason::NoAccess),
+            ("highway=primary oneway=reversible", ClosureReason::Reversible),
         ] {
             assert_eq!(way(&tags(text)), Some(Err(why)), "{text}");
         }

@@ -3,7 +3,7 @@
 use super::{drawn, node, way};
 use crate::cli::search::measure;
 use crate::file::{load, save};
-use crate::{Found, FoundKind, Gazetteer, Plan, Roads, Settings, Shape, build};
+use crate::{BuildInput, ClippedFeature, Found, FoundKind, Gazetteer, Roads, Settings, build};
 use indicatif::ProgressBar;
 use proto::Point;
 use std::path::PathBuf;
@@ -37,7 +37,11 @@ fn block(more: &str) -> Roads {
     drawn(&format!("{}{}{more}", square(1, 0.01, 0.01, 0.01), streets.concat()))
 }
 
-fn shapes<'a>(roads: &'a Roads, kind: &str, (zoom, x, y): (u8, u32, u32)) -> Vec<Shape<'a>> {
+fn shapes<'a>(
+    roads: &'a Roads,
+    kind: &str,
+    (zoom, x, y): (u8, u32, u32),
+) -> Vec<ClippedFeature<'a>> {
     let all = roads.tile(zoom, x, y).unwrap().shapes;
     all.into_iter().filter(|shape| shape.kind == kind).collect()
 }
@@ -63,7 +67,7 @@ fn the_pieces_of_a_street_are_one_line_and_low_zooms_lack_them() {
     assert_eq!(shapes(&roads, "STREET", (11, 1_024, 1_023)), []);
     assert_eq!(shapes(&roads, "STREET", (12, 2_050, 2_047)), []);
     assert_eq!((roads.tile(17, 0, 0), roads.tile(3, 8, 0)), (None, None));
-    assert_eq!(roads.lacks(), ["water", "parks", "house numbers", "named places"]);
+    assert_eq!(roads.missing_map_data(), ["water", "parks", "house numbers", "named places"]);
 }
 
 #[test]
@@ -210,7 +214,8 @@ fn real_addresses_are_found_without_accents_and_with_a_typo() {
     };
     for extract in ["helsinki.osm.pbf", "porto_portugal.osm.pbf"] {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let plan = Plan { sources: vec![data.join("osm").join(extract)], ..Plan::default() };
+        let plan =
+            BuildInput { sources: vec![data.join("osm").join(extract)], ..BuildInput::default() };
         build(&plan, file.path(), &ProgressBar::hidden()).unwrap();
         let roads = Roads::open(file.path(), &Settings::default()).unwrap();
         let quality = measure(&roads, 200, 1, &|| 0);

@@ -85,7 +85,7 @@ pub fn run(
                 run.assign_greedily(now_ms, Some(rider), None)
             }
             SimEvent::Response(rider, car) => run.on_response(now_ms, rider, car),
-            SimEvent::Arrive(arrival) => match run.fleet.reach(arrival) {
+            SimEvent::Arrive(arrival) => match run.fleet.handle_arrival(arrival) {
                 Some(ArrivalKind::Stop(_, next)) => {
                     run.queue.push(next.at_ms, SimEvent::Arrive(next));
                     false

@@ -93,7 +93,7 @@ impl City {
 
 /// Parameters of an invented town.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Plan {
+pub struct TownSpec {
     /// Seed of everything random.
     pub seed: u64,
     /// Junctions along each side of its grid.
@@ -106,7 +106,7 @@ pub struct Plan {
     pub stands: usize,
 }
 
-impl Plan {
+impl TownSpec {
     /// A town of about 5 km, in which 330 cars are busy 90 % of the time.
     pub const TOWN: Self =
         Self { seed: 1, side: 24, requests: 1_500, window_ms: 3_600_000, stands: 600 };
@@ -114,7 +114,7 @@ impl Plan {
 
 /// Builds the town of a plan. Its roads are the grid of [`Map::invented`]. Half of the demand comes
 /// from one busy quarter, as in an evening.
-pub fn town(plan: Plan, step: &(dyn Fn() + Sync)) -> Result<City, MatrixError> {
+pub fn town(plan: TownSpec, step: &(dyn Fn() + Sync)) -> Result<City, MatrixError> {
     let mut rng = ChaCha8Rng::seed_from_u64(plan.seed);
     let side = plan.side.max(2);
     let network = Matrix::new(&Map::invented(side, &mut rng), step)?;
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn the_same_seed_builds_the_same_town_and_draws_the_same_fleet() {
-        let plan = Plan { side: 8, requests: 50, ..Plan::TOWN };
+        let plan = TownSpec { side: 8, requests: 50, ..TownSpec::TOWN };
         let one = town(plan, &|| {}).unwrap();
         let two = town(plan, &|| {}).unwrap();
         assert_eq!((&one.requests, &one.stands), (&two.requests, &two.stands));
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn the_parts_of_a_city_are_disjoint_and_all_of_it() {
-        let town = town(Plan { side: 6, requests: 20, ..Plan::TOWN }, &|| {}).unwrap();
+        let town = town(TownSpec { side: 6, requests: 20, ..TownSpec::TOWN }, &|| {}).unwrap();
         let parts: usize = (0..3).map(|offset| town.every_nth(3, offset).0.len()).sum();
         assert_eq!(parts, town.requests.len());
         assert_eq!(town.every_nth(5, 1).0[0], town.requests[4]);

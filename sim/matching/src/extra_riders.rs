@@ -48,12 +48,12 @@ impl ExtraRiders {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::city::{Plan, town};
+    use crate::city::{TownSpec, town};
     use std::collections::BTreeMap;
 
     #[test]
     fn a_seed_adds_the_same_riders_and_most_of_an_event_leave_one_place() {
-        let town = town(Plan { side: 8, requests: 100, ..Plan::TOWN }, &|| {}).unwrap();
+        let town = town(TownSpec { side: 8, requests: 100, ..TownSpec::TOWN }, &|| {}).unwrap();
         let known = town.requests.len();
         let add = |pct, event, seed| {
             ExtraRiders { pct, event }.add(town.requests.clone(), &town.network, seed)

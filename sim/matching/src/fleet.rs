@@ -60,7 +60,7 @@ pub struct Rider {
     pub had_company: bool,
 }
 
-/// The next moment at which something happens to a car. [`Fleet::reach`] takes it then.
+/// The next moment at which something happens to a car. [`Fleet::handle_arrival`] takes it then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Arrival {
     pub car: usize,
@@ -233,7 +233,7 @@ impl<'a> Fleet<'a> {
     }
 
     /// Lets a car arrive. Returns `None` if its stops have changed since the arrival was planned.
-    pub fn reach(&mut self, Arrival { car, at_ms, leg }: Arrival) -> Option<ArrivalKind> {
+    pub fn handle_arrival(&mut self, Arrival { car, at_ms, leg }: Arrival) -> Option<ArrivalKind> {
         if leg != self.cars[car].leg {
             return None;
         }

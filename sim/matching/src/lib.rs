@@ -32,7 +32,7 @@ pub mod surge;
 
 pub use args::Args;
 
-use city::Plan;
+use city::TownSpec;
 use compare::Table;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use proto::units::Clock;
@@ -116,7 +116,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
     let step = || loading.inc(1);
     let city = match args.files() {
         Some(files) => files::city(&files, &step)?,
-        None => city::town(Plan::TOWN, &step)?,
+        None => city::town(TownSpec::TOWN, &step)?,
     };
     loading.finish_and_clear();
     let references = args.references.as_deref().map(roads::demand::published).transpose()?;

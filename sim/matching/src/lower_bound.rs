@@ -55,7 +55,7 @@ pub fn lower_bound_minutes(
 mod tests {
     use super::*;
     use crate::baselines::{self, Baseline, Rule};
-    use crate::city::{Plan, town};
+    use crate::city::{TownSpec, town};
     use crate::fleet::Fleet;
     use crate::frozen_clock::FrozenClock;
     use crate::random_draws::{Draws, Realism};
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn nobody_who_serves_all_is_below_the_bound_and_a_lone_ride_meets_it() {
-        let town = town(Plan { side: 8, requests: 60, ..Plan::TOWN }, &|| {}).unwrap();
+        let town = town(TownSpec { side: 8, requests: 60, ..TownSpec::TOWN }, &|| {}).unwrap();
         let soft_ms = 60_000;
         for (riders, cars) in [(1, 1), (60, 5), (60, 20), (60, 60)] {
             let stands = town.fleet(cars, 3);

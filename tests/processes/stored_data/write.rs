@@ -5,7 +5,7 @@ use super::{EXPECTED, Expected, KEYS, Release, VERSION};
 use crate::support::emulator::Emulator;
 use crate::support::nodes::{Cluster, table_from};
 use crate::support::people::Caller;
-use domain::rides::history::ENDED_MAX;
+use domain::rides::history::ENDED_BOOKINGS_MAX;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use std::fs;
@@ -264,7 +264,7 @@ impl Writer {
             request.json(body).send_once().await
         };
         for cancelled in 0.. {
-            if cancelled > ENDED_MAX && self.cluster.metric(1, RIDE_SEGMENTS).await > 0 {
+            if cancelled > ENDED_BOOKINGS_MAX && self.cluster.metric(1, RIDE_SEGMENTS).await > 0 {
                 break;
             }
             let booking = post("/v1/bookings", &ride).await.expect(201).text("booking_id");

@@ -8,7 +8,7 @@ use proto::RiderId;
 use reqwest::header::HeaderMap;
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use serde_json::Value;
-use sim_harness::nodes::process::{KillOnDrop, Node, NodeResources, Plan, seed_flag};
+use sim_harness::nodes::process::{ClusterSpec, KillOnDrop, Node, NodeResources, seed_flag};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -86,7 +86,7 @@ fn owned(flags: &[&str]) -> Vec<String> {
 /// Node processes, by number.
 pub(crate) struct Cluster {
     nodes: BTreeMap<u64, Node>,
-    plan: Plan,
+    plan: ClusterSpec,
     /// The builds of nodes that do not run the plan's program.
     installed: BTreeMap<u64, PathBuf>,
     client: reqwest::Client,
@@ -158,7 +158,7 @@ impl Cluster {
         // The first nodes get their ids in the order of the list.
         let seeds = seed_flag(&nodes);
         nodes.iter_mut().for_each(|node| node.own_flags.clone_from(&seeds));
-        let plan = Plan {
+        let plan = ClusterSpec {
             program: HANSOM.into(),
             nodes: nodes.len(),
             directory: directory.path().into(),

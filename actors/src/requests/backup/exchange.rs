@@ -39,7 +39,7 @@ impl PhoneCopy {
 }
 
 /// The exchange with one phone.
-pub(super) struct Exchange<'a> {
+pub(super) struct BackupExchange<'a> {
     backups: &'a PhoneBackups,
     driver: DriverId,
     /// Name and version of the driver's app.
@@ -50,7 +50,7 @@ pub(super) struct Exchange<'a> {
     pub(super) orders: BackupOrders,
 }
 
-impl<'a> Exchange<'a> {
+impl<'a> BackupExchange<'a> {
     pub(super) fn new(
         backups: &'a PhoneBackups,
         driver: DriverId,
@@ -84,12 +84,12 @@ impl<'a> Exchange<'a> {
                 return Ok(());
             }
             Step::Store { delete } => {
-                self.replace(copy, delete);
+                self.replace_on_phone(copy, delete);
                 return Ok(());
             }
             Step::Finish { delete } => {
                 delete.iter().for_each(|key| self.report_conflict(&known, key));
-                self.replace(copy, delete);
+                self.replace_on_phone(copy, delete);
                 return Ok(());
             }
             Step::GiveUp { delete } => {
@@ -104,7 +104,7 @@ impl<'a> Exchange<'a> {
         let keys = held.under_way();
         let phone = OnPhone { keys: &keys, values: Some(&[]) };
         match decide(trip, phone, &self::known(copy.as_ref()), now) {
-            Step::Store { delete } | Step::Finish { delete } => self.replace(copy, delete),
+            Step::Store { delete } | Step::Finish { delete } => self.replace_on_phone(copy, delete),
             Step::Nothing
             | Step::Get
             | Step::GiveUp { .. }
@@ -126,7 +126,7 @@ impl<'a> Exchange<'a> {
 
     /// Lets the phone store the region's version, and then delete others. If the version can't be
     /// sealed, the phone keeps what it has.
-    fn replace(&mut self, copy: Option<RideCopy>, delete: Vec<BackupKey>) {
+    fn replace_on_phone(&mut self, copy: Option<RideCopy>, delete: Vec<BackupKey>) {
         if let Some(sealed) = copy.and_then(|copy| self.seal(copy)) {
             self.orders.set.push(sealed);
             self.orders.delete.extend(delete);

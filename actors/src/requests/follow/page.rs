@@ -37,7 +37,7 @@ pub(super) const fn mark(cursor: Cursor) -> Mark {
 
 /// Events after a log position.
 #[derive(Debug)]
-pub(super) struct Page {
+pub(super) struct FollowedEvents {
     after: Cursor,
     upto: Mark,
     /// The log may contain more than this page.
@@ -48,7 +48,7 @@ pub(super) struct Page {
     order: VecDeque<(Key, Mark)>,
 }
 
-impl Page {
+impl FollowedEvents {
     /// Creates a page without events, at a log position.
     pub(super) const fn empty(after: Cursor) -> Self {
         let upto = mark(after);
@@ -81,7 +81,7 @@ impl Page {
     }
 
     /// Drops the events that are too old or too many for a tail.
-    pub(super) fn trim(&mut self) {
+    pub(super) fn evict_oldest(&mut self) {
         let time = |page: &Self, key: Option<&(Key, Mark)>| Some(page.events.get(key?)?.0);
         let Some(newest) = time(self, self.order.back()) else { return };
         while time(self, self.order.front())
@@ -183,7 +183,7 @@ impl Page {
 /// What one request has read so far. Its queries are ordered by partition and log position.
 #[derive(Debug)]
 pub(super) struct PageCache {
-    page: Option<(GroupId, Page)>,
+    page: Option<(GroupId, FollowedEvents)>,
     left: usize,
 }
 
@@ -195,7 +195,7 @@ impl Default for PageCache {
 
 impl PageCache {
     /// Returns the page that was read last if it contains the events right after a log position.
-    pub(super) fn at(&self, group: GroupId, after: Cursor) -> Option<&Page> {
+    pub(super) fn at(&self, group: GroupId, after: Cursor) -> Option<&FollowedEvents> {
         let last = self.page.as_ref().filter(|(of, page)| *of == group && page.covers(after));
         last.map(|(_, page)| page)
     }
@@ -206,7 +206,7 @@ impl PageCache {
     }
 
     /// Replaces the page.
-    pub(super) fn replace(&mut self, group: GroupId, page: Page) -> &Page {
+    pub(super) fn replace(&mut self, group: GroupId, page: FollowedEvents) -> &FollowedEvents {
         self.left = self.left.saturating_sub(page.events.len());
         &self.page.insert((group, page)).1
     }
@@ -233,8 +233,8 @@ mod tests {
             .collect()
     }
 
-    fn page(events: Vec<(Key, EventKind)>) -> Page {
-        Page::decode(START, &logged(events), PAGE_MAX)
+    fn page(events: Vec<(Key, EventKind)>) -> FollowedEvents {
+        FollowedEvents::decode(START, &logged(events), PAGE_MAX)
     }
 
     fn places((found, ..): (Vec<FollowedEvent>, Mark, bool)) -> Vec<u64> {
@@ -296,7 +296,7 @@ mod tests {
             ready(Ok(rest.take(max.min(3)).cloned().collect()))
         };
         let found = |max| {
-            let page = Page::load(START, max, read).now_or_never().unwrap().unwrap();
+            let page = FollowedEvents::load(START, max, read).now_or_never().unwrap().unwrap();
             let (found, _, more) = page.events_for(FollowTarget::Driver(dee), START);
             (found.len(), more)
         };
@@ -342,12 +342,12 @@ mod tests {
         let mut log = logged(vec![(Key::Driver(dee), EventKind::Registered); 4]);
         log[2].at = WallMs(6);
         log[3].at = WallMs(6 + TAIL_RETENTION_MS);
-        let mut tail = Page::empty(START);
+        let mut tail = FollowedEvents::empty(START);
         tail.extend(&log[..3]);
         tail.extend(&log[1..]);
         assert_eq!(places(tail.events_for(FollowTarget::Driver(dee), START)), [1, 2, 3, 4]);
         assert_eq!(tail.subjects_after(log[2].cursor).collect::<Vec<_>>(), [Key::Driver(dee)]);
-        tail.trim();
+        tail.evict_oldest();
         assert_eq!([0, 1].map(|n| tail.begins_by(log[n].cursor)), [false, true]);
         assert_eq!(places(tail.events_for(FollowTarget::Driver(dee), log[1].cursor)), [3, 4]);
         let later = Cursor { index: 9, n: u32::MAX };

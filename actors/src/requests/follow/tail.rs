@@ -1,7 +1,7 @@
 //! Follows the event log of each replica on this node, and says whose events are new.
 
 use super::Followers;
-use super::page::{Page, TAIL_MAX};
+use super::page::{FollowedEvents, TAIL_MAX};
 use ledger::Cursor;
 use parking_lot::Mutex;
 use proto::GroupId;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 pub(crate) struct Tails(Mutex<BTreeMap<GroupId, Tail>>);
 
 struct Tail {
-    page: Page,
+    page: FollowedEvents,
     /// The end of the log when it was last read.
     read: Cursor,
     /// The position up to which [`Followers::changed_subjects`] has returned the subjects.
@@ -22,7 +22,7 @@ struct Tail {
 
 impl Tail {
     const fn at(end: Cursor) -> Self {
-        Self { page: Page::empty(end), read: end, announced: end }
+        Self { page: FollowedEvents::empty(end), read: end, announced: end }
     }
 }
 
@@ -32,7 +32,7 @@ impl Tails {
         &self,
         group: GroupId,
         after: Cursor,
-        read: impl FnOnce(&Page) -> T,
+        read: impl FnOnce(&FollowedEvents) -> T,
     ) -> Option<T> {
         let tails = self.0.lock();
         tails.get(&group).map(|tail| &tail.page).filter(|page| page.begins_by(after)).map(read)
@@ -69,7 +69,7 @@ impl Followers {
             from = tail.page.upto();
             if logged.is_empty() {
                 tail.read = tail.read.max(end);
-                tail.page.trim();
+                tail.page.evict_oldest();
                 return Some(end);
             }
         }

@@ -11,7 +11,7 @@ use proto::rpc::Search;
 /// Maximum number of free drivers that each owner returns. They are not used here. A search ends
 /// once it has as many as requested, so with a low limit it would end before it reaches the drivers
 /// with riders.
-const FREE_MAX: u16 = 200;
+const FREE_CARS_MAX: u16 = 200;
 
 impl Searcher {
     /// Returns the drivers whose rides end within `wanted`'s circle and the next `within_ms`,
@@ -34,7 +34,7 @@ impl Searcher {
             radius_m: widened_m,
             need,
             seek: StatusFilter::Free,
-            max: FREE_MAX,
+            max: FREE_CARS_MAX,
             fresh_ms: fresh_ms.unwrap_or(policy.fresh_ms),
             ending_m,
             post: None,
@@ -44,7 +44,8 @@ impl Searcher {
         };
         let owners = self.topology.placement().sources_within(center, widened_m, prefer);
         let responses = self.query_owners(request, owners).await;
-        let found = self.merged(responses.into_iter().map(|(.., response)| response), FREE_MAX);
+        let found =
+            self.merged(responses.into_iter().map(|(.., response)| response), FREE_CARS_MAX);
         let mut soon =
             self.ending_prospects(&policy, need.map(|need| need.city), found.ending, center);
         soon.retain(|it| it.free_in_ms <= within_ms.into() && it.candidate.distance_m <= radius_m);

@@ -18,7 +18,7 @@ use proto::rpc::SearchSharing;
 use proto::{NodeId, Point};
 
 /// While an operator has this feature off, no rider joins another.
-const SWITCH: &str = "sharing";
+const SHARING_SWITCH: &str = "sharing";
 
 impl Searcher {
     /// Returns the cars into whose itineraries a ride fits, with a pickup within `wait_max_ms`.
@@ -31,7 +31,7 @@ impl Searcher {
         prefer: ReadPreference,
     ) -> Vec<Prospect> {
         let Env { clock, eta, off, .. } = &*self.env;
-        let is_off = need.company == Company::Riders && off.load().contains(SWITCH);
+        let is_off = need.company == Company::Riders && off.load().contains(SHARING_SWITCH);
         if need.company == Company::Alone || is_off {
             return Vec::new();
         }

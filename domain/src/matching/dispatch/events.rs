@@ -1,7 +1,7 @@
 //! Events and effects of a dispatch.
 
 use super::AskedDrivers;
-use crate::matching::insertion::Fit;
+use crate::matching::insertion::BestInsertion;
 use proto::record::Offer;
 use proto::record::command::OfferEndCause;
 use proto::record::matching::explain::{Dropped, SearchedNode};
@@ -47,7 +47,7 @@ pub struct Prospect {
     /// How long a free driver has waited for a ride, in milliseconds.
     pub idle_ms: u64,
     /// How the booking fits into the itinerary, if it would share the car with others.
-    pub shared: Option<Fit>,
+    pub shared: Option<BestInsertion>,
 }
 
 impl RankedCandidate {
@@ -69,7 +69,7 @@ impl Prospect {
     }
 
     /// Returns a driver who would serve the booking together with others.
-    pub fn sharing(candidate: Candidate, fit: Fit) -> Self {
+    pub fn sharing(candidate: Candidate, fit: BestInsertion) -> Self {
         Self { candidate, eta_ms: fit.wait_ms.into(), free_in_ms: 0, idle_ms: 0, shared: Some(fit) }
     }
 }
@@ -158,7 +158,7 @@ pub enum Effect {
     /// Search the cells within a radius, and post on their boards. Response: `Found` or
     /// `Deferred`.
     Search {
-        /// In metres. Boards beyond [`WIDEST_M`](super::WIDEST_M) get no post.
+        /// In metres. Boards beyond [`WIDEST_RADIUS_M`](super::WIDEST_RADIUS_M) get no post.
         radius_m: u32,
     },
     /// Claim a driver. Response: `Claimed` or `Taken`.

@@ -133,7 +133,7 @@ fn a_trail_is_billed_unless_it_is_contradicted_or_impossible() {
         ((0, None, None), (0, Quote, Some(TooFast))),
     ];
     for ((reach, upload, live), (billed, measure, doubt)) in rows {
-        let evidence = Evidence {
+        let evidence = DistanceEvidence {
             quoted_mm: 8 * KM_MM,
             estimated_mm: 8 * KM_MM,
             reach_mm: reach * KM_MM,

@@ -22,7 +22,7 @@ const STOPS_MAX: usize = 2 * VIA_MAX;
 /// A fixed price was for the old way, so it becomes a minimum. An agreed price stays, and so only staff
 /// can change the way of such a ride.
 pub(super) fn change(trip: &mut Trip, new: &NewRoute, by: Initiator) -> Result<(), Code> {
-    let count = trip.route.those(StopState::Reached).count() + new.stops.len();
+    let count = trip.route.stops_in_state(StopState::Reached).count() + new.stops.len();
     let is_used_up = trip.route.changes >= CHANGES_MAX || count > STOPS_MAX || !has_room(trip);
     let is_agreed = trip.quote.agreed_minor.is_some() && by != Initiator::System;
     if trip.spec.company != Company::Alone || is_used_up || is_agreed {

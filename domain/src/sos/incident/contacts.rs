@@ -67,7 +67,7 @@ mod tests {
     use super::super::add;
     use super::*;
     use proto::record::sos::incident::{
-        Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, PHONE, Turn,
+        Delivery, DeliveryOutcome, DeliverySequence, Entry, EntryKey, EntryKind, PHONE,
     };
     use proto::{NodeId, RiderId};
 
@@ -105,7 +105,7 @@ mod tests {
                 node: NodeId(1),
                 action: Action::InformContact,
                 recipient: n.to_string(),
-                turn: Turn::default(),
+                turn: DeliverySequence::default(),
                 outcome: DeliveryOutcome::Sent,
                 detail: String::new(),
             };

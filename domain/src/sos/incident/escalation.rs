@@ -11,7 +11,7 @@
 //! | 60 s without a position | caller not safe | task: find the caller |
 
 use super::{State, caller, is_centre_informed, is_safe, last_of_phone, progress, state};
-use proto::record::sos::incident::{Action, DeliveryOutcome, Incident, Turn};
+use proto::record::sos::incident::{Action, DeliveryOutcome, DeliverySequence, Incident};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, NodeId};
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ const SEQUENTIAL_TIERS: u32 = 4;
 const ALL_TIERS_INTERVAL_MS: u64 = 60_000;
 const ALL_TIERS_REPEATS: u32 = 100;
 /// How long a phone may send no position. 120 positions are missing then.
-const SILENT_MS: u64 = 60_000;
+const PHONE_SILENCE_MAX_MS: u64 = 60_000;
 /// How long each further member waits for the members before it. A usual delivery takes less.
 const TAKEOVER_MS: u64 = 2_000;
 
@@ -59,7 +59,7 @@ pub struct Due {
     /// Who is informed; empty for a task.
     pub recipient: String,
     /// Which delivery it is.
-    pub turn: Turn,
+    pub turn: DeliverySequence,
     /// How long it has been due.
     pub for_ms: u64,
 }
@@ -67,7 +67,7 @@ pub struct Due {
 impl Due {
     /// Returns the idempotency key. It is the same on all nodes.
     pub fn key(&self, incident: IncidentId) -> String {
-        let Self { action, recipient, turn: Turn { round, number }, .. } = self;
+        let Self { action, recipient, turn: DeliverySequence { round, number }, .. } = self;
         let action = action.as_str();
         let reminder = if *number == 0 { String::new() } else { format!("/{number}") };
         format!("{incident}/{action}/{recipient}/{round}{reminder}")
@@ -83,7 +83,7 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
     let round = incident.closed.taps;
     let mut all = Vec::new();
     let mut add = |action, recipient: &str, number, for_ms| {
-        let turn = Turn { round, number };
+        let turn = DeliverySequence { round, number };
         all.push(Due { action, recipient: recipient.to_owned(), turn, for_ms });
     };
     if let Some(verified_ms) = ages.verified_ms {
@@ -106,9 +106,9 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
             tier.iter().for_each(|name| add(Action::InformSupport, name, number, for_ms));
         }
     }
-    if ages.silent_ms >= SILENT_MS && !is_safe(incident) {
+    if ages.silent_ms >= PHONE_SILENCE_MAX_MS && !is_safe(incident) {
         let last = last_of_phone(incident).unwrap_or(0);
-        add(Action::FindCaller, "", last, ages.silent_ms - SILENT_MS);
+        add(Action::FindCaller, "", last, ages.silent_ms - PHONE_SILENCE_MAX_MS);
     }
     all.retain(|due| {
         let progress = progress(incident, due.action, &due.recipient);

@@ -7,8 +7,8 @@ use domain::sos::incident::{State, add, state, taps, tasks};
 use proto::record::notifications::{EmergencyContact, Private};
 use proto::record::people::party::Phone;
 use proto::record::sos::incident::{
-    Action, Caller, Delivery, DeliveryOutcome, Entry, EntryKey, EntryKind, Fix, Incident, PHONE,
-    Raised, Turn,
+    Action, Caller, Delivery, DeliveryOutcome, DeliverySequence, Entry, EntryKey, EntryKind, Fix,
+    Incident, PHONE, Raised,
 };
 use proto::{IncidentId, NodeId, Point, WallMs};
 
@@ -75,7 +75,10 @@ impl Stage {
                     node: node.parse().unwrap(),
                     action: *Action::ALL.iter().find(|known| known.as_str() == action).unwrap(),
                     recipient: recipient.replace('-', ""),
-                    turn: Turn { round: self.incident.closed.taps, number: number(reminder) },
+                    turn: DeliverySequence {
+                        round: self.incident.closed.taps,
+                        number: number(reminder),
+                    },
                     outcome: *outcomes.iter().find(|known| is_meant(known)).unwrap(),
                     detail: String::new(),
                 };

@@ -23,7 +23,7 @@ fn cluster(nodes: u64) -> Cluster {
 #[test]
 fn every_group_has_three_replicas_and_leaders_are_spread() {
     for nodes in [3, 5, 9] {
-        let plan = cluster(nodes).plan();
+        let plan = cluster(nodes).desired_placement();
         assert_eq!(plan.len(), 65);
         let mut leads = BTreeMap::<NodeId, usize>::new();
         for members in plan.values() {
@@ -38,11 +38,11 @@ fn every_group_has_three_replicas_and_leaders_are_spread() {
 
 #[test]
 fn a_join_and_a_leave_move_only_what_they_must() {
-    let replicas = |plan: &Plan| -> BTreeSet<(GroupId, NodeId)> {
+    let replicas = |plan: &ReplicaPlacement| -> BTreeSet<(GroupId, NodeId)> {
         plan.iter().flat_map(|(group, nodes)| nodes.iter().map(|n| (*group, *n))).collect()
     };
-    let four = replicas(&cluster(4).plan());
-    let five = replicas(&cluster(5).plan());
+    let four = replicas(&cluster(4).desired_placement());
+    let five = replicas(&cluster(5).desired_placement());
     let moved = four.difference(&five).count();
     let gained = five.iter().filter(|(_, node)| *node == NodeId(5)).count();
     assert_eq!(moved, gained, "only replicas of the new node moved");
@@ -53,20 +53,20 @@ fn a_join_and_a_leave_move_only_what_they_must() {
 #[test]
 fn nodes_that_are_given_zones_one_by_one_are_not_piled_upon() {
     let mut cluster = cluster(6);
-    let before = cluster.plan();
+    let before = cluster.desired_placement();
     for node in 1..=3 {
         cluster.nodes.get_mut(&NodeId(node)).unwrap().zone = format!("z{node}");
-        assert_eq!(cluster.plan(), before, "each node is still alone in its zone");
+        assert_eq!(cluster.desired_placement(), before, "each node is still alone in its zone");
     }
     for node in 4..=6 {
         cluster.nodes.get_mut(&NodeId(node)).unwrap().zone = format!("z{}", node - 3);
-        let plan = cluster.plan();
+        let plan = cluster.desired_placement();
         for node in cluster.nodes.keys() {
             let held = plan.values().filter(|nodes| nodes.contains(node)).count();
             assert!((10..=60).contains(&held), "{node} has {held} of {}", plan.len());
         }
     }
-    for nodes in cluster.plan().values() {
+    for nodes in cluster.desired_placement().values() {
         let zones: BTreeSet<_> = nodes.iter().map(|node| &cluster.nodes[node].zone).collect();
         assert_eq!(zones.len(), 3);
     }
@@ -160,7 +160,7 @@ fn a_change_that_this_build_does_not_know_changes_nothing() {
 fn a_cluster_with_fewer_nodes_than_replicas_can_shrink_to_one() {
     let mut machine = machine_of(2);
     let mut drain = |node| tell(&mut machine, Change::Stand(NodeId(node), NodeStatus::Draining));
-    assert!(drain(1).unwrap().plan().values().all(|nodes| *nodes == [NodeId(2)]));
+    assert!(drain(1).unwrap().desired_placement().values().all(|nodes| *nodes == [NodeId(2)]));
     assert_eq!(drain(2), Err(ChangeRejected::TooFew));
 }
 
@@ -172,7 +172,7 @@ fn a_disk_is_who_a_node_is_and_nobody_leaves_who_is_needed() {
     assert_eq!(tell(join(4, 1)).unwrap().version, 2);
     assert_eq!(tell(join(4, 1)).unwrap().version, 2, "a repeated join changes nothing");
     let after = tell(Change::Stand(NodeId(2), NodeStatus::Dead)).unwrap();
-    assert!(after.plan().values().all(|nodes| !nodes.contains(&NodeId(2))));
+    assert!(after.desired_placement().values().all(|nodes| !nodes.contains(&NodeId(2))));
     assert_eq!(tell(Change::Stand(NodeId(9), NodeStatus::Dead)), Err(ChangeRejected::Unknown));
     assert_eq!(
         tell(Change::Bootstrap(cluster(1))).unwrap().nodes.len(),

@@ -28,7 +28,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use tokio::sync::watch;
 
-const SEGMENT: &[u8] = b"h";
+const SEGMENT_KEY_PREFIX: &[u8] = b"h";
 const INDEXED: &[u8] = b"i";
 const RECORD: &[u8] = b"r";
 /// Rows of the index that are deleted in one batch when a group has moved away.
@@ -48,7 +48,7 @@ pub(crate) fn segment_key((group, id): Address) -> Vec<u8> {
         Track::Events => 0,
         Track::Records(class) => 1 + class as u8,
     };
-    [&of(SEGMENT, group)[..], &[track], &id.number.to_be_bytes()].concat()
+    [&of(SEGMENT_KEY_PREFIX, group)[..], &[track], &id.number.to_be_bytes()].concat()
 }
 
 fn indexed_key((group, id): Address) -> Vec<u8> {

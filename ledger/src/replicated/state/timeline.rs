@@ -2,11 +2,11 @@
 
 use super::StampedCommand;
 use proto::WallMs;
-use proto::time::{Correction, TOLERANCE_MS};
+use proto::time::{CLOCK_SKEW_TOLERANCE_MS, Correction};
 use serde::{Deserialize, Serialize};
 
 /// A larger step back is a correction, in milliseconds. Two leaders that agree with a third node can differ by this.
-const SKEW_MAX_MS: u64 = 2 * TOLERANCE_MS;
+const SKEW_MAX_MS: u64 = 2 * CLOCK_SKEW_TOLERANCE_MS;
 /// An idle group has an entry once an hour, so a return of its time can look this much longer, in milliseconds.
 const IDLE_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
 

@@ -5,7 +5,7 @@ use crate::replicated::Replicated;
 use crate::replicated::cluster::NodeStatus;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::settings::RETRY_DELAY;
-use proto::time::TOLERANCE_MS;
+use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::units::{Agreement, Reading};
 use proto::{MonoMs, NodeId};
 use std::collections::BTreeSet;
@@ -30,13 +30,18 @@ impl Replicated {
         loop {
             self.compare_once(clock).await;
             let (ahead_ms, is_in_doubt) = (self.clock_ahead_ms(), self.is_time_in_doubt());
-            let state = (is_in_doubt, ahead_ms.unsigned_abs() > TOLERANCE_MS);
-            let ahead_s = ahead_ms / 1_000;
+            let state = (is_in_doubt, ahead_ms.unsigned_abs() > CLOCK_SKEW_TOLERANCE_MS);
+            let clock_ahead_s = ahead_ms / 1_000;
             match state {
                 _ if state == logged => {}
-                (true, _) => tracing::warn!(ahead_s, "system clock cannot be trusted, check NTP"),
+                (true, _) => {
+                    tracing::warn!(clock_ahead_s, "system clock cannot be trusted, check NTP")
+                }
                 (false, true) => {
-                    tracing::warn!(ahead_s, "system clock differs from cluster time, check NTP")
+                    tracing::warn!(
+                        clock_ahead_s,
+                        "system clock differs from cluster time, check NTP"
+                    )
                 }
                 (false, false) => tracing::info!("system clock is trusted again"),
             }

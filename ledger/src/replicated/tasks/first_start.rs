@@ -24,7 +24,7 @@ impl Replicated {
     /// Starts the groups that the initial nodes hold. Has no effect on groups that have started.
     async fn begin_groups(&self, mine: impl Fn(&[NodeId]) -> bool) {
         let core = &self.0;
-        let plan = core.member.initial.cluster().plan();
+        let plan = core.member.initial.cluster().desired_placement();
         let here = plan.iter().filter(|(_, members)| members.contains(&core.me()));
         for (group, members) in here.filter(|(_, members)| mine(members)) {
             // If a replica of the group was removed from this node, the group started long ago and
@@ -41,7 +41,7 @@ impl Replicated {
                 Err(why) => Err(why),
             };
             if let Err(why) = begun {
-                tracing::error!(%group, why, "failed to start Raft group");
+                tracing::error!(%group, error = why, "failed to start Raft group");
             }
         }
     }

@@ -459,7 +459,7 @@ impl Replicated {
         match self.change(change.clone()).await {
             Ok(Ok(cluster)) => self.0.learn(cluster, true),
             Ok(Err(objection)) => {
-                tracing::debug!(?change, %objection, "cluster metadata change rejected")
+                tracing::debug!(?change, error = %objection, "cluster metadata change rejected")
             }
             Err(Refused::NotLeader { .. } | Refused::Overloaded | Refused::Unknown) => {}
             Err(Refused::TooLarge) => {
@@ -498,7 +498,10 @@ fn required_voters(
 async fn take(step: MembershipChange, here: Arc<LocalReplica>, turn: OwnedSemaphorePermit) {
     let taken = timeout(MEMBERSHIP_CHANGE_TIMEOUT, step.take(&here)).await;
     if let Err(why) = taken.unwrap_or_else(|_| Err("timed out".into())) {
-        tracing::debug!(group = %here.replica.group, ?step, why, "failed to change Raft membership, will retry");
+        tracing::debug!(
+            group = %here.replica.group, ?step, error = why,
+            "failed to change Raft membership, will retry"
+        );
     }
     drop(turn);
 }

@@ -1,7 +1,7 @@
 //! The state of the cluster, as the figures of its members show it.
 
 use super::ClusterInfo;
-use ledger::replicated::{NodeStatus, Plan};
+use ledger::replicated::{NodeStatus, ReplicaPlacement};
 use membership::links::BrokenLinks;
 use proto::record::admin::map::NodeStats;
 use proto::{GroupId, NodeId};
@@ -13,7 +13,7 @@ pub struct ClusterState {
     /// All nodes that the cluster lists, and all live ones.
     pub nodes: BTreeMap<NodeId, NodeState>,
     /// Where replicas should be.
-    pub plan: Plan,
+    pub plan: ReplicaPlacement,
     /// How often the cluster continued although confirmed data may have been lost.
     pub lossy_recoveries: u32,
     /// A partition with fewer voters is under-replicated.

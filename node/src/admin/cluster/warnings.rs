@@ -4,7 +4,7 @@ use super::state::{ClusterState, NodeState};
 use api::{Warning, WarningKind};
 use ledger::replicated::NodeStatus;
 use proto::record::admin::map::{Damage, NodeStats, ReplicaStats};
-use proto::time::TOLERANCE_MS;
+use proto::time::CLOCK_SKEW_TOLERANCE_MS;
 use proto::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -216,7 +216,7 @@ fn clock_skew(id: NodeId, figures: &NodeStats) -> Option<Warning> {
              it deletes nothing and opens no rides for later. Check NTP now, because a new time can be \
              accepted after five minutes."
         )
-    } else if off_ms > TOLERANCE_MS {
+    } else if off_ms > CLOCK_SKEW_TOLERANCE_MS {
         format!(
             "The clock of {id} is {} s {side} the others. The node serves with the agreed time. Check NTP.",
             off_ms / 1_000

@@ -12,7 +12,7 @@ use utoipa::openapi::{OpenApi, RefOr};
 /// A request and its successful response. For a stream, the response is one event.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Exchange {
+struct RequestExample {
     /// The values in path, query and headers, by name.
     #[serde(default)]
     parameters: BTreeMap<String, Value>,
@@ -22,7 +22,7 @@ struct Exchange {
 
 /// Adds the examples to a document.
 pub(crate) fn add(document: &mut OpenApi) {
-    let mut exchanges: BTreeMap<String, Exchange> =
+    let mut exchanges: BTreeMap<String, RequestExample> =
         serde_json::from_str(include_str!("examples.json")).expect("a test has read this file");
     for operation in document.paths.paths.values_mut().flat_map(operations) {
         if let Some(exchange) = operation.operation_id.as_ref().and_then(|id| exchanges.remove(id))
@@ -41,7 +41,7 @@ pub(crate) fn add(document: &mut OpenApi) {
     }
 }
 
-fn add_exchange(operation: &mut Operation, exchange: &Exchange) {
+fn add_exchange(operation: &mut Operation, exchange: &RequestExample) {
     for parameter in operation.parameters.iter_mut().flatten() {
         if let Some(value) = exchange.parameters.get(&parameter.name) {
             let builder = ParameterBuilder::from(parameter.clone());

@@ -273,7 +273,7 @@ pub(super) async fn maintain(
             Ok((connection, ended)) => {
                 outage = Outage::default();
                 failures = 0;
-                tracing::debug!(%member, %at, lane = lane.name(), "connected to peer");
+                tracing::debug!(%member, address = %at, lane = lane.name(), "connected to peer");
                 state.send_replace(State::Up(Arc::clone(&connection)));
                 let lane = lane.name();
                 let mut ended = Box::pin(ended);
@@ -293,9 +293,15 @@ pub(super) async fn maintain(
                 continue;
             }
             Err(error) if outage.should_warn(&error, dialler.clock.mono()) => {
-                tracing::warn!(%member, %at, lane = lane.name(), %error, "failed to connect to peer");
+                tracing::warn!(
+                    %member, address = %at, lane = lane.name(), %error,
+                    "failed to connect to peer; will retry"
+                );
             }
-            Err(error) => tracing::debug!(%member, %at, %error, "failed to connect to peer"),
+            Err(error) => tracing::debug!(
+                %member, address = %at, %error,
+                "failed to connect to peer; will retry"
+            ),
         }
         state.send_replace(State::Down);
         let pause = lane.backoff(failures, dialler.rng.random());

@@ -35,7 +35,7 @@ const CALL_TIMEOUT_MS: u32 = 1_000;
 
 /// What the peer is for the cell of a ping.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum CellRole {
     Owner,
     Copy,
 }
@@ -66,7 +66,7 @@ struct PingQueue {
 #[derive(Debug)]
 struct QueuedPing {
     ping: Ping,
-    role: Role,
+    role: CellRole,
     ticket: Option<ResultSlot>,
 }
 
@@ -145,10 +145,10 @@ impl Outbox {
         &self,
         pings: &[Ping],
         items: &[u32],
-        role: Role,
+        role: CellRole,
         awaited: Option<&Arc<PendingBatch>>,
     ) {
-        let is_urgent = role == Role::Owner && awaited.is_some();
+        let is_urgent = role == CellRole::Owner && awaited.is_some();
         let awaited =
             awaited.filter(|_| self.failures.load(Ordering::Relaxed) < CALLS_IN_FLIGHT_MAX);
         if let Some(awaited) = awaited {
@@ -216,7 +216,7 @@ impl Outbox {
     /// Passes results on to those who wait. Counts those of owners, so that each ping counts once.
     /// That is done here, because the client may have disconnected.
     fn settle(&self, results: Vec<(QueuedPing, PingResult)>) {
-        let of_owner = results.iter().filter(|(waiter, _)| waiter.role == Role::Owner);
+        let of_owner = results.iter().filter(|(waiter, _)| waiter.role == CellRole::Owner);
         self.metrics.count_pings(of_owner.map(|(_, result)| *result).collect());
         for (QueuedPing { ticket, .. }, result) in results {
             if let Some(ResultSlot(awaited, item)) = ticket {
@@ -276,7 +276,9 @@ mod tests {
     }
 
     fn add(waiting: &mut PingQueue, ping: Ping) -> Option<PingResult> {
-        waiting.add(QueuedPing { ping, role: Role::Owner, ticket: None }).map(|(_, result)| result)
+        waiting
+            .add(QueuedPing { ping, role: CellRole::Owner, ticket: None })
+            .map(|(_, result)| result)
     }
 
     fn taken(waiting: &mut PingQueue) -> Vec<Ping> {
@@ -316,7 +318,7 @@ mod tests {
         let awaited = PendingBatch::new(3);
         let outbox = Outbox::new(NodeId(2), Arc::default());
         let pings = [ping(1, 1), ping(2, 1), ping(1, 2)];
-        outbox.add(&pings, &[0, 1, 2], Role::Owner, Some(&awaited));
+        outbox.add(&pings, &[0, 1, 2], CellRole::Owner, Some(&awaited));
         assert_eq!(
             awaited.result(0),
             PingResult::Stale,

@@ -17,7 +17,7 @@ use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::people::eligibility;
 use crate::people::views::initiator;
-use crate::rides::privacy::{self, Reader};
+use crate::rides::privacy::{self, ViewerRole};
 use crate::rides::streaming::cursor::Cursor;
 use crate::rides::streams::{Records, RiderUpdate, STREAMS_MAX};
 use crate::rides::views::{self, trip_status};
@@ -205,7 +205,7 @@ fn event_of(
     (rider, wall): Viewer,
 ) -> BookingEvent {
     let (booking, trip) = now.map(|now| *now).unzip();
-    let shown = |trip| views::trip_for(rider, privacy::redact_trip(Reader::Rider, trip, wall));
+    let shown = |trip| views::trip_for(rider, privacy::redact_trip(ViewerRole::Rider, trip, wall));
     BookingEvent {
         what,
         booking: booking.map(views::booking),

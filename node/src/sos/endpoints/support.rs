@@ -285,6 +285,10 @@ pub(crate) async fn close_anonymous(
     let AnonymousClosing { reason, older_than_s } = json(request).await?;
     let older_than_ms = u64::from(older_than_s.unwrap_or(BULK_CLOSE_MIN_AGE_S)) * 1_000;
     let closed = app.sos.close_anonymous(&agent.name, &reason, older_than_ms).await;
-    tracing::info!(by = &*agent.name, closed, "audit: support agent closed anonymous emergencies");
+    tracing::info!(
+        author = &*agent.name,
+        closed,
+        "audit: support agent closed anonymous emergencies"
+    );
     Ok(Json(AnonymousClosed { closed }).into_response())
 }

@@ -40,7 +40,7 @@ pub(super) const OTHER_ENTRIES_MAX: u32 = 10_000;
 /// Extra entries that are reserved for presses of the emergency button.
 const EXTRA_TAPS: u32 = 20;
 /// Maximum number of gaps in the numbers of a phone. It fills them before it goes on.
-const GAPS_MAX: u32 = 256;
+const SEQUENCE_GAPS_MAX: u32 = 256;
 
 /// How much a phone may store in an incident. One request may exceed it by its own 64 KiB.
 struct Quota {
@@ -92,7 +92,8 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
     }
     if entry.key.source == UNVERIFIED {
         let is_few = |known: &RangeSet| {
-            known.count() < UNVERIFIED_ENTRIES_MAX && known.ranges().len() < GAPS_MAX as usize
+            known.count() < UNVERIFIED_ENTRIES_MAX
+                && known.ranges().len() < SEQUENCE_GAPS_MAX as usize
         };
         return incident.known.get(&UNVERIFIED).is_none_or(is_few);
     }
@@ -112,7 +113,7 @@ fn has_room(incident: &Incident, entry: &Entry) -> bool {
     };
     let beside = [n.checked_sub(1), n.checked_add(1)];
     let fills = beside.into_iter().flatten().any(|n| known.contains(n));
-    has_place && (fills || known.ranges().len() < (GAPS_MAX + more) as usize)
+    has_place && (fills || known.ranges().len() < (SEQUENCE_GAPS_MAX + more) as usize)
 }
 
 /// Returns true if there is no room for positions or for other entries. The phone need not send

@@ -232,7 +232,7 @@ pub enum StopState {
 
 impl Route {
     /// Returns the stops in a state.
-    pub fn those(&self, state: StopState) -> impl Iterator<Item = &Place> {
+    pub fn stops_in_state(&self, state: StopState) -> impl Iterator<Item = &Place> {
         self.stops.iter().filter(move |(_, it)| *it == state).map(|(place, _)| place)
     }
 }
@@ -290,7 +290,7 @@ impl Trip {
                 TripState::Paused => Stage::Paused,
                 TripState::Completed | TripState::Cancelled => Stage::Over,
             },
-            via: self.route.those(StopState::Ahead).next().map(|place| place.point),
+            via: self.route.stops_in_state(StopState::Ahead).next().map(|place| place.point),
             dropoff: self.dropoff().point,
             is_returning: self.is_returned(),
         }

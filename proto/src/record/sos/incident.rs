@@ -226,7 +226,7 @@ pub enum DeliveryOutcome {
 
 /// Which of several deliveries to one recipient this is. Only the latest one counts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Turn {
+pub struct DeliverySequence {
     /// The number of taps that were closed before. A tap after a closing begins a new round.
     pub round: u32,
     /// Counts repetitions that are wanted, such as a reminder. Attempts after a failure do not
@@ -245,7 +245,7 @@ pub struct Delivery {
     /// of an emergency contact. Empty for a voice task.
     pub recipient: String,
     /// Which delivery it is.
-    pub turn: Turn,
+    pub turn: DeliverySequence,
     /// How it ended.
     pub outcome: DeliveryOutcome,
     /// The agent who has finished a voice task, or the reason of a failure. May be empty.
@@ -256,7 +256,7 @@ pub struct Delivery {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Progress {
     /// The latest delivery.
-    pub turn: Turn,
+    pub turn: DeliverySequence,
     /// How it ended.
     pub outcome: DeliveryOutcome,
     /// The nodes that have failed.

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sim_harness::checker::incidents::check_incidents;
 use sim_harness::history::{IncidentObservation, Observation, Operation, Read};
-use sim_harness::sos::records::{IncidentAtEnd, IncidentsAtEnd, Reach};
+use sim_harness::sos::records::{IncidentAtEnd, IncidentsAtEnd, NodeReachability};
 use sim_harness::sos::{Act, Agent, Caller, CallerPlan, Outcome, SosResponse, Step};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,7 @@ const JUST_BROKEN_WINDOW: Duration = Duration::from_millis(2);
 #[derive(Debug, Default)]
 pub struct Emergencies {
     agent: RefCell<Agent>,
-    reach: RefCell<Reach>,
+    reach: RefCell<NodeReachability>,
     /// When a phone last broke.
     broke: Cell<Option<Duration>>,
     /// When a node last lost its disk.

@@ -165,7 +165,7 @@ impl City {
         cluster: Rc<Cluster>,
     ) -> Rc<Self> {
         let deadline = plan.end.saturating_sub(Duration::from_secs(2));
-        let lines = ClientContext::to(cluster.kept(), deadline, rules);
+        let lines = ClientContext::to(cluster.surviving_machines(), deadline, rules);
         let history = Arc::new(History::begin(Arc::new(TrueClock)));
         let counters = Arc::new(ClientCounters::new(MACHINES_MAX));
         let people = people::population(
@@ -208,7 +208,7 @@ impl City {
     pub fn close(&self) {
         self.closing.set(true);
         self.people.wind_down();
-        self.cluster.calm();
+        self.cluster.end_faults();
     }
     /// Whether riders stop after their current booking.
     pub fn is_closing(&self) -> bool {
@@ -235,8 +235,9 @@ impl City {
     /// Lets all clients use the next region from now on. Every region serves the city, because
     /// nodes read a regions file only through real sockets.
     pub fn move_on(&self) {
-        self.people
-            .move_on(&NodeAddresses::new(self.cluster.kept().into_iter().map(http).collect()));
+        self.people.move_on(&NodeAddresses::new(
+            self.cluster.surviving_machines().into_iter().map(http).collect(),
+        ));
         self.lines.traffic().have_moved = true;
     }
 
@@ -256,7 +257,7 @@ impl City {
             let has_moved = self.lines.traffic().have_moved;
             let deadline = self.deadline()
                 + converged::MISSED_RIDE * u32::from(has_moved)
-                + converged::PATIENT * u32::from(self.plan.is_patient);
+                + converged::LONG_SEARCH_EXTRA_TIME * u32::from(self.plan.is_patient);
             let late = |more, riders: u64| libc_overrides::now() >= deadline + more && riders > 0;
             let (searching, riding) = (self.counters.searching.get(), self.counters.riding.get());
             if late(Duration::ZERO, searching) || late(ride, riding) {
@@ -405,7 +406,7 @@ impl City {
                 let response = phone.post(&path, json!({})).await;
                 tracing::info!(
                     node = name(node),
-                    what,
+                    command = what,
                     ok = response.is_ok(),
                     "operator command completed"
                 );

@@ -30,7 +30,7 @@ pub const CITIES: &str = "a ride and its drivers belong to one city";
 /// The name of the invariant about histories.
 const HISTORY: &str = "every version once in the history";
 /// The name of the invariant about the switch.
-const SWITCH: &str = "no surge while it is off";
+const SURGE_SWITCH_INVARIANT: &str = "no surge while it is off";
 /// The name of the invariant about changes of documents.
 const PROPAGATION: &str = "a change reaches all nodes within two seconds";
 /// The name of the invariant about quotes.
@@ -247,7 +247,7 @@ async fn surge_ends(city: &City, phone: &mut Phone) {
     if is_off && city.cluster.is_on_since(node, since) && surge > 1.0 {
         let node = name(node);
         let what = format!("{node} quotes {surge} while it has version {version} of the switch");
-        city.report_violations([Violation::new(SWITCH, what)]);
+        city.report_violations([Violation::new(SURGE_SWITCH_INVARIANT, what)]);
     }
 }
 

@@ -237,7 +237,7 @@ impl Phone {
             Ok(Err(none)) => Err(none.to_string()),
             Err(_) => Err("no response in time".to_owned()),
         };
-        result.inspect_err(|why| tracing::debug!(method, path, node, why, "request failed"))
+        result.inspect_err(|why| tracing::debug!(method, path, node, error = why, "request failed"))
     }
 }
 

@@ -52,7 +52,8 @@ async fn probe_side(city: &City, phone: &mut Phone, me: DriverId, split: &Split,
     // serves like the others.
     let started_by = libc_overrides::now().saturating_sub(STARTUP_TIMEOUT);
     let cluster = &city.cluster;
-    let serves = |node: &usize| cluster.is_on_since(*node, started_by) && cluster.belongs(*node);
+    let serves =
+        |node: &usize| cluster.is_on_since(*node, started_by) && cluster.is_cluster_member(*node);
     if there.is_empty() || !there.iter().all(serves) {
         return;
     }

@@ -20,7 +20,7 @@
 use super::{City, id, place, text};
 use crate::clients::people::drive;
 use crate::clients::phone::Party;
-use crate::invariants::recovered::{PATIENCE, RiderArrival};
+use crate::invariants::recovered::{RIDER_PATIENCE, RiderArrival};
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
 use proto::BookingId;
@@ -51,16 +51,16 @@ pub async fn hour(city: &Rc<City>) {
         people.push(spawn_local(hail(Rc::clone(city), n)));
         sleep(rng.ms(GAP_MS)).await;
     }
-    sleep(PATIENCE).await;
+    sleep(RIDER_PATIENCE).await;
     people.iter().for_each(tokio::task::JoinHandle::abort);
 }
 
-/// A rider who needs a driver now, and leaves after [`PATIENCE`].
+/// A rider who needs a driver now, and leaves after [`RIDER_PATIENCE`].
 async fn hail(city: Rc<City>, n: usize) {
     let at = libc_overrides::now();
     let mine = city.arrivals.borrow().len();
     city.arrivals.borrow_mut().push(RiderArrival { at, took: None });
-    if find_driver(&city, n, at + PATIENCE).await.is_some() {
+    if find_driver(&city, n, at + RIDER_PATIENCE).await.is_some() {
         city.arrivals.borrow_mut()[mine].took = Some(libc_overrides::now() - at);
     }
 }

@@ -45,12 +45,12 @@ impl FaultInjector {
         what: Fault,
     ) -> Result<Vec<usize>, String> {
         let on = targets.cluster.on();
-        match (what, what.whom()) {
+        match (what, what.target_node()) {
             (_, Some(whom)) => Ok(vec![self.victim(targets, replicas, whom)?]),
             (Fault::PowerLoss(_), None) => Ok(on),
-            (Fault::RegionLoss, None) => Ok(targets.cluster.kept()),
+            (Fault::RegionLoss, None) => Ok(targets.cluster.surviving_machines()),
             (Fault::MajorityLoss(_), None) => {
-                let most = targets.cluster.kept().len() / 2 + 1;
+                let most = targets.cluster.surviving_machines().len() / 2 + 1;
                 Ok(on.into_iter().take(most).collect())
             }
             (Fault::Cut(_), None) => Ok(targets.cluster.running()),
@@ -78,7 +78,9 @@ impl FaultInjector {
         {
             return Err(format!("its disk never reached this state: {:?}", loss.disk_state));
         }
-        if what == Fault::Join && cluster.kept().len() >= self.plan.initial_nodes + GROWTH_MAX {
+        if what == Fault::Join
+            && cluster.surviving_machines().len() >= self.plan.initial_nodes + GROWTH_MAX
+        {
             return Err("the cluster has grown enough".into());
         }
         if matches!(what, Fault::Drain(_)) && cluster.running().len() <= 3 {

@@ -9,7 +9,7 @@ use crate::clients::{City, DrainCommand};
 use crate::invariants::Violation;
 use crate::invariants::covered::FaultRecord;
 use crate::invariants::equal::ReplicaComparer;
-use crate::plan::fault::{Fault, Kind, NodeSelector, Shape};
+use crate::plan::fault::{CutShape, Fault, Kind, NodeSelector};
 use crate::plan::schedule::{PARTITIONS, Schedule, ScheduledFault};
 use crate::world::hosts::{name, names};
 use crate::world::links::{self, LATENCY, Links};
@@ -156,10 +156,13 @@ impl FaultInjector {
     fn skip(&mut self, fault: usize, note: String) {
         self.waiting.remove(&fault);
         let what = self.plan.faults[fault].fault;
-        let aimed = matches!(what.whom(), Some(NodeSelector::Leader(_)));
+        let aimed = matches!(what.target_node(), Some(NodeSelector::Leader(_)));
         let kind = what.kind();
         let whom = String::new();
-        tracing::info!(target: "sim_cluster::fault", fault, ?what, note, "fault skipped");
+        tracing::info!(
+            target: "sim_cluster::fault", fault_index = fault, fault = ?what, detail = note,
+            "fault skipped"
+        );
         self.happened.insert(fault, FaultRecord { kind, at_ms: None, whom, led: 0, aimed, note });
     }
 
@@ -202,7 +205,7 @@ impl FaultInjector {
             }
             Fault::Cut(shape) => {
                 let middle = victims[0];
-                self.links.cut(fault, links::pairs(shape, middle, &cluster.kept()));
+                self.links.cut(fault, links::pairs(shape, middle, &cluster.surviving_machines()));
             }
             Fault::SlowLink(_, ms) => self.latency(targets, victims[0], Some((ms, ms))),
             Fault::JitteryLink(_, least, most) => {
@@ -237,15 +240,20 @@ impl FaultInjector {
                     self.end(targets, active);
                 }
                 // One of them may have replaced a lost machine just now.
-                victims = cluster.kept();
+                victims = cluster.surviving_machines();
                 victims.iter().for_each(|index| cluster.lose(targets.sim, *index));
             }
         }
         let whom = names(victims.iter().copied());
-        tracing::info!(target: "sim_cluster::fault", fault, ?what, whom, ?led, note, "fault begins");
+        tracing::info!(
+            target: "sim_cluster::fault",
+            fault_index = fault,
+            fault = ?what, nodes = whom, groups_led = ?led, detail = note,
+            "fault begins"
+        );
         let kind = what.kind();
         let led_now = led.len();
-        let aimed = matches!(what.whom(), Some(NodeSelector::Leader(_)));
+        let aimed = matches!(what.target_node(), Some(NodeSelector::Leader(_)));
         let at_ms = u64::try_from(now.as_millis()).ok();
         self.happened.insert(fault, FaultRecord { kind, at_ms, whom, led: led_now, aimed, note });
         if deposes_leaders(what) {
@@ -301,7 +309,7 @@ impl FaultInjector {
     fn flap(&mut self, targets: &mut Targets<'_, '_>, at: usize) {
         let now = targets.now;
         let Active {
-            fault, what: Fault::Cut(shape @ Shape::Flap(_)), ref victims, flapped, ..
+            fault, what: Fault::Cut(shape @ CutShape::Flap(_)), ref victims, flapped, ..
         } = self.active[at]
         else {
             return;
@@ -312,7 +320,8 @@ impl FaultInjector {
         if flapped.0 {
             self.links.repair(fault);
         } else {
-            self.links.cut(fault, links::pairs(shape, victims[0], &targets.cluster.kept()));
+            self.links
+                .cut(fault, links::pairs(shape, victims[0], &targets.cluster.surviving_machines()));
         }
         self.active[at].flapped = (!flapped.0, now);
         self.links.apply(targets.sim, targets.cluster.size());
@@ -321,7 +330,10 @@ impl FaultInjector {
     fn end(&mut self, targets: &mut Targets<'_, '_>, active: Active) {
         let Active { fault, what, victims, began, .. } = active;
         let cluster = targets.cluster;
-        tracing::info!(target: "sim_cluster::fault", fault, ?what, "fault ends");
+        tracing::info!(
+            target: "sim_cluster::fault", fault_index = fault, fault = ?what,
+            "fault ends"
+        );
         match what {
             Fault::Crash(..) | Fault::PowerLoss(_) | Fault::MajorityLoss(_) => {
                 self.restart(targets, &victims);
@@ -366,7 +378,7 @@ impl FaultInjector {
                     fault,
                     &format!("{drain_results:?}, then voter in {votes} partitions"),
                 );
-                if cluster.kept().contains(&victims[0]) {
+                if cluster.surviving_machines().contains(&victims[0]) {
                     let order = DrainCommand { fault, node: victims[0], drain: false };
                     targets.city.drain_commands.borrow_mut().push_back(order);
                 }
@@ -422,7 +434,7 @@ impl FaultInjector {
         self.last_change = targets.now;
         self.links.apply(targets.sim, targets.cluster.size());
         targets.city.service.borrow_mut().changed();
-        targets.city.takeovers.borrow_mut().disturbed(fault);
+        targets.city.takeovers.borrow_mut().mark_disturbed(fault);
         *targets.city.split.borrow_mut() = self.split(targets);
     }
 
@@ -437,7 +449,7 @@ impl FaultInjector {
         while let Some(active) = self.active.pop() {
             self.end(targets, active);
         }
-        let kept = targets.cluster.kept();
+        let kept = targets.cluster.surviving_machines();
         self.restart(targets, &kept);
         targets.city.close();
     }
@@ -463,7 +475,9 @@ const fn deposes_leaders(what: Fault) -> bool {
             | Fault::PowerLoss(_)
             | Fault::MajorityLoss(_)
             | Fault::Pause(_)
-            | Fault::Cut(Shape::Isolate(_) | Shape::Halves(_) | Shape::Mute(_) | Shape::Deaf(_))
+            | Fault::Cut(
+                CutShape::Isolate(_) | CutShape::Halves(_) | CutShape::Mute(_) | CutShape::Deaf(_)
+            )
             | Fault::FailingDisk(_)
             | Fault::Wipe(_)
     )

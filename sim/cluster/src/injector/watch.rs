@@ -4,7 +4,7 @@
 use super::{Active, FaultInjector, POLL_INTERVAL, Targets};
 use crate::clients::Split;
 use crate::invariants::{Violation, able};
-use crate::plan::fault::{Fault, Shape};
+use crate::plan::fault::{CutShape, Fault};
 use crate::plan::schedule::PARTITIONS;
 use crate::world::hosts::{http, name, names};
 use crate::world::links;
@@ -58,7 +58,7 @@ impl FaultInjector {
         let middle = cut.victims[0];
         let (few, many): (Vec<usize>, Vec<usize>) = targets
             .cluster
-            .kept()
+            .surviving_machines()
             .into_iter()
             .partition(|node| *node == middle || self.links.delivers(middle, *node));
         // A node that joined during the cut can reach both sides. The cut is then a bridge.
@@ -81,7 +81,7 @@ impl FaultInjector {
         let quiet = self.active.iter().all(|active| {
             !matches!(
                 active.what,
-                Fault::Cut(Shape::Flap(_))
+                Fault::Cut(CutShape::Flap(_))
                     | Fault::SlowLink(..)
                     | Fault::JitteryLink(..)
                     | Fault::LossyLink(..)
@@ -93,7 +93,7 @@ impl FaultInjector {
         for group in 1..=PARTITIONS {
             let able = self.could_have_leader(&running, &replicas, GroupId(group));
             if !able {
-                targets.city.takeovers.borrow_mut().unable(group);
+                targets.city.takeovers.borrow_mut().mark_unable_to_serve(group);
             }
             let why = || {
                 let leader = replicas.leader(GroupId(group)).map(|(index, _)| name(index));
@@ -109,13 +109,13 @@ impl FaultInjector {
     /// messages with a majority of such nodes.
     fn healthy(&self, targets: &Targets<'_, '_>) -> Vec<usize> {
         let impairs = |active: &&Active| {
-            matches!(active.what, Fault::Cut(Shape::Flap(_)))
+            matches!(active.what, Fault::Cut(CutShape::Flap(_)))
                 || !matches!(active.what, Fault::Cut(_) | Fault::Drain(_) | Fault::ClockJump(..))
         };
         let mut sound = targets.cluster.running();
         sound
             .retain(|node| !self.active.iter().filter(impairs).any(|it| it.victims.contains(node)));
-        let members = targets.cluster.kept().len();
+        let members = targets.cluster.surviving_machines().len();
         let reached = |a: usize| {
             sound
                 .iter()

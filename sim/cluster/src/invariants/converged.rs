@@ -16,7 +16,7 @@ pub const RIDE_GRACE: Duration = Duration::from_secs(3);
 /// ride back, before it books again. It can begin to wait only when the next region responds.
 pub const MISSED_RIDE: Duration = Duration::from_secs(12);
 /// Additional time where a booking searches for 20 s instead of 5 s.
-pub const PATIENT: Duration = Duration::from_secs(15);
+pub const LONG_SEARCH_EXTRA_TIME: Duration = Duration::from_secs(15);
 /// Additional time for all nodes to see the same ring. A degraded node takes its cells back only
 /// about ten seconds after its fault.
 pub const RING: Duration = Duration::from_secs(5);

@@ -11,7 +11,7 @@ use std::time::Duration;
 /// The name of the invariant.
 pub const INVARIANT: &str = "riders are served as before the faults";
 /// A rider without a driver leaves after this time.
-pub const PATIENCE: Duration = Duration::from_secs(8);
+pub const RIDER_PATIENCE: Duration = Duration::from_secs(8);
 /// How long after the last fault the backlog must be done.
 pub const SETTLE_TIME: Duration = Duration::from_secs(10);
 /// Percentage of the riders who arrive after that and must get a driver. With an overload that
@@ -41,7 +41,7 @@ pub struct Served {
 /// Counts the riders who arrived after the backlog must be done. `repaired` is when all faults ended.
 pub fn count(arrivals: &[RiderArrival], repaired: Duration) -> Served {
     let after = arrivals.iter().filter(|hail| hail.at >= repaired + SETTLE_TIME);
-    let in_time = |hail: &&RiderArrival| hail.took.is_some_and(|took| took <= PATIENCE);
+    let in_time = |hail: &&RiderArrival| hail.took.is_some_and(|took| took <= RIDER_PATIENCE);
     Served { riders: after.clone().count(), served: after.filter(in_time).count() }
 }
 

@@ -19,7 +19,7 @@ pub struct Takeover {
 }
 
 #[derive(Debug)]
-struct Open {
+struct PendingTakeover {
     fault: usize,
     kind: Kind,
     at: Duration,
@@ -29,7 +29,7 @@ struct Open {
 /// All takeovers of a run.
 #[derive(Debug, Default)]
 pub struct Takeovers {
-    open: BTreeMap<u16, Open>,
+    open: BTreeMap<u16, PendingTakeover>,
     done: Vec<Takeover>,
 }
 
@@ -37,18 +37,18 @@ impl Takeovers {
     /// Records that a fault hit the leader of these partitions.
     pub fn begin(&mut self, now: Duration, fault: usize, kind: Kind, groups: &[u16], clean: bool) {
         for group in groups {
-            self.open.insert(*group, Open { fault, kind, at: now, clean });
+            self.open.insert(*group, PendingTakeover { fault, kind, at: now, clean });
         }
     }
 
     /// Records a change by this fault. Takeovers after other faults are no longer undisturbed.
-    pub fn disturbed(&mut self, by: usize) {
+    pub fn mark_disturbed(&mut self, by: usize) {
         self.open.values_mut().filter(|open| open.fault != by).for_each(|open| open.clean = false);
     }
 
     /// Records that no replica of this partition can be elected now. The takeover is then not
     /// counted as undisturbed, because it is not slow by its own fault.
-    pub fn unable(&mut self, group: u16) {
+    pub fn mark_unable_to_serve(&mut self, group: u16) {
         self.open.entry(group).and_modify(|open| open.clean = false);
     }
 
@@ -81,8 +81,8 @@ mod tests {
         takeovers.acked(ms(90), ms(110), 1);
         assert_eq!(takeovers.done(), []);
         takeovers.acked(ms(120), ms(900), 1);
-        takeovers.disturbed(1);
-        takeovers.disturbed(2);
+        takeovers.mark_disturbed(1);
+        takeovers.mark_disturbed(2);
         takeovers.acked(ms(950), ms(1_100), 2);
         let crash = |took_ms, clean| Takeover { kind: Kind::Crash, took_ms, clean };
         assert_eq!(takeovers.done(), [crash(800, true), crash(1_000, false)]);

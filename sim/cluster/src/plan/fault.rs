@@ -14,7 +14,7 @@ pub enum NodeSelector {
 
 /// Which links a cut interrupts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum CutShape {
     /// One node cannot reach any other, in both directions.
     Isolate(NodeSelector),
     /// Two sides without contact: a minority that contains this node, and the rest.
@@ -27,7 +27,7 @@ pub enum Shape {
     Bridge(NodeSelector),
     /// Each node exchanges messages with its two neighbours only.
     Ring,
-    /// As [`Shape::Isolate`], but switched on and off every 200 ms.
+    /// As [`CutShape::Isolate`], but switched on and off every 200 ms.
     Flap(NodeSelector),
 }
 
@@ -67,7 +67,7 @@ pub enum Fault {
     /// the machine itself.
     Pause(NodeSelector),
     /// Links are cut, and their messages are lost.
-    Cut(Shape),
+    Cut(CutShape),
     /// All messages of a node, in both directions, take this many milliseconds.
     SlowLink(NodeSelector, u64),
     /// The same with a random delay between these two.
@@ -209,13 +209,13 @@ impl Fault {
             Self::PowerLoss(_) => Kind::PowerLoss,
             Self::MajorityLoss(_) => Kind::MajorityLoss,
             Self::Pause(_) => Kind::Pause,
-            Self::Cut(Shape::Isolate(_)) => Kind::Isolate,
-            Self::Cut(Shape::Halves(_)) => Kind::Halves,
-            Self::Cut(Shape::Mute(_)) => Kind::Mute,
-            Self::Cut(Shape::Deaf(_)) => Kind::Deaf,
-            Self::Cut(Shape::Bridge(_)) => Kind::Bridge,
-            Self::Cut(Shape::Ring) => Kind::Ring,
-            Self::Cut(Shape::Flap(_)) => Kind::Flap,
+            Self::Cut(CutShape::Isolate(_)) => Kind::Isolate,
+            Self::Cut(CutShape::Halves(_)) => Kind::Halves,
+            Self::Cut(CutShape::Mute(_)) => Kind::Mute,
+            Self::Cut(CutShape::Deaf(_)) => Kind::Deaf,
+            Self::Cut(CutShape::Bridge(_)) => Kind::Bridge,
+            Self::Cut(CutShape::Ring) => Kind::Ring,
+            Self::Cut(CutShape::Flap(_)) => Kind::Flap,
             Self::SlowLink(..) | Self::JitteryLink(..) => Kind::SlowLink,
             Self::LossyLink(..) => Kind::LossyLink,
             Self::SlowDisk(..) => Kind::SlowDisk,
@@ -231,17 +231,17 @@ impl Fault {
     }
 
     /// The node that it is aimed at. `None` if it is aimed at several nodes, or at none.
-    pub const fn whom(&self) -> Option<NodeSelector> {
+    pub const fn target_node(&self) -> Option<NodeSelector> {
         match self {
             Self::Crash(whom, _)
             | Self::Pause(whom)
             | Self::Cut(
-                Shape::Isolate(whom)
-                | Shape::Halves(whom)
-                | Shape::Mute(whom)
-                | Shape::Deaf(whom)
-                | Shape::Bridge(whom)
-                | Shape::Flap(whom),
+                CutShape::Isolate(whom)
+                | CutShape::Halves(whom)
+                | CutShape::Mute(whom)
+                | CutShape::Deaf(whom)
+                | CutShape::Bridge(whom)
+                | CutShape::Flap(whom),
             )
             | Self::SlowLink(whom, _)
             | Self::LossyLink(whom, ..)
@@ -255,7 +255,7 @@ impl Fault {
             | Self::Blank(whom) => Some(*whom),
             Self::PowerLoss(_)
             | Self::MajorityLoss(_)
-            | Self::Cut(Shape::Ring)
+            | Self::Cut(CutShape::Ring)
             | Self::Join
             | Self::RegionLoss => None,
         }

@@ -1,6 +1,6 @@
 //! The plan of a run, as a pure function of its seed.
 
-use crate::plan::fault::{DiskState, Fault, Kind, NodeSelector, Shape, WriteLoss};
+use crate::plan::fault::{CutShape, DiskState, Fault, Kind, NodeSelector, WriteLoss};
 use crate::random::SeededRng;
 use std::fmt;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub const RUSH_DRIVERS: usize = 12;
 
 /// When the first fault begins, in milliseconds. Before, the cluster is bootstrapped, and users
 /// register.
-const FIRST_MS: std::ops::Range<u64> = 2_500..5_000;
+const FIRST_FAULT_AT_MS: std::ops::Range<u64> = 2_500..5_000;
 /// When all faults end, in milliseconds.
 const HEAL_MS: u64 = 45_000;
 /// When the run must be over, in milliseconds. The last riders book 15 s after the faults.
@@ -174,7 +174,7 @@ impl Schedule {
             .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
             .copied()
             .collect();
-        let faults = faults(&weights, FIRST_MS, HEAL_MS, &mut rng);
+        let faults = faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
         let heal = Duration::from_millis(HEAL_MS);
         let end = Duration::from_millis(END_MS);
         // The seed is odd then, so there are no clock jumps.
@@ -219,8 +219,9 @@ impl Schedule {
 
     /// When actors may panic. Like the other faults, the last panic comes a second before `heal`.
     pub fn actor_panic_period(&self) -> Option<std::ops::Range<Duration>> {
-        self.actor_panics
-            .then(|| Duration::from_millis(FIRST_MS.end)..self.heal - Duration::from_secs(1))
+        self.actor_panics.then(|| {
+            Duration::from_millis(FIRST_FAULT_AT_MS.end)..self.heal - Duration::from_secs(1)
+        })
     }
 
     /// The same plan with two cities and their operators. These replace the policy, so no rider
@@ -395,13 +396,13 @@ fn of_kind(kind: Kind, rng: &mut SeededRng) -> (Fault, Duration) {
         Kind::PowerLoss => (Fault::PowerLoss(loss), 100..3_000),
         Kind::MajorityLoss => (Fault::MajorityLoss(loss), 500..5_000),
         Kind::Pause => (Fault::Pause(whom), 100..8_000),
-        Kind::Isolate => (Fault::Cut(Shape::Isolate(whom)), 500..8_000),
-        Kind::Halves => (Fault::Cut(Shape::Halves(whom)), 500..9_000),
-        Kind::Mute => (Fault::Cut(Shape::Mute(whom)), 500..7_000),
-        Kind::Deaf => (Fault::Cut(Shape::Deaf(whom)), 500..7_000),
-        Kind::Bridge => (Fault::Cut(Shape::Bridge(whom)), 500..7_000),
-        Kind::Ring => (Fault::Cut(Shape::Ring), 500..7_000),
-        Kind::Flap => (Fault::Cut(Shape::Flap(whom)), 1_000..5_000),
+        Kind::Isolate => (Fault::Cut(CutShape::Isolate(whom)), 500..8_000),
+        Kind::Halves => (Fault::Cut(CutShape::Halves(whom)), 500..9_000),
+        Kind::Mute => (Fault::Cut(CutShape::Mute(whom)), 500..7_000),
+        Kind::Deaf => (Fault::Cut(CutShape::Deaf(whom)), 500..7_000),
+        Kind::Bridge => (Fault::Cut(CutShape::Bridge(whom)), 500..7_000),
+        Kind::Ring => (Fault::Cut(CutShape::Ring), 500..7_000),
+        Kind::Flap => (Fault::Cut(CutShape::Flap(whom)), 1_000..5_000),
         Kind::SlowLink => (Fault::SlowLink(whom, number(20..300)), 1_000..6_000),
         Kind::LossyLink => (Fault::LossyLink(whom, number(20..400)), 1_000..6_000),
         Kind::SlowDisk => (Fault::SlowDisk(whom, number(50..1_500)), 1_000..6_000),

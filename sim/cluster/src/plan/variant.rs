@@ -1,7 +1,7 @@
 //! Variants of an ordinary run. Its many short faults show whether anything gets lost. Whether riders
 //! are served shows only with long faults, and with bookings that wait long enough.
 
-use crate::plan::fault::{Fault, NodeSelector, Shape};
+use crate::plan::fault::{CutShape, Fault, NodeSelector};
 use crate::plan::schedule::{Schedule, ScheduledFault};
 use crate::random::SeededRng;
 use std::time::Duration;
@@ -61,14 +61,14 @@ impl Variant {
                 let all = [
                     Fault::SlowLink(whom, GRAY_DELAY_MS),
                     Fault::JitteryLink(whom, GRAY_DELAY_MS - 10, GRAY_DELAY_MS + 40),
-                    Fault::Cut(Shape::Mute(whom)),
-                    Fault::Cut(Shape::Deaf(whom)),
+                    Fault::Cut(CutShape::Mute(whom)),
+                    Fault::Cut(CutShape::Deaf(whom)),
                     // Among three nodes, this is one cut link.
-                    Fault::Cut(Shape::Bridge(whom)),
+                    Fault::Cut(CutShape::Bridge(whom)),
                     Fault::Cut(if rng.percent(50) {
-                        Shape::Isolate(whom)
+                        CutShape::Isolate(whom)
                     } else {
-                        Shape::Flap(whom)
+                        CutShape::Flap(whom)
                     }),
                 ];
                 let due = ScheduledFault {

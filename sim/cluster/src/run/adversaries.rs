@@ -28,7 +28,7 @@ use crate::run::{Job, Outcome};
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
 use crate::world::links::CITY;
-use crate::world::nodes::{Cluster, Plan};
+use crate::world::nodes::{Cluster, ClusterSpec};
 use crate::world::provider::SimulatedProvider;
 use crate::world::tokens::{KEYS, token};
 use futures_util::future::join_all;
@@ -106,7 +106,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let speed = format!("policy.top_speed_kmh={TOP_SPEED_KMH}");
     let flags = ["--auth-keys", KEYS, "--set", &speed, "--set=policy.booking_ttl_ms=6000"];
     let seeded = job.seeded_bug.iter().map(|name| format!("--seeded-bug={name}"));
-    let plan = Plan {
+    let plan = ClusterSpec {
         seed,
         initial_nodes: NODES,
         regions: 1,
@@ -122,7 +122,7 @@ pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let cluster = Cluster::start(&mut sim, plan);
     let world = Rc::new(World {
         seed,
-        lines: ClientContext::to(cluster.kept(), END, RetryMode::UntilEndOfRun),
+        lines: ClientContext::to(cluster.surviving_machines(), END, RetryMode::UntilEndOfRun),
         provider,
         is_open: Cell::default(),
         rides: RefCell::default(),
@@ -189,7 +189,7 @@ fn with_faults(
         match current.take() {
             Some((Kind::Crash, machine)) => cluster.restart(sim, machine),
             Some((_, machine)) => others(machine).for_each(|it| sim.repair(name(machine), it)),
-            None if now >= FAULTS_END => cluster.calm(),
+            None if now >= FAULTS_END => cluster.end_faults(),
             None => {
                 let machine = rng.one_of(0..NODES);
                 let replicas = cluster.replicas();
@@ -204,7 +204,7 @@ fn with_faults(
                     others(machine).for_each(|other| sim.partition(name(machine), other));
                 }
                 let (whom, note) = (name(machine), String::new());
-                tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
+                tracing::info!(target: "sim_cluster", %kind, nodes = whom, "fault begins");
                 let at_ms = u64::try_from(now.as_millis()).ok();
                 faults.push(FaultRecord { kind, at_ms, whom, led, aimed: false, note });
                 current = Some((kind, machine));

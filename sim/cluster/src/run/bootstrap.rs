@@ -21,7 +21,7 @@ use crate::random::SeededRng;
 use crate::run::{Job, Outcome};
 use crate::world::hosts::{name, names};
 use crate::world::libc_overrides;
-use crate::world::nodes::{Cluster, Plan};
+use crate::world::nodes::{Cluster, ClusterSpec};
 use ledger::DiskId;
 use ledger::replicated::Origin;
 use ledger::replicated::bootstrap::{ClusterId, MemberRecord};
@@ -42,7 +42,7 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(12);
 /// A member that has reached a seed for this long has called it: the seeds' waiting time.
 const SEED_WAIT: Duration = Duration::from_secs(3);
 /// How often a step on some disk is followed by a fault at once, in percent.
-const AIMED_PCT: u32 = 25;
+const FAULT_AFTER_STEP_PCT: u32 = 25;
 
 /// The end of a fault.
 #[derive(Debug, Clone, Copy)]
@@ -74,7 +74,7 @@ struct Simulation<'a> {
 pub(crate) fn simulate(job: &Job, mut sim: Sim<'_>) -> Outcome {
     let mut rng = SeededRng::of(job.seed, "bootstrap");
     let seeds = [3, 3, 3, 5][rng.one_of(0..4)];
-    let plan = Plan {
+    let plan = ClusterSpec {
         seed: job.seed,
         initial_nodes: seeds,
         regions: 1,
@@ -131,7 +131,7 @@ impl Simulation<'_> {
             if now >= FAULTS_UNTIL {
                 continue;
             }
-            if let Some(machine) = changed.filter(|_| self.rng.percent(AIMED_PCT)) {
+            if let Some(machine) = changed.filter(|_| self.rng.percent(FAULT_AFTER_STEP_PCT)) {
                 self.fault(machine);
             } else if now >= next {
                 next = now + self.rng.ms(500..6_000);
@@ -228,7 +228,7 @@ impl Simulation<'_> {
             self.cut(machine);
         }
         let whom = names(victims);
-        tracing::info!(target: "sim_cluster", %kind, whom, "fault begins");
+        tracing::info!(target: "sim_cluster", %kind, nodes = whom, "fault begins");
         let at_ms = u64::try_from(now.as_millis()).ok();
         let note = String::new();
         self.outcome.faults.push(FaultRecord { kind, at_ms, whom, led: 0, aimed: false, note });

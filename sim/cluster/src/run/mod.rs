@@ -17,7 +17,7 @@ use crate::world::actor_panics::{ActorPanics, PanicCounts};
 use crate::world::centre::{SETTINGS, SimulatedCentre};
 use crate::world::libc_overrides;
 use crate::world::links::{CITY, LATENCY};
-use crate::world::nodes::{Cluster, Plan};
+use crate::world::nodes::{Cluster, ClusterSpec};
 use crate::world::provider::SimulatedProvider;
 use crate::world::sink::SimulatedSink;
 use crate::world::trace::{Detail, Trace};
@@ -337,7 +337,7 @@ fn simulate(job: &Job, trace: Trace) -> Run {
     let sink = plan.pays.then(|| Arc::new(SimulatedSink::new(job.seed)));
     let actor_panics =
         plan.actor_panic_period().map(|period| Arc::new(ActorPanics::new(job.seed, period)));
-    let start = Plan {
+    let start = ClusterSpec {
         seed: job.seed,
         initial_nodes,
         regions,
@@ -542,14 +542,14 @@ pub fn visit_with(
 }
 
 /// Returns the plan of a cluster without outside services.
-pub fn quiet_plan(seed: u64, flags: &[&str]) -> Plan {
+pub fn quiet_plan(seed: u64, flags: &[&str]) -> ClusterSpec {
     let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
     let Schedule { initial_nodes, regions, sync_takes, request_takes, .. } =
         Schedule::quiet(seed, None);
     let provider = None;
     let centre = None;
     let sink = None;
-    Plan {
+    ClusterSpec {
         seed,
         initial_nodes,
         regions,
@@ -566,7 +566,7 @@ pub fn quiet_plan(seed: u64, flags: &[&str]) -> Plan {
 
 /// Like [`visit_with`], for any plan.
 pub fn visit_plan(
-    plan: Plan,
+    plan: ClusterSpec,
     longest: Duration,
     mut step: impl FnMut(&mut turmoil::Sim<'_>, &Cluster) + Send + 'static,
     visitor: impl FnOnce() -> Pin<Box<dyn Future<Output = turmoil::Result>>> + Send + 'static,

@@ -31,7 +31,7 @@ impl SimulatedCentre {
     }
 
     /// Ends all faults.
-    pub fn calm(&self) {
+    pub fn end_faults(&self) {
         self.0.lock().set_faults(CentreFaults::default());
     }
 

@@ -5,7 +5,7 @@
 //! over it stay broken, as behind a firewall that has dropped their state. Programs must detect
 //! this themselves. Messages on a held link are not lost, but delayed.
 
-use crate::plan::fault::Shape;
+use crate::plan::fault::CutShape;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -52,23 +52,25 @@ pub struct Links {
 
 /// Returns the directed pairs that a shape cuts between these machines. `middle` is the machine
 /// that the shape is about.
-pub fn pairs(shape: Shape, middle: usize, among: &[usize]) -> BTreeSet<(usize, usize)> {
+pub fn pairs(shape: CutShape, middle: usize, among: &[usize]) -> BTreeSet<(usize, usize)> {
     let others: Vec<usize> = among.iter().copied().filter(|node| *node != middle).collect();
     let mut cut = BTreeSet::new();
     let mut both = |a: usize, b: usize| cut.extend([(a, b), (b, a)]);
     match shape {
-        Shape::Isolate(_) | Shape::Flap(_) => others.iter().for_each(|other| both(middle, *other)),
-        Shape::Mute(_) => cut.extend(others.iter().map(|other| (middle, *other))),
-        Shape::Deaf(_) => cut.extend(others.iter().map(|other| (*other, middle))),
-        Shape::Halves(_) => {
+        CutShape::Isolate(_) | CutShape::Flap(_) => {
+            others.iter().for_each(|other| both(middle, *other))
+        }
+        CutShape::Mute(_) => cut.extend(others.iter().map(|other| (middle, *other))),
+        CutShape::Deaf(_) => cut.extend(others.iter().map(|other| (*other, middle))),
+        CutShape::Halves(_) => {
             let [few, many] = sides(middle, among);
             few.iter().for_each(|a| many.iter().for_each(|b| both(*a, *b)));
         }
-        Shape::Bridge(_) => {
+        CutShape::Bridge(_) => {
             let (left, right) = others.split_at(others.len() / 2);
             left.iter().for_each(|a| right.iter().for_each(|b| both(*a, *b)));
         }
-        Shape::Ring => {
+        CutShape::Ring => {
             let n = among.len();
             for i in 0..n {
                 for j in i + 1..n {
@@ -92,8 +94,8 @@ pub fn sides(middle: usize, among: &[usize]) -> [Vec<usize>; 2] {
 }
 
 /// Whether a shape leaves two sides without any contact, each with all its own links intact.
-pub const fn is_clean(shape: Shape) -> bool {
-    matches!(shape, Shape::Isolate(_) | Shape::Halves(_))
+pub const fn is_clean(shape: CutShape) -> bool {
+    matches!(shape, CutShape::Isolate(_) | CutShape::Halves(_))
 }
 
 impl Links {
@@ -179,7 +181,7 @@ mod tests {
 
     const X: NodeSelector = NodeSelector::AnyNode(0);
 
-    fn mutual(shape: Shape, among: &[usize]) -> Vec<(usize, usize)> {
+    fn mutual(shape: CutShape, among: &[usize]) -> Vec<(usize, usize)> {
         let cut = pairs(shape, 1, among);
         let all = among.iter().flat_map(|a| among.iter().map(move |b| (*a, *b)));
         all.filter(|(a, b)| a < b && !cut.contains(&(*a, *b)) && !cut.contains(&(*b, *a))).collect()
@@ -189,14 +191,14 @@ mod tests {
     fn each_shape_leaves_the_links_that_its_name_says() {
         let all = [0, 1, 2, 3, 4];
         let without_1 = vec![(0, 2), (0, 3), (0, 4), (2, 3), (2, 4), (3, 4)];
-        assert_eq!(mutual(Shape::Isolate(X), &all), without_1);
-        assert_eq!(mutual(Shape::Mute(X), &all), without_1);
-        assert_eq!(mutual(Shape::Deaf(X), &all), without_1);
-        assert_eq!(mutual(Shape::Halves(X), &all), [(0, 1), (2, 3), (2, 4), (3, 4)]);
+        assert_eq!(mutual(CutShape::Isolate(X), &all), without_1);
+        assert_eq!(mutual(CutShape::Mute(X), &all), without_1);
+        assert_eq!(mutual(CutShape::Deaf(X), &all), without_1);
+        assert_eq!(mutual(CutShape::Halves(X), &all), [(0, 1), (2, 3), (2, 4), (3, 4)]);
         let bridge = [(0, 1), (0, 2), (1, 2), (1, 3), (1, 4), (3, 4)];
-        assert_eq!(mutual(Shape::Bridge(X), &all), bridge);
-        assert_eq!(mutual(Shape::Ring, &all), [(0, 1), (0, 4), (1, 2), (2, 3), (3, 4)]);
-        assert_eq!(pairs(Shape::Mute(X), 1, &all[..3]), [(1, 0), (1, 2)].into());
+        assert_eq!(mutual(CutShape::Bridge(X), &all), bridge);
+        assert_eq!(mutual(CutShape::Ring, &all), [(0, 1), (0, 4), (1, 2), (2, 3), (3, 4)]);
+        assert_eq!(pairs(CutShape::Mute(X), 1, &all[..3]), [(1, 0), (1, 2)].into());
     }
 
     #[test]

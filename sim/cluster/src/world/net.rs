@@ -21,7 +21,7 @@ const WAITING_MAX: u32 = 16;
 
 /// The simulated network of one host.
 #[derive(Debug)]
-pub struct Simulated {
+pub struct SimulatedNetwork {
     /// The index of the machine.
     pub machine: usize,
     /// How long a client request keeps the node busy. Zero means no time.
@@ -33,7 +33,7 @@ fn here(at: SocketAddr) -> SocketAddr {
     (Ipv4Addr::UNSPECIFIED, at.port()).into()
 }
 
-impl Net for Simulated {
+impl Net for SimulatedNetwork {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<BoxStream>> {
         Box::pin(async move { Ok(Box::new(TcpStream::connect(to).await?) as BoxStream) })
     }
@@ -97,7 +97,10 @@ impl Listener for BusyListener {
                 }
                 self.free_at = served_at;
                 let turn = Box::pin(sleep(served_at - now));
-                return Ok((Box::new(Waiting { stream, turn: Some(turn) }) as BoxStream, from));
+                return Ok((
+                    Box::new(QueuedConnection { stream, turn: Some(turn) }) as BoxStream,
+                    from,
+                ));
             }
         })
     }
@@ -107,12 +110,12 @@ impl Listener for BusyListener {
 }
 
 /// A connection that can be read only when its request's turn has come.
-struct Waiting {
+struct QueuedConnection {
     stream: TcpStream,
     turn: Option<Pin<Box<Sleep>>>,
 }
 
-impl AsyncRead for Waiting {
+impl AsyncRead for QueuedConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -126,7 +129,7 @@ impl AsyncRead for Waiting {
     }
 }
 
-impl AsyncWrite for Waiting {
+impl AsyncWrite for QueuedConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -10,7 +10,7 @@ use crate::world::clock::{ClockOffset, WrongClock};
 use crate::world::hosts::{MACHINES_MAX, ip};
 pub use crate::world::hosts::{http, name};
 use crate::world::libc_overrides::{self, EPOCH};
-use crate::world::net::Simulated;
+use crate::world::net::SimulatedNetwork;
 use crate::world::provider::SimulatedProvider;
 use crate::world::replicas::{Machines, Replicas};
 use crate::world::sink::SimulatedSink;
@@ -52,7 +52,7 @@ struct CommandLine {
 
 /// How all nodes of a run are started.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct ClusterSpec {
     /// The seed of the run.
     pub seed: u64,
     /// Number of nodes that bootstrap the cluster of each region.
@@ -78,7 +78,7 @@ pub struct Plan {
     pub actor_panics: Option<Arc<ActorPanics>>,
 }
 
-fn config(index: usize, region: usize, plan: &Plan, seeds: &[usize]) -> Config {
+fn config(index: usize, region: usize, plan: &ClusterSpec, seeds: &[usize]) -> Config {
     let http = http(index).to_string();
     let peer = format!("{}:7101", ip(index));
     let seeds: Vec<String> = seeds.iter().map(|seed| format!("{}:7101", name(*seed))).collect();
@@ -121,7 +121,7 @@ impl Disks {
 pub struct Machine {
     index: usize,
     region: usize,
-    plan: Rc<Plan>,
+    plan: Rc<ClusterSpec>,
     /// The machines in its `--seeds`.
     seeds: Vec<usize>,
     disks: RefCell<Disks>,
@@ -147,7 +147,7 @@ impl Machine {
         self.starts.set(generation);
         let elapsed = turmoil::sim_elapsed().unwrap_or_default();
         self.began.set(elapsed);
-        let Plan { seed, sync_takes, request_takes, .. } = *self.plan;
+        let ClusterSpec { seed, sync_takes, request_takes, .. } = *self.plan;
         let rng_seed = SeededRng::of(seed, &format!("n{} {generation}", self.index)).bits();
         let wall = EPOCH + elapsed;
         let wall = WallMs(u64::try_from(wall.as_millis())?);
@@ -157,7 +157,7 @@ impl Machine {
         };
         let retention = RETENTION;
         let environment = NodeDeps {
-            net: Arc::new(Simulated { machine: self.index, request_takes }),
+            net: Arc::new(SimulatedNetwork { machine: self.index, request_takes }),
             clock: Arc::new(AgreedClock::new(Arc::new(WrongClock::starting_at(
                 wall,
                 Arc::clone(&self.off),
@@ -205,7 +205,7 @@ impl Machine {
 /// The machines of a simulation. If there are several regions, the lists of machines and of their
 /// replicas have only those of the region that clients use.
 pub struct Cluster {
-    plan: Rc<Plan>,
+    plan: Rc<ClusterSpec>,
     machines: RefCell<Vec<Rc<Machine>>>,
     /// The region that clients use, from 0.
     region: Cell<usize>,
@@ -213,7 +213,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Adds the initial nodes of all regions to a simulation, and starts them.
-    pub fn start(sim: &mut turmoil::Sim<'_>, plan: Plan) -> Rc<Self> {
+    pub fn start(sim: &mut turmoil::Sim<'_>, plan: ClusterSpec) -> Rc<Self> {
         // turmoil assigns addresses in order of lookup.
         for index in 0..MACHINES_MAX {
             assert_eq!(sim.lookup(name(index)).to_string(), ip(index));
@@ -230,7 +230,7 @@ impl Cluster {
 
     /// Adds one more machine to the simulation, and starts it. Returns its index.
     pub fn add(&self, sim: &mut turmoil::Sim<'_>) -> usize {
-        self.add_to(self.region.get(), self.kept(), sim)
+        self.add_to(self.region.get(), self.surviving_machines(), sim)
     }
 
     /// Does the same with a machine that has the seed list of the first ones.
@@ -281,10 +281,10 @@ impl Cluster {
     }
 
     /// Ends the faults of all services outside the cluster.
-    pub fn calm(&self) {
-        self.provider().into_iter().for_each(|provider| provider.calm());
-        self.centre().into_iter().for_each(|centre| centre.calm());
-        self.sink().into_iter().for_each(|sink| sink.calm());
+    pub fn end_faults(&self) {
+        self.provider().into_iter().for_each(|provider| provider.end_faults());
+        self.centre().into_iter().for_each(|centre| centre.end_faults());
+        self.sink().into_iter().for_each(|sink| sink.end_faults());
     }
 
     /// The sink that gets the events of all nodes.
@@ -309,7 +309,7 @@ impl Cluster {
         those.map(|machine| machine.index).collect()
     }
 
-    fn those(&self, what: impl Fn(&Machine) -> bool) -> Vec<usize> {
+    fn machines_where(&self, what: impl Fn(&Machine) -> bool) -> Vec<usize> {
         self.of(self.region.get(), what)
     }
 
@@ -324,22 +324,22 @@ impl Cluster {
     }
 
     /// The machines that are not lost.
-    pub fn kept(&self) -> Vec<usize> {
-        self.those(|machine| !machine.lost.get())
+    pub fn surviving_machines(&self) -> Vec<usize> {
+        self.machines_where(|machine| !machine.lost.get())
     }
 
     /// The machines that have power.
     pub fn on(&self) -> Vec<usize> {
-        self.those(|machine| machine.on.get())
+        self.machines_where(|machine| machine.on.get())
     }
 
     /// The machines whose node has opened its ledger and has not failed.
     pub fn running(&self) -> Vec<usize> {
-        self.those(|machine| machine.on.get() && machine.ledger.borrow().is_some())
+        self.machines_where(|machine| machine.on.get() && machine.ledger.borrow().is_some())
     }
 
     /// Whether the node of a machine runs as a member of a cluster.
-    pub fn belongs(&self, index: usize) -> bool {
+    pub fn is_cluster_member(&self, index: usize) -> bool {
         self.machine(index).ledger.borrow().is_some()
     }
 
@@ -355,7 +355,7 @@ impl Cluster {
 
     fn machines_of_nodes(&self) -> Machines {
         let of = |index| Some((self.node_id(index)?, index));
-        Machines(self.kept().into_iter().filter_map(of).collect())
+        Machines(self.surviving_machines().into_iter().filter_map(of).collect())
     }
 
     /// Whether a machine was started at or before this time, and has run since.

@@ -55,7 +55,7 @@ impl SimulatedProvider {
     }
 
     /// Ends all faults.
-    pub fn calm(&self) {
+    pub fn end_faults(&self) {
         self.0.lock().set_faults(Faults::default(), now());
     }
 

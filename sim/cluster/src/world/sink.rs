@@ -4,7 +4,7 @@
 use crate::random::SeededRng;
 use crate::world::libc_overrides;
 use api::Event;
-use connectors::events::{Sink, SinkError, Start, Target};
+use connectors::events::{ConfiguredSink, Sink, SinkError, Start};
 use ledger::BoxFuture;
 use parking_lot::Mutex;
 use sim_harness::checker::Violation;
@@ -47,14 +47,20 @@ impl SimulatedSink {
     }
 
     /// Ends all faults.
-    pub fn calm(&self) {
+    pub fn end_faults(&self) {
         self.0.lock().calm = true;
     }
 
     /// Returns the sink as nodes use it.
-    pub fn target(self: Arc<Self>) -> Target {
+    pub fn target(self: Arc<Self>) -> ConfiguredSink {
         let topics = BTreeSet::new();
-        Target { name: "simulated".into(), topics, start: Start::Oldest, tenant: None, sink: self }
+        ConfiguredSink {
+            name: "simulated".into(),
+            topics,
+            start: Start::Oldest,
+            tenant: None,
+            sink: self,
+        }
     }
 
     /// Compares what the consumer has with the records at the end.

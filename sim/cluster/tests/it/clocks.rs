@@ -7,7 +7,7 @@ use sim_cluster::clients::phone::{
 use sim_cluster::clients::{ms, now_ms, open, settled, text, until};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan};
-use sim_cluster::world::nodes::{Cluster, Plan};
+use sim_cluster::world::nodes::{Cluster, ClusterSpec};
 use sim_cluster::world::sink::SimulatedSink;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
@@ -102,8 +102,8 @@ async fn ride(rider: &Party) {
 /// Puts the machines into each of these states, the last one for over a minute, and then corrects them.
 fn leaves_no_harm(states: &'static [Machines]) {
     let sink = Arc::new(SimulatedSink::new(1));
-    sink.calm();
-    let plan = Plan { sink: Some(Arc::clone(&sink)), ..quiet_plan(1, &[]) };
+    sink.end_faults();
+    let plan = ClusterSpec { sink: Some(Arc::clone(&sink)), ..quiet_plan(1, &[]) };
     let (set, wanted) = sync_channel::<Machines>(1);
     let step = move |sim: &mut turmoil::Sim<'_>, cluster: &Cluster| {
         for (node, error_ms) in wanted.try_recv().into_iter().flatten().enumerate() {

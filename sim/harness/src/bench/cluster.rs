@@ -9,7 +9,7 @@ use crate::bench::raw_http;
 use crate::clients::client::build_client;
 use crate::demo::raise_file_limit;
 use crate::nodes::metrics::Counters;
-use crate::nodes::process::{Cluster, ClusterError, Plan};
+use crate::nodes::process::{Cluster, ClusterError, ClusterSpec};
 use crate::random::SeededRng;
 use api::client::{Client, RetryPolicy};
 use parking_lot::Mutex;
@@ -51,7 +51,7 @@ impl BenchCluster {
         let directory = tempfile::Builder::new().prefix("hansom-bench-").tempdir();
         let directory = directory.map_err(|source| system("create a directory", source))?;
         let program = std::env::current_exe();
-        let plan = Plan {
+        let plan = ClusterSpec {
             program: program.map_err(|source| system("find this program", source))?,
             nodes,
             directory: directory.path().into(),

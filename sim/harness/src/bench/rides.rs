@@ -34,7 +34,7 @@ use crate::clients::workload::Workload;
 use crate::demo::{Failure, cluster_key, raise_file_limit};
 use crate::history::History;
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::process::{Cluster, Plan};
+use crate::nodes::process::{Cluster, ClusterSpec};
 use crate::report::progress::print_status;
 use crate::rounding::saturating_u32;
 use proto::Point;
@@ -295,7 +295,8 @@ pub(super) async fn run(
 /// The invented town, with rides that are a tenth as long.
 fn town(args: &RidesArgs) -> City {
     let fleet = usize::try_from(args.fleet()).unwrap_or(usize::MAX);
-    let plan = synthetic::Plan { seed: args.seed, fleet, bookings: REQUESTS, window: CityMs(0) };
+    let plan =
+        synthetic::TownSpec { seed: args.seed, fleet, bookings: REQUESTS, window: CityMs(0) };
     let mut city = match args.town {
         Town::Even => synthetic::uniform_town(plan),
         Town::Crowded => synthetic::town(plan),
@@ -322,7 +323,7 @@ async fn run_once(args: &RidesArgs, clock: &Arc<dyn Clock>) -> Result<Report, Be
     let mut flags: Vec<String> = args.node_flags.split_whitespace().map(str::to_owned).collect();
     flags.extend(["--replace-after-ms".to_owned(), REPLACE_AFTER_MS.to_string()]);
     flags.push(format!("--set=policy.top_speed_kmh={TOP_SPEED_KMH}"));
-    let plan = Plan {
+    let plan = ClusterSpec {
         program,
         nodes: args.nodes.into(),
         directory: directory.path().into(),

@@ -281,11 +281,11 @@ impl FaultRunner<'_> {
             Kind::FlipBit | Kind::SetBack => self.damage(fault, partitions, record).await,
             Kind::FullDisk => self.full_disk(fault, partitions, record).await,
             Kind::Starve => {
-                self.starve(fault, partitions, record).await;
+                self.throttle_cpu(fault, partitions, record).await;
                 Ok(())
             }
             Kind::Slow => {
-                self.slow(fault, partitions, record).await;
+                self.inject_slow_links(fault, partitions, record).await;
                 Ok(())
             }
             Kind::ClockJump | Kind::ClockAtStart => {

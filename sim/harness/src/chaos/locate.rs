@@ -98,7 +98,7 @@ impl LocationProber {
     }
 
     /// Returns all results so far. Those of one node index are in order.
-    pub(super) fn looks(&self) -> Vec<Probe> {
+    pub(super) fn probe_results(&self) -> Vec<Probe> {
         self.looks.lock().clone()
     }
 

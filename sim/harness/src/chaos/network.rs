@@ -162,12 +162,12 @@ impl Network {
     }
 
     /// Slows links down. `None` restores their speed.
-    pub(super) async fn slow(&self, links: &[Link], how: Option<Slowness>) {
+    pub(super) async fn slow_down_links(&self, links: &[Link], how: Option<Slowness>) {
         self.states().change(links, |state| state.slow = how);
         self.apply(links).await;
     }
 
-    /// Like [`Self::slow`], and takes precedence over it.
+    /// Like [`Self::slow_down_links`], and takes precedence over it.
     pub(super) async fn delay(&self, links: &[Link], how: Option<Slowness>) {
         self.states().delays.lock().extend(links.iter().map(|link| (*link, how)));
         self.apply(links).await;

@@ -10,7 +10,7 @@ use crate::checker::documents::{self, AckedVersion, Version, VersionsPage};
 use crate::checker::lists::{self, Checked, WholeList};
 use crate::checker::surge::{self, Line};
 use crate::city::City;
-use crate::city::synthetic::{middles, town_of};
+use crate::city::synthetic::{town_centres, town_of};
 use crate::clients::addresses::OneAddress;
 use crate::clients::client::{Client, build_client};
 use crate::clients::context::WorkloadError;
@@ -165,7 +165,7 @@ impl<'a> Operators<'a> {
     /// Registers the parked cars.
     pub(super) async fn park_cars(&mut self) -> Result<(), WorkloadError> {
         let client = self.client;
-        let (lat, lng) = middles()[0];
+        let (lat, lng) = town_centres()[0];
         for (number, north) in PARKED_NORTH.into_iter().enumerate() {
             let Ok(at) = Point::from_degrees(lat + north, lng) else { continue };
             let mut new = sedan(&format!("parked {number}"));
@@ -316,7 +316,7 @@ impl<'a> Operators<'a> {
         let positions: Vec<DriverFix> = self.parked.iter().map(fix).collect();
         // If the node does not accept them, it may still know the last ones.
         let _counts = self.node_indexes[node_index].pings(&positions).await;
-        let (lat, lng) = middles()[0];
+        let (lat, lng) = town_centres()[0];
         let minute = self.minute();
         let path = format!("/v1/cars?lat={lat}&lng={lng}");
         let Some(Cars { cars }) = self.read_at(node_index, &path).await else { return };
@@ -383,7 +383,7 @@ impl<'a> Operators<'a> {
 
     /// Returns what a node quotes. `None` if it does not respond.
     async fn surge_line(&self, node_index: usize) -> Option<Line> {
-        let (middle, lng) = middles()[0];
+        let (middle, lng) = town_centres()[0];
         let rider = RiderId::of_name("operators");
         let mut ride = self.ride.clone()?;
         ride.destination = Point::from_degrees(middle, lng + 0.01).ok()?.into();

@@ -36,7 +36,7 @@ use crate::events::{EventConsumer, NatsServer};
 use crate::history::History;
 use crate::nodes::flags;
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::process::Plan;
+use crate::nodes::process::ClusterSpec;
 use crate::nodes::takeover::{ProbeKind, Probes};
 use crate::payments::Faults;
 use crate::random::SeededRng;
@@ -82,10 +82,10 @@ impl Settings {
         let window = CityMs(saturating_round(self.lasts.as_secs_f64() * 1000.0 * self.speed));
         let seed = self.seed;
         let fleet = self.cars;
-        synthetic::two_towns(synthetic::Plan { seed, fleet, bookings: REQUESTS, window })
+        synthetic::two_towns(synthetic::TownSpec { seed, fleet, bookings: REQUESTS, window })
     }
 
-    pub(super) fn plan(&self, directory: &Path) -> Plan {
+    pub(super) fn plan(&self, directory: &Path) -> ClusterSpec {
         let city = self.city();
         let mut flags =
             flags::eager_flags(&self.habits(), city.roads.assumption(), &city.busy_cells());
@@ -101,7 +101,7 @@ impl Settings {
         let program = self.program.clone();
         let nodes = self.nodes;
         let key = cluster_key(self.seed);
-        Plan { program, nodes, directory: directory.into(), flags, key, edge: false }
+        ClusterSpec { program, nodes, directory: directory.into(), flags, key, edge: false }
     }
 
     fn setup(&self, network: &Network, left_out: Vec<Kind>) -> Setup {
@@ -326,7 +326,7 @@ impl Settings {
         let (operated, mut found) = Box::pin(operators.audit()).await;
         // The checks above know nothing of these rides, so they come last.
         if self.sets_clocks() {
-            let (lat, lng) = synthetic::middles()[0];
+            let (lat, lng) = synthetic::town_centres()[0];
             let place = (lat + HONEST_RIDES_NORTH, lng);
             let rides = honest_rides::take(&client, &**clock, place, Some(CASH), seed).await;
             violations.extend(checker::bills::check(rides));
@@ -362,7 +362,7 @@ impl Settings {
             setup: self.setup(network, left_out),
             records: board.records(),
             seconds: counter_series.seconds(),
-            looks: locator.looks(),
+            looks: locator.probe_results(),
             stall_ms: stall.snapshot(),
             ended_ms,
             requested: requested - before.0,

@@ -46,9 +46,9 @@ const WAITING_MAX: usize = 100;
 /// A phone that reconnects within this time has no gap in its positions.
 const RECONNECT_MS: u64 = 1_000;
 /// The part of the reach that counts. Nodes may estimate a longer drive than the car would need.
-const REACH_PCT: u64 = 80;
+const COUNTED_PICKUP_RANGE_PCT: u64 = 80;
 /// Cars beyond this distance are searched for only every 5 s, so they do not count.
-const REACH_M: f64 = 8_000.0;
+const PICKUP_DISTANCE_MAX_M: f64 = 8_000.0;
 /// The longest backoff after missed offers, as a multiple of the first.
 const BACKOFF_TIMES_MAX: u64 = 12;
 const MINUTE_MS: u64 = 60_000;
@@ -352,7 +352,9 @@ impl<'a> Fleet<'a> {
         let Limits { ref routes, reach_ms, ending_ms, .. } = *self.limits;
         let drive_ms = |from| routes.leg(from, pickup).duration_ms();
         let car_ms = drive_ms(car);
-        if car_ms * 100 > reach_ms * REACH_PCT || roads::metres(car, pickup) > REACH_M {
+        if car_ms * 100 > reach_ms * COUNTED_PICKUP_RANGE_PCT
+            || roads::metres(car, pickup) > PICKUP_DISTANCE_MAX_M
+        {
             return Vec::new();
         }
         let first = self.drop_offs.partition_point(|(at_ms, _)| *at_ms <= period.start);

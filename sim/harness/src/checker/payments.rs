@@ -62,7 +62,7 @@ impl PaymentInvariant {
 
 /// The provider charges a card a moment before the cluster knows of it. Both times come from one
 /// clock, but one of them is rounded.
-const SLACK_MS: u64 = 100;
+const CLOCK_ROUNDING_SLACK_MS: u64 = 100;
 
 /// Collects violations.
 struct Violations(Vec<Violation>);
@@ -344,7 +344,8 @@ fn debtors_do_not_book(
     for Observation { at_ms, operation } in observations {
         let Operation::BookingAcked { booking, rider, sent_ms } = operation else { continue };
         let blocks = |debt: &&Debt| {
-            *sent_ms > debt.since_ms && at_ms.saturating_add(SLACK_MS) < debt.until_ms
+            *sent_ms > debt.since_ms
+                && at_ms.saturating_add(CLOCK_ROUNDING_SLACK_MS) < debt.until_ms
         };
         for Debt { payment, .. } in debts.get(rider).into_iter().flatten().filter(blocks) {
             let operation = format!("rider {rider} got booking {booking} while {payment} was due");

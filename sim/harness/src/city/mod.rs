@@ -11,7 +11,7 @@ use crate::city::travel::Routes;
 use crate::random::SeededRng;
 use h3o::{CellIndex, LatLng, Resolution};
 use proto::units::Point;
-use roads::demand::{Published, Ride};
+use roads::demand::{PublishedResult, Ride};
 use std::collections::BTreeMap;
 
 /// A rider's request for a ride.
@@ -42,7 +42,7 @@ pub struct City {
     /// Routes and driving times.
     pub roads: Routes,
     /// Published results of others for this demand. May be empty.
-    pub references: Vec<Published>,
+    pub references: Vec<PublishedResult>,
 }
 
 /// A cell with more than this share of all pickups is split, in percent. With three nodes, one cell

@@ -15,7 +15,7 @@ use roads::{BuildError, Map, Places, Road, Roads, Settings, metres};
 
 /// The size of the town and its demand.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Plan {
+pub struct TownSpec {
     /// The seed of all random choices.
     pub seed: u64,
     /// Number of cars.
@@ -28,7 +28,7 @@ pub struct Plan {
 
 /// Where the riders of a town are, and how far they go.
 #[derive(Debug, Clone, Copy)]
-struct Shape {
+struct DemandPattern {
     /// Distance from the centre to the edge. The busy places shrink and grow with it.
     radius_m: f64,
     /// The share of the riders who start at a busy place, from 0 to 1.
@@ -37,7 +37,8 @@ struct Shape {
     ride_m: (f64, f64),
 }
 
-const USUAL: Shape = Shape { radius_m: RADIUS_M, busy_share: HOTSPOT_SHARE, ride_m: RIDE_M };
+const USUAL: DemandPattern =
+    DemandPattern { radius_m: RADIUS_M, busy_share: HOTSPOT_SHARE, ride_m: RIDE_M };
 
 /// Speed along the road: 24 km/h.
 const SPEED_MPS: f64 = 6.7;
@@ -81,15 +82,15 @@ const LINK_ROW: u32 = 10;
 const LINK_MS_PER_M: u32 = 60;
 
 /// Creates the town of a plan, with straight roads.
-pub fn town(plan: Plan) -> City {
+pub fn town(plan: TownSpec) -> City {
     town_of_shape(plan, USUAL)
 }
 
 /// Creates a town without busy places. Its area grows with the fleet, so a search finds as many cars
 /// in a large one as in a small one.
-pub fn uniform_town(plan: Plan) -> City {
+pub fn uniform_town(plan: TownSpec) -> City {
     let radius_m = radius_m(plan.fleet, CARS_PER_KM2);
-    town_of_shape(plan, Shape { radius_m, busy_share: 0.0, ..USUAL })
+    town_of_shape(plan, DemandPattern { radius_m, busy_share: 0.0, ..USUAL })
 }
 
 /// Returns the radius of a disk in which so many cars have this density.
@@ -97,7 +98,7 @@ fn radius_m(cars: usize, per_km2: f64) -> f64 {
     1_000.0 * (cars as f64 / per_km2 / std::f64::consts::PI).sqrt()
 }
 
-fn town_of_shape(plan: Plan, shape: Shape) -> City {
+fn town_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
     let mut rng = SeededRng::of(plan.seed, "town");
     let fleet =
         (0..plan.fleet).map(|_| random_point(&mut rng, (0.0, 0.0), shape.radius_m)).map(place);
@@ -116,11 +117,11 @@ fn town_of_shape(plan: Plan, shape: Shape) -> City {
 
 /// Creates two towns side by side. Each has half of the riders and half of the cars, and no ride
 /// leaves its town. Cars drive in straight lines.
-pub fn two_towns(plan: Plan) -> City {
+pub fn two_towns(plan: TownSpec) -> City {
     two_towns_of_shape(plan, USUAL)
 }
 
-fn two_towns_of_shape(plan: Plan, shape: Shape) -> City {
+fn two_towns_of_shape(plan: TownSpec, shape: DemandPattern) -> City {
     let mut both = town_of_shape(plan, shape);
     both.name = format!("two synthetic towns, seed {}", plan.seed);
     for (number, car) in both.fleet.iter_mut().enumerate() {
@@ -134,15 +135,15 @@ fn two_towns_of_shape(plan: Plan, shape: Shape) -> City {
 }
 
 /// Creates two towns side by side, each with a grid of streets.
-pub fn two_towns_with_streets(plan: Plan) -> Result<City, BuildError> {
+pub fn two_towns_with_streets(plan: TownSpec) -> Result<City, BuildError> {
     with_streets(two_towns(plan), plan.seed)
 }
 
 /// Creates two towns with streets, whose rides are short. The smaller the fleet, the nearer to the
 /// centres are riders and cars, so that each rider has a free car within reach.
-pub(crate) fn two_compact_towns(plan: Plan) -> Result<City, BuildError> {
+pub(crate) fn two_compact_towns(plan: TownSpec) -> Result<City, BuildError> {
     let radius_m = radius_m(plan.fleet / 2, COMPACT_CARS_PER_KM2).min(RADIUS_M);
-    let shape = Shape { radius_m, ride_m: COMPACT_RIDE_M, ..USUAL };
+    let shape = DemandPattern { radius_m, ride_m: COMPACT_RIDE_M, ..USUAL };
     with_streets(two_towns_of_shape(plan, shape), plan.seed)
 }
 
@@ -199,7 +200,7 @@ fn snap_to_street(at: Point) -> Point {
 }
 
 /// Returns the latitude and longitude of the middle of each of the two towns.
-pub(crate) fn middles() -> [(f64, f64); 2] {
+pub(crate) fn town_centres() -> [(f64, f64); 2] {
     [CENTRE, (CENTRE.0, CENTRE.1 + NEXT_TOWN_LNG)]
 }
 
@@ -215,7 +216,7 @@ fn in_town(town: usize, place: Point) -> Point {
 }
 
 /// Creates riders and cars on given streets, anywhere or in three busy places.
-pub fn on_streets(plan: Plan, roads: Roads) -> City {
+pub fn on_streets(plan: TownSpec, roads: Roads) -> City {
     let mut rng = SeededRng::of(plan.seed, "streets");
     let mut places = Places::new(&roads, plan.seed);
     let fleet = (0..plan.fleet).map(|_| places.draw()).collect();
@@ -234,8 +235,8 @@ pub fn on_streets(plan: Plan, roads: Roads) -> City {
     City { name, requests, fleet, roads: Routes::streets(roads), references: Vec::new() }
 }
 
-fn request(rng: &mut SeededRng, plan: Plan, shape: Shape) -> Request {
-    let Shape { radius_m, busy_share, ride_m } = shape;
+fn request(rng: &mut SeededRng, plan: TownSpec, shape: DemandPattern) -> Request {
+    let DemandPattern { radius_m, busy_share, ride_m } = shape;
     let at = CityMs(saturating_round(rng.between(0.0, plan.window.0 as f64)));
     let from = if rng.chance(busy_share) {
         let busy = HOTSPOTS[rng.below(HOTSPOTS.len())];
@@ -271,21 +272,21 @@ fn place((north_m, east_m): (f64, f64)) -> Point {
 mod tests {
     use super::*;
 
-    const PLAN: Plan = Plan { seed: 1, fleet: 50, bookings: 200, window: CityMs(900_000) };
+    const PLAN: TownSpec = TownSpec { seed: 1, fleet: 50, bookings: 200, window: CityMs(900_000) };
 
     #[test]
     fn the_same_seed_builds_the_same_town() {
         let one = town(PLAN);
         let two = town(PLAN);
         assert_eq!((&one.requests, &one.fleet), (&two.requests, &two.fleet));
-        assert_ne!(town(Plan { seed: 2, ..PLAN }).requests, one.requests);
+        assert_ne!(town(TownSpec { seed: 2, ..PLAN }).requests, one.requests);
     }
 
     #[test]
     fn the_even_town_has_the_same_density_of_cars_and_riders_at_any_size() {
         let middle = place((0.0, 0.0));
         for fleet in [3_000, 12_000] {
-            let town = uniform_town(Plan { fleet, bookings: fleet, ..PLAN });
+            let town = uniform_town(TownSpec { fleet, bookings: fleet, ..PLAN });
             let is_near = |at: &Point| metres(*at, middle) < 1_000.0;
             let cars = town.fleet.iter().copied().filter(is_near).count();
             let riders = town.requests.iter().map(|it| it.pickup).filter(is_near).count();
@@ -317,7 +318,7 @@ mod tests {
         for request in &towns.requests {
             let town = town_of(request.pickup);
             assert_eq!(town_of(request.dropoff), town);
-            let (lat, lng) = middles()[usize::from(town) - 1];
+            let (lat, lng) = town_centres()[usize::from(town) - 1];
             let middle = Point::from_degrees(lat, lng).unwrap();
             assert!(metres(request.dropoff, middle) < 4_300.0, "{request:?}");
         }
@@ -335,7 +336,7 @@ mod tests {
         let on_street = places.iter().filter(|at| roads.snap(**at).unwrap().off_m <= 1).count();
         assert!(on_street * 100 > places.len() * 95, "{on_street} of {}", places.len());
         // Both towns are there, and a road leads from one to the other.
-        let [here, there] = middles().map(|(lat, lng)| Point::from_degrees(lat, lng).unwrap());
+        let [here, there] = town_centres().map(|(lat, lng)| Point::from_degrees(lat, lng).unwrap());
         let eta_s = roads.eta_ms(here, there).unwrap() / 1_000;
         assert!((600..2_400).contains(&eta_s), "{eta_s}");
         let straight_mps = |ways: &Routes| {

@@ -150,7 +150,7 @@ impl Payments {
 
     /// Follows the payment of a ride for a while. `next` is the rider's next booking request: some riders try
     /// to book before they have paid.
-    pub(crate) async fn after_ride(
+    pub(crate) async fn follow_ride_payment(
         &self,
         rider: RiderId,
         trip: TripId,

@@ -146,7 +146,7 @@ async fn ride_once(
             counters.ended.inc();
             if let (Some(payments), Some(trip)) = (&context.payments, now.trip_id) {
                 let next = NewBooking::sedan(request.pickup, request.dropoff);
-                payments.after_ride(rider, trip, &next, rng).await;
+                payments.follow_ride_payment(rider, trip, &next, rng).await;
             }
             return RideOutcome::Ended;
         }

@@ -6,7 +6,7 @@ use super::regions::crowd;
 use super::schedule::{PlannedFaults, WIPE_NODES_MIN};
 use super::{DemoError, Settings, SteadyLoad, osm};
 use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, Plan};
+use crate::city::synthetic::{self, TownSpec};
 use crate::city::travel::Routes;
 use crate::city::{City, Request};
 use crate::clients::constant_load::ConstantLoad;
@@ -510,11 +510,11 @@ impl Args {
         })
     }
 
-    fn plan(&self) -> Plan {
+    fn plan(&self) -> TownSpec {
         let steady = self.steady();
         let usual = steady.map_or(TOWN_FLEET, |open| open.load.riders);
         let requests = if steady.is_some() { STEADY_REQUESTS } else { TOWN_BOOKINGS };
-        Plan {
+        TownSpec {
             seed: self.seed,
             fleet: self.fleet_size.unwrap_or(usual),
             bookings: self.bookings.unwrap_or(requests),

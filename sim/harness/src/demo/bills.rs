@@ -17,7 +17,7 @@ const BILLS_MAX: usize = 1_000;
 /// Maximum number of bills that are read at the same time.
 const READ_CONCURRENCY: usize = 48;
 /// Half of the width of a price range, in percent: the default of the policy.
-const RANGE_PCT: u64 = 15;
+const PRICE_RANGE_HALF_WIDTH_PCT: u64 = 15;
 
 /// Compares the bills of completed trips. Leaves out those that no node returns.
 pub(super) async fn compare(client: &Client, at_end: &AtEnd, seed: u64) -> BillStats {
@@ -47,7 +47,7 @@ async fn compare_one(
     let receipt = client.api.receipt(Party::Driver(driver), trip);
     let Receipt { total_minor, trip_summary, .. } = client.send(receipt, &mut rng).await.ok()?;
     let shown = booking.estimated_fare_minor;
-    let within = total_minor.abs_diff(shown) * 100 <= shown * RANGE_PCT;
+    let within = total_minor.abs_diff(shown) * 100 <= shown * PRICE_RANGE_HALF_WIDTH_PCT;
     let measured = trip_summary.is_some_and(|trip| trip.distance_by == DistanceSource::Trail);
     Some((within, measured))
 }

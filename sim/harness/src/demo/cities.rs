@@ -1,7 +1,7 @@
 //! The two cities of the demo and of chaos, each with a currency and prices of its own. They are
 //! set as documents through the API, as an operator does.
 
-use crate::city::synthetic::{middles, town_of};
+use crate::city::synthetic::{town_centres, town_of};
 use crate::clients::client::Client;
 use crate::clients::context::WorkloadError;
 use crate::clients::past_trips::past_trips;
@@ -41,7 +41,7 @@ const TOWNS: [Town; 2] = [
 /// the cities.
 fn documents(classes: &[&str]) -> Vec<(String, Value)> {
     let mut documents = Vec::new();
-    for ((town, (lat, lng)), id) in TOWNS.iter().zip(middles()).zip(1..) {
+    for ((town, (lat, lng)), id) in TOWNS.iter().zip(town_centres()).zip(1..) {
         let Town { name, currency, .. } = town;
         let corners = [
             (-BORDER_DISTANCE, -BORDER_DISTANCE),
@@ -90,7 +90,7 @@ pub(crate) async fn open(
     classes: &[&str],
     seed: u64,
 ) -> Result<(), WorkloadError> {
-    set(injector, client, documents(classes), middles()[1], seed).await
+    set(injector, client, documents(classes), town_centres()[1], seed).await
 }
 
 /// Sets documents, and waits until all nodes have a rule of the policy for the place `(lat, lng)`.

@@ -2,7 +2,7 @@
 //! slow machine, a city that is too large or too fast shows an overloaded cluster instead of rides.
 
 use crate::city::clock::CityMs;
-use crate::city::synthetic::Plan;
+use crate::city::synthetic::TownSpec;
 use crate::rounding::saturating_u32;
 use proto::codec;
 use proto::units::{Clock, WallMs};
@@ -51,14 +51,14 @@ impl Capacity {
 
     /// Returns the towns that this machine serves, and their speed. A lower speed makes the run
     /// longer, so the towns shrink first.
-    pub(super) fn size_towns(self, seed: u64) -> (Plan, f64) {
+    pub(super) fn size_towns(self, seed: u64) -> (TownSpec, f64) {
         let at_speed_1 = self.0 / MESSAGES_PER_BOOKING * SIZED_WINDOW.0 as f64 / 1_000.0;
         let bookings = (at_speed_1 / SIZED_SPEED_MAX).clamp(*BOOKINGS.start(), *BOOKINGS.end());
         let speed = (at_speed_1 / bookings).round().clamp(*SPEEDS.start(), SIZED_SPEED_MAX);
         // In tens, so that a machine tends to get the same towns in each run.
         let bookings = saturating_u32((bookings / 10.0).round()) as usize * 10;
         let fleet = bookings * CARS_PER_100_BOOKINGS / 100;
-        (Plan { seed, fleet, bookings, window: SIZED_WINDOW }, speed)
+        (TownSpec { seed, fleet, bookings, window: SIZED_WINDOW }, speed)
     }
 }
 

@@ -46,7 +46,7 @@ use crate::events::EventConsumer;
 use crate::history::History;
 use crate::nodes::flags;
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::process::{Cluster, Plan};
+use crate::nodes::process::{Cluster, ClusterSpec};
 use crate::nodes::takeover::{ProbeKind, Probes};
 use crate::payments::{Faults, ProviderServer};
 use crate::random::SeededRng;
@@ -61,7 +61,7 @@ use futures_util::future::LocalBoxFuture;
 use machine::Capacity;
 use output::{RunDir, print};
 use page::timeline::Timeline;
-use page::{Page, PageAddress};
+use page::{DemoPage, PageAddress};
 use proto::RiderId;
 use proto::units::Clock;
 use schedule::{PlannedFaults, ScheduleRunner};
@@ -97,7 +97,7 @@ async fn run_until_stopped(
     let page = match settings.page {
         Some(at) => {
             let timeline = Timeline::new(Arc::clone(&clock));
-            let page = Page::open(at, check, timeline).await?;
+            let page = DemoPage::open(at, check, timeline).await?;
             print_status(&page.url());
             Some(page)
         }
@@ -218,7 +218,7 @@ impl Settings {
     async fn run(
         self,
         clock: &Arc<dyn Clock>,
-        page: Option<&Page>,
+        page: Option<&DemoPage>,
     ) -> Result<FinishedRun, DemoError> {
         let json = self.json.clone();
         let (details, stays) = (self.details, self.stays);
@@ -241,7 +241,7 @@ impl Settings {
     async fn run_once(
         mut self,
         clock: &Arc<dyn Clock>,
-        page: Option<&Page>,
+        page: Option<&DemoPage>,
     ) -> Result<FinishedRun, DemoError> {
         let StartedRun { mut run_dir, injector, run, consumer } = self.start(clock, page).await?;
         let timeline = page
@@ -257,7 +257,7 @@ impl Settings {
     async fn start(
         &mut self,
         clock: &Arc<dyn Clock>,
-        page: Option<&Page>,
+        page: Option<&DemoPage>,
     ) -> Result<StartedRun, DemoError> {
         let mut run_dir = RunDir::create("hansom-demo-")?;
         let requests = self.city.requests.len();
@@ -315,7 +315,7 @@ impl Settings {
         let directory = run_dir.path.clone();
         let program = self.program.clone();
         let key = cluster_key(self.seed);
-        let plan = Plan { program, nodes, directory, flags, key, edge: false };
+        let plan = ClusterSpec { program, nodes, directory, flags, key, edge: false };
         let demand = match self.steady {
             None if self.is_osm => "open to visitors".to_owned(),
             None => format!("{requests} requests"),

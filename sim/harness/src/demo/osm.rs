@@ -2,12 +2,12 @@
 //! runs in real time, no node is killed, and nothing is checked.
 
 use super::output::RunDir;
-use super::page::Page;
+use super::page::DemoPage;
 use super::stay::Town;
 use super::{DemoError, Failure, Settings, StartedRun, cities};
 use crate::city::City;
 use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, Plan};
+use crate::city::synthetic::{self, TownSpec};
 use crate::clients::counters::ClientCounters;
 use crate::clients::workload::{People, Workload};
 use crate::history::History;
@@ -43,18 +43,19 @@ pub(super) fn city(extract: &Path, cars: Option<usize>, seed: u64) -> Result<Cit
     }
     let run_dir = RunDir::create("hansom-osm-")?;
     let file = run_dir.path.join("city.roads");
-    let plan = roads::Plan { sources: vec![extract.to_owned()], ..roads::Plan::default() };
+    let plan =
+        roads::BuildInput { sources: vec![extract.to_owned()], ..roads::BuildInput::default() };
     let built = roads::build(&plan, &file, &bar);
     bar.finish_and_clear();
     let km = built?.edge_km;
     let roads = Roads::open(&file, &roads::Settings::default())?;
-    let lacks = roads.lacks();
+    let lacks = roads.missing_map_data();
     if !lacks.is_empty() {
         print_status(&format!("the extract has no {}; the demo runs without", lacks.join(", no ")));
     }
     let usual = usize::try_from(km / KM_PER_CAR).unwrap_or(usize::MAX);
     let fleet = cars.unwrap_or(usual.clamp(*CARS.start(), *CARS.end()));
-    let plan = Plan { seed, fleet, bookings: RIDES, window: CityMs(1) };
+    let plan = TownSpec { seed, fleet, bookings: RIDES, window: CityMs(1) };
     Ok(City { name: name_of(extract), ..synthetic::on_streets(plan, roads) })
 }
 
@@ -88,7 +89,7 @@ fn documents(name: &str, MapBox { south_west, north_east }: MapBox) -> Vec<(Stri
 pub(super) async fn open(
     mut settings: Settings,
     clock: &Arc<dyn Clock>,
-    page: Option<&Page>,
+    page: Option<&DemoPage>,
 ) -> Result<(Town, FaultInjector, RunDir), DemoError> {
     let StartedRun { mut run_dir, injector, run, .. } = settings.start(clock, page).await?;
     let registered = tokio::select! {

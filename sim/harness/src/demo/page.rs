@@ -51,7 +51,7 @@ pub(crate) enum PageAddress {
 
 /// The page while it is served. Dropping it closes the port.
 #[derive(Debug)]
-pub(super) struct Page {
+pub(super) struct DemoPage {
     address: SocketAddr,
     site: Arc<PageState>,
     _accepts: JoinSet<()>,
@@ -65,7 +65,7 @@ struct PageState {
     timeline: Arc<Timeline>,
 }
 
-impl Page {
+impl DemoPage {
     /// Serves the page. Before [`Self::show`], only its events are there.
     pub(super) async fn open(
         at: PageAddress,

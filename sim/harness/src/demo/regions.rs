@@ -18,7 +18,7 @@ mod loss;
 mod operator;
 
 use super::output::RunDir;
-use super::page::Page;
+use super::page::DemoPage;
 use super::page::timeline::Timeline;
 use super::stay::Town;
 use super::{DemoError, Failure, FinishedRun, Settings, cluster_key, millis};
@@ -34,7 +34,7 @@ use crate::clients::workload::Workload;
 use crate::history::{History, Observation, Operation};
 use crate::nodes::flags;
 use crate::nodes::injector::FaultInjector;
-use crate::nodes::process::{Cluster, ClusterError, Plan};
+use crate::nodes::process::{Cluster, ClusterError, ClusterSpec};
 use crate::report::faults::ReplicaHealth;
 use crate::report::progress::{Progress, print_status};
 use crate::report::{
@@ -72,7 +72,7 @@ impl Regions {
         let keys = SealKeys::create(&settings.program, run_dir, settings.wrong_seal_key).await?;
         let plan = |region: u64, keys: &[String]| {
             let own = ["--region".to_owned(), region.to_string()];
-            Plan {
+            ClusterSpec {
                 program: settings.program.clone(),
                 nodes: settings.nodes,
                 directory: run_dir.join(format!("region-{region}")),
@@ -142,7 +142,7 @@ fn operator_client(region: &FaultInjector, clock: &Arc<dyn Clock>) -> Result<Cli
 pub(super) async fn run(
     settings: Settings,
     clock: &Arc<dyn Clock>,
-    page: Option<&Page>,
+    page: Option<&DemoPage>,
 ) -> Result<FinishedRun, DemoError> {
     let mut run_dir = RunDir::create("hansom-demo-")?;
     if settings.keep {

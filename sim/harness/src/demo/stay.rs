@@ -2,7 +2,7 @@
 //! some riders book again and again to keep the map alive. Nothing is checked, so a visitor can book at the
 //! desk or on the rider's page, and a simulated car serves the ride.
 
-use super::page::Page;
+use super::page::DemoPage;
 use super::{DemoError, shutdown_signal};
 use crate::city::City;
 use crate::clients::addresses::NodeAddresses;
@@ -45,7 +45,7 @@ impl Town {
     pub(super) async fn run_until_interrupted(
         self,
         injector: &FaultInjector,
-        page: Option<&Page>,
+        page: Option<&DemoPage>,
         clock: &Arc<dyn Clock>,
     ) -> Result<(), DemoError> {
         let services = self.services.clone();
@@ -53,7 +53,7 @@ impl Town {
             provider.set_faults(Faults::default());
         }
         print_status("the nodes and the page stay until Ctrl-C, and some riders continue to book");
-        if let Some(origin) = page.map(Page::origin) {
+        if let Some(origin) = page.map(DemoPage::origin) {
             print_status(&format!(
                 "book a ride yourself: {origin}/ride/ or {origin}/console/#/desk"
             ));

@@ -24,7 +24,7 @@ const TAIL_LINES: usize = 12;
 
 /// What to start.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct ClusterSpec {
     /// Path of the `hansom` binary.
     pub program: PathBuf,
     pub nodes: usize,
@@ -79,7 +79,7 @@ pub enum ClusterError {
 /// A cluster of node processes.
 #[derive(Debug)]
 pub struct Cluster {
-    plan: Plan,
+    plan: ClusterSpec,
     sandbox: Box<dyn Sandbox>,
     nodes: Vec<Node>,
     /// A node that has joined and does not have a node index yet.
@@ -105,13 +105,13 @@ pub fn seed_flag(nodes: &[Node]) -> Vec<String> {
 
 impl Cluster {
     /// Starts all nodes on loopback. They are not ready yet.
-    pub fn start(plan: Plan) -> Result<Self, ClusterError> {
+    pub fn start(plan: ClusterSpec) -> Result<Self, ClusterError> {
         Self::start_on(plan, Box::new(Loopback::default()))
     }
 
     /// Starts all nodes in another sandbox.
     pub(crate) fn start_on(
-        plan: Plan,
+        plan: ClusterSpec,
         mut sandbox: Box<dyn Sandbox>,
     ) -> Result<Self, ClusterError> {
         let mut nodes = Vec::new();

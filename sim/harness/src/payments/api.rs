@@ -97,7 +97,7 @@ pub(super) fn execute(
             Ok((intent_json(account.create_intent(new, now)?), None))
         }
         ("GET", ["payment_intents"]) => {
-            let page = Page::of(&mut form)?;
+            let page = ListParams::of(&mut form)?;
             let customer = form.text("customer");
             form.end(&["expand"])?;
             let of_them = |it: &&Intent| customer.is_none() || customer == it.customer;
@@ -141,7 +141,7 @@ pub(super) fn execute(
             Ok((intent_json(account.cancel(id)?), Some("payment_intent.canceled")))
         }
         ("GET", ["charges"]) => {
-            let page = Page::of(&mut form)?;
+            let page = ListParams::of(&mut form)?;
             form.end(&["expand"])?;
             let charges = account.charges();
             let charges = charges.map(|(it, of)| (&*it.id, it.at, charge_json(it, of)));
@@ -157,7 +157,7 @@ pub(super) fn execute(
             Ok((refund_json(refund), Some("refund.created")))
         }
         ("GET", ["refunds"]) => {
-            let page = Page::of(&mut form)?;
+            let page = ListParams::of(&mut form)?;
             let intent = form.text("payment_intent");
             form.end(&["expand"])?;
             let of_it = |refund: &&Refund| intent.as_ref().is_none_or(|it| *it == refund.intent);
@@ -167,7 +167,7 @@ pub(super) fn execute(
         }
         ("GET", ["refunds", id]) => Ok((refund_json(account.refunded(id)?), None)),
         ("GET", ["disputes"]) => {
-            let page = Page::of(&mut form)?;
+            let page = ListParams::of(&mut form)?;
             let intent = form.text("payment_intent");
             let is_expanded = form.text("expand[]").is_some();
             form.end(&["expand"])?;
@@ -233,14 +233,14 @@ fn new_intent(form: &mut Form) -> Result<NewIntent, Refusal> {
 }
 
 /// The wanted part of a list. Times are in seconds since 1970.
-struct Page {
+struct ListParams {
     limit: u64,
     starting_after: Option<String>,
     from_s: u64,
     to_s: u64,
 }
 
-impl Page {
+impl ListParams {
     fn of(form: &mut Form) -> Result<Self, Refusal> {
         let limit = form.number("limit")?.unwrap_or(DEFAULT_PAGE_SIZE);
         if !(1..=PAGE_MAX).contains(&limit) {

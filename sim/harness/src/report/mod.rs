@@ -31,7 +31,7 @@ use crate::history::{AtEnd, Observation, Operation, Read, Step};
 use crate::nodes::metrics::Counters;
 use crate::stats::Distribution;
 use proto::{BookingId, TripId};
-use roads::demand::Published;
+use roads::demand::PublishedResult;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -211,7 +211,7 @@ pub struct Report {
     /// Refused holds for each assignment.
     pub refused_holds_per_assignment: Option<f64>,
     /// Published results of others for this demand, with the fleet size nearest to this one.
-    pub references: Vec<Published>,
+    pub references: Vec<PublishedResult>,
     /// Whether a browser showed the page of the run. This changes the figures, because the browser
     /// needs CPU as well. `None` if there was no page.
     pub page_opened: Option<bool>,
@@ -244,7 +244,7 @@ pub struct ReportInputs<'a> {
     /// The nodes' counters.
     pub node_counters: &'a Counters,
     /// Published results of others.
-    pub references: Vec<Published>,
+    pub references: Vec<PublishedResult>,
     /// The violations.
     pub violations: Vec<Violation>,
 }
@@ -307,8 +307,8 @@ impl Report {
 }
 
 /// Keeps the references with the nearest fleet size.
-fn nearest_references(references: Vec<Published>, fleet: usize) -> Vec<Published> {
-    let apart = |reference: &Published| (reference.fleet as usize).abs_diff(fleet);
+fn nearest_references(references: Vec<PublishedResult>, fleet: usize) -> Vec<PublishedResult> {
+    let apart = |reference: &PublishedResult| (reference.fleet as usize).abs_diff(fleet);
     let nearest = references.iter().map(apart).min();
     references.into_iter().filter(|reference| Some(apart(reference)) == nearest).collect()
 }

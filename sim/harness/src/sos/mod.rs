@@ -19,7 +19,7 @@ mod support;
 pub use agent::{Act, Agent, Outcome};
 pub use caller::{CALLER_PHONE, Caller, CallerPlan, SosResponse, Step};
 
-use crate::city::synthetic::middles;
+use crate::city::synthetic::town_centres;
 use crate::clients::addresses::NodeAddresses;
 use crate::history::{History, IncidentObservation, Observation, Operation, Read};
 use crate::random::SeededRng;
@@ -154,7 +154,7 @@ impl Emergencies {
     ) {
         let ride = rides.take(rng);
         let trip: Option<TripId> = ride.map(|ride| ride.trip);
-        let (lat, lng) = middles()[0];
+        let (lat, lng) = town_centres()[0];
         let Ok(at) = Point::from_degrees(lat, lng) else { return };
         let incident = IncidentId::from_raw(rng.key().0);
         let plan = CallerPlan::random(number, |n| rng.below(n));

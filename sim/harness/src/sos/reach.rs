@@ -3,7 +3,7 @@
 
 use crate::clients::addresses::NodeAddresses;
 use crate::history::History;
-use crate::sos::records::Reach;
+use crate::sos::records::NodeReachability;
 use futures_util::future::select_all;
 use parking_lot::Mutex;
 use std::convert::Infallible;
@@ -22,7 +22,7 @@ pub(super) struct ReachabilityProber {
     http: reqwest::Client,
     addresses: NodeAddresses,
     history: Arc<History>,
-    reach: Mutex<Reach>,
+    reach: Mutex<NodeReachability>,
 }
 
 impl ReachabilityProber {
@@ -32,7 +32,7 @@ impl ReachabilityProber {
     }
 
     /// Returns the results so far.
-    pub(super) fn snapshot(&self) -> Reach {
+    pub(super) fn snapshot(&self) -> NodeReachability {
         self.reach.lock().clone()
     }
 

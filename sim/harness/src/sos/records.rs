@@ -39,9 +39,9 @@ pub struct AlarmLine {
 
 /// When clients reached each node, in milliseconds of the run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Reach(BTreeMap<usize, Vec<(u64, u64)>>);
+pub struct NodeReachability(BTreeMap<usize, Vec<(u64, u64)>>);
 
-impl Reach {
+impl NodeReachability {
     /// Records that a node served without a break between these times. The calls for one node must
     /// be in order of time.
     pub fn served(&mut self, node_index: usize, from_ms: u64, to_ms: u64) {
@@ -72,7 +72,7 @@ pub struct IncidentsAtEnd {
     /// What the dispatch centre has taken over.
     pub alarms: Vec<AlarmLine>,
     /// When clients reached the nodes.
-    pub reach: Reach,
+    pub reach: NodeReachability,
 }
 
 #[cfg(test)]
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn only_an_unbroken_time_of_one_node_counts() {
-        let mut reach = Reach::default();
+        let mut reach = NodeReachability::default();
         for (node_index, from_ms, to_ms) in
             [(0, 0, 100), (0, 100, 200), (0, 500, 900), (1, 150, 450)]
         {

@@ -11,9 +11,9 @@ const METRES_PER_DEGREE: f64 = 111_195.0;
 /// Every so many streets, one is half as fast again.
 const FAST_STREET_SPACING: u32 = 5;
 
-/// The shape of a city.
+/// The kind of an invented city, which decides its street layout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shape {
+pub enum CityKind {
     /// Short blocks, slow streets, and one busy middle.
     Dense,
     /// A narrow city with three busy places in a row, as between mountains and the sea.
@@ -24,9 +24,9 @@ pub enum Shape {
     Suburban,
 }
 
-/// What differs between the shapes.
+/// What differs between the kinds of cities.
 #[derive(Debug, Clone, Copy)]
-struct Style {
+struct LayoutParams {
     /// Length of the streets, in metres.
     block_m: u32,
     /// Speeds of the slowest and of the fastest usual street, in km/h.
@@ -41,7 +41,7 @@ struct Style {
     busy: &'static [(i64, i64)],
 }
 
-impl Shape {
+impl CityKind {
     /// Returns the name for tables.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -52,9 +52,9 @@ impl Shape {
         }
     }
 
-    const fn style(self) -> Style {
+    const fn layout_params(self) -> LayoutParams {
         match self {
-            Self::Dense => Style {
+            Self::Dense => LayoutParams {
                 block_m: 200,
                 kmh: (12, 22),
                 ride_m: 2_500.0,
@@ -62,7 +62,7 @@ impl Shape {
                 spread_pct: 16,
                 busy: &[(50, 50)],
             },
-            Self::Linear => Style {
+            Self::Linear => LayoutParams {
                 block_m: 200,
                 kmh: (18, 32),
                 ride_m: 4_000.0,
@@ -70,7 +70,7 @@ impl Shape {
                 spread_pct: 5,
                 busy: &[(15, 50), (50, 50), (85, 50)],
             },
-            Self::Polycentric => Style {
+            Self::Polycentric => LayoutParams {
                 block_m: 350,
                 kmh: (24, 42),
                 ride_m: 5_000.0,
@@ -78,7 +78,7 @@ impl Shape {
                 spread_pct: 5,
                 busy: &[(25, 30), (70, 25), (30, 75), (75, 70)],
             },
-            Self::Suburban => Style {
+            Self::Suburban => LayoutParams {
                 block_m: 450,
                 kmh: (30, 54),
                 ride_m: 6_000.0,
@@ -168,13 +168,13 @@ impl Grid {
 #[derive(Debug, Clone, Copy)]
 pub struct Layout {
     grid: Grid,
-    style: Style,
+    style: LayoutParams,
 }
 
 impl Layout {
     /// Returns a city of this width and height.
-    pub fn new(shape: Shape, (width_m, height_m): (u32, u32)) -> Self {
-        let style = shape.style();
+    pub fn new(shape: CityKind, (width_m, height_m): (u32, u32)) -> Self {
+        let style = shape.layout_params();
         let junctions = |metres: u32| metres / style.block_m + 1;
         let grid = Grid {
             columns: junctions(width_m),

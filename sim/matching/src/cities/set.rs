@@ -1,7 +1,7 @@
 //! The list of the cities. Half of them are for choosing settings. The other half validates the
 //! choice, so it must not be looked at while settings are tried.
 
-use super::layout::Shape;
+use super::layout::CityKind;
 use crate::args::CitySplit;
 
 /// The time of a city's demand. Each slot has its share of the demand, and of the rides with a
@@ -79,7 +79,7 @@ impl DemandProfile {
 pub struct CitySpec {
     /// What the city is for.
     pub half: CitySplit,
-    pub shape: Shape,
+    pub shape: CityKind,
     pub hours: DemandProfile,
     /// Its width and height, in metres.
     pub size_m: (u32, u32),
@@ -91,7 +91,7 @@ pub struct CitySpec {
 }
 
 const fn tune(
-    shape: Shape,
+    shape: CityKind,
     hours: DemandProfile,
     size_m: (u32, u32),
     cars: usize,
@@ -101,7 +101,7 @@ const fn tune(
 }
 
 const fn holdout(
-    shape: Shape,
+    shape: CityKind,
     hours: DemandProfile,
     size_m: (u32, u32),
     cars: usize,
@@ -112,28 +112,28 @@ const fn holdout(
 
 /// All cities. Each half has every shape at all hours.
 pub const CITIES: [CitySpec; 24] = [
-    tune(Shape::Dense, DemandProfile::Rush, (10_000, 7_000), 3_000, 115),
-    tune(Shape::Dense, DemandProfile::Evening, (6_000, 5_000), 600, 95),
-    tune(Shape::Dense, DemandProfile::Day, (5_000, 4_000), 150, 80),
-    tune(Shape::Linear, DemandProfile::Rush, (20_000, 3_000), 800, 135),
-    tune(Shape::Linear, DemandProfile::Evening, (15_000, 2_500), 300, 75),
-    tune(Shape::Linear, DemandProfile::Day, (12_000, 2_500), 120, 95),
-    tune(Shape::Polycentric, DemandProfile::Rush, (18_000, 16_000), 2_000, 110),
-    tune(Shape::Polycentric, DemandProfile::Evening, (14_000, 14_000), 700, 120),
-    tune(Shape::Polycentric, DemandProfile::Day, (12_000, 10_000), 200, 85),
-    tune(Shape::Suburban, DemandProfile::Rush, (24_000, 22_000), 1_200, 110),
-    tune(Shape::Suburban, DemandProfile::Evening, (18_000, 18_000), 400, 80),
-    tune(Shape::Suburban, DemandProfile::Day, (12_000, 12_000), 100, 110),
-    holdout(Shape::Dense, DemandProfile::Rush, (11_000, 8_000), 5_000, 100),
-    holdout(Shape::Dense, DemandProfile::Evening, (5_000, 5_000), 400, 125),
-    holdout(Shape::Dense, DemandProfile::Day, (4_000, 4_000), 100, 105),
-    holdout(Shape::Linear, DemandProfile::Rush, (24_000, 3_000), 1_200, 90),
-    holdout(Shape::Linear, DemandProfile::Evening, (12_000, 2_000), 200, 130),
-    holdout(Shape::Linear, DemandProfile::Day, (14_000, 3_000), 180, 85),
-    holdout(Shape::Polycentric, DemandProfile::Rush, (16_000, 16_000), 1_500, 135),
-    holdout(Shape::Polycentric, DemandProfile::Evening, (14_000, 12_000), 500, 85),
-    holdout(Shape::Polycentric, DemandProfile::Day, (10_000, 10_000), 130, 100),
-    holdout(Shape::Suburban, DemandProfile::Rush, (20_000, 20_000), 700, 95),
-    holdout(Shape::Suburban, DemandProfile::Evening, (16_000, 16_000), 250, 115),
-    holdout(Shape::Suburban, DemandProfile::Day, (14_000, 12_000), 160, 75),
+    tune(CityKind::Dense, DemandProfile::Rush, (10_000, 7_000), 3_000, 115),
+    tune(CityKind::Dense, DemandProfile::Evening, (6_000, 5_000), 600, 95),
+    tune(CityKind::Dense, DemandProfile::Day, (5_000, 4_000), 150, 80),
+    tune(CityKind::Linear, DemandProfile::Rush, (20_000, 3_000), 800, 135),
+    tune(CityKind::Linear, DemandProfile::Evening, (15_000, 2_500), 300, 75),
+    tune(CityKind::Linear, DemandProfile::Day, (12_000, 2_500), 120, 95),
+    tune(CityKind::Polycentric, DemandProfile::Rush, (18_000, 16_000), 2_000, 110),
+    tune(CityKind::Polycentric, DemandProfile::Evening, (14_000, 14_000), 700, 120),
+    tune(CityKind::Polycentric, DemandProfile::Day, (12_000, 10_000), 200, 85),
+    tune(CityKind::Suburban, DemandProfile::Rush, (24_000, 22_000), 1_200, 110),
+    tune(CityKind::Suburban, DemandProfile::Evening, (18_000, 18_000), 400, 80),
+    tune(CityKind::Suburban, DemandProfile::Day, (12_000, 12_000), 100, 110),
+    holdout(CityKind::Dense, DemandProfile::Rush, (11_000, 8_000), 5_000, 100),
+    holdout(CityKind::Dense, DemandProfile::Evening, (5_000, 5_000), 400, 125),
+    holdout(CityKind::Dense, DemandProfile::Day, (4_000, 4_000), 100, 105),
+    holdout(CityKind::Linear, DemandProfile::Rush, (24_000, 3_000), 1_200, 90),
+    holdout(CityKind::Linear, DemandProfile::Evening, (12_000, 2_000), 200, 130),
+    holdout(CityKind::Linear, DemandProfile::Day, (14_000, 3_000), 180, 85),
+    holdout(CityKind::Polycentric, DemandProfile::Rush, (16_000, 16_000), 1_500, 135),
+    holdout(CityKind::Polycentric, DemandProfile::Evening, (14_000, 12_000), 500, 85),
+    holdout(CityKind::Polycentric, DemandProfile::Day, (10_000, 10_000), 130, 100),
+    holdout(CityKind::Suburban, DemandProfile::Rush, (20_000, 20_000), 700, 95),
+    holdout(CityKind::Suburban, DemandProfile::Evening, (16_000, 16_000), 250, 115),
+    holdout(CityKind::Suburban, DemandProfile::Day, (14_000, 12_000), 160, 75),
 ];

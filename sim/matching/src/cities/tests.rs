@@ -1,6 +1,6 @@
 //! Tests of the set of cities, and that dispatch decides the same in a city of ten times the size.
 
-use super::layout::{Grid, Shape};
+use super::layout::{CityKind, Grid};
 use super::report::Report;
 use super::set::{CITIES, CitySpec, DemandProfile};
 use super::town::Town;
@@ -116,7 +116,7 @@ fn both_halves_have_all_shapes_and_hours_and_no_city_twice() {
 fn a_city_is_the_same_each_time_and_its_seeds_draw_other_riders() {
     let spec = CitySpec {
         half: CitySplit::Tune,
-        shape: Shape::Linear,
+        shape: CityKind::Linear,
         hours: DemandProfile::Rush,
         size_m: (4_000, 1_000),
         cars: 20,

@@ -9,7 +9,7 @@ use crate::contest::FAMILIES;
 use crate::score::{Difference, Score, TIE_SHARE};
 use crate::shipped_policy::PolicyChanges;
 use comfy_table::presets::ASCII_MARKDOWN;
-use roads::demand::Published;
+use roads::demand::PublishedResult;
 use serde::Serialize;
 use std::cmp::Ordering::{Equal, Greater, Less};
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub struct Report {
     /// One table for each fleet and set of disturbances.
     pub tables: Vec<Table>,
     /// Published results.
-    pub references: Vec<Published>,
+    pub references: Vec<PublishedResult>,
 }
 
 impl Report {
@@ -124,7 +124,7 @@ impl Report {
             write_comparison(table, ours, out);
         }
         for other in self.references.iter().filter(|it| it.fleet as usize == table.cars) {
-            let Published { policy, served_share, wait_mean_s, .. } = other;
+            let PublishedResult { policy, served_share, wait_mean_s, .. } = other;
             let share = served_share * 100.0;
             let _infallible =
                 writeln!(out, "* published, {policy}: {share:.2} % served, wait {wait_mean_s} s");

@@ -6,8 +6,8 @@ use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
 use domain::geo;
 use domain::matching::dispatch::{
-    self, CANDIDATES_MAX, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M, WIDEST_M,
-    cost,
+    self, CANDIDATES_MAX, Event, Findings, Prospect, RankedCandidate, SEARCH_RADII_M,
+    WIDEST_RADIUS_M, cost,
 };
 use domain::matching::reassign;
 use domain::positions::index::Query;
@@ -37,8 +37,14 @@ impl Run<'_, '_> {
         let priority_ms = dispatch.map_or(0, |dispatch| dispatch.priority_ms(MonoMs(now_ms), 0));
         let booking = booking(rider);
         let need = need();
-        let demand =
-            Demand { booking, pickup, need, age_ms, radius_m: radius_m.min(WIDEST_M), priority_ms };
+        let demand = Demand {
+            booking,
+            pickup,
+            need,
+            age_ms,
+            radius_m: radius_m.min(WIDEST_RADIUS_M),
+            priority_ms,
+        };
         let policy = &self.ours.policy;
         let within_ms = self.policy(rider).booking_ttl_ms.into();
         let (waiting, crowd) = self.cells.post_demand(demand, within_ms, MonoMs(now_ms));
@@ -251,7 +257,7 @@ impl Run<'_, '_> {
 
     pub(in crate::shipped_policy) fn arrive(&mut self, arrival: Arrival) {
         let Arrival { car, at_ms: now_ms, .. } = arrival;
-        let (rider, action, next) = match self.fleet.reach(arrival) {
+        let (rider, action, next) = match self.fleet.handle_arrival(arrival) {
             Some(ArrivalKind::Stop((rider, action), next)) => (rider, action, next),
             Some(ArrivalKind::End) => return self.add_free_driver(now_ms, car),
             None => return,
@@ -319,7 +325,7 @@ impl Run<'_, '_> {
             return None;
         }
         in_time.retain(|(car, ..)| !but_not.contains(&driver(*car)));
-        let (near, ..) = self.near(now_ms, rider, WIDEST_M, (CANDIDATES_MAX, 0));
+        let (near, ..) = self.near(now_ms, rider, WIDEST_RADIUS_M, (CANDIDATES_MAX, 0));
         let free: Vec<Candidate> =
             near.into_iter().filter(|it| self.is_to_be_had(now_ms, it)).collect();
         let policy = &self.ours.policy;

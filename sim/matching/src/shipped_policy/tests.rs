@@ -3,7 +3,7 @@
 
 use super::*;
 use crate::baselines::optimal_assignment;
-use crate::city::{Plan, Request, town};
+use crate::city::{Request, TownSpec, town};
 use crate::frozen_clock::FrozenClock;
 use crate::random_draws::Realism;
 use crate::score::Score;
@@ -43,7 +43,7 @@ fn line(junctions: u32) -> Matrix {
 
 #[test]
 fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
-    let town = town(Plan { side: 12, requests: 300, ..Plan::TOWN }, &|| {}).unwrap();
+    let town = town(TownSpec { side: 12, requests: 300, ..TownSpec::TOWN }, &|| {}).unwrap();
     for realism in [Realism::NONE, Realism::ALL] {
         let run = |seed| {
             let stands = town.fleet(25, seed);
@@ -63,7 +63,7 @@ fn the_same_seed_gives_the_same_city_also_in_an_unkind_world() {
 
 #[test]
 fn no_car_has_two_riders_at_once_and_no_rider_is_picked_up_after_the_timeout() {
-    let town = town(Plan { side: 12, requests: 400, ..Plan::TOWN }, &|| {}).unwrap();
+    let town = town(TownSpec { side: 12, requests: 400, ..TownSpec::TOWN }, &|| {}).unwrap();
     let stands = town.fleet(20, 1);
     let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
     let draws = Draws { seed: 1, realism: Realism::NONE };
@@ -151,7 +151,7 @@ fn the_last_chance_of_one_rider_goes_before_one_of_many() {
 
 #[test]
 fn in_a_shortage_surge_gives_the_cars_to_those_who_need_them_most() {
-    let town = town(Plan { side: 12, requests: 400, ..Plan::TOWN }, &|| {}).unwrap();
+    let town = town(TownSpec { side: 12, requests: 400, ..TownSpec::TOWN }, &|| {}).unwrap();
     let run = |rule| -> SurgeStats {
         let stands = town.fleet(20, 1);
         let mut fleet = Fleet::new(&town.network, &town.requests, &stands);
@@ -171,7 +171,7 @@ fn in_a_shortage_surge_gives_the_cars_to_those_who_need_them_most() {
 
 #[test]
 fn shared_cars_serve_more_riders_and_keep_seats_privacy_and_deadlines() {
-    let town = town(Plan { side: 12, requests: 600, ..Plan::TOWN }, &|| {}).unwrap();
+    let town = town(TownSpec { side: 12, requests: 600, ..TownSpec::TOWN }, &|| {}).unwrap();
     let parties = town.requests.iter().zip([1, 2, 1, 3].into_iter().cycle());
     let requests = Vec::from_iter(parties.map(|(it, passengers)| Request { passengers, ..*it }));
     let run = |share_pct, realism| {

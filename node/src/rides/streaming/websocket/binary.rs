@@ -30,7 +30,8 @@ impl OpenSocket {
             .filter(|frame| frame.size() == message.len())
             .ok_or_else(|| none("a binary message must be exactly one frame".to_owned()))?;
         let number = frame.number;
-        let (pings, bad) = self.read(&frame, now).map_err(|refusal| (Some(number), refusal))?;
+        let (pings, bad) =
+            self.decode_pings(&frame, now).map_err(|refusal| (Some(number), refusal))?;
         let app = self.app.clone();
         Ok(Box::pin(async move {
             let mut counts = app.pings.apply(&pings).await;
@@ -42,7 +43,7 @@ impl OpenSocket {
     }
 
     /// Returns the positions of a frame, and the number of unusable ones.
-    fn read(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
+    fn decode_pings(&self, frame: &Frame<'_>, now: WallMs) -> Result<(Vec<Ping>, u32), Refusal> {
         let count = frame.pings().map_err(frames::refusal)?.len();
         frames::check_sender(Identity::Driver(self.driver), Scope::All, frame)?;
         self.app.rate_limits.admit_pings(self.driver, count)?;

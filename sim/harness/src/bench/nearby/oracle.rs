@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// The largest difference between two ways to compute a distance on the globe, with rounding, in
 /// metres.
-const TOLERANCE_M: f64 = 2.0;
+const DISTANCE_TOLERANCE_M: f64 = 2.0;
 /// The length of a degree of latitude, in metres, rounded down. Cars that are too far north or
 /// south by this value are surely outside the radius.
 const DEGREE_M_MIN: f64 = 110_000.0;
@@ -37,7 +37,7 @@ pub(super) fn count_mismatches(
         let true_places = responded.drivers.iter().all(|one| {
             let stated = f64::from(one.distance_m);
             places.get(&one.driver) == Some(&one.point)
-                && (distance_m(responded.center, one.point) - stated).abs() <= TOLERANCE_M
+                && (distance_m(responded.center, one.point) - stated).abs() <= DISTANCE_TOLERANCE_M
         });
         true_places && is_nearest(responded, cars, f64::from(radius_m), nearest)
     };
@@ -46,19 +46,20 @@ pub(super) fn count_mismatches(
 
 fn is_nearest(responded: &SearchResponse, cars: &[Car], radius_m: f64, nearest: usize) -> bool {
     let SearchResponse { center, drivers } = responded;
-    let reach_deg = (radius_m + TOLERANCE_M) / DEGREE_M_MIN;
+    let reach_deg = (radius_m + DISTANCE_TOLERANCE_M) / DEGREE_M_MIN;
     let close = cars.iter().filter(|car| (car.point().lat() - center.lat()).abs() <= reach_deg);
     let mut all: Vec<f64> = close.map(|car| distance_m(*center, car.point())).collect();
-    all.retain(|distance| *distance <= radius_m + TOLERANCE_M);
+    all.retain(|distance| *distance <= radius_m + DISTANCE_TOLERANCE_M);
     all.sort_unstable_by(f64::total_cmp);
     // Cars at the very edge of the radius may be included or not.
-    let surely = all.iter().filter(|distance| **distance <= radius_m - TOLERANCE_M).count();
+    let surely =
+        all.iter().filter(|distance| **distance <= radius_m - DISTANCE_TOLERANCE_M).count();
     let count = drivers.len();
     if count > nearest || count < surely.min(nearest) || count > all.len() {
         return false;
     }
     let stated = drivers.iter().map(|one| f64::from(one.distance_m));
-    stated.zip(&all).all(|(stated, truth)| (stated - truth).abs() <= TOLERANCE_M)
+    stated.zip(&all).all(|(stated, truth)| (stated - truth).abs() <= DISTANCE_TOLERANCE_M)
 }
 
 #[cfg(test)]

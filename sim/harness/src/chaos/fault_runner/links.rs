@@ -80,7 +80,7 @@ impl FaultRunner<'_> {
     }
 
     /// Slows links down, and restores their speed at the end.
-    pub(super) async fn slow(
+    pub(super) async fn inject_slow_links(
         &self,
         mut fault: Fault,
         partitions: &Partitions,
@@ -108,9 +108,9 @@ impl FaultRunner<'_> {
         record.what =
             format!("({what}; {delay_ms:.0}-{most_ms:.0} ms a packet, {:.1} % lost)", loss * 100.0);
         let links = self.by_number(&links);
-        self.network.slow(&links, Some(slow)).await;
+        self.network.slow_down_links(&links, Some(slow)).await;
         tokio::time::sleep(fault.lasts).await;
-        self.network.slow(&links, None).await;
+        self.network.slow_down_links(&links, None).await;
         record.healed_ms = self.board.ms();
     }
 

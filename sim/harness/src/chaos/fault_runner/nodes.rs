@@ -235,7 +235,7 @@ impl FaultRunner<'_> {
     }
 
     /// Gives a node a fraction of a core.
-    pub(super) async fn starve(
+    pub(super) async fn throttle_cpu(
         &self,
         mut fault: Fault,
         partitions: &Partitions,

@@ -300,8 +300,8 @@ mod tests {
         let (network, mut stream) = link().await;
         assert!(echoed(&mut stream).await);
         let slow = Slowness { delay_ms: 500.0, jitter_ms: 0.0, loss: 0.0, repeat: 0.0 };
-        network.slow(&[(1, 2)], Some(slow)).await;
+        network.slow_down_links(&[(1, 2)], Some(slow)).await;
         assert!(!echoed(&mut stream).await, "within 300 ms");
-        network.slow(&[(1, 2)], None).await;
+        network.slow_down_links(&[(1, 2)], None).await;
     }
 }

@@ -23,7 +23,7 @@ const TICKS: usize = 10;
 /// Minimum width of a bar, so that it can be seen and pointed at.
 const BAR_MIN: f64 = 2.5;
 /// The bound for takeovers, drawn as a line.
-const BOUND_MS: f64 = 2_500.0;
+const TAKEOVER_BOUND_MS: f64 = 2_500.0;
 
 /// Groups of similar kinds, with their colours. The colours also suit readers with colour
 /// blindness.
@@ -177,14 +177,14 @@ impl Frame {
 
     fn dots(&self, out: &mut String, top: f64, records: &[FaultRecord]) {
         let slowest = |record: &FaultRecord| record.slowest_ms().map(|ms| ms as f64);
-        let most = records.iter().filter_map(slowest).fold(BOUND_MS, f64::max);
+        let most = records.iter().filter_map(slowest).fold(TAKEOVER_BOUND_MS, f64::max);
         let axes = panel(out, top, DOTS_HEIGHT, most, "ms, slowest takeover");
         axes.ticks(out, (0..=TICKS).map(|tick| self.tick(tick)));
         let _infallible = writeln!(
             out,
             "<line x1=\"{LEFT}\" y1=\"{0:.1}\" x2=\"{1}\" y2=\"{0:.1}\" stroke=\"#c00\" \
              stroke-dasharray=\"4 3\"/>",
-            axes.y(BOUND_MS),
+            axes.y(TAKEOVER_BOUND_MS),
             WIDTH - RIGHT
         );
         for record in records {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::history::Read;
-use crate::sos::records::Reach;
+use crate::sos::records::NodeReachability;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
@@ -80,7 +80,7 @@ impl Run {
 /// One phone breaks when two disks have its first two entries. Another sends four and forgets them.
 fn clean() -> Run {
     let mut run = Run { seen: vec![], at_end: IncidentsAtEnd::default() };
-    let mut reach = Reach::default();
+    let mut reach = NodeReachability::default();
     (0..3).for_each(|node_index| reach.served(node_index, 0, 60_000));
     run.at_end.reach = reach;
     for (incident, at_ms) in [(id(1), 1_000), (id(2), 2_000)] {
@@ -113,7 +113,7 @@ fn a_tap_without_a_response_is_found_while_a_node_serves() {
     run.observe(4_001, IncidentObservation::TapAcked { incident: id(2), entry: 0 });
     run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
     // No node served for two seconds until 8 s.
-    run.at_end.reach = Reach::default();
+    run.at_end.reach = NodeReachability::default();
     run.at_end.reach.served(0, 0, 3_900);
     run.at_end.reach.served(1, 6_000, 60_000);
     assert_eq!(run.verdict(), [""; 0]);

@@ -5,7 +5,7 @@ mod proxy;
 use super::*;
 use crate::checker::{Violation, check};
 use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, Plan};
+use crate::city::synthetic::{self, TownSpec};
 use crate::clients::readback::read_back;
 use crate::nodes::flags;
 use crate::nodes::metrics::Counters;
@@ -58,7 +58,7 @@ async fn run_town(fault: Fault, habits: Habits) -> Report {
 
 async fn run_town_with(fault: Fault, habits: Habits, steady: Option<ConstantLoad>) -> Report {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
-    let plan = Plan { seed: 3, fleet: 12, bookings: 30, window: CityMs(240_000) };
+    let plan = TownSpec { seed: 3, fleet: 12, bookings: 30, window: CityMs(240_000) };
     let city = synthetic::town(plan);
     let directory = tempfile::tempdir().unwrap();
     let node = start_node(&city, directory.path()).await;

@@ -43,22 +43,22 @@ async fn dying_node() -> SocketAddr {
     address
 }
 
-async fn page_of(nodes: &[SocketAddr]) -> Page {
+async fn page_of(nodes: &[SocketAddr]) -> DemoPage {
     let timeline = Timeline::new(Arc::new(SystemClock::new()));
     let free = PageAddress::At((Ipv4Addr::LOCALHOST, 0).into());
-    let page = Page::open(free, check_local, timeline).await.unwrap();
+    let page = DemoPage::open(free, check_local, timeline).await.unwrap();
     if !nodes.is_empty() {
         page.show(NodeAddresses::new(nodes.to_vec()));
     }
     page
 }
 
-fn request(page: &Page, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
+fn request(page: &DemoPage, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
     let browser = reqwest::Client::builder().no_proxy().build().unwrap();
     browser.request(method, format!("http://{}{path}", page.address))
 }
 
-async fn read(page: &Page, path: &str) -> (u16, Value) {
+async fn read(page: &DemoPage, path: &str) -> (u16, Value) {
     let response = request(page, reqwest::Method::GET, path).send().await.unwrap();
     (response.status().as_u16(), response.json().await.unwrap())
 }

@@ -3,7 +3,7 @@
 
 use crate::city::City;
 use crate::city::clock::CityMs;
-use crate::city::synthetic::{self, Plan};
+use crate::city::synthetic::{self, TownSpec};
 use crate::rounding::saturating_round;
 
 /// How many riders book in each second of wall time.
@@ -15,7 +15,7 @@ pub(in crate::demo) const RIDER_PATIENCE_MIN_MS: u64 = 1_200_000;
 /// Creates a town for this many trips. Some more riders book, who search while the region is lost.
 pub(in crate::demo) fn city(seed: u64, trips: usize, speed: f64) -> City {
     let window_s = trips as f64 / BOOKINGS_PER_S * speed;
-    let mut city = synthetic::town(Plan {
+    let mut city = synthetic::town(TownSpec {
         seed,
         fleet: trips + trips / 10,
         bookings: trips + trips / 20,

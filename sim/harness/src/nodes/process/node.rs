@@ -1,7 +1,7 @@
 //! One node: its disk, its log and its process. The demo, the chaos tests and the process tests all
 //! start their nodes with this.
 
-use super::{ClusterError, KillOnDrop, NodeResources, Plan, Sandbox};
+use super::{ClusterError, ClusterSpec, KillOnDrop, NodeResources, Sandbox};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -67,7 +67,7 @@ impl Node {
     /// Starts the plan's program in a sandbox.
     pub(super) fn launch(
         &mut self,
-        plan: &Plan,
+        plan: &ClusterSpec,
         sandbox: &dyn Sandbox,
     ) -> Result<(), ClusterError> {
         let mut command = sandbox.command(self.id, &plan.program);
@@ -84,7 +84,7 @@ impl Node {
     }
 
     /// Starts the process. `command` runs a `hansom` binary, and gets its arguments here.
-    pub fn spawn(&mut self, mut command: Command, plan: &Plan) -> Result<(), ClusterError> {
+    pub fn spawn(&mut self, mut command: Command, plan: &ClusterSpec) -> Result<(), ClusterError> {
         let open = || -> std::io::Result<(File, File)> {
             let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
             Ok((log.try_clone()?, log))

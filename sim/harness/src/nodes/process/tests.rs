@@ -3,8 +3,8 @@
 use super::*;
 use std::path::Path;
 
-fn plan(program: &Path, directory: &Path) -> Plan {
-    Plan {
+fn plan(program: &Path, directory: &Path) -> ClusterSpec {
+    ClusterSpec {
         program: program.into(),
         nodes: 2,
         directory: directory.into(),
