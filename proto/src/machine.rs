@@ -2,8 +2,8 @@
 //! acknowledges bytes. The state machine interprets them. `actors` implements it.
 
 use crate::codec::CodecError;
-use crate::time::{Correction, LogTime};
-use crate::units::WallMs;
+use crate::time::LogTime;
+use crate::units::{Correction, WallMs};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

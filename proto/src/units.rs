@@ -82,10 +82,32 @@ pub trait Agreement: Send + Sync {
     /// See [`Clock::doubt`].
     fn doubt(&self) -> Option<Doubt>;
     /// Returns the last step of the agreed time.
-    fn last_step(&self) -> Option<crate::time::Correction>;
+    fn last_step(&self) -> Option<Correction>;
     /// Returns how far the machine's clock was ahead of the other machines or of the agreed time at the last
     /// comparison, in milliseconds. Of two nodes that differ, both see a difference.
     fn machine_ahead_ms(&self) -> i64;
+}
+
+/// A step of a partition's time between two entries, during which no real time has passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Correction {
+    /// All times from this one on are known to come from the wrong clock.
+    pub since: WallMs,
+    pub from: WallMs,
+    pub to: WallMs,
+}
+
+impl Correction {
+    /// Moves the time of a past event along with the step, so that it keeps its age. Returns true if it
+    /// has moved. At a step back, a time before `since` stays if it is still in the past, because the clock
+    /// may have been right then.
+    pub fn apply(self, at: &mut WallMs) -> bool {
+        let moves = self.to > self.from || *at > self.to || *at >= self.since;
+        if moves {
+            *at = WallMs(at.plus_ms(self.to.0).since(self.from));
+        }
+        moves
+    }
 }
 
 /// The times between which a node cannot decide.

@@ -6,7 +6,7 @@
 use super::{Effects, Machine};
 use proto::record::rides::trail::Meter;
 use proto::record::{Key, Trip};
-use proto::time::Correction;
+use proto::units::Correction;
 
 impl Machine {
     pub(super) fn correct_times(&mut self, correction: Correction, effects: &mut Effects) {

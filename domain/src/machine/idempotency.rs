@@ -13,7 +13,8 @@
 use proto::record::Key;
 use proto::record::command::{Idempotency, Outcome, StoredResponse, is_driver_key};
 use proto::record::people::party::Party;
-use proto::time::{Correction, LogTime};
+use proto::time::LogTime;
+use proto::units::Correction;
 use proto::{Code, WallMs, codec};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -9,7 +9,8 @@ use proto::machine::{Applied, Class, Level, StateMachine};
 use proto::record::Key;
 use proto::record::command::{Proposal, StoredResponse};
 use proto::record::people::party::Party;
-use proto::time::{Correction, LogTime};
+use proto::time::LogTime;
+use proto::units::Correction;
 use proto::{Code, WallMs};
 
 /// How many bookings for later are among the open work: the first ones, however many there are. The

@@ -7,7 +7,8 @@ use proto::record::rides::booking::{Schedule, Terms};
 use proto::record::rides::trail::TrailPoint;
 use proto::record::rides::trip::Ending;
 use proto::record::{Key, Trip};
-use proto::time::{Correction, LogTime};
+use proto::time::LogTime;
+use proto::units::Correction;
 use proto::{Point, WallMs, codec};
 use samples::{ada, booking_id, create_booking, dee, step_trip, trip_id};
 

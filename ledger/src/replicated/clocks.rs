@@ -19,8 +19,8 @@
 //! A wrong time is accepted if a majority starts with it, or keeps it for five minutes.
 
 use parking_lot::{Mutex, MutexGuard};
-use proto::time::{CLOCK_SKEW_TOLERANCE_MS, Correction};
-use proto::units::{Agreement, Clock, Doubt, Reading, Trust};
+use proto::time::CLOCK_SKEW_TOLERANCE_MS;
+use proto::units::{Agreement, Clock, Correction, Doubt, Reading, Trust};
 use proto::{MonoMs, WallMs};
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;

@@ -23,7 +23,8 @@ use crate::replicated::state::values::{
 use crate::store::scan_back_to;
 use proto::WallMs;
 use proto::machine::{Applied, Class, Level, StateMachine};
-use proto::time::{Correction, LogTime};
+use proto::time::LogTime;
+use proto::units::Correction;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -2,7 +2,8 @@
 
 use super::StampedCommand;
 use proto::WallMs;
-use proto::time::{CLOCK_SKEW_TOLERANCE_MS, Correction};
+use proto::time::CLOCK_SKEW_TOLERANCE_MS;
+use proto::units::Correction;
 use serde::{Deserialize, Serialize};
 
 /// A larger step back is a correction, in milliseconds. Two leaders that agree with a third node can differ by this.
