@@ -167,9 +167,12 @@ impl State {
         self.is_trusted = majority.is_some()
             || self.distrust.is_none() && (source.is_some() || self.agreed.is_none());
 
-        // Of two middle ones, the one that differs more. So each of two nodes sees a difference.
-        let middles = [votes[(votes.len() - 1) / 2].machine, votes[votes.len() / 2].machine];
-        let others = middles.into_iter().chain([self.offset()]);
+        // A right clock is not blamed for differing from one that its own node distrusts. If two trusted
+        // ones are in the middle, the one that differs more counts, so each of two nodes sees a difference.
+        votes.retain(|vote| vote.trust >= Trust::Plausible);
+        let middles = [votes.len().saturating_sub(1) / 2, votes.len() / 2];
+        let middles = middles.into_iter().filter_map(|n| Some(votes.get(n)?.machine));
+        let others = middles.chain([self.offset()]);
         let differences = others.map(|other| self.machine.saturating_sub(other));
         self.machine_ahead_ms = differences.max_by_key(|ms| ms.unsigned_abs()).unwrap_or(0);
     }
@@ -373,6 +376,7 @@ mod tests {
         for wrong in [DAY, -DAY] {
             let mut nodes = Nodes::start(3, &[wrong, 0]);
             assert_eq!(nodes.after_s(2, &[wrong, 0]), [RIGHT_IN_DOUBT, RIGHT]);
+            assert_eq!([0, 1].map(|n| nodes.states[n].machine_ahead_ms), [wrong, 0]);
             assert_eq!(nodes.after_s(600, &[wrong, 0]), [RIGHT; 2]);
             nodes.states.pop();
             nodes.add(0);

@@ -134,11 +134,11 @@ fn is_late(city: &City) -> bool {
 /// Lets a caller press the button, and sends what their phone decides to send.
 async fn call(city: Rc<City>, number: usize, bits: u64) {
     let mut rng = SeededRng::of(bits, "caller");
-    let known_nodes = city.lines.known_nodes();
+    let listeners = city.lines.known_nodes().len();
     let plan = CallerPlan::random(number, |n| rng.one_of(0..n));
     let incident = IncidentId::from_raw(u128::from(bits) << 64 | u128::from(rng.bits()));
     let at = Point::from_degrees(CITY_CENTRE.0, CITY_CENTRE.1).expect("a place");
-    let mut caller = Caller::new(incident, (known_nodes.len(), number), (at, None), plan, mono());
+    let mut caller = Caller::new(incident, (listeners, number), (at, None), plan, mono());
     let mut responses = FuturesUnordered::new();
     while !is_late(&city) {
         if city.is_closing() && city.emergencies.agent.borrow().is_idle() {
@@ -149,7 +149,9 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
         match step {
             Step::Done => return,
             Step::Send(request) => {
-                responses.push(send(known_nodes[request.listener], incident, request))
+                // Phones know listeners by host name, so they also reach a machine that has replaced a lost one.
+                let nodes = city.lines.known_nodes();
+                responses.push(send(nodes[request.listener % nodes.len()], incident, request));
             }
             Step::Wait(wait_ms) => tokio::select! {
                 Some((request, response)) = responses.next() => {
