@@ -43,7 +43,7 @@ const QUEUE_MAX: usize = 1_024;
 /// How long a request waits while the write queue is full.
 const ENQUEUE_TIMEOUT: Duration = Duration::from_millis(200);
 /// Rows in one read.
-const PAGE_SIZE: usize = 1_000;
+const ROWS_PER_PAGE: usize = 1_000;
 /// Maximum number of bytes of entries in one response to another node.
 const FETCH_BYTES_MAX: usize = 512 << 10;
 /// Maximum number of incidents in the response to a comparison.
@@ -118,7 +118,7 @@ pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, St
     let mut incidents = 0;
     let mut skipped = 0;
     loop {
-        let rows = store.scan(&[SUMMARY_PREFIX], &after, PAGE_SIZE)?;
+        let rows = store.scan(&[SUMMARY_PREFIX], &after, ROWS_PER_PAGE)?;
         let Some((last, _)) = rows.last() else { break };
         after.clone_from(last);
         for (key, value) in rows {
@@ -157,7 +157,7 @@ fn summarize(
         let prefix = [&[kind][..], &id.to_raw().to_be_bytes()].concat();
         let mut after = Vec::new();
         loop {
-            let rows = store.scan(&prefix, &after, PAGE_SIZE)?;
+            let rows = store.scan(&prefix, &after, ROWS_PER_PAGE)?;
             let Some((last, _)) = rows.last() else { break };
             after.clone_from(last);
             for (key, value) in &rows {
@@ -347,8 +347,16 @@ impl IncidentStore {
             return Err(Refusal::new(Code::RateLimited, detail));
         }
         let kinds = decide(incident)?;
-        let entries: Vec<Entry> =
+        let mut entries: Vec<Entry> =
             (first..).zip(kinds).map(|(n, kind)| self.local_entry(id, n, kind)).collect();
+        // Retention counts from the closing. A starting node serves emergencies before it has checked its
+        // clock, which may be years behind. It must not date a closing before the incident.
+        if let Some(raised_at) = incident.raised_at.filter(|_| self.clock.doubt().is_some()) {
+            for entry in entries.iter_mut().filter(|it| matches!(it.kind, EntryKind::Closed { .. }))
+            {
+                entry.at = entry.at.max(raised_at);
+            }
+        }
         self.commit(&mut table, place, &entries, false, on_synced);
         Ok(entries)
     }
@@ -402,7 +410,7 @@ impl IncidentStore {
                     let mut next = Some(first);
                     while let Some(n) = next {
                         let key = EntryKey { incident: id, source, n };
-                        let max = PAGE_SIZE.min((last - n) as usize + 1);
+                        let max = ROWS_PER_PAGE.min((last - n) as usize + 1);
                         let rows = self.rows(kind, key, max).await?;
                         let within = |entry: &&Entry| entry.key.n <= last;
                         next = match rows.last().filter(within) {
@@ -411,7 +419,7 @@ impl IncidentStore {
                         };
                         for entry in rows.into_iter().filter(|entry| entry.key.n <= last) {
                             bytes += row(&entry).1.len() + size_of::<EntryKey>();
-                            if bytes > FETCH_BYTES_MAX || found.len() == PAGE_SIZE {
+                            if bytes > FETCH_BYTES_MAX || found.len() == ROWS_PER_PAGE {
                                 return Ok(found);
                             }
                             found.push(entry);
@@ -429,8 +437,8 @@ impl IncidentStore {
         for source in self.digest(id).known.into_keys() {
             let mut next = EntryKey { incident: id, source, n: 0 };
             loop {
-                let rows = self.rows(EVENT_PREFIX, next, PAGE_SIZE).await?;
-                let is_last = rows.len() < PAGE_SIZE;
+                let rows = self.rows(EVENT_PREFIX, next, ROWS_PER_PAGE).await?;
+                let is_last = rows.len() < ROWS_PER_PAGE;
                 next.n = rows.last().map_or(u32::MAX, |row| row.key.n.saturating_add(1));
                 found.extend(rows);
                 if is_last {
@@ -451,10 +459,10 @@ impl IncidentStore {
     ) -> Result<(Vec<Entry>, Option<u32>), Refusal> {
         let key = EntryKey { incident: id, source: PHONE, n: first };
         let mut points = self.rows(POSITION_PREFIX, key, max + 1).await?;
-        let mut events = self.rows(EVENT_PREFIX, key, PAGE_SIZE).await?;
+        let mut events = self.rows(EVENT_PREFIX, key, ROWS_PER_PAGE).await?;
         // Taps behind the last row that was read come with the next page.
         if let Some(last) =
-            events.last().filter(|_| events.len() == PAGE_SIZE).map(|last| last.key.n)
+            events.last().filter(|_| events.len() == ROWS_PER_PAGE).map(|last| last.key.n)
         {
             points.retain(|point| point.key.n <= last);
         }

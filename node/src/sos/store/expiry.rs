@@ -2,7 +2,7 @@
 //! core has the rules.
 
 use super::{
-    EVENT_PREFIX, IncidentStore, OnSynced, PAGE_SIZE, POSITION_PREFIX, Write, entry, row,
+    EVENT_PREFIX, IncidentStore, OnSynced, POSITION_PREFIX, ROWS_PER_PAGE, Write, entry, row,
     summary_key, unreadable,
 };
 use domain::sos::incident::retention;
@@ -80,8 +80,11 @@ impl IncidentStore {
         let prefix = [&[kind][..], &id.to_raw().to_be_bytes()].concat();
         let mut after = Vec::new();
         loop {
-            let rows =
-                self.journal.scan(prefix.clone(), after, PAGE_SIZE).await.map_err(unreadable)?;
+            let rows = self
+                .journal
+                .scan(prefix.clone(), after, ROWS_PER_PAGE)
+                .await
+                .map_err(unreadable)?;
             let Some((last, _)) = rows.last() else { return Ok(()) };
             after = last.clone();
             let mut batch = Batch::default();
@@ -140,7 +143,7 @@ impl IncidentStore {
         for (source, ours) in known.into_iter().rev() {
             for (first, last) in ours.without(theirs.get(&source).unwrap_or(&none)) {
                 for n in first..=last {
-                    if found.len() == PAGE_SIZE {
+                    if found.len() == ROWS_PER_PAGE {
                         return Ok(found);
                     }
                     let key = EntryKey { incident: id, source, n };
@@ -156,11 +159,26 @@ impl IncidentStore {
 mod tests {
     use super::super::tests::{DAY_MS, ignore_sync, sender, start};
     use super::*;
+    use ledger::replicated::AgreedClock;
     use ledger::{MemoryDisk, Store as _};
     use proto::Point;
     use proto::record::sos::incident::{EntryKind, Fix, PHONE};
+    use std::sync::Arc;
 
     const KEEP_MS: u64 = 90 * DAY_MS;
+
+    #[tokio::test]
+    async fn a_closing_at_a_node_that_starts_a_year_behind_keeps_the_incident() {
+        let (id, today) = (IncidentId::from_raw(1), WallMs(400 * DAY_MS));
+        let mut store = start(&MemoryDisk::default(), 7, 35);
+        store.clock = Arc::new(AgreedClock::new(Arc::clone(&store.clock)));
+        let key = EntryKey { incident: id, source: PHONE, n: 0 };
+        let tap = Entry { key, at: today, kind: EntryKind::Raised(Box::default()) };
+        store.accept(id, vec![tap], sender(None), ignore_sync()).await.unwrap();
+        let closed = EntryKind::Closed { agent: "eve".to_owned(), reason: String::new(), taps: 1 };
+        store.write(id, |_| Ok(vec![closed]), ignore_sync()).await.unwrap();
+        assert_eq!(store.summary(id).unwrap().closed.at, today);
+    }
 
     #[tokio::test]
     async fn deleted_details_do_not_come_back_from_a_node_that_was_away() {
