@@ -35,7 +35,7 @@ use arc_swap::ArcSwap;
 use domain::payments::provider::Provider;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
-use ledger::{Pace, Partitions, TaskMonitor, restarted};
+use ledger::{Pace, Partitions, TaskMonitor, restart_on_panic};
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -357,5 +357,5 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     let service = Arc::clone(service);
-    restarted(name, move || run(Arc::clone(&service)))
+    restart_on_panic(name, move || run(Arc::clone(&service)))
 }

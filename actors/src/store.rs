@@ -5,7 +5,7 @@ use crate::env::Env;
 use crate::supervisor::{FailPoint, FailPoints};
 use domain::admin::{desk, listing};
 use domain::machine::Machine;
-use domain::machine::idempotency::{RETENTION_MS, ResponseKeys, repeated};
+use domain::machine::idempotency::{RETENTION_MS, ResponseKeys, replay_response};
 use domain::notifications;
 use domain::payments::accounts;
 use domain::rides::booking::reassign;
@@ -140,7 +140,7 @@ impl Store {
                     until = response.position.saturating_sub(1);
                 }
                 Some(LocatedResponse::Archived(response)) => {
-                    if let Some(outcome) = repeated(&response, requested, now) {
+                    if let Some(outcome) = replay_response(&response, requested, now) {
                         return Ok(outcome?);
                     }
                 }
@@ -223,7 +223,7 @@ impl Store {
             None => read_applied(&self.partitions, party.old_key(requested.key))?,
             live => live,
         };
-        Ok(response.and_then(|response| repeated(&response, requested, at)))
+        Ok(response.and_then(|response| replay_response(&response, requested, at)))
     }
 
     /// Returns a page of a partition's live records.

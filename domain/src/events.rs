@@ -19,7 +19,7 @@ pub fn step(cursors: &mut Cursors, step: CursorMove) {
 }
 
 /// Returns the position after which some sink still needs events. `None` if there is no sink.
-pub fn wanted<'a>(all: impl Iterator<Item = &'a Cursors>) -> Option<Mark> {
+pub fn oldest_needed_position<'a>(all: impl Iterator<Item = &'a Cursors>) -> Option<Mark> {
     all.flat_map(|cursors| cursors.sinks.values()).map(|cursor| cursor.position).min()
 }
 
@@ -67,10 +67,13 @@ mod tests {
     #[test]
     fn the_slowest_sink_decides_which_events_are_wanted() {
         let mut cursors = Cursors::default();
-        assert_eq!(wanted([&cursors].into_iter()), None);
+        assert_eq!(oldest_needed_position([&cursors].into_iter()), None);
         moved(&mut cursors, "bus", None, 9);
         moved(&mut cursors, "hook", None, 4);
-        assert_eq!(wanted([&cursors, &Cursors::default()].into_iter()), Some(at(4)));
+        assert_eq!(
+            oldest_needed_position([&cursors, &Cursors::default()].into_iter()),
+            Some(at(4))
+        );
     }
 
     #[test]

@@ -32,7 +32,7 @@ const FLAT_LAT_MAX_DEG: f64 = 85.0;
 
 /// Returns a car's position as strangers may know it: the centre of its H3 cell of resolution 9, which is up to 200 m
 /// away.
-pub fn blurred(point: Point) -> Point {
+pub fn blur_position(point: Point) -> Point {
     LatLng::new(point.lat(), point.lng())
         .map_or(point, |at| center_of(at.to_cell(Resolution::Nine)))
 }

@@ -26,7 +26,7 @@ const SEVERE_LAG_US: u64 = 50_000;
 const SUSTAINED_LAG_US: u64 = 500_000;
 /// Number of measurements in one window. It lasts 0.4 s on a calm node, 0.1 s on a busy one, and
 /// longer on an overloaded one.
-const WINDOW: u32 = 4;
+const SAMPLES_PER_WINDOW: u32 = 4;
 /// Maximum rate of repeated searches, in thousandths per second. It suffices for 4,000 waiting bookings.
 const REPEAT_RATE_MAX: u64 = 2_000_000;
 /// Minimum rate of repeated searches, in the same unit. Even an overloaded node can afford it, so with up
@@ -37,7 +37,7 @@ const REPEAT_RATE_INCREASE: u64 = 10_000;
 /// Duration of one step, in milliseconds.
 const STEP_MS: u64 = 100;
 /// Maximum number of steps after one window. From the maximum to the minimum it takes 13.
-const STEPS_MAX: u64 = 16;
+const STEPS_PER_WINDOW_MAX: u64 = 16;
 
 /// Time over which the rate of assignments is averaged, in milliseconds.
 const AVERAGING_WINDOW_MS: u64 = 3_000;
@@ -59,7 +59,7 @@ const LIMIT_REMOVAL_FACTOR: u64 = 4;
 /// this long, and none of the admissions is lost.
 pub const BURST_MS: u64 = 1_000;
 /// One admission in millionths. A thousandth per second, for one millisecond, is one of them.
-const TOKEN: u64 = 1_000_000;
+const MILLIONTHS_PER_TOKEN: u64 = 1_000_000;
 
 /// A refused client may retry after this multiple of the mean wait.
 const RETRY_AFTER_LAG_FACTOR: u64 = 10;
@@ -93,10 +93,11 @@ impl TokenBucket {
     fn admits(&mut self, now: MonoMs, rate: u64) -> bool {
         let saved_ms = now.since(self.credited_at).min(BURST_MS);
         self.credited_at = self.credited_at.max(now);
-        self.credit = (self.credit + rate * saved_ms).min((rate * BURST_MS).max(TOKEN));
-        let may = self.credit >= TOKEN;
+        self.credit =
+            (self.credit + rate * saved_ms).min((rate * BURST_MS).max(MILLIONTHS_PER_TOKEN));
+        let may = self.credit >= MILLIONTHS_PER_TOKEN;
         if may {
-            self.credit -= TOKEN;
+            self.credit -= MILLIONTHS_PER_TOKEN;
         }
         may
     }
@@ -192,11 +193,11 @@ impl Overload {
         self.sum_us = self.sum_us.saturating_add(us);
         self.longest_us = self.longest_us.max(us);
         self.measured += 1;
-        if self.measured < WINDOW {
+        if self.measured < SAMPLES_PER_WINDOW {
             return;
         }
         let lasts = self.is_far_behind() || self.sum_us - self.longest_us >= SUSTAINED_LAG_US;
-        self.mean_us = self.sum_us / u64::from(WINDOW);
+        self.mean_us = self.sum_us / u64::from(SAMPLES_PER_WINDOW);
         let lasted_ms = now.since(self.began_at);
         let counted_ms = lasted_ms.saturating_sub(self.longest_us / 1_000);
         self.began_at = now;
@@ -204,7 +205,7 @@ impl Overload {
         self.longest_us = 0;
         self.measured = 0;
         let stays_behind = lasts && self.is_far_behind();
-        for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_MAX) {
+        for _ in 0..(counted_ms / STEP_MS).clamp(1, STEPS_PER_WINDOW_MAX) {
             self.repeat_rate = match self.mean_us {
                 _ if stays_behind => REPEAT_RATE_MIN,
                 us if us > OVERLOAD_LAG_US => (self.repeat_rate * 3 / 4).max(REPEAT_RATE_MIN),
@@ -270,7 +271,7 @@ mod tests {
         }
 
         fn windows(&mut self, count: u32, us: u64) {
-            (0..count * WINDOW).for_each(|_| self.wait(us));
+            (0..count * SAMPLES_PER_WINDOW).for_each(|_| self.wait(us));
         }
 
         /// Returns how many of 3,000 repeated searches and as many new bookings would be admitted,
@@ -314,12 +315,12 @@ mod tests {
     #[test]
     fn searches_wait_before_riders_are_refused_but_never_all_and_a_node_recovers() {
         let mut node = Node::default();
-        (1..WINDOW).for_each(|_| node.wait(0));
-        node.wait(u64::from(WINDOW) * OVERLOAD_LAG_US + u64::from(WINDOW));
+        (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(0));
+        node.wait(u64::from(SAMPLES_PER_WINDOW) * OVERLOAD_LAG_US + u64::from(SAMPLES_PER_WINDOW));
         assert_eq!(node.overload.mean_us(), OVERLOAD_LAG_US + 1);
         assert_eq!(node.admitted(), (1_500, 3_000));
         node.wait(3_000_000);
-        (1..WINDOW).for_each(|_| node.wait(0));
+        (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(0));
         assert_eq!(node.admitted(), (1_125, 3_000), "a pause of three seconds");
         node.windows(50, SEVERE_LAG_US);
         assert_eq!(node.admitted(), (50, 3_000));
@@ -335,9 +336,9 @@ mod tests {
         {
             let mut node = Node::default();
             node.windows(1, wait_us);
-            (1..WINDOW).for_each(|_| node.wait(wait_us));
+            (1..SAMPLES_PER_WINDOW).for_each(|_| node.wait(wait_us));
             // The node assigns drivers to 100 bookings a second.
-            let lasted_ms = u64::from(WINDOW) * (PAUSE_MS + wait_us / 1_000);
+            let lasted_ms = u64::from(SAMPLES_PER_WINDOW) * (PAUSE_MS + wait_us / 1_000);
             node.overload.new_bookings.rate = 100_000;
             (0..lasted_ms / 10).for_each(|_| node.overload.assigned());
             node.wait(wait_us);

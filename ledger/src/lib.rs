@@ -50,4 +50,4 @@ pub use store::{
     Batch, CappedStore, DirectoryError, DiskId, Encrypted, KeyId, KeysInUse, LogStore, MemoryDisk,
     MemoryPages, MemoryStore, Pages, Pair, SledPages, StorageKeys, Store, StoreError, StoreReader,
 };
-pub use task_monitor::{TaskMonitor, restarted};
+pub use task_monitor::{TaskMonitor, restart_on_panic};

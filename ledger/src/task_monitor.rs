@@ -1,7 +1,7 @@
 //! What happens when a long task of a node panics. Without this, the node would seem healthy and do
 //! only a part of its work.
 //!
-//! A task that works on stored records starts again: [`restarted`]. If one record makes it panic,
+//! A task that works on stored records starts again: [`restart_on_panic`]. If one record makes it panic,
 //! that must not stop one node after the other. A task that can't start again, such as a listener,
 //! is reported to a [`TaskMonitor`]. The node then stops, and the rest of the cluster goes on.
 
@@ -15,7 +15,7 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Runs a task until it returns. After a panic, logs an error with the name of the task and starts
 /// it again.
-pub async fn restarted<F: Future<Output = ()>>(name: &'static str, start: impl Fn() -> F) {
+pub async fn restart_on_panic<F: Future<Output = ()>>(name: &'static str, start: impl Fn() -> F) {
     loop {
         let task = AssertUnwindSafe(start());
         if task.catch_unwind().await.is_ok() {
@@ -95,7 +95,7 @@ mod tests {
             let panics = starts.get() < 3;
             async move { assert!(!panics, "for this test") }
         };
-        restarted("sweep", start).await;
+        restart_on_panic("sweep", start).await;
         assert_eq!(starts.get(), 3);
     }
 

@@ -22,7 +22,7 @@ impl WriteError {
 }
 
 /// Prints data, one line or several. Characters that a terminal would obey are escaped.
-pub fn data(text: impl Display) -> Result<(), WriteError> {
+pub fn to_stdout(text: impl Display) -> Result<(), WriteError> {
     let text = text.to_string();
     let mut out = io::stdout().lock();
     writeln!(out, "{}", printable(&text)).and_then(|()| out.flush()).map_err(WriteError)
@@ -31,7 +31,7 @@ pub fn data(text: impl Display) -> Result<(), WriteError> {
 /// Ends a command: prints its result, or its error.
 pub fn finish(command: &str, done: Result<impl Display, impl Display>) -> ExitCode {
     let trouble = match done {
-        Ok(text) => match data(text) {
+        Ok(text) => match to_stdout(text) {
             Ok(()) => return ExitCode::SUCCESS,
             Err(unwritten) if unwritten.is_closed() => return ExitCode::SUCCESS,
             Err(unwritten) => unwritten.to_string(),

@@ -244,12 +244,12 @@ async fn follow(context: &CommandContext, options: &str) -> Result<Infallible, C
             }
         };
         if context.json {
-            print::data(serde_json::to_value(&incident).unwrap_or_default())?;
+            print::to_stdout(serde_json::to_value(&incident).unwrap_or_default())?;
             continue;
         }
         let still = without_place(&incident);
         if shown.insert(incident.incident_id, still.clone()) != Some(still) {
-            print::data(format_args!(
+            print::to_stdout(format_args!(
                 "{}\n",
                 format_summary(&incident, options, context.clock.wall())
             ))?;
@@ -343,7 +343,7 @@ impl<'a> Phone<'a> {
                 Some(receipt) => {
                     let news = (receipt.state, receipt.copies >= 2);
                     if self.said.replace(news) != Some(news) && !self.context.json {
-                        print::data(format_receipt(receipt))?;
+                        print::to_stdout(format_receipt(receipt))?;
                     }
                 }
                 None => self.report_failure(),

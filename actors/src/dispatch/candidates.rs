@@ -11,7 +11,7 @@ use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supply::replicas::ReadPreference;
 use crate::supply::search::{NearbyQuery, NearbyResult, Searcher};
-use domain::geo::{blurred, distance_m};
+use domain::geo::{blur_position, distance_m};
 use domain::load_shedding::Work;
 use domain::matching::advice::CallLimiter;
 use domain::matching::dispatch;
@@ -108,7 +108,7 @@ impl Matcher {
     /// booking would find none.
     ///
     /// Any rider may ask for this, and exact times from several places would reveal where a car is. So positions are
-    /// [`blurred`], and the time of a shared car is in whole minutes.
+    /// [`blur_position`], and the time of a shared car is in whole minutes.
     pub async fn pickup_s(
         &self,
         policy: &Policy,
@@ -137,11 +137,11 @@ impl Matcher {
             let (mut nearby, _) = self.search_cells(policy, wanted, None).await;
             let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
             let queued = queue::apply_queue_order(policy, scope, turn, false, &mut nearby);
-            nearby.candidates.iter_mut().for_each(|car| car.point = blurred(car.point));
+            nearby.candidates.iter_mut().for_each(|car| car.point = blur_position(car.point));
             let mut findings = self.estimate(policy, wanted, nearby, queued);
             // The time that a ride still takes reveals no place, so only the way from its end is blurred.
             for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
-                let end = blurred(car.candidate.point);
+                let end = blur_position(car.candidate.point);
                 car.eta_ms = self.env.eta.of(need.city).to_one(policy, &[end], pickup)[0];
             }
             findings.candidates.extend(&shared);

@@ -118,7 +118,7 @@ impl Offers {
             Some(ClaimResponse::Busy(_)) => "BUSY",
             None => "NO_ANSWER",
         };
-        debug!(%driver, outcome, "claimed driver");
+        debug!(%driver, outcome, "asked to reserve driver for the booking");
         self.env.stage_ended(booking, DispatchPart::Claim(driver), began_us, outcome);
         response
     }
@@ -208,7 +208,7 @@ impl Offers {
             Some(HoldResponse::Gone) => "GONE",
             None => "NO_ANSWER",
         };
-        debug!(%driver, offer = %offer.id, outcome, "sent offer");
+        debug!(%driver, offer = %offer.id, outcome, "sent offer to driver");
         self.env.stage_ended(booking, DispatchPart::Hold(driver), began_us, outcome);
         response
     }

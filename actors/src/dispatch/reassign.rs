@@ -22,7 +22,7 @@ use crate::supervisor::{Actor, ActorKind, Context};
 use domain::matching::dispatch::RankedCandidate;
 use domain::matching::reassign::{Effect, Event, ReassignSearch, Start, is_protected};
 use domain::policy::Policy;
-use domain::rides::booking::{accepted, pending, reassign};
+use domain::rides::booking::{accepted_offer, pending, reassign};
 use ledger::Partitions;
 use proto::code::Refusal;
 use proto::record::command::{Command, OfferEndCause};
@@ -110,7 +110,7 @@ impl Actor for ReassignActor {
                     // The old trip's driver must be released. If this message is lost, the scan for
                     // open work finds the trip.
                     (self.recover_trip)(former);
-                    debug!(%trip, "booking reassigned");
+                    debug!(%trip, "booking reassigned to a better driver");
                 }
                 if former.is_some() || self.running.is_none() {
                     self.recover(ctx, None).await;
@@ -121,7 +121,7 @@ impl Actor for ReassignActor {
                 if self.running.as_ref().is_some_and(|it| it.trip == trip) =>
             {
                 let booking: Option<Booking> = self.store.applied(Key::Booking(self.id));
-                match kept(trip, booking.and_then(|booking| booking.trip)) {
+                match driver_kept_event(trip, booking.and_then(|booking| booking.trip)) {
                     Some(event) => self.step(ctx, event).await,
                     None => self.recover(ctx, None).await,
                 }
@@ -185,7 +185,7 @@ impl ReassignActor {
         };
         let Env { clock, policy, .. } = &*self.env;
         let policy = Policy::clone(&policy.load().of(&booking));
-        let (won, scope) = (accepted(&booking), self.env.scope_of(self.id.slot()));
+        let (won, scope) = (accepted_offer(&booking), self.env.scope_of(self.id.slot()));
         let start = Start {
             changes: u16::try_from(reassign::changes(&booking)).unwrap_or(u16::MAX),
             attempt: booking.attempt,
@@ -310,7 +310,7 @@ impl ReassignActor {
 /// `current` is the booking's trip now. If it is another one, the driver who was asked has the
 /// booking, and a release would free them during their trip. That happens if the actor was not told
 /// of the change, because the outcome of `Assign` was unknown at first.
-fn kept(moved: TripId, current: Option<TripId>) -> Option<Event> {
+fn driver_kept_event(moved: TripId, current: Option<TripId>) -> Option<Event> {
     (current == Some(moved)).then_some(Event::Kept)
 }
 
@@ -379,8 +379,8 @@ mod tests {
     #[test]
     fn the_end_of_a_trip_releases_nobody_if_another_driver_has_the_booking() {
         let [former, current] = [1, 2].map(TripId::from_raw);
-        assert_eq!(kept(former, Some(former)), Some(Event::Kept));
-        assert_eq!(kept(former, Some(current)), None);
-        assert_eq!(kept(former, None), None, "the booking must be read again");
+        assert_eq!(driver_kept_event(former, Some(former)), Some(Event::Kept));
+        assert_eq!(driver_kept_event(former, Some(current)), None);
+        assert_eq!(driver_kept_event(former, None), None, "the booking must be read again");
     }
 }

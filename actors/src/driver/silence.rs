@@ -23,9 +23,9 @@ const SILENCE_TIMEOUT_MS: u64 = 120_000;
 /// Interval between checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of drivers who are taken off duty in one check. The others follow in the next.
-const BATCH_SIZE: usize = 256;
+const OFF_DUTY_PER_CHECK_MAX: usize = 256;
 /// Number of drivers that are read at once: some 400 KB.
-const PAGE_SIZE: usize = 256;
+const DRIVERS_PER_PAGE: usize = 256;
 
 /// Returns the command that takes a silent driver off duty.
 fn off_duty(driver: DriverId, has_left: bool) -> Command {
@@ -41,7 +41,8 @@ impl Drivers {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let now = self.env.clock.mono();
-            let silent = self.tracker.presence.take_silent(now, SILENCE_TIMEOUT_MS, BATCH_SIZE);
+            let silent =
+                self.tracker.presence.take_silent(now, SILENCE_TIMEOUT_MS, OFF_DUTY_PER_CHECK_MAX);
             join_all(silent.into_iter().map(|driver| self.end_silent_duty(driver, now))).await;
         }
     }
@@ -74,7 +75,8 @@ impl Drivers {
         let leads = || ledger.leadership().borrow().contains_key(&group);
         let mut before: Option<Vec<u8>> = None;
         loop {
-            let read = || ledger.page(group, Key::drivers_prefix(), before.clone(), PAGE_SIZE);
+            let read =
+                || ledger.page(group, Key::drivers_prefix(), before.clone(), DRIVERS_PER_PAGE);
             // A leader that fails to reach a quorum once gets an error, but stays the leader.
             let Ok(page) = retry(repeat(RETRY_DELAY), read, |_| leads()).await else { return };
             let now = self.env.clock.mono();
@@ -85,7 +87,7 @@ impl Drivers {
             }
             // The greatest key comes first.
             match page.last() {
-                Some((last, _)) if page.len() == PAGE_SIZE => before = Some(last.clone()),
+                Some((last, _)) if page.len() == DRIVERS_PER_PAGE => before = Some(last.clone()),
                 Some(_) | None => return,
             }
         }

@@ -4,7 +4,7 @@
 use super::collect::{StepError, intent_of};
 use super::{NextPoll, Processor, RESPONSE_TIMEOUT, RetryState};
 use crate::supervisor::Reply;
-use domain::payments::payment::{corrected, no_refunds, settle_refund};
+use domain::payments::payment::{no_refunds, reconcile_refunds, settle_refund};
 use domain::payments::provider::{NewRefund, ProviderError};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
@@ -95,7 +95,7 @@ impl Processor {
             Err(ProviderError::Refused(_)) => return Ok(()),
             Err(error) => return Err(StepError::Provider(error).into()),
         };
-        if corrected(known, &known, returned) != known {
+        if reconcile_refunds(known, &known, returned) != known {
             warn!(payment = %self.id, ?returned, "correcting refunds and disputes to match the provider");
             let command = Command::CorrectRefunds { known, returned };
             self.store.propose::<Refunds>(None, command).await?;
@@ -130,7 +130,7 @@ impl Processor {
             RefundState::Refused => false,
         };
         let Refunds { number, .. } = refunds;
-        debug!(number, refunded, "provider decided on refund");
+        debug!(number, refunded, "payment provider accepted or declined a refund");
         let command = Command::SettleRefund { payment: self.id, number, refunded };
         Ok((self.store.propose::<Refunds>(None, command).await?, None))
     }

@@ -12,7 +12,9 @@ use crate::infra::Infra;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
 use crate::supply::search::Searcher;
-use domain::matching::queue::tracker::{DriverRecord, QueueTracker, Rules, STEPS_MAX, SeenDriver};
+use domain::matching::queue::tracker::{
+    DriverRecord, QueueTracker, Rules, STEPS_PER_COMMAND_MAX, SeenDriver,
+};
 use domain::policy::Policy;
 use domain::policy::zone::QueueZone;
 use ledger::Partitions;
@@ -145,7 +147,7 @@ impl QueueActor {
     fn set_queue(&mut self, queue: Queue) {
         self.tracker.follow(&queue, self.now());
         self.lengths.lock().insert(self.zone, queue.places.len());
-        debug!(length = queue.places.len(), "queue updated");
+        debug!(length = queue.places.len(), "zone's driver queue updated");
         self.queue = Some(queue);
     }
 
@@ -177,8 +179,11 @@ impl QueueActor {
     /// Empties the queue of a removed zone, some places at a time, and then stops the actor.
     async fn close(&mut self, ctx: &Context<Self>) {
         let places = self.queue.as_ref().map_or(&[][..], |queue| &queue.places);
-        let steps: Vec<QueueStep> =
-            places.iter().take(STEPS_MAX).map(|place| QueueStep::Leave(place.driver)).collect();
+        let steps: Vec<QueueStep> = places
+            .iter()
+            .take(STEPS_PER_COMMAND_MAX)
+            .map(|place| QueueStep::Leave(place.driver))
+            .collect();
         if steps.is_empty() {
             ctx.stop_when_drained();
         } else {

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 /// Maximum number of records that one response may read. Drivers who are known to have an offer are
 /// not read, so the first record is nearly always the right one.
-const READS_MAX: usize = 16;
+const DRIVER_READS_PER_REQUEST_MAX: usize = 16;
 /// How long a booking's search waits for the response of a queue's actor, in milliseconds: two slow
 /// records, or a check before it.
 pub(super) const TURN_TIMEOUT_MS: u32 = 1_000;
@@ -47,7 +47,9 @@ impl QueueActor {
                     not.insert(driver);
                     next.push(self.candidate(&policy, request, driver));
                 }
-                Pick::Read(_) if read.len() >= READS_MAX || now >= until => break,
+                Pick::Read(_) if read.len() >= DRIVER_READS_PER_REQUEST_MAX || now >= until => {
+                    break;
+                }
                 Pick::Read(driver) => {
                     read.insert(driver);
                     let record = self.reader.driver_record(driver).await;

@@ -32,13 +32,13 @@ const FOLLOWS_MAX: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum size of the responses in one reply, in bytes, by the estimates below. A frame takes 1
 /// MiB. A query whose response does not fit gets it the next time.
-const REPLY_MAX: usize = 700_000;
+const REPLY_BYTES_MAX: usize = 700_000;
 /// Size of an event. The largest is an offer to a driver.
-const EVENT_SIZE: usize = 256;
+const EVENT_BYTES_MAX: usize = 256;
 /// Size of a booking with 64 offers and a trip with a hundred pauses.
-const BOOKING_SIZE: usize = 24_000;
+const BOOKING_BYTES_MAX: usize = 24_000;
 /// Size of a driver with four jobs and the outcomes of the last offers.
-const DRIVER_SIZE: usize = 5_000;
+const DRIVER_BYTES_MAX: usize = 5_000;
 
 /// Returns true if a response contains the records. For a driver, the events are enough after the
 /// first response.
@@ -55,11 +55,11 @@ const fn wants_records(query: &Following, response: &Followed) -> bool {
 /// Returns the maximum size of a response in a reply, in bytes.
 const fn size(query: &Following, response: &Followed) -> usize {
     let records = match query.of {
-        FollowTarget::Booking { .. } | FollowTarget::Former { .. } => BOOKING_SIZE,
-        FollowTarget::Driver(_) => DRIVER_SIZE,
+        FollowTarget::Booking { .. } | FollowTarget::Former { .. } => BOOKING_BYTES_MAX,
+        FollowTarget::Driver(_) => DRIVER_BYTES_MAX,
     };
     let records = if wants_records(query, response) { records } else { 0 };
-    records + EVENT_SIZE * response.events.len()
+    records + EVENT_BYTES_MAX * response.events.len()
 }
 
 /// Serves the streams that follow bookings and drivers.
@@ -88,7 +88,7 @@ impl Followers {
         let mut confirmed =
             join_all(to_confirm.map(|it| self.is_confirmed(it.of))).await.into_iter();
         let mut cache = PageCache::default();
-        let mut room = REPLY_MAX;
+        let mut room = REPLY_BYTES_MAX;
         let mut responses: Vec<Option<Followed>> = vec![None; follows.len()];
         let partitions = &self.store.partitions;
         let mut order: Vec<usize> = (0..follows.len()).collect();

@@ -80,7 +80,8 @@ impl Reports {
             for trip in page.iter().filter(may_count).filter_map(|booking| booking.trip) {
                 let trip = self.store.trip(trip).await?;
                 let ended_at = trip.transitions.last().map(|last| last.at);
-                if let Some((earned, at)) = domain::rides::trip::earned(&trip).zip(ended_at) {
+                if let Some((earned, at)) = domain::rides::trip::earned_amounts(&trip).zip(ended_at)
+                {
                     let refunds = match domain::payments::payment::is_charged(&trip) {
                         true => self.store.refunds(proto::PaymentId::of(trip.id)).await?,
                         false => None,

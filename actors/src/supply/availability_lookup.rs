@@ -20,7 +20,7 @@ const BATCH_INTERVAL_MS: u64 = 50;
 const QUEUE_MAX: usize = 32_768;
 /// Maximum number of drivers in one message. The receiver reads their records in one go, at some 2
 /// us each. A search that waits for the same core should not be delayed by it.
-const BATCH_MAX: usize = 256;
+const DRIVERS_PER_MESSAGE_MAX: usize = 256;
 
 /// The sender of requests to the task.
 #[derive(Clone)]
@@ -71,7 +71,7 @@ impl Cells {
                     .into_iter()
                     .map(|(driver, (ring_key, at))| (driver, ring_key, at))
                     .collect();
-                for batch in seen.chunks(BATCH_MAX) {
+                for batch in seen.chunks(DRIVERS_PER_MESSAGE_MAX) {
                     tokio::spawn(self.clone().query_with_fallback(node, batch.to_vec()));
                 }
             }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tracing::debug;
 
 /// Maximum number of pings in one message.
-const BATCH_MAX: usize = 4_096;
+const PINGS_PER_MESSAGE_MAX: usize = 4_096;
 
 impl SupplyActor {
     /// Sends the positions to the cell's new replicas. If this node is none, sends them to all
@@ -41,7 +41,7 @@ impl SupplyActor {
         }
         drop(state);
         if hand_over || !cold.is_empty() {
-            debug!(to_all_replicas = hand_over, "handing over positions");
+            debug!(to_all_replicas = hand_over, "sending driver positions to cell replicas");
             let topology = Arc::clone(&self.topology);
             let cell = Arc::clone(&self.cell);
             let is_receiver = move |node: &NodeId| hand_over || cold.contains(node);
@@ -68,7 +68,7 @@ async fn send_positions(topology: &Topology, cell: &Cell, is_receiver: impl Fn(&
         }
     }
     let sends = by_node.into_iter().map(|(node, pings)| async move {
-        for batch in pings.chunks(BATCH_MAX) {
+        for batch in pings.chunks(PINGS_PER_MESSAGE_MAX) {
             let request = Pings { node, pings: PingBatch::from_pings(batch) };
             let _lost = peers.request(request).await;
         }

@@ -167,7 +167,7 @@ impl SupplyActor {
     fn close_if(&self, ctx: &Context<Self>, condition: impl FnOnce(&State) -> bool) {
         ctx.stop_when_drained_if(|| self.table.remove_if(&self.cell, condition));
         if !ctx.is_running() {
-            debug!("dropped cell");
+            debug!("stopped map cell actor: cell is idle or has moved to other nodes");
         }
     }
 

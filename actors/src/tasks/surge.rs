@@ -7,7 +7,7 @@ use crate::peers::Peers;
 use crate::store::Store;
 use domain::geo::center_of;
 use domain::policy::rulebook::Rulebook;
-use domain::policy::rules::Subject;
+use domain::policy::rules::RuleInput;
 use domain::pricing::surge;
 use domain::pricing::surge::{COUNT_AT_MS, Census, Limits, MINUTE_MS};
 use futures_util::future::join_all;
@@ -27,7 +27,7 @@ use tracing::debug;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of cities that are counted at once. With 512 cities and one slow node, all tables are
 /// ready before their minute begins.
-const CONCURRENCY: usize = 32;
+const CONCURRENT_CITIES_MAX: usize = 32;
 /// Timeout for the counts of one node, in milliseconds.
 const COUNT_TIMEOUT_MS: u32 = 500;
 
@@ -56,7 +56,7 @@ impl SurgeUpdater {
             };
             let due: Vec<CityId> =
                 book.cities().ids(Scope::All).into_iter().filter(is_due).collect();
-            for cities in due.chunks(CONCURRENCY) {
+            for cities in due.chunks(CONCURRENT_CITIES_MAX) {
                 let tables = cities.iter().map(|city| self.update_surge(&book, *city, minute));
                 let ready = join_all(tables).await;
                 let ready = cities.iter().zip(ready).filter(|(_, ready)| *ready);
@@ -103,7 +103,7 @@ impl SurgeUpdater {
         let known = book.subject_at(Some(city), at);
         move |kind, area| {
             let Ok(area) = CellIndex::try_from(area) else { return Limits::OFF };
-            widest_limits(book, Subject { kind: Some(kind), ..known }, area, is_off)
+            widest_limits(book, RuleInput { kind: Some(kind), ..known }, area, is_off)
         }
     }
 
@@ -145,9 +145,9 @@ impl SurgeUpdater {
 
 /// Returns the lowest and the highest surge anywhere in an area. A rule may hold for one of its r8
 /// cells only. The price of each booking keeps to the limits at its own pickup.
-fn widest_limits(book: &Rulebook, known: Subject, area: CellIndex, is_off: bool) -> Limits {
+fn widest_limits(book: &Rulebook, known: RuleInput, area: CellIndex, is_off: bool) -> Limits {
     let parts = area.children(Resolution::Eight).map(|part| {
-        let subject = Subject { pickup: Some(center_of(part)), ..known };
+        let subject = RuleInput { pickup: Some(center_of(part)), ..known };
         book.for_subject(&subject).surge_limits(is_off)
     });
     let widest = parts

@@ -77,7 +77,13 @@ async fn searching_the_log_for_a_booking_shows_its_life() {
 
     let log = String::from_utf8(log.0.lock().clone()).unwrap();
     let (booking, driver) = (trip.booking, trip.driver);
-    let dispatch = ["dispatch started", "searching", "claimed driver", "sent offer", "ASSIGNED"];
+    let dispatch = [
+        "dispatch started",
+        "searching",
+        "asked to reserve driver",
+        "sent offer to driver",
+        "ASSIGNED",
+    ];
     for (actor, events) in [
         (format!("kind=dispatch key={booking}"), &dispatch[..]),
         ("kind=supply".to_owned(), &["removed booking"]),

@@ -22,7 +22,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Maximum number of positions in one command: 80 KB, below the log's limit for a command.
-const BATCH_SIZE: usize = 2_000;
+const POSITIONS_PER_COMMAND_MAX: usize = 2_000;
 
 /// The car of a trip.
 #[derive(Debug, Clone, Copy)]
@@ -116,7 +116,7 @@ impl Trips {
     }
 
     async fn commit_positions(&self, seen: &[(TripId, TrailPoint)]) {
-        for seen in seen.chunks(BATCH_SIZE) {
+        for seen in seen.chunks(POSITIONS_PER_COMMAND_MAX) {
             let stored = self.store.commit(None, Command::Sighted { seen: seen.to_vec() }).await;
             if matches!(stored, Err(refusal) if refusal.code == Code::NotOwner) {
                 // The next leader recovers these trips. If that is this node, they are added again.

@@ -208,7 +208,7 @@ pub(crate) fn release_request(trip: &Trip) -> Option<Request> {
     }
     let driver = trip.driver;
     let offer = trip.offer;
-    let earned = domain::rides::trip::earned(trip);
+    let earned = domain::rides::trip::earned_amounts(trip);
     let ended = Ended { trip: trip.id, state: trip.state, earned };
     let with_strike = strikes::is_for_driver(&trip.transitions, strikes::has_not_waited(trip));
     Some(ReleaseDriver { driver, offer, ended: Some(ended), with_strike }.wrap())

@@ -117,7 +117,7 @@ impl TrailActor {
         if pieces.is_empty() {
             return;
         }
-        debug!(trips = pieces.len(), "flushing trail batch");
+        debug!(trips = pieces.len(), "storing a batch of trip positions");
         let stored = self.store.commit(None, Command::TrailBatch { pieces }).await.map(drop);
         for waiter in self.waiters.drain(..) {
             let _caller_gone = waiter.send(stored.clone());

@@ -103,7 +103,10 @@ impl TripActor {
                 let (reply, response) = oneshot::channel();
                 actor.send(Message::Step { command, idempotency: None, reply });
                 if let Ok(Err(refusal)) = response.await {
-                    debug!(trip = %trip.id, error = %refusal, "failed to replace a next ride");
+                    debug!(
+                        trip = %trip.id, error = %refusal,
+                        "failed to replace a driver still busy with their previous trip"
+                    );
                 }
             }
         });

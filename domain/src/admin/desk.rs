@@ -83,7 +83,7 @@ pub fn page<'a>(
         if is_job(&booking, now) && query.city.is_none_or(|city| city == booking.need.city) {
             let trip = booking.trip.and_then(|trip| find(Key::Trip(trip)));
             let bytes = value.len() + trip.map_or(0, <[u8]>::len);
-            found.push((job(booking, decoded(trip)?, &find)?, bytes));
+            found.push((job(booking, decode_optional(trip)?, &find)?, bytes));
         }
     }
     found.sort_by_cached_key(|(job, _)| order(job));
@@ -115,14 +115,14 @@ fn job<'a>(
 ) -> Result<DeskJob, CodecError> {
     booking.attempts.clear();
     booking.offers.retain(|(_, state)| *state == OfferState::Pending);
-    let rider: Option<Rider> = decoded(find(Key::Rider(booking.rider)))?;
+    let rider: Option<Rider> = decode_optional(find(Key::Rider(booking.rider)))?;
     let (rider_name, rider_phone) =
         rider.map(|rider| (rider.name, rider.profile.phone)).unwrap_or_default();
     let payment = booking.trip.and_then(|trip| find(Key::Payment(PaymentId::of(trip))));
-    let unsettled = decoded::<Payment>(payment)?.map(|payment| payment.state);
+    let unsettled = decode_optional::<Payment>(payment)?.map(|payment| payment.state);
     Ok(DeskJob { booking, trip, rider_name, rider_phone, unsettled })
 }
 
-fn decoded<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<Option<T>, CodecError> {
+fn decode_optional<T: DeserializeOwned>(value: Option<&[u8]>) -> Result<Option<T>, CodecError> {
     value.map(codec::decode).transpose()
 }

@@ -180,7 +180,7 @@ impl Machine {
                 })
             }
             Command::RatingSent { rider, trip } => self.update_rider(rider, effects, |rider| {
-                rating::sent(rider, trip);
+                rating::mark_rating_sent(rider, trip);
                 Ok(())
             }),
             Command::AddRating { rating } => {
@@ -256,7 +256,7 @@ impl Machine {
             }
             Command::ShareSent { share, is_credited } => {
                 self.update_wallet(at, share.friend, effects, |friend| {
-                    Ok(split::sent(friend, share, is_credited))
+                    Ok(split::mark_share_sent(friend, share, is_credited))
                 })
             }
             Command::ChangeContacts { party, change } => {

@@ -62,7 +62,7 @@ pub struct IdempotencyTable {
 
 /// Returns what a stored response means for a request with its key: the first outcome, or an error if
 /// the key was used with another body. `None` if the response is too old to count.
-pub fn repeated(
+pub fn replay_response(
     response: &StoredResponse,
     idempotency: Idempotency,
     now: WallMs,
@@ -84,9 +84,9 @@ pub struct Evicted {
 }
 
 impl IdempotencyTable {
-    /// Returns the outcome of a repeated request; see [`repeated`]. `None` if the key is new.
+    /// Returns the outcome of a repeated request; see [`replay_response`]. `None` if the key is new.
     pub fn known(&self, party: Party, idempotency: Idempotency, now: WallMs) -> Option<Outcome> {
-        repeated(self.get(party, idempotency.key)?, idempotency, now)
+        replay_response(self.get(party, idempotency.key)?, idempotency, now)
     }
 
     /// Returns true if a response from after this position may have moved to the archive.

@@ -54,7 +54,7 @@ impl Machine {
         effects.changed(Key::Payment(payment.id), vec![changed]);
         if is_paid {
             self.mark_paid(trip.id, effects);
-            effects.archived.push(archived(&payment));
+            effects.archived.push(to_archived_payment(&payment));
             return;
         }
         self.payments.insert(payment.id, payment);
@@ -97,7 +97,7 @@ impl Machine {
             let posting = Posting::new(account, Account::Receivable, payment.total_minor);
             self.post(id.slot(), payment.currency, posting, effects);
             self.payments.remove(&id);
-            effects.archived.push(archived(&payment));
+            effects.archived.push(to_archived_payment(&payment));
         }
         Ok(Entity::Payment(Box::new(payment)))
     }
@@ -182,7 +182,7 @@ impl Machine {
     ) -> Outcome {
         let id = known.payment;
         let before = self.refunds.get(&id).copied().unwrap_or(known);
-        let after = payment::corrected(before, &known, returned);
+        let after = payment::reconcile_refunds(before, &known, returned);
         if after != before {
             let Refunds { refunded_minor, disputed_minor, currency, .. } = after;
             for posting in [
@@ -273,7 +273,7 @@ impl Machine {
                 BalanceChange::Release(trip) | BalanceChange::Withhold(trip) => Some(trip),
                 BalanceChange::Post { .. } => None,
             };
-            let owed_minor = earnings::owed(driver, adjustment.currency);
+            let owed_minor = earnings::balance_with_held_earnings(driver, adjustment.currency);
             let past = PastAdjustment { number, at, adjustment, trip, signature, owed_minor };
             effects.archive(
                 Party::Driver(id),
@@ -321,7 +321,7 @@ impl Machine {
 }
 
 /// Returns a settled payment for the archive. Only its card is personal data.
-fn archived(payment: &Payment) -> Archived {
+fn to_archived_payment(payment: &Payment) -> Archived {
     let has_card = payment.card.is_some();
     Archived {
         owner: has_card.then_some(Party::Rider(payment.payer)),

@@ -240,7 +240,7 @@ impl Machine {
         if let Person::Party(party) = person
             && !self.exists(party)
         {
-            self.add_blank(party, &parts, effects);
+            self.add_placeholder_person(party, &parts, effects);
         }
         let old = self.parts(person);
         let known = self.stamps.get(&person).cloned().unwrap_or_default();
@@ -260,7 +260,12 @@ impl Machine {
     }
 
     /// Adds a rider or driver whose parts are yet to be set. Without parts, it adds none.
-    fn add_blank(&mut self, party: Party, parts: &[(WallMs, Part)], effects: &mut Effects) {
+    fn add_placeholder_person(
+        &mut self,
+        party: Party,
+        parts: &[(WallMs, Part)],
+        effects: &mut Effects,
+    ) {
         let (name, profile) = (String::new(), Profile::default());
         match (party, parts) {
             (Party::Rider(id), [_, ..]) => {

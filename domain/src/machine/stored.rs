@@ -191,7 +191,7 @@ impl StateMachine for Machine {
     }
 
     fn events_wanted(&self) -> Option<(u64, u32)> {
-        events::wanted(self.cursors.values()).map(|mark| (mark.index, mark.n))
+        events::oldest_needed_position(self.cursors.values()).map(|mark| (mark.index, mark.n))
     }
 
     fn class(&self, key: &[u8]) -> Class {

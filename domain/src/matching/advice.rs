@@ -19,7 +19,7 @@ pub const CANDIDATES: u16 = 32;
 /// The longest drive that is advised, and so the time for which advice holds, in milliseconds.
 pub const DRIVE_MAX_MS: u64 = 20 * 60_000;
 /// Maximum number of drivers that one booking tries to reach.
-const TRIES_MAX: usize = 3;
+const DRIVERS_TRIED_MAX: usize = 3;
 
 /// Returns true if a booking calls a car. `pickup_s` is the time that its first choice needs, or `None`
 /// if it has found no driver.
@@ -73,7 +73,7 @@ impl Call {
             })
             .collect();
         advised.sort_by_key(|(driver, advice)| (advice.eta_s, *driver));
-        advised.truncate(TRIES_MAX);
+        advised.truncate(DRIVERS_TRIED_MAX);
         advised
     }
 }

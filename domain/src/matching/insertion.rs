@@ -102,20 +102,20 @@ pub fn cheapest(
     if count + 2 > STOPS_MAX {
         return None;
     }
-    let drive = |from, to| signed(drive_ms(from, to));
+    let drive = |from, to| to_signed_ms(drive_ms(from, to));
     let before = |index: usize| index.checked_sub(1).map_or(Waypoint::Car, Waypoint::Stop);
-    let stop = signed(limits.stop_ms);
+    let stop = to_signed_ms(limits.stop_ms);
     let direct = drive(Waypoint::Pickup, Waypoint::Dropoff);
     let mut plan = [PlannedStopTimes::default(); STOPS_MAX];
     // When the car leaves the waypoint before each stop, and then the last stop.
-    let mut leaves = [signed(leaves_in_ms); STOPS_MAX];
+    let mut leaves = [to_signed_ms(leaves_in_ms); STOPS_MAX];
     let mut to_dropoff = [0; STOPS_MAX];
     let mut from_dropoff = [0; STOPS_MAX];
     for (index, Stop { action, by, .. }) in stops.iter().enumerate() {
         let here = Waypoint::Stop(index);
         let leg = drive(before(index), here);
         let arrives = leaves[index] + leg;
-        let slack = (signed(by.since(now)) - arrives).max(0);
+        let slack = (to_signed_ms(by.since(now)) - arrives).max(0);
         plan[index] =
             PlannedStopTimes { arrives, slack, leg, is_dropoff: *action == Action::Dropoff };
         leaves[index + 1] = arrives + stop;
@@ -127,7 +127,7 @@ pub fn cheapest(
     for first in 0..count {
         let to_pickup = drive(before(first), Waypoint::Pickup);
         let wait = leaves[first] + to_pickup;
-        if wait > signed(limits.wait_max_ms) {
+        if wait > to_signed_ms(limits.wait_max_ms) {
             continue;
         }
         let from_pickup = drive(Waypoint::Pickup, Waypoint::Stop(first));
@@ -148,7 +148,8 @@ pub fn cheapest(
             }
             let detour = dropped - (wait + stop + direct);
             let delays = delay(&plan[first..second], between).zip(delay(&plan[second..], after));
-            let Some((during, later)) = delays.filter(|_| detour <= signed(limits.detour_max_ms))
+            let Some((during, later)) =
+                delays.filter(|_| detour <= to_signed_ms(limits.detour_max_ms))
             else {
                 continue;
             };
@@ -224,7 +225,7 @@ fn delay(stops: &[PlannedStopTimes], by: i64) -> Option<i64> {
 }
 
 /// Converts milliseconds. Longer times than 49 days are all the same here, so no sum overflows.
-fn signed(ms: u64) -> i64 {
+fn to_signed_ms(ms: u64) -> i64 {
     u32::try_from(ms).unwrap_or(u32::MAX).into()
 }
 
@@ -304,12 +305,12 @@ mod tests {
         way: &[Waypoint],
         drive_ms: impl Fn(Waypoint, Waypoint) -> u64,
     ) -> (Vec<(Waypoint, i64)>, i64) {
-        let (mut at, mut leaves, mut driven) = (Waypoint::Car, signed(leaves_in_ms), 0);
+        let (mut at, mut leaves, mut driven) = (Waypoint::Car, to_signed_ms(leaves_in_ms), 0);
         let mut arrivals = Vec::new();
         for next in way {
-            let leg = signed(drive_ms(at, *next));
+            let leg = to_signed_ms(drive_ms(at, *next));
             arrivals.push((*next, leaves + leg));
-            (at, leaves, driven) = (*next, leaves + leg + signed(STOP_MS), driven + leg);
+            (at, leaves, driven) = (*next, leaves + leg + to_signed_ms(STOP_MS), driven + leg);
         }
         (arrivals, driven)
     }
@@ -331,7 +332,7 @@ mod tests {
                 Waypoint::Dropoff => 8,
             };
             let drive_ms = |from, to| times[9 * number(from) + number(to)];
-            let direct = signed(drive_ms(Waypoint::Pickup, Waypoint::Dropoff));
+            let direct = to_signed_ms(drive_ms(Waypoint::Pickup, Waypoint::Dropoff));
             let old_way = Vec::from_iter((0..stops.len()).map(Waypoint::Stop));
             let (old, old_driven) = drive_along(leaves_in_ms, &old_way, drive_ms);
             let judged = |insertion: Insertion| {
@@ -340,10 +341,10 @@ mod tests {
                 let (new, driven) = drive_along(leaves_in_ms, &way, drive_ms);
                 let at = |waypoint| new.iter().find(|(it, _)| *it == waypoint).unwrap().1;
                 let wait = at(Waypoint::Pickup);
-                let detour = at(Waypoint::Dropoff) - wait - signed(STOP_MS) - direct;
+                let detour = at(Waypoint::Dropoff) - wait - to_signed_ms(STOP_MS) - direct;
                 let mut delays = 0;
                 for (stop, (waypoint, before)) in stops.iter().zip(&old) {
-                    if at(*waypoint) > signed(stop.by.since(NOW)).max(*before) {
+                    if at(*waypoint) > to_signed_ms(stop.by.since(NOW)).max(*before) {
                         return None;
                     }
                     delays += if stop.action == Action::Dropoff { at(*waypoint) - before } else { 0 };

@@ -535,12 +535,14 @@ fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
             let rating = to_rider(trip, Message::Completed, RATING_TTL_MS).with([driver]);
             [trip.handover.is_none().then_some(rating), mail()].into_iter().flatten().collect()
         }
-        TripState::Cancelled => cancelled(trip, by).into_iter().chain(mail()).collect(),
+        TripState::Cancelled => {
+            cancellation_notifications(trip, by).into_iter().chain(mail()).collect()
+        }
     }
 }
 
 /// Returns the notifications to those who have not cancelled the trip themselves.
-fn cancelled(trip: &Trip, by: Initiator) -> Vec<Draft> {
+fn cancellation_notifications(trip: &Trip, by: Initiator) -> Vec<Draft> {
     let rider = || [("rider", trip.rider_card.name.clone())];
     let driver = || ("driver", trip.driver_card.name.clone());
     match by {

@@ -72,13 +72,13 @@ pub fn adjust(driver: &mut Driver, change: BalanceChange) -> Result<(Adjustment,
 
 /// Returns a driver's balance together with their held earnings. A statement shows this sum, because the
 /// end of a hold does not change it, and so needs no entry.
-pub fn owed(driver: &Driver, currency: Currency) -> i64 {
+pub fn balance_with_held_earnings(driver: &Driver, currency: Currency) -> i64 {
     let held = driver.holds.iter().filter(|hold| hold.currency == currency);
     let balance = driver.balances.get(&currency).copied().unwrap_or(0);
     held.fold(balance, |sum, hold| sum.wrapping_add_unsigned(hold.minor))
 }
 
-/// Returns by how much a posting changes what a driver is [`owed`].
+/// Returns by how much a posting changes what a driver is [`balance_with_held_earnings`].
 pub fn owed_by(Posting { debit, credit, minor }: Posting) -> i64 {
     let is_theirs = |account| i64::from(matches!(account, Account::Drivers | Account::Held));
     (is_theirs(credit) - is_theirs(debit)) * accounts::signed(minor)

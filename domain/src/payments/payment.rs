@@ -226,7 +226,7 @@ pub fn no_refunds(payment: &Payment) -> Refunds {
 /// Returns the refunds with the provider's sums. The provider was queried after `at_lookup` was read.
 /// If a refund was under way then or has begun since, its sum may or may not contain that one, so
 /// only the disputes count.
-pub fn corrected(current: Refunds, at_lookup: &Refunds, returned: Returned) -> Refunds {
+pub fn reconcile_refunds(current: Refunds, at_lookup: &Refunds, returned: Returned) -> Refunds {
     let is_comparable = current == *at_lookup && at_lookup.state != RefundState::Processing;
     let refunded_minor =
         if is_comparable { returned.refunded_minor } else { current.refunded_minor };

@@ -120,7 +120,7 @@ pub fn credit(booker: &mut Rider, share: Share) -> Result<Option<Movement>, Code
 }
 
 /// Takes a share out of the friend's outbox. Returns its way back, if the booker did not get it.
-pub fn sent(friend: &mut Rider, share: Share, is_credited: bool) -> Option<Movement> {
+pub fn mark_share_sent(friend: &mut Rider, share: Share, is_credited: bool) -> Option<Movement> {
     let (_, is_sent) = friend.wallet.shares.iter_mut().find(|paid| **paid == (share, false))?;
     *is_sent = true;
     (!is_credited).then(|| incoming(friend.id, Cause::ShareReturned(share.trip), share))

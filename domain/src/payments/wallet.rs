@@ -14,7 +14,7 @@ use proto::{Code, RiderId};
 
 /// How many idempotency keys of credits and debits a wallet keeps. The rider's own requests can push a key
 /// out of the idempotency table, and a gateway's retry would then credit them twice.
-const FUNDING_KEYS_MAX: usize = 32;
+const IDEMPOTENCY_KEYS_MAX: usize = 32;
 
 /// A change of a balance, which the caller posts to the accounts and enters in the statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,13 +50,13 @@ pub fn balance(wallet: &Wallet, currency: Currency) -> i64 {
 }
 
 /// Returns what is set aside for open bookings in a currency.
-pub fn reserved(wallet: &Wallet, currency: Currency) -> u64 {
+pub fn reserved_amount(wallet: &Wallet, currency: Currency) -> u64 {
     wallet.reserved.iter().filter(|(_, of, _)| *of == currency).map(|(.., minor)| minor).sum()
 }
 
 /// Returns how much the wallet lacks for an amount; 0 if it can pay it.
 pub fn missing(wallet: &Wallet, currency: Currency, minor: u64) -> u64 {
-    let needed = signed(minor.saturating_add(reserved(wallet, currency)));
+    let needed = signed(minor.saturating_add(reserved_amount(wallet, currency)));
     u64::try_from(needed.saturating_sub(balance(wallet, currency))).unwrap_or(0)
 }
 
@@ -97,7 +97,7 @@ pub fn fund(
             (Cause::WriteOff(signature), balance(wallet, currency).min(0).saturating_neg())
         }
     };
-    if wallet.funded.len() >= FUNDING_KEYS_MAX {
+    if wallet.funded.len() >= IDEMPOTENCY_KEYS_MAX {
         wallet.funded.pop_front();
     }
     wallet.funded.push_back(key);

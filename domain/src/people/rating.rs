@@ -47,7 +47,7 @@ pub fn rate(rider: &mut Rider, trip: TripId, by_driver: bool, stars: u8) -> Resu
 }
 
 /// Clears the owed rating if it is the one of this trip.
-pub fn sent(rider: &mut Rider, trip: TripId) {
+pub fn mark_rating_sent(rider: &mut Rider, trip: TripId) {
     rider.owed = rider.owed.filter(|owed| owed.trip != trip);
 }
 

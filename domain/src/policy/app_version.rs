@@ -21,7 +21,7 @@ pub(super) fn are_valid(lowest: &[String]) -> bool {
 
 /// Returns the entry of `lowest` that a version is below. `None` if it is new enough, of another app, or
 /// unreadable.
-pub fn required<'a>(lowest: &'a [String], version: &str) -> Option<&'a str> {
+pub fn find_unmet_minimum<'a>(lowest: &'a [String], version: &str) -> Option<&'a str> {
     let (app, numbers) = parse(version)?;
     let is_above = |text: &&str| parse(text).is_some_and(|it| it.0 == app && it.1 > numbers);
     lowest.iter().map(String::as_str).find(is_above)
@@ -35,12 +35,12 @@ mod tests {
     fn versions_of_the_same_app_are_compared_by_their_numbers() {
         let lowest = ["driver/9".to_owned(), "rider-ios/4.2".to_owned()];
         for old in ["rider-ios/4.1.9", "rider-ios/4", "rider-ios/3.10-beta", "rider-ios/4.1 (77)"] {
-            assert_eq!(required(&lowest, old), Some("rider-ios/4.2"), "{old}");
+            assert_eq!(find_unmet_minimum(&lowest, old), Some("rider-ios/4.2"), "{old}");
         }
         for served in
             ["rider-ios/4.2.0", "rider-ios/4.10", "web/1", "rider-ios/", "rider-ios/x", ""]
         {
-            assert_eq!(required(&lowest, served), None, "{served}");
+            assert_eq!(find_unmet_minimum(&lowest, served), None, "{served}");
         }
         assert!(are_valid(&lowest) && !are_valid(&["4.2".to_owned()]));
     }

@@ -185,7 +185,7 @@ impl ValidatedCity {
         let class = |name: &String| name.parse().map_err(|why| format!("classes: `{name}` {why}"));
         Ok(Self {
             name,
-            rings: nested(rings),
+            rings: with_nesting_depth(rings),
             is_longitude_shifted: is_turned,
             south_west,
             north_east,
@@ -222,7 +222,7 @@ pub fn currency(code: &str) -> Result<Currency, String> {
 }
 
 /// Returns each ring with the number of rings that are nested around it.
-fn nested(rings: Vec<Vec<Point>>) -> Vec<(usize, Vec<Point>)> {
+fn with_nesting_depth(rings: Vec<Vec<Point>>) -> Vec<(usize, Vec<Point>)> {
     let is_within = |inner: usize, outer: usize| {
         is_inside(&rings[inner], &rings[outer]) && !is_inside(&rings[outer], &rings[inner])
     };

@@ -12,7 +12,7 @@
 //! Each variant has a fixed start, so a growing share takes people only from the default. With two
 //! variants beside the default, each can reach a half.
 
-use super::rules::{Conditions, Predicate, Subject, key_and_variant, pickup_cell};
+use super::rules::{Conditions, Predicate, RuleInput, key_and_variant, pickup_cell};
 use super::zone::QueueZones;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
@@ -167,7 +167,11 @@ impl ValidatedFlag {
         Ok(Self { variants, default, until, by, rules: checked, seed })
     }
 
-    fn evaluate(&self, subject: &Subject, person: Option<u64>) -> Result<Evaluation<'_>, Missing> {
+    fn evaluate(
+        &self,
+        subject: &RuleInput,
+        person: Option<u64>,
+    ) -> Result<Evaluation<'_>, Missing> {
         let here = pickup_cell(subject);
         let holds = |test: &Predicate| test.holds(subject, &here, |_, _| false);
         let matching = self.rules.iter().rev().find(|(test, _)| holds(test));
@@ -186,7 +190,7 @@ impl ValidatedFlag {
     }
 
     /// Returns the place in the hash range of those who get one variant together.
-    fn bucket(&self, subject: &Subject, person: Option<u64>) -> Result<u64, Missing> {
+    fn bucket(&self, subject: &RuleInput, person: Option<u64>) -> Result<u64, Missing> {
         let group = match self.by {
             BucketBy::Person => person.ok_or(Missing::Person)?,
             BucketBy::CityHour => {
@@ -284,7 +288,7 @@ impl Flags {
     pub fn evaluate(
         &self,
         key: &str,
-        subject: &Subject,
+        subject: &RuleInput,
         person: Option<u64>,
     ) -> Option<Result<Evaluation<'_>, Missing>> {
         let flag = self.all.get(key)?;
@@ -296,7 +300,7 @@ impl Flags {
 
     /// Returns the experiments of a booking: the flags that a share decides for it, with their variants.
     /// Of more than eight, these are the first by key.
-    pub fn variants(&self, subject: &Subject, person: u64) -> Variants {
+    pub fn variants(&self, subject: &RuleInput, person: u64) -> Variants {
         let drawn = |key: &str| {
             let found = self.evaluate(key, subject, Some(person))?.ok()?;
             (found.reason == Reason::Split).then(|| (key.to_owned(), found.variant.to_owned()))
@@ -310,7 +314,7 @@ impl Flags {
     }
 
     /// Returns true if a flag has this variant for a booking.
-    pub(super) fn has(&self, key: &str, variant: &str, subject: &Subject) -> bool {
+    pub(super) fn has(&self, key: &str, variant: &str, subject: &RuleInput) -> bool {
         let response = self.evaluate(key, subject, None);
         response.is_some_and(|found| found.is_ok_and(|found| found.variant == variant))
     }
@@ -342,8 +346,8 @@ mod tests {
     /// Some time in March 2027.
     const NOW: WallMs = WallMs(1_804_500_000_000);
 
-    fn subject(city: u16, at: WallMs) -> Subject {
-        Subject {
+    fn subject(city: u16, at: WallMs) -> RuleInput {
+        RuleInput {
             city: Some(CityId(city)),
             kind: None,
             tier: 0,
@@ -368,7 +372,7 @@ mod tests {
         flags("person", json!([{ "share_pct": { "on": on, "new": new } }])).unwrap()
     }
 
-    fn variant(flags: &Flags, subject: &Subject, person: u64) -> String {
+    fn variant(flags: &Flags, subject: &RuleInput, person: u64) -> String {
         flags.evaluate("f", subject, Some(person)).unwrap().unwrap().variant.to_owned()
     }
 
@@ -380,7 +384,7 @@ mod tests {
         let expected = Evaluation { variant: "new", value: &json!(7), reason: Reason::Targeted };
         assert_eq!(flags.evaluate("f", &seven, None), Some(Ok(expected)));
         assert_eq!(variant(&flags, &subject(8, NOW), 1), "on");
-        assert_eq!(variant(&flags, &Subject { city: None, ..seven }, 1), "on");
+        assert_eq!(variant(&flags, &RuleInput { city: None, ..seven }, 1), "on");
         assert_eq!(flags.evaluate("g", &seven, None), None);
     }
 
@@ -403,7 +407,7 @@ mod tests {
     #[test]
     fn without_a_person_or_a_city_no_share_is_given() {
         let rules = json!([{ "share_pct": { "on": 50 } }]);
-        let nowhere = Subject { city: None, ..subject(7, NOW) };
+        let nowhere = RuleInput { city: None, ..subject(7, NOW) };
         let [by_person, by_city] =
             ["person", "city-hour"].map(|by| flags(by, rules.clone()).unwrap());
         assert_eq!(by_person.evaluate("f", &nowhere, None), Some(Err(Missing::Person)));

@@ -3,7 +3,8 @@
 use super::Policy;
 use super::flags::Flags;
 use super::rules::{
-    CITY_RULES_MAX, CITY_SETTINGS, Predicate, RULES_MAX, Rule, Subject, changed, pickup_cell,
+    CITY_RULES_MAX, CITY_SETTINGS, Predicate, RULES_MAX, Rule, RuleInput, apply_settings,
+    pickup_cell,
 };
 use crate::policy::city::Cities;
 use parking_lot::Mutex;
@@ -94,7 +95,7 @@ impl Rulebook {
         for (number, rule) in (1..).zip(rules) {
             let named = |problem: String| format!("rule {number}: {problem}");
             let test = rule.conditions.test(&base.queue_zones).map_err(named)?;
-            let own = changed(&base, &rule.set).map_err(named)?;
+            let own = apply_settings(&base, &rule.set).map_err(named)?;
             common.soon_ms = common.soon_ms.max(own.soon_ms);
             common.next_within_ms = common.next_within_ms.max(own.next_within_ms);
             common.yield_ms = common.yield_ms.max(own.yield_ms);
@@ -137,7 +138,7 @@ impl Rulebook {
                 return Err(named("where: flag and cities are for the rules of the policy".into()));
             }
             conditions.test(&zones).map_err(named)?;
-            changed(&self.base, set).map_err(named)?;
+            apply_settings(&self.base, set).map_err(named)?;
         }
         Ok(())
     }
@@ -171,25 +172,34 @@ impl Rulebook {
     }
 
     /// Returns what the conditions of rules test, for a booking that is created at this time.
-    pub fn subject(&self, need: &Need, pickup: Point, tier: u8, created_at: WallMs) -> Subject {
+    pub fn subject(&self, need: &Need, pickup: Point, tier: u8, created_at: WallMs) -> RuleInput {
         let Need { city, kind, capabilities, .. } = *need;
         let known = self.subject_at(Some(city), created_at);
-        Subject { kind: Some(kind), tier, pickup: Some(pickup), capabilities, ..known }
+        RuleInput { kind: Some(kind), tier, pickup: Some(pickup), capabilities, ..known }
     }
 
     /// Returns a subject of which only the city and the time are known.
-    pub fn subject_at(&self, city: Option<CityId>, at: WallMs) -> Subject {
+    pub fn subject_at(&self, city: Option<CityId>, at: WallMs) -> RuleInput {
         let minute_of_week = self.cities.minute_of_week(city.unwrap_or(CityId(0)), at);
         let capabilities = Capabilities::default();
         let (pickup, destination) = (None, None);
-        Subject { city, kind: None, tier: 0, pickup, destination, capabilities, at, minute_of_week }
+        RuleInput {
+            city,
+            kind: None,
+            tier: 0,
+            pickup,
+            destination,
+            capabilities,
+            at,
+            minute_of_week,
+        }
     }
 
     /// Returns the policy of a booking.
     pub fn of(&self, booking: &Booking) -> Arc<Policy> {
         let Booking { need, pickup, destination, tier, opened_at, .. } = booking;
         let known = self.subject(need, pickup.point, *tier, *opened_at);
-        self.for_subject(&Subject { destination: Some(destination.point), ..known })
+        self.for_subject(&RuleInput { destination: Some(destination.point), ..known })
     }
 
     /// Returns the policy of a whole city, for decisions without a booking. Rules with other
@@ -199,7 +209,7 @@ impl Rulebook {
     }
 
     /// Returns the policy with all rules that match.
-    pub fn for_subject(&self, subject: &Subject) -> Arc<Policy> {
+    pub fn for_subject(&self, subject: &RuleInput) -> Arc<Policy> {
         self.with(self.matched_rules(subject))
     }
 
@@ -216,7 +226,7 @@ impl Rulebook {
         for (_, set) in self.changes(matching) {
             // Each rule was checked alone, and linked settings are set together, so this succeeds.
             // An older build may have stored a rule that fails `Rule::check_new`.
-            policy = changed(&policy, set).unwrap_or(policy);
+            policy = apply_settings(&policy, set).unwrap_or(policy);
         }
         if cache.len() >= CACHE_MAX {
             cache.clear();
@@ -227,7 +237,7 @@ impl Rulebook {
     }
 
     /// Returns all settings of the policy of a booking, by name, with the rules that set them.
-    pub fn settings(&self, subject: &Subject) -> Vec<Setting> {
+    pub fn settings(&self, subject: &RuleInput) -> Vec<Setting> {
         let mut setters: BTreeMap<String, u16> = BTreeMap::new();
         for (number, set) in self.changes(self.matched_rules(subject)) {
             each_value("", &Value::Object(set.clone()), &mut |name, _| {
@@ -245,11 +255,11 @@ impl Rulebook {
     }
 
     /// Returns the rules of the policy that match, as bits: the first rule has the lowest one.
-    pub fn matching(&self, subject: &Subject) -> u128 {
+    pub fn matching(&self, subject: &RuleInput) -> u128 {
         self.matched_rules(subject).of_policy
     }
 
-    fn matched_rules(&self, subject: &Subject) -> MatchedRules {
+    fn matched_rules(&self, subject: &RuleInput) -> MatchedRules {
         let here = pickup_cell(subject);
         let has = |key: &str, variant: &str| self.flags.has(key, variant, subject);
         self.rules_where(subject.city, |test| test.holds(subject, &here, has))
@@ -301,7 +311,7 @@ mod tests {
         Rulebook::new(Policy::default(), &rules, Arc::default()).unwrap()
     }
 
-    fn subject(kind: VehicleType, tier: u8) -> Subject {
+    fn subject(kind: VehicleType, tier: u8) -> RuleInput {
         let pickup = Point::from_degrees(40.758, -73.9855).unwrap();
         Rulebook::from(Policy::default()).subject(&Need::seat(kind), pickup, tier, WallMs(0))
     }
@@ -318,7 +328,7 @@ mod tests {
         let all = [rule(r#"{"set":{"seats":6}}"#)];
         let book = Rulebook::new(Policy::default(), &all, Arc::new(cities)).unwrap();
         let seats = |city, tier| {
-            let subject = Subject { city: Some(CityId(city)), ..subject(VehicleType::SUV, tier) };
+            let subject = RuleInput { city: Some(CityId(city)), ..subject(VehicleType::SUV, tier) };
             let setting = book.settings(&subject).into_iter().find(|it| it.name == "seats");
             (book.for_subject(&subject).seats, setting.unwrap().rule)
         };
@@ -410,7 +420,7 @@ mod tests {
         /// left out.
         #[test]
         fn any_set_of_valid_rules_gives_a_valid_policy(picks in prop::collection::vec((0..9_usize, 1..9_u32), 0..12)) {
-            let is_valid = |rule: &Rule| changed(&Policy::default(), &rule.set).is_ok() && rule.check_new().is_ok();
+            let is_valid = |rule: &Rule| apply_settings(&Policy::default(), &rule.set).is_ok() && rule.check_new().is_ok();
             let rules: Vec<Rule> = picks
                 .into_iter()
                 .map(|(which, n)| match which {
@@ -426,7 +436,7 @@ mod tests {
                 })
                 .filter(is_valid)
                 .collect();
-            let all = rules.iter().try_fold(Policy::default(), |policy, rule| changed(&policy, &rule.set));
+            let all = rules.iter().try_fold(Policy::default(), |policy, rule| apply_settings(&policy, &rule.set));
             let book = Rulebook::new(Policy::default(), &rules, Arc::default()).unwrap();
             let policy = book.for_subject(&subject(VehicleType::SEDAN, 0));
             prop_assert_eq!(policy.check(), Ok(()));

@@ -81,7 +81,7 @@ impl Rule {
         let Some(ban_s) = self.set.get("strikes_ban_s") else { return Ok(()) };
         let bans = [("strikes_ban_s", ban_s.clone()), ("strikes_max", 1.into())];
         let bans = bans.map(|(name, value)| (name.to_owned(), value));
-        changed(&Policy::default(), &Map::from_iter(bans)).map(drop)
+        apply_settings(&Policy::default(), &Map::from_iter(bans)).map(drop)
     }
 }
 
@@ -121,7 +121,7 @@ pub struct Conditions {
 /// What the conditions test: a booking, or a person who looks at an app. No condition holds for a
 /// value that is not known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Subject {
+pub struct RuleInput {
     pub city: Option<CityId>,
     /// The requested vehicle type.
     pub kind: Option<VehicleType>,
@@ -201,7 +201,7 @@ pub(super) fn key_and_variant(text: &str) -> Result<(String, String), String> {
 
 /// Returns a function for the cell of the pickup. It computes the cell once for all rules, because
 /// that takes longer than the other conditions.
-pub(super) fn pickup_cell(subject: &Subject) -> impl Fn() -> Option<CellIndex> + use<> {
+pub(super) fn pickup_cell(subject: &RuleInput) -> impl Fn() -> Option<CellIndex> + use<> {
     let pickup = subject.pickup;
     let cell = OnceCell::new();
     move || *cell.get_or_init(|| pickup.map(cell_of))
@@ -212,7 +212,7 @@ impl Predicate {
     /// whether a flag has a variant.
     pub(super) fn holds(
         &self,
-        subject: &Subject,
+        subject: &RuleInput,
         here: impl Fn() -> Option<CellIndex>,
         has: impl Fn(&str, &str) -> bool,
     ) -> bool {
@@ -312,7 +312,7 @@ impl Hours {
 }
 
 /// Returns the policy with these settings changed. The error says what is invalid.
-pub(super) fn changed(base: &Policy, set: &Map<String, Value>) -> Result<Policy, String> {
+pub(super) fn apply_settings(base: &Policy, set: &Map<String, Value>) -> Result<Policy, String> {
     if let Some(common) = GLOBAL_SETTINGS.iter().find(|common| set.contains_key(**common)) {
         return Err(format!("set: {common} is the same for all bookings; change it in `base`"));
     }
@@ -384,7 +384,8 @@ mod tests {
     fn a_rule_changes_only_what_it_may() {
         let set = |json: &str| -> Map<String, Value> { serde_json::from_str(json).unwrap() };
         let base = Policy::default();
-        let new = changed(&base, &set(r#"{"tariff":{"per_km_minor":180},"seats":6}"#)).unwrap();
+        let new =
+            apply_settings(&base, &set(r#"{"tariff":{"per_km_minor":180},"seats":6}"#)).unwrap();
         let tariff = proto::record::pricing::fare::Tariff { per_km_minor: 180, ..base.tariff };
         assert_eq!(new, Policy { tariff, seats: 6, ..base.clone() });
         for (wrong, says) in [
@@ -398,7 +399,7 @@ mod tests {
             (r#"{"seats":"many"}"#, "invalid type"),
             (r#"{"max_offers_per_attempt":0}"#, "1 to 64"),
         ] {
-            let refused = changed(&base, &set(wrong)).unwrap_err();
+            let refused = apply_settings(&base, &set(wrong)).unwrap_err();
             assert!(refused.contains(says), "{refused}");
         }
     }
@@ -407,7 +408,7 @@ mod tests {
     fn a_new_rule_has_a_ban_that_other_rules_can_turn_on() {
         let check = |json: &str| {
             let rule: Rule = serde_json::from_str(json).unwrap();
-            changed(&Policy::default(), &rule.set).unwrap();
+            apply_settings(&Policy::default(), &rule.set).unwrap();
             rule.check_new()
         };
         assert_eq!(check(r#"{"set":{"strikes_max":5}}"#), Ok(()));

@@ -11,7 +11,7 @@ pub const WINDOW_MS: u64 = 300_000;
 /// Length of one bin, in milliseconds. A count is outdated by at most this much.
 const BIN_MS: u64 = 15_000;
 /// Number of bins in the window.
-const BINS: usize = 20;
+const BINS_PER_WINDOW: usize = 20;
 /// Maximum number of counted pairs of area and vehicle type. A ring key has seven areas.
 const AREAS_MAX: usize = 64;
 
@@ -23,7 +23,7 @@ pub struct DemandCounts {
 
 #[derive(Debug, Default, Clone, Copy)]
 struct Window {
-    bins: [u32; BINS],
+    bins: [u32; BINS_PER_WINDOW],
     /// The number of the newest bin, counted from the start of the clock.
     newest: u64,
 }
@@ -48,12 +48,12 @@ impl Window {
     fn count(&mut self, now: MonoMs) {
         let bin = now.0 / BIN_MS;
         // Clears the bins that have left the window since the last booking.
-        let passed = bin.saturating_sub(self.newest).min(BINS as u64);
+        let passed = bin.saturating_sub(self.newest).min(BINS_PER_WINDOW as u64);
         for step in 1..=passed {
             self.bins[place(self.newest + step)] = 0;
         }
-        if passed == BINS as u64 {
-            self.bins = [0; BINS];
+        if passed == BINS_PER_WINDOW as u64 {
+            self.bins = [0; BINS_PER_WINDOW];
         }
         self.newest = self.newest.max(bin);
         let count = &mut self.bins[place(bin)];
@@ -61,14 +61,14 @@ impl Window {
     }
 
     fn sum(&self, now: MonoMs) -> u32 {
-        let oldest = (now.0 / BIN_MS + 1).saturating_sub(BINS as u64);
-        let first = self.newest.saturating_sub(BINS as u64 - 1).max(oldest);
+        let oldest = (now.0 / BIN_MS + 1).saturating_sub(BINS_PER_WINDOW as u64);
+        let first = self.newest.saturating_sub(BINS_PER_WINDOW as u64 - 1).max(oldest);
         (first..=self.newest).map(|bin| self.bins[place(bin)]).fold(0, u32::saturating_add)
     }
 }
 
 fn place(bin: u64) -> usize {
-    usize::try_from(bin % BINS as u64).unwrap_or(0)
+    usize::try_from(bin % BINS_PER_WINDOW as u64).unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -121,16 +121,16 @@ pub fn fare(
     moving_ms: u64,
     paused_ms: u64,
 ) -> Fare {
-    discounted(tariff, (surge_bp, 0), distance_mm, moving_ms, paused_ms)
+    fare_with_discount(tariff, (surge_bp, 0), distance_mm, moving_ms, paused_ms)
 }
 
 /// Returns the fare of a ride that goes as its quote expects.
-pub fn quoted(quote: &Quote) -> Fare {
+pub fn quoted_fare(quote: &Quote) -> Fare {
     let (distance_mm, moving_ms) =
         (u64::from(quote.distance_m) * 1_000, u64::from(quote.duration_s) * 1_000);
     match quote.set_price_minor() {
         Some(minor) => set_price(&quote.tariff, minor, moving_ms),
-        None => discounted(
+        None => fare_with_discount(
             &quote.tariff,
             (quote.surge_bp, quote.discount_bp),
             distance_mm,
@@ -146,7 +146,7 @@ fn set_price(tariff: &Tariff, minor: u32, moving_ms: u64) -> Fare {
     with_totals(tariff, lines, moving_ms)
 }
 
-fn discounted(
+fn fare_with_discount(
     tariff: &Tariff,
     (surge_bp, discount_bp): (u32, u32),
     distance_mm: u64,
@@ -201,7 +201,7 @@ fn with_totals(tariff: &Tariff, lines: Fare, moving_ms: u64) -> Fare {
 
 /// Returns the quote for a ride of `distance_m` metres and `duration_s` seconds.
 pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) -> Quote {
-    priced(Quote {
+    with_total(Quote {
         tariff,
         surge_bp,
         distance_m,
@@ -214,8 +214,8 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
 }
 
 /// Returns a quote with the total that follows from its other fields.
-pub fn priced(quote: Quote) -> Quote {
-    Quote { total_minor: quoted(&quote).total_minor, ..quote }
+pub fn with_total(quote: Quote) -> Quote {
+    Quote { total_minor: quoted_fare(&quote).total_minor, ..quote }
 }
 
 /// Returns the bill of a trip that has just ended and whose trail is settled. `None` if the trip is
@@ -296,7 +296,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     let odometer_m = trip.ending.as_ref().and_then(|ending| ending.odometer_m);
     let legs = 1 + u64::from(trip.is_returned());
     let metered = |paused_ms| {
-        discounted(tariff, (*surge_bp, *discount_bp), distance_mm, moving_ms, paused_ms)
+        fare_with_discount(tariff, (*surge_bp, *discount_bp), distance_mm, moving_ms, paused_ms)
     };
     // A fixed price is not earned in a time in which no car gets that far, or far from the destination.
     let unearned = (quoted_mm * legs > reach_mm)
@@ -307,14 +307,15 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
         let (fare, misread) = charges::by_taximeter(trip, metered(paused_ms), moving_ms);
         (fare, doubt.or(misread))
     } else if is_private && charges::is_ended_by_staff(trip) {
-        (quoted(&trip.quote), unearned)
+        (quoted_fare(&trip.quote), unearned)
     } else if let Some(doubt) = unearned {
-        let least = std::cmp::min_by_key(metered(0), quoted(&trip.quote), |fare| fare.total_minor);
+        let least =
+            std::cmp::min_by_key(metered(0), quoted_fare(&trip.quote), |fare| fare.total_minor);
         (least, Some(doubt))
     } else if trip.is_returned() {
-        (round_trip_fare(quoted(&trip.quote)), Some(Doubt::Returned))
+        (round_trip_fare(quoted_fare(&trip.quote)), Some(Doubt::Returned))
     } else {
-        (quoted(&trip.quote), None)
+        (quoted_fare(&trip.quote), None)
     };
     let fare = charges::with_additions(trip, fare, has_happened, moving_ms);
     Bill::Ride {

@@ -40,7 +40,7 @@ const STEP_MAX_BP: u32 = 2_000;
 /// The most by which a level exceeds that of a neighbour, in basis points.
 const SLOPE_BP: u32 = 3_000;
 /// Number of rings of cells after which the slope has no effect.
-const RINGS: u32 = (SURGE_MAX_BP - ONE_BP) / SLOPE_BP;
+const SLOPE_RINGS_MAX: u32 = (SURGE_MAX_BP - ONE_BP) / SLOPE_BP;
 /// Surge up to this value is not shown to riders, in basis points.
 const DISPLAY_THRESHOLD_BP: u32 = 10_200;
 /// Number of neighbours of a cell. A pentagon has one less, which counts as an empty one.
@@ -147,7 +147,7 @@ pub fn next(
     let mut surge_table = SurgeTable { city, minute, rows: keys.into_iter().map(row).collect() };
     let levels = surge_table.rows.iter().map(|row| {
         let level_bp =
-            level_bp(row, smoothed(&surge_table, row.kind, row.area), &census.incomplete);
+            level_bp(row, smooth_counts(&surge_table, row.kind, row.area), &census.incomplete);
         limits(row.kind, row.area).apply(level_bp)
     });
     let levels: Vec<u32> = levels.collect();
@@ -206,7 +206,7 @@ pub fn hotspots(
 /// Returns the estimated share of riders in an area who find no car in the next ten minutes, in
 /// basis points.
 pub fn score_bp(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> u32 {
-    let Smoothed { requested, free, .. } = smoothed(surge_table, kind, area);
+    let Smoothed { requested, free, .. } = smooth_counts(surge_table, kind, area);
     // Ten minutes bring twice the riders of five.
     let left_over = (2 * requested).saturating_sub(free);
     share_bp(left_over, 2 * requested + 5 * SMOOTHING_SCALE)
@@ -219,7 +219,7 @@ pub const fn counted_at(surge_table: &SurgeTable) -> WallMs {
 }
 
 /// Returns the smoothed counts of an area.
-pub fn smoothed(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> Smoothed {
+pub fn smooth_counts(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> Smoothed {
     let mut sum = Smoothed::default();
     for (near, rings) in around(area, 1) {
         let Some(row) = surge_table.row(kind, near) else { continue };
@@ -249,7 +249,7 @@ fn shown_bp(surge_table: &SurgeTable, kind: VehicleType, area: u64) -> u32 {
     if let Some(row) = surge_table.row(kind, area) {
         return row.surge_bp;
     }
-    let near = around(area, RINGS).into_iter().filter_map(|(near, rings)| {
+    let near = around(area, SLOPE_RINGS_MAX).into_iter().filter_map(|(near, rings)| {
         Some(surge_table.row(kind, near)?.surge_bp.saturating_sub(SLOPE_BP * rings))
     });
     near.max().map_or(ONE_BP, |surge_bp| surge_bp.max(ONE_BP))
@@ -287,7 +287,7 @@ fn sloped_bp(surge_table: &SurgeTable, row: &SurgeRow) -> u32 {
     if row.level_bp <= ONE_BP + SLOPE_BP {
         return row.level_bp; // no other level is below one
     }
-    let near = around(row.area, RINGS).into_iter().filter_map(|(near, rings)| {
+    let near = around(row.area, SLOPE_RINGS_MAX).into_iter().filter_map(|(near, rings)| {
         Some(surge_table.row(row.kind, near)?.level_bp.saturating_add(SLOPE_BP * rings))
     });
     near.min().unwrap_or(row.level_bp)
@@ -356,7 +356,7 @@ mod tests {
     #[test]
     fn surge_rises_where_riders_find_no_car_and_falls_when_cars_are_there() {
         let short = census(&[count(100, 60, 0); 37]);
-        let ratio_bp = ratio_bp(smoothed(&tables(&short, 1)[0], KIND, areas()[0]));
+        let ratio_bp = ratio_bp(smooth_counts(&tables(&short, 1)[0], KIND, areas()[0]));
         assert_eq!(ratio_bp, 17_795, "(110 + 3) / (60 + 3.5)");
         let tables = tables(&short, 10);
         let levels: Vec<u32> = tables.iter().map(|it| middle(it).level_bp).collect();
@@ -501,7 +501,7 @@ mod tests {
                 });
                 let mut surge_table = SurgeTable { city: CITY, minute: 0, rows: rows.collect() };
                 surge_table.rows.sort_by_key(|row| row.area);
-                areas().into_iter().map(|area| ratio_bp(smoothed(&surge_table, KIND, area))).collect()
+                areas().into_iter().map(|area| ratio_bp(smooth_counts(&surge_table, KIND, area))).collect()
             };
             let before = ratios(&counts);
             let mut riders = counts.clone();

@@ -107,7 +107,7 @@ pub fn offer_end(
     let (made, known) = entry.ok_or(Code::OfferNotFound)?;
     if *known == OfferState::Pending {
         *known = state;
-        events.push(closed(made, why));
+        events.push(offer_closed_event(made, why));
     }
     if booking.state == BookingState::Offering && pending(booking).next().is_none() {
         booking.state = BookingState::Open;
@@ -124,7 +124,7 @@ pub fn assign(
     events: &mut Vec<EventKind>,
 ) -> Result<Decision, Code> {
     // The decision stays after the trip has ended, because the same accept may arrive again.
-    let won = accepted(booking).map(|offer| offer.id).zip(booking.trip);
+    let won = accepted_offer(booking).map(|offer| offer.id).zip(booking.trip);
     let before = reassign::former(booking).chain(won).find(|(known, _)| *known == offer);
     if let Some((_, created)) = before {
         return Ok(Decision::AlreadyAssigned(created));
@@ -142,7 +142,7 @@ pub fn assign(
         *state = match (*state, has) {
             (OfferState::Pending, _) if known.id == offer => OfferState::Accepted,
             (OfferState::Pending, _) => {
-                events.push(closed(known, OfferCloseReason::Assigned));
+                events.push(offer_closed_event(known, OfferCloseReason::Assigned));
                 OfferState::Cancelled
             }
             (OfferState::Accepted, Some(trip)) => OfferState::Reassigned { trip },
@@ -292,7 +292,7 @@ pub fn pending(booking: &Booking) -> impl Iterator<Item = &Offer> {
 }
 
 /// Returns the accepted offer, which belongs to the current trip.
-pub fn accepted(booking: &Booking) -> Option<&Offer> {
+pub fn accepted_offer(booking: &Booking) -> Option<&Offer> {
     let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
     won.map(|(offer, _)| offer)
 }
@@ -321,12 +321,12 @@ fn end_offers(booking: &mut Booking, why: OfferCloseReason, events: &mut Vec<Eve
     for (offer, state) in &mut booking.offers {
         if *state == OfferState::Pending {
             *state = OfferState::Cancelled;
-            events.push(closed(offer, why));
+            events.push(offer_closed_event(offer, why));
         }
     }
 }
 
 /// Returns the event of an offer that has ended without a trip.
-const fn closed(offer: &Offer, why: OfferCloseReason) -> EventKind {
+const fn offer_closed_event(offer: &Offer, why: OfferCloseReason) -> EventKind {
     EventKind::OfferClosed { offer: offer.id, driver: offer.driver, why }
 }

@@ -40,7 +40,7 @@ pub fn lacks_driver(trip: &Trip) -> bool {
 }
 
 /// Returns a trip as the archive has it. The vehicle stays, because a receipt must name it.
-pub fn archived(mut trip: Trip) -> Trip {
+pub fn to_archived_trip(mut trip: Trip) -> Trip {
     (trip.driver_card.name, trip.driver_card.phone) = (String::new(), None);
     for meter in [&mut trip.meter, &mut trip.live] {
         (meter.waiting, meter.outliers) = (Vec::new(), Vec::new());
@@ -57,8 +57,9 @@ pub fn has_ended<'a>(booking: &Booking, trip: impl Fn(TripId) -> Option<&'a Trip
 
 /// Returns the archive records of a booking.
 pub fn records(booking: &Booking, trips: &[Trip]) -> Vec<(Key, Vec<u8>)> {
-    let trips =
-        trips.iter().map(|trip| (Key::Trip(trip.id), codec::encode(&archived(trip.clone()))));
+    let trips = trips
+        .iter()
+        .map(|trip| (Key::Trip(trip.id), codec::encode(&to_archived_trip(trip.clone()))));
     let mut records = vec![
         (Key::Booking(booking.id), codec::encode(booking)),
         (Key::RiderBooking(booking.rider, booking.id), Vec::new()),
@@ -77,7 +78,8 @@ pub fn past_trip_record(
     let Offer { booking, pickup, destination, .. } = *offer;
     let (pickup, destination) = (coarsen(pickup), coarsen(destination));
     let Ended { trip, state, earned } = ended;
-    let owed_minor = earned.map_or(0, |earned| earnings::owed(driver, earned.currency));
+    let owed_minor =
+        earned.map_or(0, |earned| earnings::balance_with_held_earnings(driver, earned.currency));
     let driven =
         PastTrip { trip, booking, ended: state, pickup, destination, at, earned, owed_minor };
     (Key::DriverTrip(driver.id, at, trip), codec::encode(&driven))

@@ -445,7 +445,7 @@ pub fn cancellation_fee(
 }
 
 /// Returns the amounts that an ended trip earned. `None` if the trip has no bill.
-pub fn earned(trip: &Trip) -> Option<Earned> {
+pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
     let bill = trip.bill?;
     let total_minor = bill.total_minor();
     let driver_minor = bill.driver_minor();

@@ -70,7 +70,7 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
             incident.verified = true;
             incident.party = incident.party.max(*party);
         }
-        EntryKind::Delivery(delivery) => delivered(incident, delivery),
+        EntryKind::Delivery(delivery) => merge_deliveries(incident, delivery),
         EntryKind::Acknowledged { agent, taps } => {
             let decision = decision(*taps, *at, agent, "");
             incident.acknowledged = std::mem::take(&mut incident.acknowledged).max(decision);
@@ -102,7 +102,7 @@ fn latest<T>(known: &mut Option<Numbered<T>>, n: u32, at: WallMs, value: Option<
 }
 
 /// Joins what two nodes know about a recipient.
-fn delivered(incident: &mut Incident, delivery: &Delivery) {
+fn merge_deliveries(incident: &mut Incident, delivery: &Delivery) {
     let Delivery { node, action, recipient, turn, outcome, .. } = delivery;
     let failed: BTreeSet<NodeId> =
         (*outcome == DeliveryOutcome::Failed).then_some(*node).into_iter().collect();

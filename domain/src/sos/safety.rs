@@ -57,11 +57,11 @@ pub const fn is_accurate(car: &LastPosition) -> bool {
 pub fn sign(trip: &Trip, car: Point, left_s: u32, at: WallMs) -> Option<Sign> {
     let away_m = geo::distance_m(car, trip.heading().filter(|_| trip.handover.is_none())?);
     let takes_s = fare::moving_ms(trip, at) / 1_000 + u64::from(left_s);
-    compare(trip.state, away_m, takes_s, &planned(trip))
+    compare(trip.state, away_m, takes_s, &expected_distance_and_time(trip))
 }
 
 /// Returns the way and the time that are normal for a trip. A shared ride may take until its deadline.
-fn planned(trip: &Trip) -> Quote {
+fn expected_distance_and_time(trip: &Trip) -> Quote {
     // By default, the car may be this much earlier than the deadline of the pickup.
     const PICKUP_SLACK_MS: u64 = 120_000;
     let Quote { distance_m, duration_s, .. } = trip.quote;

@@ -278,7 +278,7 @@ impl Model {
         let due = self.regions[place].trips().filter(|trip| trip.release_due);
         for trip in due.cloned().collect::<Vec<Trip>>() {
             let Trip { id, state, offer, driver, .. } = trip;
-            let earned = domain::rides::trip::earned(&trip);
+            let earned = domain::rides::trip::earned_amounts(&trip);
             let ended = Some(Ended { trip: id, state, earned });
             let _free = self.commit(place, samples::release(driver, offer, ended))?;
             if self.one_in(4) {

@@ -4,7 +4,7 @@
 use domain::machine::{Machine, system};
 use domain::payments::daybook::Sums;
 use domain::payments::{accounts, earnings};
-use domain::rides::trip::earned;
+use domain::rides::trip::earned_amounts;
 use domain::seeded_bugs::SeededBugs;
 use proptest::prelude::*;
 use proto::machine::{Level, StateMachine};
@@ -129,7 +129,7 @@ impl Partition {
             self.repeats(&step_trip(trip, dee(), TripStep::Cash { paid }));
         }
         let record: Trip = self.read(Key::Trip(trip));
-        let ended = Ended { trip, state: record.state, earned: earned(&record) };
+        let ended = Ended { trip, state: record.state, earned: earned_amounts(&record) };
         self.repeats(&samples::release(dee(), offer.id, Some(ended)));
         self.repeats(&Command::Released { trip });
         if method == Method::Card {
@@ -224,7 +224,7 @@ proptest! {
             prop_assert_eq!(balance, after);
         }
         let driver: Driver = partition.read(Key::Driver(dee()));
-        prop_assert_eq!(balance, earnings::owed(&driver, currency));
+        prop_assert_eq!(balance, earnings::balance_with_held_earnings(&driver, currency));
         prop_assert_eq!(balance, -partition.account(Account::Drivers) - partition.account(Account::Held));
     }
 }

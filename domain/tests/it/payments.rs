@@ -102,7 +102,7 @@ impl Model {
                 if !trip.state.is_over() || awaits_cash(&trip) {
                     return;
                 }
-                let earned = domain::rides::trip::earned(&trip);
+                let earned = domain::rides::trip::earned_amounts(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
                 samples::release(dee(), id, ended)
             }

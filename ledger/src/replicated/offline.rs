@@ -89,7 +89,9 @@ const LOG: &str = "log";
 const SNAPSHOTS: &str = "snapshots";
 
 /// Returns a function that turns the error of a store into a message.
-fn failed<E: Into<DirectoryError>>(store: &'static str) -> impl Fn(E) -> OfflineError {
+fn describe_store_error<E: Into<DirectoryError>>(
+    store: &'static str,
+) -> impl Fn(E) -> OfflineError {
     move |error| match error.into() {
         error if error.is_damage() => OfflineError::Damaged { store, why: error.to_string() },
         source => OfflineError::Unreadable { store, source },
@@ -104,9 +106,12 @@ struct OpenStores {
 
 fn open(data_dir: &Path, keys: &StorageKeys) -> Result<OpenStores, OfflineError> {
     let empty = || OfflineError::Empty(data_dir.display().to_string());
-    let disk = DiskId::of(&data_dir.join(LOG)).map_err(failed(LOG))?.ok_or_else(empty)?;
-    let open =
-        |name| Encrypted::open_directory(&data_dir.join(name), disk, keys).map_err(failed(name));
+    let disk =
+        DiskId::of(&data_dir.join(LOG)).map_err(describe_store_error(LOG))?.ok_or_else(empty)?;
+    let open = |name| {
+        Encrypted::open_directory(&data_dir.join(name), disk, keys)
+            .map_err(describe_store_error(name))
+    };
     Ok(OpenStores { log: open(LOG)?, snapshots: open(SNAPSHOTS)?, disk })
 }
 
@@ -117,7 +122,8 @@ pub fn inspect(
     new_machine: impl Fn(Tenancy) -> Box<dyn StateMachine>,
 ) -> Result<OnDisk, OfflineError> {
     let OpenStores { disk, log, snapshots: shelf } = open(data_dir, keys)?;
-    let member = Origin::load(&log).map_err(failed(LOG))?.and_then(|origin| origin.member);
+    let member =
+        Origin::load(&log).map_err(describe_store_error(LOG))?.and_then(|origin| origin.member);
     let tenancy = member.as_ref().map_or(Tenancy::Single, |(_, member)| member.cluster.tenancy);
     let machine = |group: GroupId| -> Box<dyn StateMachine> {
         if group == CLUSTER_GROUP {
@@ -128,7 +134,7 @@ pub fn inspect(
     };
     let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS, why };
     let (mut kept, _) = snapshot_files::load(&shelf).map_err(|error| damaged(error.to_string()))?;
-    let mut tails = log::load(&log).map_err(failed(LOG))?;
+    let mut tails = log::load(&log).map_err(describe_store_error(LOG))?;
     log::check_levels_supported(&tails, &kept, Level::KNOWN)?;
     for group in kept.keys() {
         tails.entry(*group).or_default();
@@ -184,7 +190,7 @@ pub fn force_single_voter(
 ) -> Result<usize, OfflineError> {
     let OpenStores { mut log, snapshots: _held, .. } = open(data_dir, keys)?;
     let (batch, groups) = single_voter_writes(&log, new_id, now)?;
-    log.write(batch).and_then(|()| log.sync()).map_err(failed(LOG))?;
+    log.write(batch).and_then(|()| log.sync()).map_err(describe_store_error(LOG))?;
     Ok(groups)
 }
 
@@ -207,8 +213,9 @@ pub(crate) fn single_voter_writes<S: Store>(
     new_id: ClusterId,
     now: WallMs,
 ) -> Result<(Batch, usize), OfflineError> {
-    let mut tails = log::load(log).map_err(failed(LOG))?;
-    let mut origin = Origin::load(log).map_err(failed(LOG))?.ok_or(OfflineError::NotJoined)?;
+    let mut tails = log::load(log).map_err(describe_store_error(LOG))?;
+    let mut origin =
+        Origin::load(log).map_err(describe_store_error(LOG))?.ok_or(OfflineError::NotJoined)?;
     let (_, member) = origin.member.as_mut().ok_or(OfflineError::NotJoined)?;
     let replaces = std::mem::replace(&mut member.cluster_id, new_id);
     let change = Change::Recover(member.node, origin.disk, Recovery { at: now, replaces });

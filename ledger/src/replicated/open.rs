@@ -76,7 +76,7 @@ fn find<S: Store>(
         loaded_snapshots: kept,
         snapshot_index: on_shelf,
         writes: log.writes(),
-        witnessed: origin::witnessed(log)?,
+        witnessed: origin::read_peer_sync_counts(log)?,
     })
 }
 

@@ -76,12 +76,12 @@ pub(crate) fn rolled_back(log: &dyn Store) -> Result<Option<NodeId>, StoreError>
     read(log, ROLLED_BACK_KEY)
 }
 
-pub(crate) fn witnessed(log: &dyn Store) -> Result<PeerSyncCounts, StoreError> {
+pub(crate) fn read_peer_sync_counts(log: &dyn Store) -> Result<PeerSyncCounts, StoreError> {
     Ok(read(log, WITNESSED_KEY)?.unwrap_or_default())
 }
 
 /// Stores what is known of the other disks. It becomes durable with the next sync.
-pub(crate) async fn save_witnessed(
+pub(crate) async fn save_peer_sync_counts(
     journal: &Journal,
     all: &PeerSyncCounts,
 ) -> Result<(), JournalFailed> {

@@ -26,7 +26,7 @@ use domain::seeded_bugs::SeededBugs;
 use futures_util::future::join_all;
 use h3o::CellIndex;
 use intervals::TickTimer;
-use ledger::restarted;
+use ledger::restart_on_panic;
 use membership::View;
 use parking_lot::Mutex;
 use proto::record::CityId;
@@ -230,7 +230,7 @@ impl LiveMap {
                 let sends = Arc::clone(&feed);
                 let run = move || Arc::clone(&live).run(scope, shows, Arc::clone(&sends));
                 // It first looks for tabs once this function has released the lock.
-                tokio::spawn(restarted("live map", run));
+                tokio::spawn(restart_on_panic("live map", run));
                 feed
             });
             Arc::clone(feed)

@@ -19,7 +19,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use domain::policy::flags::{Evaluation, Flags, Missing, Reason};
 use domain::policy::rulebook::Rulebook;
-use domain::policy::rules::Subject;
+use domain::policy::rules::RuleInput;
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId};
 
@@ -100,7 +100,7 @@ fn subject_of(
     book: &Rulebook,
     call: Result<RequestContext, Problem>,
     sent: Result<JsonBody<FlagRequest>, Problem>,
-) -> Result<(Subject, Option<u64>), Problem> {
+) -> Result<(RuleInput, Option<u64>), Problem> {
     let call = call?;
     let party = call.party();
     let FlagRequest { context } = sent?.value;
@@ -113,7 +113,7 @@ fn subject_of(
         }
     };
     let city = pickup.and_then(|place| book.cities().at(call.scope(), place));
-    let subject = Subject {
+    let subject = RuleInput {
         kind: vehicle_type,
         tier: ride::tier(tier)?,
         pickup,
@@ -138,7 +138,7 @@ fn person_hash(key: &str) -> u64 {
 /// Returns the values of all flags.
 pub(crate) fn evaluate_all(
     flags: &Flags,
-    subject: &Subject,
+    subject: &RuleInput,
     person: Option<u64>,
 ) -> EvaluatedFlags {
     let one = |key: &str| Some(result(key, flags.evaluate(key, subject, person)?));

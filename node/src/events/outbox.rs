@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use connectors::events::ConfiguredSink;
 use domain::policy::tenants::Tenants;
 use domain::seeded_bugs::SeededBugs;
-use ledger::{Ledger as _, Replicated, Term, restarted};
+use ledger::{Ledger as _, Replicated, Term, restart_on_panic};
 use parking_lot::Mutex;
 use proto::GroupId;
 use proto::units::Clock;
@@ -122,7 +122,7 @@ impl Outbox {
         targets: Vec<(ConfiguredSink, Arc<SinkLimiter>)>,
     ) -> impl Future<Output = ()> + use<> {
         let progresses = Arc::clone(&self.progresses);
-        restarted("events of a partition", move || {
+        restart_on_panic("events of a partition", move || {
             let progresses = Arc::clone(&progresses);
             Partition::new(deps.clone(), group, targets.clone(), progresses).run()
         })

@@ -4,7 +4,7 @@ use super::delivery::{Delivery, DeliveryDeps, Progress, SinkLimiter};
 use super::feed::{mark, predecessors};
 use connectors::events::{ConfiguredSink, Start};
 use domain::machine::system;
-use ledger::{Refused, restarted};
+use ledger::{Refused, restart_on_panic};
 use parking_lot::Mutex;
 use proto::codec::{self, CodecError};
 use proto::record::Key;
@@ -199,7 +199,8 @@ impl Partition {
         let deps = self.deps.clone();
         let delivery =
             Delivery { deps, group: self.group, target, limiter, progress: Arc::clone(&progress) };
-        let task = self.tasks.spawn(restarted("events for a sink", move || delivery.clone().run()));
+        let task =
+            self.tasks.spawn(restart_on_panic("events for a sink", move || delivery.clone().run()));
         let running = RunningDelivery { task, progress, stored: cursor.clone(), proposed: None };
         self.running.insert(name, running);
     }

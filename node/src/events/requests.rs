@@ -26,7 +26,7 @@ const CONCURRENCY: usize = 16;
 /// The events of one read.
 const EVENTS_PER_READ_MAX: usize = 1_024;
 /// The reads of one request. Most events have no message.
-const READS_MAX: usize = 4;
+const READS_PER_REQUEST_MAX: usize = 4;
 /// Maximum number of messages in a response.
 const MESSAGES_MAX: usize = 1_000;
 /// The largest response, in bytes. A frame takes 1 MiB.
@@ -71,7 +71,7 @@ impl EventServer {
         let mut response = EventPage { messages: Vec::new(), upto: request.after, lost_upto: None };
         let mut bytes = 0;
         let is_named = |topic: &str| request.topic.as_deref() == Some(topic);
-        for _ in 0..READS_MAX {
+        for _ in 0..READS_PER_REQUEST_MAX {
             let page = self
                 .feed
                 .page(group, request.scope, response.upto, EVENTS_PER_READ_MAX, &is_named)

@@ -6,7 +6,7 @@ use crate::App;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue};
-use domain::policy::app_version::required;
+use domain::policy::app_version::find_unmet_minimum;
 use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use std::convert::Infallible;
@@ -35,7 +35,7 @@ impl AppVersion {
         let book = app.documents.current().policy.load();
         let of_city = city.map(|city| book.of_city(city));
         let lowest = of_city.as_ref().map_or(&book.app_versions_min, |it| &it.app_versions_min);
-        required(lowest, version).map_or(Ok(()), |lowest| {
+        find_unmet_minimum(lowest, version).map_or(Ok(()), |lowest| {
             let detail = format!("this app is too old; update it to {lowest} or later");
             Err(Refusal::new(Code::UpdateRequired, detail).into())
         })

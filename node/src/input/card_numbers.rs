@@ -35,7 +35,7 @@ pub(crate) fn contains_card_number(text: &str) -> bool {
 }
 
 /// Returns a text with `*` for all but the last four digits of each card number.
-pub(crate) fn masked(text: &str) -> Cow<'_, str> {
+pub(crate) fn mask_card_numbers(text: &str) -> Cow<'_, str> {
     let places = offsets_to_mask(text);
     if places.is_empty() {
         return text.into();
@@ -135,9 +135,12 @@ mod tests {
             "4111 1111 1111 1111 - 12 29 123",
             "4111\u{200b}1111\u{200b}1111\u{200b}1111",
         ] {
-            assert!(contains_card_number(card) && !contains_card_number(&masked(card)), "{card}");
+            assert!(
+                contains_card_number(card) && !contains_card_number(&mask_card_numbers(card)),
+                "{card}"
+            );
         }
-        assert_eq!(masked("é 4111 1111 1111 1111 12/29"), "é **** **** **** 1111 12/29");
+        assert_eq!(mask_card_numbers("é 4111 1111 1111 1111 12/29"), "é **** **** **** 1111 12/29");
     }
 
     #[test]

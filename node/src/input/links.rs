@@ -4,14 +4,14 @@
 use linkify::{LinkFinder, LinkKind};
 
 /// Returns true if a text has what can only be meant as a link: `https://...` or `www....`. Names
-/// such as `R.Kumar` look like a host too, so [`defanged`] deals with the rest.
+/// such as `R.Kumar` look like a host too, so [`defang_links`] deals with the rest.
 pub(crate) fn contains_link(text: &str) -> bool {
     text.contains("://") || text.to_ascii_lowercase().contains("www.")
 }
 
 /// Returns a text in which phones find no link. Each dot in one gets a space after it, which leaves
 /// a name readable: `R. Kumar`.
-pub(crate) fn defanged(text: &str) -> String {
+pub(crate) fn defang_links(text: &str) -> String {
     let mut finder = LinkFinder::new();
     finder.url_must_have_scheme(false).kinds(&[LinkKind::Url, LinkKind::Email]);
     // Phones also take the full stops of other scripts for the dots of a host.
@@ -34,10 +34,10 @@ mod tests {
             ("evil.example", "evil. example"),
             ("R.Kumar", "R. Kumar"),
         ] {
-            assert_eq!(defanged(text), shown);
+            assert_eq!(defang_links(text), shown);
         }
         for text in ["Ada Lovelace", "12.50 EUR", "Musterstr. 5", "41.14960,-8.61100", "AB-12-CD"] {
-            assert_eq!(defanged(text), text);
+            assert_eq!(defang_links(text), text);
         }
         assert!(
             contains_link("WWW.evil.example")

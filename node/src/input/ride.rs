@@ -132,7 +132,7 @@ impl RideOptions {
 }
 
 /// How far in the past "now" may be, in milliseconds. Forms have whole minutes, and clocks differ.
-const PAST_TOLERANCE_MS: u64 = 120_000;
+const PICKUP_IN_PAST_MAX_MS: u64 = 120_000;
 
 /// Reads the time of a ride for later, which must be within the allowed range from `now`. A time without an offset
 /// is one of `zone`.
@@ -146,7 +146,7 @@ pub(crate) fn pickup_at(
     let is_hot =
         need.company == Company::Goods && need.capabilities.0 & Capabilities::HOT_FOOD.0 != 0;
     let first_ms =
-        if is_hot { now.0.saturating_sub(PAST_TOLERANCE_MS) } else { now.0 + AHEAD_MIN_MS };
+        if is_hot { now.0.saturating_sub(PICKUP_IN_PAST_MAX_MS) } else { now.0 + AHEAD_MIN_MS };
     let allowed = first_ms..=now.0 + AHEAD_MAX_MS;
     let at = u64::try_from(at.as_millisecond()).ok().filter(|ms| allowed.contains(ms));
     at.map(WallMs).ok_or_else(|| {

@@ -21,7 +21,7 @@ const TAG_LEN: usize = 16;
 /// Maximum number of encrypted bytes that wait for the stream. After that, writers wait.
 const WRITE_BUFFER_MAX: usize = 64 << 10;
 /// The bytes per read.
-const READ_SIZE: usize = 32 << 10;
+const READ_CHUNK_BYTES: usize = 32 << 10;
 
 /// The result of a handshake.
 pub struct Session {
@@ -133,7 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> EncryptedStream<S> {
             }
             self.read_buffer.drain(..self.decrypted_upto);
             self.decrypted_upto = 0;
-            let mut bytes = [MaybeUninit::uninit(); READ_SIZE];
+            let mut bytes = [MaybeUninit::uninit(); READ_CHUNK_BYTES];
             let mut buffer = ReadBuf::uninit(&mut bytes);
             ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buffer))?;
             match buffer.filled() {

@@ -131,16 +131,16 @@ where
     let hello = Hello { cluster, node: me.node, envelope: envelope::VERSION, priority };
     let key = me.keys.first();
     let mut noise = start(&hello, &key, rng, |builder| builder.build_initiator())?;
-    let first = buffered(|to| noise.write_message(&[], to))?;
+    let first = collect_noise_output(|to| noise.write_message(&[], to))?;
     send(stream, &Message::Hello(hello, first)).await?;
     let second = expect_noise(stream).await?;
-    let node = buffered(|to| noise.read_message(&second, to));
+    let node = collect_noise_output(|to| noise.read_message(&second, to));
     let node = node.map_err(|_| HandshakeError::Rejected(HandshakeRefusal::Key))?;
     if expected != NodeId::NONE && node != codec::encode(&expected) {
         return Err(HandshakeError::Rejected(HandshakeRefusal::Node));
     }
     let mut noise = noise.into_transport_mode()?;
-    let last = buffered(|to| noise.write_message(&[], to))?;
+    let last = collect_noise_output(|to| noise.write_message(&[], to))?;
     send(stream, &Message::Noise(last)).await?;
     Ok(Session { noise, key })
 }
@@ -167,11 +167,11 @@ where
                 return Err(HandshakeError::Rejected(why));
             }
         };
-    let second = buffered(|to| noise.write_message(&codec::encode(&node), to))?;
+    let second = collect_noise_output(|to| noise.write_message(&codec::encode(&node), to))?;
     send(stream, &Message::Noise(second)).await?;
     let mut noise = noise.into_transport_mode()?;
     let last = expect_noise(stream).await?;
-    let confirmed = buffered(|to| noise.read_message(&last, to));
+    let confirmed = collect_noise_output(|to| noise.read_message(&last, to));
     confirmed.map_err(|_| HandshakeError::Rejected(HandshakeRefusal::Key))?;
     Ok(((hello.node, hello.priority), Session { noise, key }))
 }
@@ -192,7 +192,7 @@ impl Identity {
         }
         let opens = |key: ClusterKey| {
             let mut noise = start(hello, &key, rng, |builder| builder.build_responder()).ok()?;
-            buffered(|to| noise.read_message(first, to)).ok()?;
+            collect_noise_output(|to| noise.read_message(first, to)).ok()?;
             Some((noise, key))
         };
         self.keys.all().into_iter().find_map(opens).ok_or(HandshakeRefusal::Key)
@@ -244,7 +244,7 @@ impl CryptoResolver for Primitives {
 }
 
 /// Returns the bytes that a step of Noise writes to a buffer.
-fn buffered(
+fn collect_noise_output(
     step: impl FnOnce(&mut [u8]) -> Result<usize, snow::Error>,
 ) -> Result<Vec<u8>, snow::Error> {
     let mut bytes = vec![0; MESSAGE_BYTES_MAX.into()];

@@ -1,6 +1,6 @@
 //! Converts riders, drivers and vehicles to JSON.
 
-use domain::payments::wallet::reserved;
+use domain::payments::wallet::reserved_amount;
 use proto::record::payments::Card;
 use proto::record::people::party::Rating;
 use proto::record::people::vehicle::Capabilities;
@@ -15,7 +15,7 @@ pub(crate) fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
     let balance = |(currency, minor): (&Currency, &i64)| api::WalletBalance {
         currency: currency.to_string(),
         balance_minor: *minor,
-        reserved_minor: reserved(wallet, *currency),
+        reserved_minor: reserved_amount(wallet, *currency),
     };
     wallet.balances.iter().map(balance).collect()
 }

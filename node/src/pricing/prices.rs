@@ -12,7 +12,7 @@ use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
 use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
-use domain::policy::rules::Subject;
+use domain::policy::rules::RuleInput;
 use domain::pricing::fare;
 use domain::rides::trip;
 use proto::record::command::TripStep;
@@ -61,8 +61,8 @@ pub(crate) async fn calculate_fare(
     QueryParams(ride): QueryParams<FareQuery>,
 ) -> Reply {
     let FareQuery { distance_km, duration_sec, surge, vehicle_type, city_id } = ride;
-    let metres = scaled("distance_km", distance_km, DISTANCE_RANGE_KM, 1_000.0)?;
-    let surge_bp = scaled("surge", surge.unwrap_or(1.0), SURGE_RANGE, f64::from(ONE_BP))?;
+    let metres = scale_to_integer("distance_km", distance_km, DISTANCE_RANGE_KM, 1_000.0)?;
+    let surge_bp = scale_to_integer("surge", surge.unwrap_or(1.0), SURGE_RANGE, f64::from(ONE_BP))?;
     let tariff = current_tariff(&app, call.scope(), vehicle_type, city_id)?;
     let distance_mm = u64::from(metres) * 1_000;
     let fare = fare::fare(&tariff, surge_bp, distance_mm, u64::from(duration_sec) * 1_000, 0);
@@ -177,12 +177,17 @@ fn current_tariff(
     }
     app.documents.current().vehicles().check_known("vehicle_type", vehicle_type)?;
     let kind = Some(vehicle_type.unwrap_or(VehicleType::SEDAN));
-    let subject = Subject { kind, ..book.subject_at(Some(city), app.clock.wall()) };
+    let subject = RuleInput { kind, ..book.subject_at(Some(city), app.clock.wall()) };
     Ok(tariff(&book, &book.for_subject(&subject), city))
 }
 
 /// Converts a value of a request to an integer.
-fn scaled(field: &str, value: f64, valid: RangeInclusive<f64>, scale: f64) -> Result<u32, Problem> {
+fn scale_to_integer(
+    field: &str,
+    value: f64,
+    valid: RangeInclusive<f64>,
+    scale: f64,
+) -> Result<u32, Problem> {
     if !valid.contains(&value) {
         let what = format!("must be {} to {}", valid.start(), valid.end());
         return Err(Problem::bad_request(field, what));
@@ -202,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_value_outside_its_range_is_refused() {
-        let surge = |value| scaled("surge", value, SURGE_RANGE, 10_000.0).ok();
+        let surge = |value| scale_to_integer("surge", value, SURGE_RANGE, 10_000.0).ok();
         assert_eq!([surge(1.0), surge(1.25)], [Some(10_000), Some(12_500)]);
         assert_eq!([surge(0.9), surge(2.6), surge(f64::NAN)], [None; 3]);
     }

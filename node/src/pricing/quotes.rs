@@ -15,7 +15,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::geo::{Drive, center_of, distance_m};
 use domain::policy::rulebook::Rulebook;
-use domain::policy::rules::Subject;
+use domain::policy::rules::RuleInput;
 use domain::policy::{Policy, RideOrder};
 use domain::pricing::fare;
 use domain::rides::booking::schedule::AHEAD_MIN_MS;
@@ -108,11 +108,11 @@ pub(crate) async fn quote(
     let mut rides = Vec::new();
     for ((_, policy), (terms, pickup_s)) in requested.into_iter().zip(found) {
         currency = terms.quote.tariff.currency;
-        let sealed = sealed(rider, &terms, &way, now);
+        let sealed = to_sealed_quote(rider, &terms, &way, now);
         rides.push(RideQuote { pickup_s, ..quote_view(&app, &policy, &terms, &sealed) });
     }
     // The order is that of all rides from here, so rules for single vehicle types do not matter.
-    let here = Subject { tier, pickup: Some(from), ..book.subject_at(Some(city), now) };
+    let here = RuleInput { tier, pickup: Some(from), ..book.subject_at(Some(city), now) };
     match book.for_subject(&here).ride_order {
         RideOrder::Cheapest => rides.sort_by_key(|ride| ride.expected_minor),
         RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),
@@ -140,7 +140,7 @@ pub(crate) fn new_quote(
     let now = app.clock.wall();
     let book = app.documents.current().policy.load_full();
     let policy = policy_of(&book, &terms.need, way, terms.tier, now);
-    let sealed = sealed(Some(rider), terms, way, now);
+    let sealed = to_sealed_quote(Some(rider), terms, way, now);
     Box::new(quote_view(app, &policy, terms, &sealed))
 }
 
@@ -220,9 +220,9 @@ pub(crate) fn subject_of(
     way: &RidePlan,
     tier: u8,
     now: WallMs,
-) -> Subject {
+) -> RuleInput {
     let known = book.subject(need, way.pickup, tier, way.pickup_at.unwrap_or(now));
-    Subject { destination: Some(way.destination), ..known }
+    RuleInput { destination: Some(way.destination), ..known }
 }
 
 /// Returns the name of a city's time zone, such as `Asia/Kolkata`.
@@ -299,7 +299,8 @@ pub(crate) async fn price(
     let shares = need.company == Company::Riders && need.seats < seats_of(app, policy, need.kind);
     let discount_bp = if shares { policy.share_discount_bp } else { 0 };
     let quote = fare::quote(tariff, surge_bp, drive.road_m, drive.seconds());
-    let quote = if discount_bp > 0 { fare::priced(Quote { discount_bp, ..quote }) } else { quote };
+    let quote =
+        if discount_bp > 0 { fare::with_total(Quote { discount_bp, ..quote }) } else { quote };
     Terms {
         need,
         quote,
@@ -329,7 +330,12 @@ pub(crate) async fn price_and_pickup_eta(
     tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }
 
-fn sealed(rider: Option<RiderId>, terms: &Terms, way: &RidePlan, now: WallMs) -> SealedQuote {
+fn to_sealed_quote(
+    rider: Option<RiderId>,
+    terms: &Terms,
+    way: &RidePlan,
+    now: WallMs,
+) -> SealedQuote {
     let Quote { tariff, surge_bp, discount_bp, .. } = terms.quote;
     let until = now.plus_ms(QUOTE_TTL_MS);
     SealedQuote { rider, need: terms.need, way: way.clone(), tariff, surge_bp, discount_bp, until }
@@ -349,7 +355,7 @@ fn quote_view(app: &App, policy: &Policy, terms: &Terms, sealed: &SealedQuote) -
     let Terms { need, quote, .. } = terms;
     let range = range_minor(policy, need, quote);
     let part = range.unwrap_or(0);
-    let least = fare::quoted(&Quote { distance_m: 0, duration_s: 0, ..*quote }).total_minor;
+    let least = fare::quoted_fare(&Quote { distance_m: 0, duration_s: 0, ..*quote }).total_minor;
     RideQuote {
         vehicle_type: need.kind,
         seats: seats_of(app, policy, need.kind),

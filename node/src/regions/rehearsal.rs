@@ -5,7 +5,7 @@ use super::RegionService;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use crate::telemetry::metrics::regions::TRIPS_PATH;
 use actors::deps::{Context, Vault as _};
-use domain::rides::trip::earned;
+use domain::rides::trip::earned_amounts;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::Trip;
@@ -85,7 +85,7 @@ impl RegionService {
 fn known_trip_result(trip: &Trip) -> TripResult {
     match trip.transitions.last() {
         Some(last) if trip.state.is_over() => {
-            let ended = Ended { trip: trip.id, state: trip.state, earned: earned(trip) };
+            let ended = Ended { trip: trip.id, state: trip.state, earned: earned_amounts(trip) };
             TripResult::Over { ended, region: last.region }
         }
         Some(_) | None => TripResult::UnderWay,

@@ -110,17 +110,17 @@ fn cursor_for(
 fn log_transition(
     last: &mut Option<String>,
     region: RegionId,
-    of: &str,
+    dataset: &str,
     fault: Option<ReplicationError>,
 ) {
     let fault = fault.map(|fault| fault.to_string());
     match &fault {
         _ if fault == *last => {}
         Some(error) => tracing::warn!(
-            %region, data = of, error,
+            %region, dataset, error,
             "cross-region replication failed; will retry"
         ),
-        None => tracing::info!(%region, data = of, "cross-region replication recovered"),
+        None => tracing::info!(%region, dataset, "cross-region replication recovered"),
     }
     *last = fault;
 }

@@ -41,7 +41,7 @@ const CONCURRENCY: usize = 16;
 /// Timeout for one of them, in milliseconds.
 const PARTITION_TIMEOUT_MS: u32 = 10_000;
 /// Maximum number of rows in one total: a month of 1,500 cars with 20 rides a day.
-const ROWS_MAX: usize = 1_000_000;
+const ROWS_PER_TOTAL_MAX: usize = 1_000_000;
 /// Maximum number of groups in one total: 3 MB of JSON.
 const GROUPS_MAX: usize = 10_000;
 /// The values of the filter `payment_method`.
@@ -331,8 +331,9 @@ async fn sums<'a>(
             rows += next.map_or(lines.len(), |_| READ_MAX.into());
             open.extend(next.map(|before| ReadDaybook { before, ..request }));
         }
-        if rows > ROWS_MAX || sums.len() > GROUPS_MAX {
-            let detail = format!("these days have over {ROWS_MAX} rows or {GROUPS_MAX} groups");
+        if rows > ROWS_PER_TOTAL_MAX || sums.len() > GROUPS_MAX {
+            let detail =
+                format!("these days have over {ROWS_PER_TOTAL_MAX} rows or {GROUPS_MAX} groups");
             return Err(Refusal::new(Code::TooLarge, detail + "; request fewer days").into());
         }
     }

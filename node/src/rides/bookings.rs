@@ -408,8 +408,11 @@ async fn terms(
             }
             let discount_bp = kept.map_or(current.quote.discount_bp, |kept| kept.discount_bp);
             let quote = Quote { tariff, surge_bp, discount_bp, ..current.quote };
-            let quote =
-                desk::repriced(quote, valid.agreed_minor.map(Some), valid.tip_minor.map(Some))?;
+            let quote = desk::reprice_quote(
+                quote,
+                valid.agreed_minor.map(Some),
+                valid.tip_minor.map(Some),
+            )?;
             let payment = with_wallet_reserve(payment, &policy, &need, &quote);
             Ok((Terms { quote, payment, ..current }, way))
         }

@@ -55,7 +55,7 @@ pub(crate) async fn change(
     if served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BadRequest) {
         // The log stores only the code. The same check of the same quote says which limit it was.
         let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
-        repriced(booking.quote, agreed_minor, tip_minor)?;
+        reprice_quote(booking.quote, agreed_minor, tip_minor)?;
     }
     json_reply(StatusCode::OK, served, |it| {
         views::with_time_zone(&app, views::booking_for(call.effective_identity(), it))
@@ -79,12 +79,12 @@ pub(super) fn check_field_access(
 }
 
 /// Returns a quote with an agreed price and a tip, or names the one that is above its limit.
-pub(super) fn repriced(
+pub(super) fn reprice_quote(
     quote: Quote,
     agreed_minor: Option<Option<u32>>,
     tip_minor: Option<Option<u32>>,
 ) -> Result<Quote, Problem> {
-    desk::repriced(quote, agreed_minor, tip_minor)
+    desk::reprice_quote(quote, agreed_minor, tip_minor)
         .map_err(|(field, limit)| out_of_range(field, limit, ""))
 }
 

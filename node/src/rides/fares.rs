@@ -18,7 +18,7 @@ pub(crate) const OFFER_DETAILS_TIMEOUT_MS: u32 = 250;
 /// Adds to an offer what its driver decides by: money, length and addresses of the ride.
 pub(crate) fn set_ride_details(offer: &mut Offer, booking: &Booking) {
     let Quote { tariff, distance_m, duration_s, total_minor, .. } = booking.quote;
-    let fare = domain::pricing::fare::quoted(&booking.quote);
+    let fare = domain::pricing::fare::quoted_fare(&booking.quote);
     offer.estimated_fare_minor = Some(total_minor);
     offer.estimated_driver_minor = Some(fare.driver_minor());
     offer.currency = Some(tariff.currency.to_string());

@@ -25,7 +25,7 @@ use axum::response::IntoResponse;
 use domain::geo::{Drive, distance_m};
 use domain::policy::RideOrder;
 use domain::policy::rulebook::Rulebook;
-use domain::policy::rules::Subject;
+use domain::policy::rules::RuleInput;
 use domain::rides::rider;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
@@ -99,7 +99,7 @@ pub(crate) async fn launch(
     let known = rider.as_ref();
     // Without the record, flags are those of a rider without a tier.
     let tier = known.map_or(0, |rider| rider.tier);
-    let subject = Subject { tier, pickup: Some(here), ..book.subject_at(city, now) };
+    let subject = RuleInput { tier, pickup: Some(here), ..book.subject_at(city, now) };
     let payment = book.for_subject(&subject).default_payment();
     let can_book =
         known.map(|rider| people::views::eligibility(rider::can_book(rider, payment, now)));
@@ -202,7 +202,7 @@ async fn ride_types(
     let search = classes.iter().map(|class| ride_type(app, book, need(class.name), here, tier));
     let mut rides = join_all(search).await;
     let now = app.clock.wall();
-    let subject = Subject { tier, pickup: Some(here), ..book.subject_at(Some(city), now) };
+    let subject = RuleInput { tier, pickup: Some(here), ..book.subject_at(Some(city), now) };
     match book.for_subject(&subject).ride_order {
         RideOrder::Cheapest => rides.sort_by_key(|ride| ride.from_minor),
         RideOrder::Soonest => rides.sort_by_key(|ride| ride.pickup_s.unwrap_or(u32::MAX)),

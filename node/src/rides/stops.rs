@@ -94,5 +94,5 @@ async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refu
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
     book.cities().allows(city, distance_m)?;
-    Ok(fare::priced(Quote { distance_m, duration_s, ..trip.quote }))
+    Ok(fare::with_total(Quote { distance_m, duration_s, ..trip.quote }))
 }

@@ -207,7 +207,7 @@ fn details(caller: SosCaller) -> Caller {
 
 /// An emergency is never refused, so numbers of payment cards are masked in it.
 fn mask_card_numbers(text: &str, max: usize) -> Private {
-    Private(cut(&card_numbers::masked(text), max).to_owned())
+    Private(cut(&card_numbers::mask_card_numbers(text), max).to_owned())
 }
 
 #[cfg(test)]

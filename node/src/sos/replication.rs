@@ -12,7 +12,7 @@ use crate::peer::pool::{Lane, Pool};
 use crate::router::Service;
 use actors::deps::Context;
 use futures_util::future::BoxFuture;
-use ledger::restarted;
+use ledger::restart_on_panic;
 use membership::{Membership, View};
 use parking_lot::Mutex;
 use proto::code::{Code, Refusal};
@@ -162,7 +162,7 @@ impl Member {
         let mut tasks = JoinSet::new();
         tasks.spawn(deliver(Arc::downgrade(sos), id, parcels));
         let comparing = Arc::downgrade(sos);
-        tasks.spawn(restarted("copies of emergencies", move || {
+        tasks.spawn(restart_on_panic("copies of emergencies", move || {
             run_anti_entropy(Weak::clone(&comparing), id)
         }));
         Self { queue, _tasks: tasks }

@@ -1,7 +1,7 @@
 //! What people read about an incident: voice tasks of agents, and messages.
 
 use crate::documents::texts::Texts;
-use crate::input::links::defanged;
+use crate::input::links::defang_links;
 use api::IncidentAddress;
 use domain::notifications::Message;
 use domain::sos::incident;
@@ -137,7 +137,7 @@ impl<'a> TextContext<'a> {
         // An anonymous sender must not choose a word of what the phones of staff show.
         let who =
             if incident::is_anonymous(self.incident) { "A person" } else { self.caller_name() };
-        let who = defanged(who);
+        let who = defang_links(who);
         let needs = if self.incident.verified { "needs" } else { "may need" };
         let place = self.place();
         let more = match more {

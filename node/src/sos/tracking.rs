@@ -2,7 +2,7 @@
 //! this node's own copy of the incident.
 
 use super::Sos;
-use crate::input::links::defanged;
+use crate::input::links::defang_links;
 use crate::links::{TrackingTarget, invalid_link};
 use api::{Tracking, TrackingStatus};
 use domain::sos::incident::{self, State};
@@ -45,7 +45,7 @@ impl Sos {
         let (trail, _) = trail.map_err(|refusal| Refusal::from(refusal.code))?;
         let caller = incident::caller(&incident).unwrap_or_default();
         // A phone can write anything, and this page has the firm's address.
-        let known = |text: &str| (!text.is_empty()).then(|| defanged(text));
+        let known = |text: &str| (!text.is_empty()).then(|| defang_links(text));
         let fix = incident.fix.as_ref();
         Ok(Tracking {
             caller: known(&caller.name.0),

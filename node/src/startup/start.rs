@@ -39,7 +39,7 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use actors::Runtime;
 use domain::payments::provider::Provider;
-use ledger::{Ledger, StorageKeys, TaskMonitor, restarted};
+use ledger::{Ledger, StorageKeys, TaskMonitor, restart_on_panic};
 use proto::units::Clock;
 use roads::Roads;
 use std::net::SocketAddr;
@@ -327,7 +327,7 @@ fn spawn_restarting<T, F>(
     F: Future<Output = ()> + Send + 'static,
 {
     let part = part.clone();
-    tasks.spawn(restarted(name, move || task(part.clone())));
+    tasks.spawn(restart_on_panic(name, move || task(part.clone())));
 }
 
 /// Logs why this node does not get ready after its start.

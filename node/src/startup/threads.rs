@@ -36,7 +36,11 @@ fn builder(name: &str) -> Builder {
 /// Starts threads that work in rounds while there is a pace. A thread that has nothing more to do
 /// sleeps until the next round is due. Nothing wakes it meanwhile, so other threads need no system call
 /// to give it work. Then one `epoll_wait` collects all sockets that have become ready.
-pub(super) fn paced(name: &str, count: NonZeroUsize, pace: Pace) -> io::Result<Runtime> {
+pub(super) fn start_paced_threads(
+    name: &str,
+    count: NonZeroUsize,
+    pace: Pace,
+) -> io::Result<Runtime> {
     let clock = SystemClock::new();
     let round_began_us = AtomicU64::new(0);
     let wait_for_next_round = move || {
@@ -67,7 +71,10 @@ impl PriorityThreads {
     /// Starts a separate thread. The operating system shares the cores evenly, so that a thread
     /// which is rarely busy gets one soon.
     pub fn dedicated(pace: Pace) -> io::Result<Self> {
-        Ok(Self { runtime: Some(paced("urgent", NonZeroUsize::MIN, pace.clone())?), pace })
+        Ok(Self {
+            runtime: Some(start_paced_threads("urgent", NonZeroUsize::MIN, pace.clone())?),
+            pace,
+        })
     }
 
     /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log

@@ -14,7 +14,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt, registry};
 
 /// Maximum number of lines that wait: some megabytes.
-const QUEUE_MAX: usize = 16_384;
+const QUEUED_LINES_MAX: usize = 16_384;
 /// How long a process that ends waits for its last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -68,7 +68,7 @@ fn write_lines(queue: &Receiver<Queued>, mut to: impl Write, dropped: &AtomicU64
 }
 
 /// Returns how many lines this process could not write.
-pub(crate) fn dropped() -> u64 {
+pub(crate) fn dropped_line_count() -> u64 {
     QueuedWriter::global().map_or(0, |lines| lines.dropped.load(Ordering::Relaxed))
 }
 
@@ -85,7 +85,7 @@ pub fn flush() {
 /// Starts the logging of this process.
 pub fn start(filter: &str, format: LogFormat) -> Result<(), LogError> {
     let filter = targets(filter)?;
-    let (queue, queued) = sync_channel(QUEUE_MAX);
+    let (queue, queued) = sync_channel(QUEUED_LINES_MAX);
     let dropped = Arc::<AtomicU64>::default();
     let queue = QueuedWriter { queue, dropped: Arc::clone(&dropped) };
     let stderr = std::fs::File::from(std::os::fd::AsFd::as_fd(&io::stderr()).try_clone_to_owned()?);

@@ -57,7 +57,7 @@ impl Request {
         if let Self::Actors(ActorRequest::Submit(submit)) = self {
             return submit.command.name();
         }
-        self.row_name()
+        self.variant_name()
     }
 }
 

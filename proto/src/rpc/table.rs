@@ -62,7 +62,7 @@ macro_rules! rpcs {
         pub enum Request { $($service($requests),)* }
 
         impl Request {
-            const fn row_name(&self) -> &'static str {
+            const fn variant_name(&self) -> &'static str {
                 match self { $($(Self::$service($requests::$name(_)) => stringify!($name),)*)* }
             }
             /// Returns which node must serve the request.

@@ -57,7 +57,7 @@ type Entry = GeomWithData<Rectangle<[f64; 2]>, usize>;
 pub(crate) struct Atlas(Vec<RTree<Entry>>);
 
 /// Returns a point in Web Mercator, where the world is a square with sides of 1.
-fn projected(point: Point) -> [f64; 2] {
+fn to_web_mercator(point: Point) -> [f64; 2] {
     let north = point.lat().clamp(-85.0, 85.0).to_radians().tan().asinh();
     [(point.lng() + 180.0) / 360.0, 0.5 - north / (2.0 * PI)]
 }
@@ -72,7 +72,7 @@ impl Atlas {
         let mut zooms: Vec<Vec<Entry>> = vec![Vec::new(); usize::from(ZOOM_MAX) + 1];
         for (number, Feature { kind, line, .. }) in features.iter().enumerate() {
             let Some(box_corners) = corners(line) else { continue };
-            let [[left, bottom], [right, top]] = box_corners.map(projected);
+            let [[left, bottom], [right, top]] = box_corners.map(to_web_mercator);
             let side = (right - left).max(bottom - top);
             let is_seen = |zoom: &u8| {
                 kind.form() != Form::Area || side * EXTENT * f64::from(1 << zoom) >= AREA_SIDE_MIN
@@ -95,7 +95,7 @@ impl Atlas {
 
     /// Returns the numbers of the features that may be within `reach_m` of a place.
     pub(crate) fn near(&self, place: Point, reach_m: f64) -> impl Iterator<Item = usize> {
-        let at = projected(place);
+        let at = to_web_mercator(place);
         self.around(ZOOM_MAX, at, reach_m / world_m(at[1]))
     }
 
@@ -106,7 +106,7 @@ impl Atlas {
         let middle = [(left + 0.5) / count, (top + 0.5) / count];
         let side_m = world_m(middle[1]) / count;
         let local = |point: &Point| {
-            let [x, y] = projected(*point);
+            let [x, y] = to_web_mercator(*point);
             Coord { x: (x * count - left) * EXTENT, y: (y * count - top) * EXTENT }
         };
         let mut shapes = Vec::new();
@@ -119,11 +119,11 @@ impl Atlas {
             let band = if *kind == Kind::Coast { COAST_BAND_M / side_m * EXTENT } else { 0.0 };
             let parts = match kind.form() {
                 Form::Point => vec![vec![line[0]]],
-                Form::Area => vec![clipped(line)],
+                Form::Area => vec![clip_ring(line)],
                 Form::Line | Form::Street => touching(&line, MARGIN + band),
             };
             for part in parts.into_iter().filter(|part| !part.is_empty()) {
-                let line = rounded(part);
+                let line = simplify_line(part);
                 // A line that is shorter than a unit would look like a point.
                 if line.len() > 2 || kind.form() == Form::Point {
                     numbers += line.len();
@@ -144,7 +144,7 @@ fn distances_outside(Coord { x, y }: Coord, margin: f64) -> [f64; 4] {
 }
 
 /// Cuts a ring to the tile, one side after the other (Sutherland and Hodgman, 1974).
-fn clipped(mut ring: Vec<Coord>) -> Vec<Coord> {
+fn clip_ring(mut ring: Vec<Coord>) -> Vec<Coord> {
     for side in 0..4 {
         let mut inside = Vec::new();
         for (&from, &to) in ring.iter().zip(ring.iter().cycle().skip(1)) {
@@ -174,7 +174,7 @@ fn touching(line: &[Coord], margin: f64) -> Vec<Vec<Coord>> {
 
 /// Simplifies a line (Ramer, Douglas and Peucker), and returns it in whole units.
 #[expect(clippy::cast_possible_truncation, reason = "the world has 2^28 units at the highest zoom")]
-fn rounded(line: Vec<Coord>) -> Vec<i32> {
+fn simplify_line(line: Vec<Coord>) -> Vec<i32> {
     let line =
         if line.len() > 2 { LineString(line).simplify(SIMPLIFICATION_TOLERANCE).0 } else { line };
     let mut points: Vec<[i32; 2]> =

@@ -125,7 +125,7 @@ pub(super) fn read(
     entrances::locate(&mut all, &doors, network);
     all.retain(|it| it.kind != Kind::Terminal || !it.name.is_empty());
     all.retain(|it| it.kind != Kind::Address || !it.street.is_empty());
-    Ok(joined(all))
+    Ok(join_segments(all))
 }
 
 /// Returns the streets of a network that was built from tables. Their speeds stand in for their classes.
@@ -172,7 +172,7 @@ fn with_winding(ring: &[Point], clockwise: bool) -> Line {
 
 /// Joins the pieces of each named street, so that there is room for its name, and those of the coast.
 /// Also drops repeated addresses: every shop in a house has one.
-fn joined(features: Vec<Feature>) -> Vec<Feature> {
+fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
     let mut all: Vec<Feature> = Vec::new();
     let mut groups: BTreeMap<(Kind, String), Vec<Feature>> = BTreeMap::new();
     let mut addresses: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();

@@ -49,8 +49,8 @@ impl Grid {
             add(street.forward_ms, false, (a, b), first + 1);
             add(street.backward_ms, true, (b, a), first);
         }
-        let (first_out, out) = grouped(&edges, junctions, |edge| edge.tail);
-        let (first_into, into) = grouped(&edges, junctions, |edge| edge.head);
+        let (first_out, out) = group_edges(&edges, junctions, |edge| edge.tail);
+        let (first_into, into) = group_edges(&edges, junctions, |edge| edge.head);
         Self { streets, edges, first_out, out, first_into, into }
     }
 
@@ -81,7 +81,7 @@ impl Grid {
 }
 
 /// Groups the numbers of `edges` by `key`. Returns offsets and members.
-fn grouped(edges: &[Edge], keys: usize, key: impl Fn(&Edge) -> u32) -> (Vec<u32>, Vec<u32>) {
+fn group_edges(edges: &[Edge], keys: usize, key: impl Fn(&Edge) -> u32) -> (Vec<u32>, Vec<u32>) {
     let mut first = vec![0_u32; keys + 1];
     for edge in edges {
         first[key(edge) as usize + 1] += 1;

@@ -107,7 +107,7 @@ pub(crate) fn network(
         }
     };
     bar.set_message("finding the order of contraction");
-    let network = ordered(Network { source, ..network });
+    let network = with_contraction_order(Network { source, ..network });
     bar.set_message("contracting");
     report.features = network.features.len() as u64;
     report.shortcuts = Hierarchy::of(&network).arcs();
@@ -117,10 +117,10 @@ pub(crate) fn network(
 /// Builds a network from a map in memory.
 pub(crate) fn network_of(map: &Map) -> Result<Network, BuildError> {
     let (network, _) = from_map(map)?;
-    Ok(ordered(Network { source: "junctions".into(), ..network }))
+    Ok(with_contraction_order(Network { source: "junctions".into(), ..network }))
 }
 
-fn ordered(mut network: Network) -> Network {
+fn with_contraction_order(mut network: Network) -> Network {
     network.order = hierarchy::order(&network);
     network
 }
@@ -133,7 +133,7 @@ pub fn build(plan: &BuildInput, to: &Path, bar: &ProgressBar) -> Result<Report, 
     Ok(report)
 }
 
-fn bounded(what: &'static str, count: usize) -> Result<(), BuildError> {
+fn check_element_count(what: &'static str, count: usize) -> Result<(), BuildError> {
     if count > ELEMENTS_MAX { Err(BuildError::TooLarge { what, count }) } else { Ok(()) }
 }
 
@@ -143,7 +143,7 @@ fn from_survey(
     left_hand: bool,
     mut read: Read,
 ) -> Result<(Network, Report), BuildError> {
-    bounded("nodes", survey.nodes.len())?;
+    check_element_count("nodes", survey.nodes.len())?;
     let streets = streets::cut(survey, &mut read);
     let grid = Grid::of(streets, survey.nodes.len());
     let forbidden = restrictions::sequences(survey, &grid, &mut read);
@@ -163,8 +163,8 @@ fn from_survey(
 fn from_map(map: &Map) -> Result<(Network, Report), BuildError> {
     let junctions = map.junctions();
     let roads = map.roads();
-    bounded("junctions", junctions.len())?;
-    bounded("roads", roads.len())?;
+    check_element_count("junctions", junctions.len())?;
+    check_element_count("roads", roads.len())?;
     let nodes = junctions.len() as u64;
     let ways = roads.len() as u64;
     let read = Read { nodes, ways, streets: ways, ..Read::default() };
@@ -211,7 +211,7 @@ fn from_grid(
     mut report: Report,
 ) -> Result<(Network, Report), BuildError> {
     let turns = turns::turns(grid, forbidden, junctions, prices);
-    bounded("turns", turns.head.len())?;
+    check_element_count("turns", turns.head.len())?;
     let within = component::largest(&turns.first_out, &turns.head);
     let network = subnetwork(grid, &turns, &within);
     if network.edge_ms.is_empty() || network.head.is_empty() {

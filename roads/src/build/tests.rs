@@ -1,7 +1,7 @@
 //! Reads the turn restrictions of Porto a second time, without the builder, and checks that no
 //! drive ignores them. It runs only if `HANSOM_DATA` names the directory with the data.
 
-use super::{Survey, Vehicle, from_survey, ordered};
+use super::{Survey, Vehicle, from_survey, with_contraction_order};
 use crate::geometry::{between, metres};
 use crate::report::Read;
 use crate::roads::{Roads, Settings};
@@ -100,7 +100,7 @@ fn no_turn_that_a_sign_in_porto_forbids_is_driven() {
         Survey::of(&path, Format::Pbf, Vehicle::Car, &bar, &mut Read::default()).unwrap();
     let roads = |survey: &Survey| {
         let (network, _) = from_survey(survey, false, Read::default()).unwrap();
-        Roads::new(ordered(network), &Settings::default())
+        Roads::new(with_contraction_order(network), &Settings::default())
     };
     let (turned, looked_at) = driven(&roads(&survey), &forbidden);
     assert_eq!(turned, 0, "of {looked_at}");

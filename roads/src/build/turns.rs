@@ -82,7 +82,7 @@ pub(crate) fn turns(
     for history in all {
         let edge = history[history.len() - 1];
         turns.edge_of.push(edge);
-        for next in allowed(grid, history, forbidden, junctions) {
+        for next in allowed_next_edges(grid, history, forbidden, junctions) {
             let driven: Vec<u32> = history.iter().copied().chain([next]).collect();
             let longest = (0..driven.len() - 1).find_map(|from| amid.get(&driven[from..]));
             turns.head.push(longest.copied().unwrap_or(next));
@@ -95,7 +95,7 @@ pub(crate) fn turns(
 
 /// Returns the edges that may follow. A U-turn is allowed only where no other way leads on, unless
 /// `junctions.about` allows it everywhere.
-fn allowed(
+fn allowed_next_edges(
     grid: &Grid,
     history: &[u32],
     forbidden: &BTreeSet<Sequence>,
@@ -255,7 +255,7 @@ mod tests {
                 });
                 let truth = relax(vec![start], |history| {
                     let last = history[history.len() - 1];
-                    let next = allowed(&grid, history, &forbidden, &junctions);
+                    let next = allowed_next_edges(&grid, history, &forbidden, &junctions);
                     let longer = next.into_iter().map(|edge| {
                         let all: Vec<u32> = history.iter().copied().chain([edge]).collect();
                         (all[all.len().saturating_sub(SEQUENCE_MAX)..].to_vec(), grid.edge(last).ms)

@@ -142,26 +142,26 @@ pub(crate) fn measure(
     };
     for sample in sample {
         let wanted = &sample.found;
-        let text = folded(&wanted.name);
+        let text = fold_to_ascii(&wanted.name);
         for typed in 1..text.len() {
             search(&text[..typed]);
         }
         let is_house = wanted.kind == FoundKind::Address;
         let is_named = |it: &Found| {
-            folded(&it.name).replace(' ', "") == text.replace(' ', "")
+            fold_to_ascii(&it.name).replace(' ', "") == text.replace(' ', "")
                 && (!is_house || it.kind == wanted.kind)
         };
         let mut finds = |text: &str| usize::from(search(text).iter().take(3).any(is_named));
         quality.samples += 1;
         quality.houses += usize::from(is_house);
         quality.found += finds(&text);
-        quality.found_with_typo += finds(&mistyped(text.clone(), &mut rng));
+        quality.found_with_typo += finds(&add_typo(text.clone(), &mut rng));
         quality.beside_such_way += usize::from(stops(roads.snap_car(wanted.at)).contains(&false));
         quality.without_stop +=
             usize::from(stops(roads.snap(wanted.at)).into_iter().max() == Some(false));
         let within_m = if is_house { HOUSE_WITHIN_M } else { STREET_WITHIN_M };
         for Form { form, tried, first } in &mut quality.forms {
-            let Some(text) = filled(form, sample, &mut rng) else { continue };
+            let Some(text) = fill_form(form, sample, &mut rng) else { continue };
             let is_right = |it: &Found| {
                 is_named(it)
                     && metres(it.at, wanted.at) <= within_m
@@ -179,13 +179,13 @@ pub(crate) fn measure(
     Quality { median_us, p95_us, slowest_us, ..quality }
 }
 
-fn folded(text: &str) -> String {
+fn fold_to_ascii(text: &str) -> String {
     deunicode::deunicode(text).to_ascii_lowercase()
 }
 
 /// Returns the text for one of [`FORMS`]; `None` if the map lacks a part of it.
-fn filled(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
-    let mut respaced = folded(sample.street);
+fn fill_form(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
+    let mut respaced = fold_to_ascii(sample.street);
     match respaced.rfind(' ') {
         Some(space) => respaced.replace_range(space..=space, ""),
         None => respaced.insert(respaced.len() / 2, ' '),
@@ -201,11 +201,13 @@ fn filled(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<Strin
         ("RESPACED", Some(respaced.as_str())),
     ];
     let mut used = parts.into_iter().filter(|(key, _)| form.contains(key));
-    used.try_fold(form.to_owned(), |text, (key, part)| Some(text.replace(key, &folded(part?))))
+    used.try_fold(form.to_owned(), |text, (key, part)| {
+        Some(text.replace(key, &fold_to_ascii(part?)))
+    })
 }
 
 /// Leaves out, adds, replaces or swaps one letter of an ASCII text.
-fn mistyped(mut text: String, rng: &mut ChaCha8Rng) -> String {
+fn add_typo(mut text: String, rng: &mut ChaCha8Rng) -> String {
     let is_pair = |at: &usize| text.as_bytes()[*at..=at + 1].iter().all(u8::is_ascii_alphabetic);
     let pairs: Vec<usize> = (0..text.len().saturating_sub(1)).filter(is_pair).collect();
     let Some(&at) = pairs.choose(rng) else { return text };

@@ -132,7 +132,7 @@ pub(crate) fn order(network: &Network) -> Vec<u32> {
         // The places are moved inward a little, so that the ends at a junction are apart.
         if end % 2 == 0 { between(first, last, 0.25) } else { between(first, last, 0.75) }
     });
-    let order = dissected(places, &tail, &head);
+    let order = order_by_dissection(places, &tail, &head);
     // A street has the position of its later end.
     let mut of_street = vec![0; network.streets() as usize];
     for (place, end) in (0_u32..).zip(order) {
@@ -147,7 +147,11 @@ pub(crate) fn order(network: &Network) -> Vec<u32> {
 
 /// Orders a graph by nested dissection with inertial flow. `places` has the places of its nodes,
 /// `tail` and `head` the ends of its arcs.
-fn dissected(places: impl Iterator<Item = Point>, tail: &[u32], head: &[u32]) -> Vec<u32> {
+fn order_by_dissection(
+    places: impl Iterator<Item = Point>,
+    tail: &[u32],
+    head: &[u32],
+) -> Vec<u32> {
     #[expect(clippy::cast_possible_truncation, reason = "the places only guide the cuts")]
     let places = places.map(|place| (place.lat() as f32, place.lng() as f32));
     let (lat, lng): (Vec<f32>, Vec<f32>) = places.unzip();
@@ -166,7 +170,7 @@ impl Hierarchy {
         let roads = out.iter().flatten();
         let tail: Vec<u32> = roads.clone().map(|road| road.from).collect();
         let head: Vec<u32> = roads.clone().map(|road| road.to).collect();
-        let order = dissected(places.iter().copied(), &tail, &head);
+        let order = order_by_dissection(places.iter().copied(), &tail, &head);
         let ends = out.iter().scan(0, |end, roads| {
             *end += roads.len();
             Some(number(*end))

@@ -254,7 +254,7 @@ fn by_ratio(mut table: SurgeTable) -> SurgeTable {
         .rows
         .iter()
         .map(|row| {
-            let Smoothed { requested, free, .. } = surge::smoothed(&table, KIND, row.area);
+            let Smoothed { requested, free, .. } = surge::smooth_counts(&table, KIND, row.area);
             let riders_a_car = requested as f64 / free.max(1) as f64;
             let surge = (1.0 + 0.5 * (riders_a_car - 1.2)).clamp(1.0, times(SURGE_MAX_BP));
             bp((surge * 10.0).round() / 10.0)

@@ -47,10 +47,10 @@ impl<'a> EventPrinter<'a> {
         if self.context.json {
             about["event"] = event.into();
             about["after_ms"] = after.0.into();
-            print::data(about)?;
+            print::to_stdout(about)?;
         } else {
             let text = print::one_line(&text);
-            print::data(format_args!("{:>7.1} s  {text}", after.seconds()))?;
+            print::to_stdout(format_args!("{:>7.1} s  {text}", after.seconds()))?;
         }
         Ok(())
     }

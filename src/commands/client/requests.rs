@@ -142,7 +142,9 @@ pub(super) async fn run(
             Some(Party::Driver(driver)) => {
                 let page = |cursor: Option<&str>| client.past_trips(driver, cursor).read_as();
                 let all = context.pages("bookings", page).await?;
-                context.format_response(all, |all: &Vec<PastTrip>, now| tables::driven(all, now))
+                context.format_response(all, |all: &Vec<PastTrip>, now| {
+                    tables::format_past_trips(all, now)
+                })
             }
             None => Err(missing_party_error()),
         },

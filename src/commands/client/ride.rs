@@ -151,7 +151,7 @@ pub(super) async fn run(context: &CommandContext, args: RideArgs) -> Result<Stri
     if booking.status.is_served() {
         return Ok(summary);
     }
-    print::data(summary)?;
+    print::to_stdout(summary)?;
     let expired = booking.status == BookingStatus::RequestExpired;
     let next = if expired { "; hansom client nearby LAT,LNG shows who is there" } else { "" };
     Err(CommandError::Sentence(format!("no ride: {}{next}", status_name(&booking.status))))

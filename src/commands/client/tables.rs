@@ -340,7 +340,7 @@ pub(super) fn bookings(bookings: &[Booking], now: WallMs) -> String {
     format!("{table}\n{} in all", bookings.len())
 }
 
-pub(super) fn driven(trips: &[PastTrip], now: WallMs) -> String {
+pub(super) fn format_past_trips(trips: &[PastTrip], now: WallMs) -> String {
     let rows = trips.iter().map(|trip| {
         [
             trip.trip_id.to_string(),

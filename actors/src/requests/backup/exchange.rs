@@ -68,7 +68,7 @@ impl<'a> BackupExchange<'a> {
     /// Compares one trip on the phone with the same trip in this region.
     pub(super) async fn compare(&mut self, trip: TripId, held: PhoneCopy) -> Result<(), Refusal> {
         let copy = self.copy(trip).await?;
-        let mut known = known(copy.as_ref());
+        let mut known = read_known_trip(copy.as_ref());
         let revives = self.backups.env.seeded_bugs.has(SeededBug::RestoreRevives);
         if revives && matches!(known, RegionTrip::Over(_)) {
             // Every copy on the phone has steps that this version lacks.
@@ -103,7 +103,7 @@ impl<'a> BackupExchange<'a> {
         let copy = self.copy(trip).await?;
         let keys = held.under_way();
         let phone = OnPhone { keys: &keys, values: Some(&[]) };
-        match decide(trip, phone, &self::known(copy.as_ref()), now) {
+        match decide(trip, phone, &self::read_known_trip(copy.as_ref()), now) {
             Step::Store { delete } | Step::Finish { delete } => self.replace_on_phone(copy, delete),
             Step::Nothing
             | Step::Get
@@ -138,7 +138,7 @@ impl<'a> BackupExchange<'a> {
         // The key of a trip that too many regions have moved is not valid.
         key.to_string().parse::<BackupKey>().ok()?;
         let value = if copy.trip.state.is_over() {
-            let earned = domain::rides::trip::earned(&copy.trip);
+            let earned = domain::rides::trip::earned_amounts(&copy.trip);
             Backup::Over(Ended { trip: copy.trip.id, state: copy.trip.state, earned })
         } else {
             let driver = Box::new(driver_copy(self.record.clone()?));
@@ -271,7 +271,7 @@ fn unreadable(key: &BackupKey) -> Refusal {
 }
 
 /// Returns what the region knows of a trip.
-fn known(copy: Option<&RideCopy>) -> RegionTrip {
+fn read_known_trip(copy: Option<&RideCopy>) -> RegionTrip {
     match copy {
         None => RegionTrip::Unknown,
         Some(RideCopy { trip, .. }) if trip.state.is_over() => RegionTrip::Over(Version::of(trip)),

@@ -15,7 +15,7 @@ use std::iter;
 use std::ops::Bound::{Excluded, Included};
 
 /// Maximum number of events in a page, of all bookings and drivers together.
-const PAGE_MAX: usize = 1_024;
+const EVENTS_PER_PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
 const READ_MAX: usize = 4_096;
@@ -202,7 +202,7 @@ impl PageCache {
 
     /// Returns how many events the next page may have, or `None` if the request has read enough.
     pub(super) fn room(&self) -> Option<usize> {
-        Some(self.left.min(PAGE_MAX)).filter(|room| *room > 0)
+        Some(self.left.min(EVENTS_PER_PAGE_MAX)).filter(|room| *room > 0)
     }
 
     /// Replaces the page.
@@ -234,7 +234,7 @@ mod tests {
     }
 
     fn page(events: Vec<(Key, EventKind)>) -> FollowedEvents {
-        FollowedEvents::decode(START, &logged(events), PAGE_MAX)
+        FollowedEvents::decode(START, &logged(events), EVENTS_PER_PAGE_MAX)
     }
 
     fn places((found, ..): (Vec<FollowedEvent>, Mark, bool)) -> Vec<u64> {
@@ -330,7 +330,7 @@ mod tests {
         assert!(cache.at(here, at(100)).is_none(), "the log may have newer events");
         assert!(cache.at(elsewhere, at(1)).is_none());
         while let Some(room) = cache.room() {
-            assert!(room <= PAGE_MAX);
+            assert!(room <= EVENTS_PER_PAGE_MAX);
             cache.replace(here, page(events(room)));
         }
         assert_eq!(cache.left, 0);

@@ -23,9 +23,9 @@ use proto::{BookingId, DriverId, MonoMs, Point, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of steps of one command. The rest waits for the next poll.
-pub const STEPS_MAX: usize = 256;
+pub const STEPS_PER_COMMAND_MAX: usize = 256;
 /// Maximum number of records that are read after one poll.
-pub const READS_MAX: usize = 128;
+pub const READS_PER_POLL_MAX: usize = 128;
 /// Interval at which the record of a driver without a position is read again, in milliseconds. Only
 /// the record shows that such a driver went off duty.
 const REFRESH_INTERVAL_MS: u64 = 5_000;
@@ -259,7 +259,7 @@ impl QueueTracker {
     /// record arrives.
     pub fn to_read(&mut self, now: MonoMs) -> Vec<DriverId> {
         let unread = self.known.iter_mut().filter(|(_, known)| known.needs_read(now));
-        let requested = unread.take(READS_MAX).map(|(driver, known)| {
+        let requested = unread.take(READS_PER_POLL_MAX).map(|(driver, known)| {
             known.sent_at = Some(now);
             *driver
         });
@@ -285,7 +285,7 @@ impl QueueTracker {
         }
     }
 
-    /// Returns the next steps of the record, at most [`STEPS_MAX`]. Departures and refusals come
+    /// Returns the next steps of the record, at most [`STEPS_PER_COMMAND_MAX`]. Departures and refusals come
     /// first, in the order of the queue. Arrivals follow in the order in which the drivers were
     /// first seen.
     pub fn steps(&self, queue: &Queue, rules: &Rules) -> Vec<QueueStep> {
@@ -303,7 +303,7 @@ impl QueueTracker {
         coming.sort_unstable();
         let arrive = coming.into_iter().map(|(.., driver)| QueueStep::Arrive(driver));
         let steps = of_known.chain(arrive).filter(|step| changes(queue, *step));
-        steps.take(STEPS_MAX).collect()
+        steps.take(STEPS_PER_COMMAND_MAX).collect()
     }
 
     /// Returns the driver that gets an offer of the booking next: the first that can serve it.

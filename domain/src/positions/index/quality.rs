@@ -9,7 +9,7 @@ const AGE_MAX_MS: u16 = (1 << AGE_BITS) - 1;
 /// Step of the accuracy in metres. It has four bits.
 const STEP_M: u16 = 8;
 /// The largest number of steps: 120 m. A position this inaccurate never counts for a distance.
-const STEPS_MAX: u16 = 15;
+const ACCURACY_STEPS_MAX: u16 = 15;
 
 /// The time from a position to its driver's last ping, and the position's accuracy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) struct Quality(u16);
 impl Quality {
     /// Returns the quality of a position that arrives now.
     pub(super) fn of(ping: &Ping) -> Self {
-        Self(ping.accuracy_m.div_ceil(STEP_M).min(STEPS_MAX) << AGE_BITS)
+        Self(ping.accuracy_m.div_ceil(STEP_M).min(ACCURACY_STEPS_MAX) << AGE_BITS)
     }
 
     /// Returns the quality with a new time, when a ping confirms the position after so many

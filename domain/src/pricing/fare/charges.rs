@@ -12,7 +12,7 @@
 //! Staff may end a trip at a price that the measured ride contradicts, with a taximeter up to ten times the
 //! quote. It is billed, but the doubt stays, so another member of staff decides about the driver's earnings.
 
-use super::{MINUTE_MS, quoted, rounding_step, set_price, share, with_totals};
+use super::{MINUTE_MS, quoted_fare, rounding_step, set_price, share, with_totals};
 use proto::record::pricing::fare::{Currency, Doubt, Fare, Quote, Tariff};
 use proto::record::{Initiator, Trip};
 use std::ops::RangeInclusive;
@@ -41,7 +41,7 @@ impl Limit {
 
     /// Returns the limit of an agreed price.
     pub fn of_agreed(quote: &Quote) -> Self {
-        let usual = quoted(&Quote { agreed_minor: None, ..*quote });
+        let usual = quoted_fare(&Quote { agreed_minor: None, ..*quote });
         Self::new(quote.tariff.currency, usual.total_minor * STAFF_PRICE_MAX_FACTOR)
     }
 

@@ -241,7 +241,8 @@ fn tax_is_taken_out_of_prices_that_include_it() {
         (included.total_minor, included.tax_minor, included.subtotal_minor),
         (1_870, 122, 1_748)
     );
-    let fixed = quoted(&quote(Tariff { fixed_minor: 2_500, ..tariff() }, 20_000, 8_500, 1_200));
+    let fixed =
+        quoted_fare(&quote(Tariff { fixed_minor: 2_500, ..tariff() }, 20_000, 8_500, 1_200));
     assert_eq!((fixed.total_minor, fixed.tax_minor, fixed.platform_minor), (2_500, 164, 467));
 }
 
@@ -279,7 +280,7 @@ proptest! {
         let plain = quote(chargeable(prices), surge_bp, distance_m, duration_s);
         let extras = toll.map(|minor| Extra { name: "Toll".into(), minor }).into_iter().collect();
         let ending = Ending { extras, meter_minor, ..Ending::default() };
-        let trip = driven(priced(Quote { agreed_minor, tip_minor, ..plain }), ending, waited_ms);
+        let trip = driven(with_total(Quote { agreed_minor, tip_minor, ..plain }), ending, waited_ms);
         let Some(Bill::Ride { fare: it, .. }) = bill(&trip) else { panic!("{trip:?}") };
 
         let added_minor = u64::from(toll.unwrap_or(0) + tip_minor.unwrap_or(0));

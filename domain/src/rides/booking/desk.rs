@@ -24,7 +24,7 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
     }
     let BookingChanges { passenger, note, reference, agreed_minor, tip_minor } = changes;
     booking.quote =
-        repriced(booking.quote, agreed_minor, tip_minor).map_err(|_| Code::BadRequest)?;
+        reprice_quote(booking.quote, agreed_minor, tip_minor).map_err(|_| Code::BadRequest)?;
     // Tracking links have gone to the passenger's number, which may have been a wrong one.
     let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
     let moves = |new: &Option<Passenger>| new.as_ref().and_then(|it| it.phone.as_ref()) != sent_to;
@@ -45,7 +45,7 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
 
 /// Returns a quote with a new agreed price and a new tip. `None` keeps one, and `Some(None)` removes it.
 /// The error has the name of an amount that is not allowed, and its limit.
-pub fn repriced(
+pub fn reprice_quote(
     quote: Quote,
     agreed_minor: Option<Option<u32>>,
     tip_minor: Option<Option<u32>>,
@@ -56,7 +56,7 @@ pub fn repriced(
     };
     let agreed_minor =
         checked("agreed_minor", Limit::of_agreed(&quote), agreed_minor, quote.agreed_minor)?;
-    let quote = fare::priced(Quote { agreed_minor, ..quote });
+    let quote = fare::with_total(Quote { agreed_minor, ..quote });
     let tip_minor = checked("tip_minor", Limit::of_tip(&quote), tip_minor, quote.tip_minor)?;
     Ok(Quote { tip_minor: tip_minor.filter(|minor| *minor > 0), ..quote })
 }

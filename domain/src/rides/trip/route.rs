@@ -39,7 +39,7 @@ pub(super) fn change(trip: &mut Trip, new: &NewRoute, by: Initiator) -> Result<(
     trip.destination = new.destination.clone();
     let Quote { distance_m, duration_s, .. } = new.quote;
     let tariff = fare::charges::without_fixed_price(trip.quote.tariff);
-    trip.quote = fare::priced(Quote { tariff, distance_m, duration_s, ..trip.quote });
+    trip.quote = fare::with_total(Quote { tariff, distance_m, duration_s, ..trip.quote });
     Ok(())
 }
 

@@ -141,7 +141,7 @@ impl Model {
         let trip = region.trip(id).unwrap();
         let key = BackupKey::of(&trip);
         let backup = if trip.state.is_over() {
-            let earned = domain::rides::trip::earned(&trip);
+            let earned = domain::rides::trip::earned_amounts(&trip);
             Backup::Over(Ended { trip: id, state: trip.state, earned })
         } else {
             let driver = driver_copy(region.read(Key::Driver(trip.driver)).unwrap());

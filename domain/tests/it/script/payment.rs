@@ -94,7 +94,7 @@ impl Stage {
             // The release of the driver, with what the trip has earned.
             ["pay-driver", offer, name] => {
                 let trip: Trip = self.read(Key::Trip(trip(name)));
-                let earned = domain::rides::trip::earned(&trip);
+                let earned = domain::rides::trip::earned_amounts(&trip);
                 let ended = Some(Ended { trip: trip.id, state: trip.state, earned });
                 let Offer { id, driver, .. } = self.offers[*offer];
                 samples::release(driver, id, ended)

@@ -73,7 +73,7 @@ impl Replicated {
             };
             let witnessed = self.0.sender.rollback.witnessed(is_listed);
             if witnessed != stored {
-                let _reported = origin::save_witnessed(&self.0.journal, &witnessed).await;
+                let _reported = origin::save_peer_sync_counts(&self.0.journal, &witnessed).await;
                 stored = witnessed;
             }
         }

@@ -36,7 +36,7 @@ pub fn warnings(state: &ClusterState) -> Vec<Warning> {
             warnings.extend(clock_skew(*node, figures));
             warnings.extend(low_disk_space(*node, figures));
             warnings.extend(lagging_replicas(*node, figures, state));
-            warnings.extend(overloaded(*node, figures));
+            warnings.extend(overload_warning(*node, figures));
         }
     }
     warnings.extend(possible_data_loss(state));
@@ -254,7 +254,7 @@ fn lagging_replicas(id: NodeId, figures: &NodeStats, state: &ClusterState) -> Op
     (!late.is_empty()).then_some(Warning { kind, node: Some(id), partition, text })
 }
 
-fn overloaded(id: NodeId, figures: &NodeStats) -> Option<Warning> {
+fn overload_warning(id: NodeId, figures: &NodeStats) -> Option<Warning> {
     let lag_ms = figures.lag_ms;
     let text = format!(
         "Work waits for {lag_ms} ms in {id}. Add a node, or give this one more processors."

@@ -29,8 +29,8 @@ pub(super) fn extent(places: &[MapPlace]) -> LiveExtent {
     let south = trimmed_min(places, |place| least(place).1);
     let east = -trimmed_min(places, |place| -most(place).0);
     let north = -trimmed_min(places, |place| -most(place).1);
-    let (west, east) = widened(west, east);
-    let (south, north) = widened(south, north);
+    let (west, east) = widen_range(west, east);
+    let (south, north) = widen_range(south, north);
     let (lat_e7, lng_e7) = corner.to_e7();
     let lat = |north: i64| degrees((i64::from(lat_e7) + north).clamp(-900_000_000, 900_000_000));
     let lng = |east: i64| {
@@ -55,7 +55,7 @@ fn trimmed_min(places: &[MapPlace], value: impl Fn(&MapPlace) -> i64) -> i64 {
 }
 
 /// Makes a range at least [`SIZE_MIN_E7`] long.
-fn widened(from: i64, to: i64) -> (i64, i64) {
+fn widen_range(from: i64, to: i64) -> (i64, i64) {
     let missing = (SIZE_MIN_E7 - (to - from)).max(0);
     (from - missing / 2, to + missing / 2)
 }

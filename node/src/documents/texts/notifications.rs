@@ -345,7 +345,7 @@ fn fill_placeholders(template: &str, values: &BTreeMap<&'static str, String>) ->
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (name, rest) = part.split_once('}').unwrap_or(("", part));
-        filled += &links::defanged(value(name));
+        filled += &links::defang_links(value(name));
         filled += rest;
     }
     let words =

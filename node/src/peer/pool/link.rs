@@ -10,7 +10,7 @@ use crate::peer::handshake::HandshakeRefusal::Starting;
 use crate::peer::handshake::{self, HandshakeError, Identity};
 use crate::random::SeededRandom;
 use actors::deps::RandomSource;
-use ledger::restarted;
+use ledger::restart_on_panic;
 use membership::ClusterKey;
 use proto::NodeId;
 use proto::code::{Code, Refusal};
@@ -93,7 +93,7 @@ impl Link {
         let (sender, state) = watch::channel(State::Dialling);
         let woken = Arc::new(Notify::new());
         let kept = LinkTask { state: sender, woken: Arc::clone(&woken) };
-        let task = restarted("connection to a peer", move || maintain(kept.clone()));
+        let task = restart_on_panic("connection to a peer", move || maintain(kept.clone()));
         let task = tokio::spawn(task).abort_handle();
         Self { lane, state, woken, last_used_at: AtomicU64::new(now.0), task }
     }

@@ -52,7 +52,9 @@ impl ProcessMetrics {
 
     /// Reads the current values.
     pub(crate) fn read(&self, clock: &dyn Clock) {
-        self.log_lines_dropped.inner().store(crate::telemetry::log::dropped(), Ordering::Relaxed);
+        self.log_lines_dropped
+            .inner()
+            .store(crate::telemetry::log::dropped_line_count(), Ordering::Relaxed);
         let stat = read_to_string("/proc/self/stat").unwrap_or_default();
         if let Some(ticks) = cpu_ticks(&stat) {
             let seconds = Duration::from_millis(ticks.saturating_mul(TICK_MS)).as_secs_f64();

@@ -100,7 +100,7 @@ impl Transport for ClientNetwork {
             let (response, class) = exchanged?;
             if class == ResponseClass::Retry {
                 let description = format!("{name}: {}", String::from_utf8_lossy(response.body()));
-                tracing::debug!(description, "got a retryable response");
+                tracing::debug!(response = description, "client got a retryable HTTP error");
                 traffic.retry_responses.push((libc_overrides::now(), description));
             } else {
                 traffic.rejected += u64::from(class == ResponseClass::Rejected);

@@ -7,7 +7,7 @@ use ledger::BoxFuture;
 use parking_lot::Mutex;
 use proto::{IncidentId, MonoMs};
 use sim_harness::sos::centre::{CentreFaults, CentreReply, DispatchCentre};
-use sim_harness::sos::records::AlarmLine;
+use sim_harness::sos::records::ReceivedAlarm;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -36,9 +36,9 @@ impl SimulatedCentre {
     }
 
     /// Returns what it has taken over.
-    pub fn alarms(&self) -> Vec<AlarmLine> {
+    pub fn alarms(&self) -> Vec<ReceivedAlarm> {
         let centre = self.0.lock();
-        let alarms = centre.alarms().map(|alarm| AlarmLine {
+        let alarms = centre.alarms().map(|alarm| ReceivedAlarm {
             incident: alarm.incident,
             round: alarm.round,
             at_ms: alarm.at.0,

@@ -12,7 +12,7 @@
 
 use super::Violation;
 use crate::history::{IncidentObservation, Observation, Operation};
-use crate::sos::records::{AlarmLine, IncidentAtEnd, IncidentsAtEnd};
+use crate::sos::records::{IncidentAtEnd, IncidentsAtEnd, ReceivedAlarm};
 use api::IncidentState;
 use proto::IncidentId;
 use serde::Serialize;
@@ -212,7 +212,7 @@ fn the_centre_is_informed(
 
 /// Checks that the dispatch centre gets an emergency again only after an agent has closed it.
 fn no_false_alarms(timelines: &Timelines, at_end: &IncidentsAtEnd, found: &mut Violations) {
-    for AlarmLine { incident, round, at_ms } in &at_end.alarms {
+    for ReceivedAlarm { incident, round, at_ms } in &at_end.alarms {
         let timeline = timelines.get(incident);
         let is_due =
             timeline.is_some_and(|it| *round == 0 || it.close_requested.contains_key(round));

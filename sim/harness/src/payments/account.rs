@@ -39,7 +39,7 @@ pub struct SavedCard {
     pub created: WallMs,
 }
 
-/// The status of a [`Setup`].
+/// The status of a [`SetupIntent`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SetupStatus {
     /// The app has not sent the card yet.
@@ -52,7 +52,7 @@ pub enum SetupStatus {
 
 /// A setup intent: the process that saves one card.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Setup {
+pub struct SetupIntent {
     /// The id (`seti_...`).
     pub id: String,
     /// With this secret, the app continues the process.
@@ -200,7 +200,7 @@ pub struct Account {
     made: u64,
     customers: BTreeMap<String, Customer>,
     cards: BTreeMap<String, SavedCard>,
-    setups: BTreeMap<String, Setup>,
+    setups: BTreeMap<String, SetupIntent>,
     intents: BTreeMap<String, Intent>,
     /// The payment intent of each charge.
     charges: BTreeMap<String, String>,
@@ -258,12 +258,12 @@ impl Account {
         customer: Option<String>,
         metadata: Metadata,
         now: WallMs,
-    ) -> Result<&Setup, Refusal> {
+    ) -> Result<&SetupIntent, Refusal> {
         if let Some(customer) = &customer {
             require(&self.customers, customer)?;
         }
         let id = self.id("seti")?;
-        let setup = Setup {
+        let setup = SetupIntent {
             secret: format!("{id}_secret_{:08x}", !self.tag),
             id: id.clone(),
             customer,
@@ -282,7 +282,7 @@ impl Account {
         (id, secret): (&str, &str),
         card: Option<TestCard>,
         now: WallMs,
-    ) -> Result<&Setup, Refusal> {
+    ) -> Result<&SetupIntent, Refusal> {
         let setup = require(&self.setups, id)?;
         if setup.secret != secret {
             return Err(Refusal::Unauthorized);
@@ -565,7 +565,7 @@ impl Account {
     }
 
     /// Returns a setup intent.
-    pub fn setup(&self, id: &str) -> Result<&Setup, Refusal> {
+    pub fn setup(&self, id: &str) -> Result<&SetupIntent, Refusal> {
         require(&self.setups, id)
     }
 

@@ -2,7 +2,7 @@
 
 use super::account::{
     Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, NewIntent, Refund,
-    SavedCard, Setup, SetupStatus,
+    SavedCard, SetupIntent, SetupStatus,
 };
 use super::card::TestCard;
 use super::checkout;
@@ -299,8 +299,8 @@ fn next_action(required: bool) -> Value {
     }
 }
 
-fn setup_json(setup: &Setup) -> Value {
-    let Setup { id, secret, customer, card, status, metadata, created } = setup;
+fn setup_json(setup: &SetupIntent) -> Value {
+    let SetupIntent { id, secret, customer, card, status, metadata, created } = setup;
     let name = match status {
         SetupStatus::RequiresPaymentMethod => "requires_payment_method",
         SetupStatus::RequiresAction => "requires_action",

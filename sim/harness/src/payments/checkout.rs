@@ -1,7 +1,7 @@
 //! Stripe Checkout in setup mode: a page on which a rider saves a card. A session stores nothing of
 //! its own. Its id is `cs_` and the id of its setup intent, and the page's address has the rest.
 
-use super::account::{Account, Setup, SetupStatus};
+use super::account::{Account, SetupIntent, SetupStatus};
 use super::form::Form;
 use super::refusal::Refusal;
 use proto::units::WallMs;
@@ -41,7 +41,7 @@ pub(super) fn read(account: &Account, id: &str) -> Result<Value, Refusal> {
     account.setup(setup).map(session_json)
 }
 
-fn session_json(setup: &Setup) -> Value {
+fn session_json(setup: &SetupIntent) -> Value {
     let status = if setup.status == SetupStatus::Succeeded { "complete" } else { "open" };
     json!({
         "id": format!("cs_{}", setup.id), "object": "checkout.session", "mode": "setup",

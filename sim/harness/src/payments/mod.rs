@@ -27,7 +27,7 @@ mod webhook;
 
 pub use account::{
     Account, Charge, Customer, Dispute, DisputeStatus, Intent, IntentStatus, Metadata, NewIntent,
-    Refund, SavedCard, Setup, SetupStatus,
+    Refund, SavedCard, SetupIntent, SetupStatus,
 };
 pub use api::Request;
 pub use card::TestCard;

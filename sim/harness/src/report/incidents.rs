@@ -1,7 +1,7 @@
 //! How emergencies got their responses and were reported.
 
 use crate::history::{IncidentObservation, Observation, Operation};
-use crate::sos::records::AlarmLine;
+use crate::sos::records::ReceivedAlarm;
 use crate::stats::Distribution;
 use proto::IncidentId;
 use serde::Serialize;
@@ -32,7 +32,7 @@ impl IncidentStats {
     /// of the run.
     pub fn of(
         observations: &[Observation],
-        alarms: &[AlarmLine],
+        alarms: &[ReceivedAlarm],
         disturbed: impl Fn(u64) -> bool,
     ) -> Self {
         let mut taps: BTreeMap<(IncidentId, u32), u64> = BTreeMap::new();
@@ -65,7 +65,7 @@ impl IncidentStats {
         }
         let raised: BTreeSet<IncidentId> = taps.keys().map(|(incident, _)| *incident).collect();
         let first = alarms.iter().filter(|alarm| alarm.round == 0);
-        let reports = first.clone().filter_map(|AlarmLine { incident, at_ms, .. }| {
+        let reports = first.clone().filter_map(|ReceivedAlarm { incident, at_ms, .. }| {
             let sent_ms = *taps.get(&(*incident, 0))?;
             (!disturbed(sent_ms)).then(|| at_ms.saturating_sub(sent_ms) as f64)
         });
@@ -123,7 +123,7 @@ mod tests {
             seen(6_000, IncidentObservation::TaskShown { incident: id(2) }),
             seen(9_000, IncidentObservation::CloseAcked { incident: id(1), taps: 1 }),
         ];
-        let alarms = [AlarmLine { incident: id(1), round: 0, at_ms: 160 }];
+        let alarms = [ReceivedAlarm { incident: id(1), round: 0, at_ms: 160 }];
         let figures = IncidentStats::of(&history, &alarms, |at_ms| at_ms >= 500);
         assert_eq!((figures.response_ms.max, figures.response_in_faults_ms.max), (30.0, 400.0));
         assert_eq!((figures.report_ms.n, figures.report_ms.max), (1, 60.0));

@@ -24,7 +24,7 @@ use crate::clients::addresses::NodeAddresses;
 use crate::history::{History, IncidentObservation, Observation, Operation, Read};
 use crate::random::SeededRng;
 use crate::sos::centre::{Alarm, CentreServer};
-use crate::sos::records::{AlarmLine, IncidentsAtEnd};
+use crate::sos::records::{IncidentsAtEnd, ReceivedAlarm};
 use api::client::BuildError;
 use parking_lot::Mutex;
 use phone::Phones;
@@ -193,9 +193,9 @@ impl Emergencies {
     }
 
     /// Returns what the dispatch centre has taken over.
-    fn alarms(&self) -> Vec<AlarmLine> {
+    fn alarms(&self) -> Vec<ReceivedAlarm> {
         let centre = self.centre.centre();
-        let line = |alarm: &Alarm| AlarmLine {
+        let line = |alarm: &Alarm| ReceivedAlarm {
             incident: alarm.incident,
             round: alarm.round,
             at_ms: self.history.ms(alarm.at),

@@ -29,7 +29,7 @@ impl IncidentAtEnd {
 
 /// An emergency that the dispatch centre has taken over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AlarmLine {
+pub struct ReceivedAlarm {
     pub incident: IncidentId,
     /// The number of taps that support had closed before.
     pub round: u32,
@@ -70,7 +70,7 @@ pub struct IncidentsAtEnd {
     /// The incidents that each node shows, by its name.
     pub nodes: BTreeMap<String, Read<BTreeMap<IncidentId, IncidentAtEnd>>>,
     /// What the dispatch centre has taken over.
-    pub alarms: Vec<AlarmLine>,
+    pub alarms: Vec<ReceivedAlarm>,
     /// When clients reached the nodes.
     pub reach: NodeReachability,
 }

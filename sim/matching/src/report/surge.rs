@@ -29,9 +29,9 @@ pub(super) fn section(rows: &[Row], out: &mut String) {
             format!("{:.1}", surge.left_share * 100.0),
             format!("{:.1}", surge.booked_share * 100.0),
             format!("{:.0}", row.mean.served),
-            percent(row, first, rides),
+            percent(row, first, served_rides),
             format!("{:.0}", surge.value),
-            percent(row, first, value),
+            percent(row, first, served_riders_value),
             format!("{:.2}", surge.surge_mean),
             format!("{:.2}", surge.reversals),
         ]);
@@ -46,15 +46,17 @@ pub(super) fn section(rows: &[Row], out: &mut String) {
     for row in &rows {
         let gains =
             |other: &Row, of: fn(&Score) -> f64| Difference::of(pairs(row, other, of)).mean > 0.0;
-        for other in rows.iter().filter(|it| gains(it, rides) && gains(it, value)) {
+        for other in
+            rows.iter().filter(|it| gains(it, served_rides) && gains(it, served_riders_value))
+        {
             is_any_better = true;
             let _infallible = writeln!(
                 out,
                 "* {} is better than {} in both: rides {}, value {}.",
                 row.policy,
                 other.policy,
-                percent(row, other, rides),
-                percent(row, other, value)
+                percent(row, other, served_rides),
+                percent(row, other, served_riders_value)
             );
         }
     }
@@ -63,11 +65,11 @@ pub(super) fn section(rows: &[Row], out: &mut String) {
     }
 }
 
-fn rides(score: &Score) -> f64 {
+fn served_rides(score: &Score) -> f64 {
     score.served
 }
 
-fn value(score: &Score) -> f64 {
+fn served_riders_value(score: &Score) -> f64 {
     score.surge.map_or(0.0, |surge| surge.value)
 }
 

@@ -113,7 +113,9 @@ impl Shift<'_> {
         let pay =
             pick(&mut self.phone, &[Card, Card, Card, Declined, RemovesCard, Cash, CashDenied]);
         let name = format!("rider {}.{ride}", self.number);
-        let Some((mut rider, who, trip)) = self.pick_up(&name, pay).await else { return };
+        let Some((mut rider, who, trip)) = self.book_and_accept_ride(&name, pay).await else {
+            return;
+        };
         tracing::info!(target: "sim_cluster", %trip, ?drive, ?pay, "ride begins");
 
         let began = libc_overrides::now();
@@ -151,7 +153,11 @@ impl Shift<'_> {
     }
 
     /// Lets a new rider book, and accepts the offer. Returns `None` if the booking has expired.
-    async fn pick_up(&mut self, name: &str, pay: Pay) -> Option<(Phone, RiderId, TripId)> {
+    async fn book_and_accept_ride(
+        &mut self,
+        name: &str,
+        pay: Pay,
+    ) -> Option<(Phone, RiderId, TripId)> {
         let new = json!({ "name": name, "external_id": name });
         let who: RiderId =
             id(&settled("registering", self.operator.post("/v1/riders", new).await), "rider_id");

@@ -37,7 +37,7 @@ impl Run {
     }
 
     fn alarm(&mut self, incident: IncidentId, round: u32, at_ms: u64) {
-        self.at_end.alarms.push(AlarmLine { incident, round, at_ms });
+        self.at_end.alarms.push(ReceivedAlarm { incident, round, at_ms });
     }
 
     fn close(&mut self, incident: IncidentId, taps: u32, at_ms: u64) {

@@ -113,7 +113,7 @@ async fn serve_stop(
     };
     let id = trip.trip_id;
     if !is_fetching(trip) {
-        wait_for_region_loss(context, me, id, 2, rng).await?;
+        pause_trip_until_region_fails(context, me, id, 2, rng).await?;
         drive_to(context, me, id, destination).await?;
         wait_in_place(context, me, id, context.habits.boarding_ms).await?;
         step(context, me, id, Step::End, rng).await?;
@@ -127,11 +127,11 @@ async fn serve_stop(
             cancel(context, me, trip, rng).await;
             return Err(MissedStop::Over);
         }
-        wait_for_region_loss(context, me, id, 0, rng).await?;
+        pause_trip_until_region_fails(context, me, id, 0, rng).await?;
         drive_to(context, me, id, pickup).await?;
         step(context, me, id, Step::Arrive, rng).await?;
     }
-    wait_for_region_loss(context, me, id, 1, rng).await?;
+    pause_trip_until_region_fails(context, me, id, 1, rng).await?;
     wait_in_place(context, me, id, context.habits.boarding_ms).await?;
     tokio::select! {
         biased;
@@ -185,7 +185,7 @@ async fn wait_in_place(
 
 /// In a run with a crowd of trips, stays at one of the stages until the region is lost. Then the
 /// trips go on one after the other.
-async fn wait_for_region_loss(
+async fn pause_trip_until_region_fails(
     context: &ClientContext,
     me: &DriverState,
     trip: TripId,
