@@ -243,7 +243,7 @@ const STRUCTS: [(&str, &str, &str, &[&str]); 14] = {
         (PAGE, "channels.sms", CHANNELS, &["SmsSettings", "SmsBookings"]),
         (PAGE, "channels.mail", CHANNELS, &["MailSettings"]),
         (PAGE, "sinks", "node/src/events/settings.rs", &["SinkEntry"]),
-        (PAGE, "emergencies", EMERGENCIES, &["EmergencyTable", "Dial"]),
+        (PAGE, "emergencies", EMERGENCIES, &["EmergencyTable", "EmergencyNumbers"]),
         (PAGE, "emergencies.centres", EMERGENCIES, &["CentreEntry"]),
         (PAGE, "emergencies.tiers", EMERGENCIES, &["PersonEntry"]),
         (PAGE, "map and geocoder", "node/src/config/map.rs", &["MapTable", "GeocoderTable"]),

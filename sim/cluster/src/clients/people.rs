@@ -107,10 +107,14 @@ pub(super) fn population(
 }
 
 /// Returns a random place at most 300 m north or south, and east or west, of [`CITY_CENTRE`].
-fn point(rng: &mut SeededRng) -> Point {
+///
+/// That square spans two ring keys, so the cars of one would hide an owner that cannot serve the other. Runs that
+/// check availability therefore move it 700 m east, into one key.
+fn point(city: &City, rng: &mut SeededRng) -> Point {
+    let lng = CITY_CENTRE.1 + if city.plan.is_patient { 0.008 } else { 0.0 };
     // A hundred-thousandth of a degree is about a metre.
     let mut near = |degrees: f64| degrees + (rng.below(600) as f64 - 300.0) / 100_000.0;
-    Point::from_degrees(near(CITY_CENTRE.0), near(CITY_CENTRE.1)).expect("a place on earth")
+    Point::from_degrees(near(CITY_CENTRE.0), near(lng)).expect("a place on earth")
 }
 
 /// Lets riders pay by card, in cash and from wallets, and waits until all nodes know it.
@@ -151,7 +155,7 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
     settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
     let polls = n % 2 == 1 && city.workload != Workload::Rush;
     let mut tasks = JoinSet::new();
-    city.people.drive(me, point(&mut SeededRng::of(city.seed, &name)), polls, &mut tasks);
+    city.people.drive(me, point(&city, &mut SeededRng::of(city.seed, &name)), polls, &mut tasks);
     while let Some(ended) = tasks.join_next().await {
         ended.expect("no task of a driver panics");
     }
@@ -167,7 +171,7 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     city.people.save_card(me, &mut rng).await.expect("a card is saved");
     let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
     sleep(recovered.saturating_sub(libc_overrides::now()) + rng.ms(10..200)).await;
-    let dropoff = point(&mut rng);
+    let dropoff = point(city, &mut rng);
     let lat = CITY_CENTRE.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
     let pickup = Point::from_degrees(lat, dropoff.lng()).expect("a place on earth");
     city.people.ride(me, Request { at: CityMs(0), pickup, dropoff }, rng).await;
@@ -204,7 +208,11 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
             return;
         }
         sleep(rng.ms(200..2_500)).await;
-        let request = Request { at: CityMs(0), pickup: point(&mut rng), dropoff: point(&mut rng) };
+        let request = Request {
+            at: CityMs(0),
+            pickup: point(&city, &mut rng),
+            dropoff: point(&city, &mut rng),
+        };
         city.people.ride(me, request, rng.fork()).await;
         if has_wallet && n % 4 <= 1 {
             wallets::split_last_fare(&city, &mut phone, n).await;
