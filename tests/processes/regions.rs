@@ -429,7 +429,7 @@ async fn operators_learn_of_a_ride_that_two_regions_have_moved_on_in_different_w
     assert!(metrics.contains("\nhansom_phone_copy_conflicts_total 1\n"), "{metrics}");
     eventually("the log names the trip", async || {
         let log = one.read_log(1);
-        let mut lines = log.lines().filter(|line| line.contains("in different ways"));
+        let mut lines = log.lines().filter(|line| line.contains("trip diverged"));
         lines.any(|line| line.contains(&trip)).then_some(())
     })
     .await;

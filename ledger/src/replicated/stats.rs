@@ -39,7 +39,7 @@ pub struct Health {
     pub damaged_segments: usize,
     /// The groups whose replica had another state than its leader at the last comparison.
     pub differing: Vec<GroupId>,
-    /// For how long history has been kept beyond its time, in milliseconds; see [`HistoryRetention::confirmed_leader_replica`](super::Keep::confirmed).
+    /// For how long history has been kept beyond its time, in milliseconds; see [`HistoryRetention::confirmed`](super::HistoryRetention::confirmed).
     pub overdue_ms: u64,
     /// The history of all replicas by its kind: `events`, or the name of a retention class.
     pub extents: BTreeMap<&'static str, Extent>,

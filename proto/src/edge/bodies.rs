@@ -288,7 +288,7 @@ impl FoundDriver {
 }
 
 /// REFUSED: the frame with this number was not executed. With the number
-/// [`CONNECTION_FRAME_NUMBER`](super::CONNECTION), the node closes the connection.
+/// [`CONNECTION_FRAME_NUMBER`](super::CONNECTION_FRAME_NUMBER), the node closes the connection.
 ///
 /// | bytes | contents |
 /// |---|---|

@@ -41,7 +41,7 @@ pub enum Proof {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Handover {
     pub delivery: Delivery,
-    /// Wrong codes so far, at most [`CODE_ATTEMPTS_MAX`](super::trip::TRIES_MAX).
+    /// Wrong codes so far, at most [`CODE_ATTEMPTS_MAX`](super::trip::CODE_ATTEMPTS_MAX).
     pub wrong: u8,
     /// The reference that the driver has given.
     pub reference: Option<String>,
