@@ -97,6 +97,8 @@ counters! {
     safety_questions;
     /// Riders who did not answer whether they are safe.
     safety_alarms;
+    /// Panics in request handlers and background tasks of the actor runtime, outside any actor.
+    task_panics;
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Traits for what the actors need from outside. `node` implements them over sockets, and the
 //! simulation over a simulated network.
 
+use proto::record::people::party::{PIN_COUNT, Pin};
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
@@ -160,6 +161,13 @@ pub trait RandomSource: Send + Sync + 'static {
         let mut bytes = [0; 32];
         bytes.as_chunks_mut().0.fill_with(|| self.random().to_le_bytes());
         proto::cipher::Secret(bytes)
+    }
+
+    /// Returns four secret digits, which start a ride or prove a delivery.
+    fn pin(&self) -> Pin {
+        let [a, b, c, d, e, f, g, h, ..] = self.secret().0;
+        let number = u64::from_le_bytes([a, b, c, d, e, f, g, h]) % u64::from(PIN_COUNT);
+        Pin(u16::try_from(number).unwrap_or_default())
     }
 }
 

@@ -8,9 +8,11 @@ use crate::stages::{DispatchPart, Stage, Stages};
 use arc_swap::ArcSwap;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
+use futures_util::FutureExt;
 use proto::units::Clock;
 use proto::{BookingId, NodeId, OfferId, RegionId, Scope, Slot, TripId, WallMs};
 use std::collections::BTreeSet;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 pub(crate) struct Env {
@@ -28,6 +30,31 @@ pub(crate) struct Env {
 }
 
 impl Env {
+    /// Starts a task that belongs to no actor. A panic is logged and counted.
+    pub(crate) fn spawn(
+        self: &Arc<Self>,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        tokio::spawn(self.catch_panic(name, task));
+    }
+
+    /// Wraps a task that belongs to no actor. After a panic, it reports that and returns `None`.
+    pub(crate) fn catch_panic<F: Future>(
+        self: &Arc<Self>,
+        name: &'static str,
+        task: F,
+    ) -> impl Future<Output = Option<F::Output>> + use<F> {
+        let env = Arc::clone(self);
+        let caught = AssertUnwindSafe(task).catch_unwind();
+        caught.map(move |result| result.inspect_err(|_| env.report_panic(name)).ok())
+    }
+
+    pub(crate) fn report_panic(&self, task: &'static str) {
+        self.counters.task_panics.add(1);
+        tracing::error!(task, "task panicked");
+    }
+
     /// Creates the id of a booking that is made now.
     pub(crate) fn booking_id(&self, slot: Slot) -> BookingId {
         BookingId::generate(slot, self.clock.wall(), self.rng.random()).made_in(self.region)

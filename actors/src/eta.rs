@@ -88,7 +88,7 @@ impl Estimator {
     pub fn at(&self, city: impl Into<Option<CityId>>, at: Option<WallMs>) -> Estimates<'_> {
         let learned = city.into().and_then(|city| {
             let table = Arc::clone(self.tables.read().get(&self.id(city))?);
-            let hour = self.hour(city, at.unwrap_or_else(|| self.clock.wall()));
+            let hour = self.hour_of_week(city, at.unwrap_or_else(|| self.clock.wall()));
             (!self.off.load().contains(LEARNED_ETA_SWITCH)).then_some((table, hour))
         });
         Estimates { plain: &*self.plain, learned }
@@ -100,7 +100,7 @@ impl Estimator {
     }
 
     /// Returns the hour of the week in a city's time zone.
-    pub(crate) fn hour(&self, city: CityId, at: WallMs) -> u8 {
+    pub(crate) fn hour_of_week(&self, city: CityId, at: WallMs) -> u8 {
         u8::try_from(self.policy.load().cities().minute_of_week(city, at) / 60).unwrap_or(0)
     }
 

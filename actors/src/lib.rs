@@ -73,7 +73,7 @@ pub use supply::pings_by_cell::{CellPings, PingsByCell};
 pub use supply::search::{NearbyQuery, NearbyResult, Searcher};
 
 /// Maximum number of pings or ids in one request. The sender must split what is more.
-const BATCH_MAX: usize = 8_192;
+const ITEMS_PER_REQUEST_MAX: usize = 8_192;
 
 /// Maximum number of requests served at once. Each takes at most one mailbox place and a few
 /// kilobytes. Beyond this limit the node returns `OVERLOADED` within microseconds, instead of

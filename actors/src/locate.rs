@@ -1,7 +1,7 @@
 //! Finds where drivers were last seen. A driver's partition stores the cell, and the cell's replicas
 //! store the position.
 
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use crate::deps::{Context, Router};
 use futures_util::future::join_all;
 use ledger::Partitions;
@@ -76,7 +76,7 @@ impl DriverLocator<'_> {
 /// Splits the items for each node into batches that fit a request.
 fn batches<T: Clone>(by_node: BTreeMap<NodeId, Vec<T>>) -> impl Iterator<Item = (NodeId, Vec<T>)> {
     by_node.into_iter().flat_map(|(node, all)| {
-        let batches: Vec<Vec<T>> = all.chunks(BATCH_MAX).map(<[T]>::to_vec).collect();
+        let batches: Vec<Vec<T>> = all.chunks(ITEMS_PER_REQUEST_MAX).map(<[T]>::to_vec).collect();
         batches.into_iter().map(move |batch| (node, batch))
     })
 }

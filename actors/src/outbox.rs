@@ -50,7 +50,7 @@ impl Outbox {
     ) {
         let request = Submit { command: Box::new(message), idempotency: None }.wrap();
         let this = Arc::clone(self);
-        tokio::spawn(async move {
+        self.store.env.spawn("rider outbox", async move {
             let delivered: Result<_, Refusal> = async {
                 let gone = [Code::DriverNotFound, Code::RiderNotFound, Code::SplitNotFound];
                 let exists = match this.peers.send(request).await {

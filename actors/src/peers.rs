@@ -23,7 +23,7 @@ const MESSAGE_BYTES: usize = 64 << 10;
 
 /// Maximum number of requests that wait, at some 200 bytes each. Further ones are lost, as they may be
 /// in the network.
-const UNSENT_MAX: usize = 65_536;
+const QUEUED_ONE_WAY_MAX: usize = 65_536;
 
 /// Timeout of a request that an actor makes for itself, in milliseconds.
 const REQUEST_TIMEOUT_MS: u32 = 1_000;
@@ -90,11 +90,12 @@ impl Peers {
     /// Sends a request soon, once. The caller must not depend on its effect.
     pub(crate) fn send_one_way<A: Rpc>(self: &Arc<Self>, request: A) {
         let mut unsent = self.unsent.lock();
-        if unsent.len() < UNSENT_MAX {
+        if unsent.len() < QUEUED_ONE_WAY_MAX {
             unsent.push(request.wrap());
         }
         if unsent.len() == 1 {
-            self.threads.spawn(self.clone().flush_one_way());
+            let flush = self.clone().flush_one_way();
+            self.threads.spawn(self.env.catch_panic("one-way requests", flush));
         }
     }
 

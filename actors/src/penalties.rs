@@ -28,7 +28,7 @@ pub(crate) fn ban_for_strikes(
 }
 
 /// Bans the rider of a booking that they have just cancelled, if that was a strike too many.
-pub(crate) fn penalise_rider(env: &Env, store: &Arc<Store>, booking: BookingId) {
+pub(crate) fn penalise_rider(env: &Arc<Env>, store: &Arc<Store>, booking: BookingId) {
     // This node has just applied the cancellation.
     let Some(booking) = store.applied::<Booking>(Key::Booking(booking)) else { return };
     let Some(rider) = store.applied::<Rider>(Key::Rider(booking.rider)) else { return };
@@ -37,7 +37,7 @@ pub(crate) fn penalise_rider(env: &Env, store: &Arc<Store>, booking: BookingId) 
         return;
     };
     let store = Arc::clone(store);
-    tokio::spawn(async move {
+    env.spawn("ban rider", async move {
         let _next_time = store.propose::<Rider>(None, command).await;
     });
 }

@@ -21,6 +21,7 @@ use crate::requests::admission::Admission;
 use crate::requests::backup::PhoneBackups;
 use crate::requests::follow::Followers;
 use crate::requests::reports::Reports;
+use crate::retry::RETRY_DELAY;
 use crate::stages::Stages;
 use crate::store::Store;
 use crate::supervisor::{ActorStats, FailPoints, PanicInjector, Supervisor};
@@ -35,7 +36,7 @@ use arc_swap::ArcSwap;
 use domain::payments::provider::Provider;
 use domain::policy::rulebook::Rulebook;
 use domain::seeded_bugs::SeededBugs;
-use ledger::{Pace, Partitions, TaskMonitor, restart_on_panic};
+use ledger::{Pace, Partitions, TaskMonitor};
 use membership::Membership;
 use parking_lot::Mutex;
 use proto::code::Refusal;
@@ -123,7 +124,7 @@ pub struct Gauges {
 #[derive(Clone)]
 pub struct Runtime {
     admission: Arc<Admission>,
-    handlers: Arc<Handlers>,
+    pub(crate) handlers: Arc<Handlers>,
     matcher: Arc<Matcher>,
     supervisor: Arc<Supervisor>,
     tasks: Arc<Mutex<JoinSet<()>>>,
@@ -197,9 +198,9 @@ impl Runtime {
         let Handlers { env, queues, shedder, payments, trips, .. } = &*self.handlers;
         let lag_us = shedder.overload().mean_us();
         Gauges {
-            queued_drivers: queues.drivers(),
+            queued_drivers: queues.queued_driver_count(),
             lag_us,
-            payment_open_ms: payments.in_flight.open_ms(env.clock.wall()),
+            payment_open_ms: payments.oldest_open_ms(env.clock.wall()),
             trip_open_ms: trips.oldest_ms(env.clock.wall()),
         }
     }
@@ -334,20 +335,22 @@ fn spawn_periodic_tasks(tasks: &mut JoinSet<()>, infra: &Infra, handlers: &Handl
         peers: infra.peers.clone(),
         samples: trips.samples.clone(),
     });
-    tasks.spawn(restarting("takeovers", &recovery, Recovery::follow_leadership));
-    tasks.spawn(restarting("leaders", cells, Cells::follow_leaders));
-    tasks.spawn(restarting("open work", &recovery, Recovery::scan));
-    tasks.spawn(restarting("live positions", trips, Trips::record_positions));
-    tasks.spawn(restarting("safety checks", trips, Trips::check_rides));
-    tasks.spawn(restarting("owners of cells", cells, Cells::follow_ring));
-    tasks.spawn(restarting("queue zones", queues, Queues::run_queues));
-    tasks.spawn(restarting("surge", &surge, SurgeUpdater::run));
-    tasks.spawn(restarting("travel times", &travel_times, TravelTimeSync::run));
-    tasks.spawn(restarting("silent drivers", drivers, Drivers::end_silent_duties));
+    let env = &infra.env;
+    tasks.spawn(restart_on_panic(env, "takeovers", &recovery, Recovery::follow_leadership));
+    tasks.spawn(restart_on_panic(env, "leaders", cells, Cells::follow_leaders));
+    tasks.spawn(restart_on_panic(env, "open work", &recovery, Recovery::scan));
+    tasks.spawn(restart_on_panic(env, "live positions", trips, Trips::record_positions));
+    tasks.spawn(restart_on_panic(env, "safety checks", trips, Trips::check_rides));
+    tasks.spawn(restart_on_panic(env, "owners of cells", cells, Cells::follow_ring));
+    tasks.spawn(restart_on_panic(env, "queue zones", queues, Queues::run_queues));
+    tasks.spawn(restart_on_panic(env, "surge", &surge, SurgeUpdater::run));
+    tasks.spawn(restart_on_panic(env, "travel times", &travel_times, TravelTimeSync::run));
+    tasks.spawn(restart_on_panic(env, "silent drivers", drivers, Drivers::end_silent_duties));
 }
 
 /// Runs the loop of a service, and starts it again after a panic.
-fn restarting<S, F>(
+fn restart_on_panic<S, F>(
+    env: &Arc<Env>,
     name: &'static str,
     service: &Arc<S>,
     run: fn(Arc<S>) -> F,
@@ -356,6 +359,10 @@ where
     S: Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
-    let service = Arc::clone(service);
-    restart_on_panic(name, move || run(Arc::clone(&service)))
+    let (env, service) = (Arc::clone(env), Arc::clone(service));
+    async move {
+        while env.catch_panic(name, run(Arc::clone(&service))).await.is_none() {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
 }

@@ -33,9 +33,9 @@ use std::sync::Arc;
 
 /// Maximum number of entries in one page, for any request. With 64 offers each they still fit a
 /// frame.
-const PAGE_MAX: usize = 50;
+const PAGE_SIZE_MAX: usize = 50;
 /// Maximum number of surge tables in one response: 720 KB if all are full.
-const TABLES_MAX: u16 = 8;
+const SURGE_TABLES_MAX: u16 = 8;
 
 /// Converts a refusal of the ledger to one that clients get.
 pub fn refusal(refused: Refused) -> Refusal {
@@ -52,6 +52,10 @@ pub fn refusal(refused: Refused) -> Refusal {
 
 pub(crate) fn malformed(error: impl std::fmt::Display) -> Refusal {
     Refusal::new(Code::Retry, format!("unexpected response from the ledger: {error}"))
+}
+
+fn decode_values<T: DeserializeOwned>(page: &[ledger::Pair]) -> Result<Vec<T>, Refusal> {
+    page.iter().map(|(_, value)| codec::decode(value).map_err(malformed)).collect()
 }
 
 /// Decodes a piece of a trail from the archive.
@@ -132,7 +136,7 @@ impl Store {
             // The position is read first. Whatever is stored later, the state machine still has, or it
             // knows that it may have lost it.
             let (mut until, _) = partitions.ledger().applied_until(group).map_err(refusal)?;
-            let party = self.party(proposal.command.subject())?;
+            let party = self.idempotency_owner(proposal.command.subject())?;
             let stored = party.map(|party| stored_response(partitions, party, requested.key));
             let now = self.env.clock.trusted();
             match stored.transpose()?.flatten() {
@@ -170,7 +174,7 @@ impl Store {
     /// Returns the party whose responses include those about a record. `None` if there is no such
     /// record.
     #[expect(clippy::wildcard_enum_match_arm, reason = "clients change no other records")]
-    fn party(&self, subject: Key) -> Result<Option<Party>, Refusal> {
+    fn idempotency_owner(&self, subject: Key) -> Result<Option<Party>, Refusal> {
         let partitions = &self.partitions;
         let rider = match subject {
             Key::Driver(id) => return Ok(Some(Party::Driver(id))),
@@ -268,8 +272,7 @@ impl Store {
         let DriverTrips { driver, before, max } = request;
         self.driver(driver).await?;
         let before = before.map(|(at, trip)| Key::DriverTrip(driver, at, trip).to_bytes());
-        let page = self.archived(driver.slot(), Key::of_driver(driver), before, max).await?;
-        page.into_iter().map(|(_, driven)| codec::decode(&driven).map_err(malformed)).collect()
+        decode_values(&self.archived(driver.slot(), Key::of_driver(driver), before, max).await?)
     }
 
     /// Returns the adjustments of a driver's balance, newest first.
@@ -280,9 +283,9 @@ impl Store {
         let DriverAdjustments { driver, before, max } = request;
         self.driver(driver).await?;
         let before = before.map(|at| Key::Adjustment(driver, at, 0).to_bytes());
-        let page =
-            self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?;
-        page.into_iter().map(|(_, past)| codec::decode(&past).map_err(malformed)).collect()
+        decode_values(
+            &self.archived(driver.slot(), Key::adjustments_prefix(driver), before, max).await?,
+        )
     }
 
     /// Returns the statement of a rider's wallet, newest first.
@@ -292,8 +295,7 @@ impl Store {
     ) -> Result<Vec<WalletEntry>, Refusal> {
         let WalletEntries { rider, before, max } = request;
         let before = before.map(|at| Key::WalletEntry(rider, at, 0).to_bytes());
-        let page = self.archived(rider.slot(), Key::wallet_prefix(rider), before, max).await?;
-        page.into_iter().map(|(_, entry)| codec::decode(&entry).map_err(malformed)).collect()
+        decode_values(&self.archived(rider.slot(), Key::wallet_prefix(rider), before, max).await?)
     }
 
     /// Returns surge tables of a city, newest first.
@@ -303,9 +305,9 @@ impl Store {
     ) -> Result<Vec<SurgeTable>, Refusal> {
         let GetSurgeTables { city, before, max } = request;
         let before = before.map(|minute| Key::SurgeTable(city, minute).to_bytes());
-        let page = self.archived(city.slot(), Key::of_city(city), before, max.min(TABLES_MAX));
-        let tables = page.await?.into_iter();
-        tables.map(|(_, table)| codec::decode(&table).map_err(malformed)).collect()
+        let page =
+            self.archived(city.slot(), Key::of_city(city), before, max.min(SURGE_TABLES_MAX));
+        decode_values(&page.await?)
     }
 
     pub(crate) async fn archived(
@@ -316,7 +318,7 @@ impl Store {
         max: u16,
     ) -> Result<Vec<ledger::Pair>, Refusal> {
         let partitions = &self.partitions;
-        let max = usize::from(max).min(PAGE_MAX);
+        let max = usize::from(max).min(PAGE_SIZE_MAX);
         let page = partitions.ledger().page(partitions.group(slot), prefix, before, max);
         page.await.map_err(refusal)
     }

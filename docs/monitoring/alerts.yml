@@ -311,12 +311,12 @@ groups:
           action: The last line of the log before each start says why.
 
       - alert: HansomActorFailures
-        expr: increase(hansom_actor_failures_total[15m]) > 0
+        expr: increase(hansom_actor_failures_total[15m]) > 0 or increase(hansom_task_panics_total[15m]) > 0
         labels: { severity: ticket }
         annotations:
-          summary: "A {{ $labels.kind }} actor has panicked on {{ $labels.instance }}"
+          summary: "An actor or task has panicked on {{ $labels.instance }}"
           runbook_url: file:///usr/share/doc/hansom/docs/guides/operators/runbooks.md#hansomactorfailures
-          action: Search the log for "actor failed", and report the panic as a bug.
+          action: Search the log for "actor failed" or "task panicked", and report the panic as a bug.
 
       - alert: HansomSearchesPartial
         expr: sum by (job, region) (rate(hansom_searches_partial_total[5m])) > 1

@@ -44,7 +44,7 @@ pub use contract::{
 };
 pub use pace::Pace;
 pub use partitions::Partitions;
-pub use peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
+pub use peers::{FRAME_BYTES_MAX, Lane, Peers, Receive, Unreachable};
 pub use replicated::Replicated;
 pub use store::{
     Batch, CappedStore, DirectoryError, DiskId, Encrypted, KeyId, KeysInUse, LogStore, MemoryDisk,

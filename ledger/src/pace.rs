@@ -31,7 +31,7 @@ impl Pace {
     pub const DEFAULT_MAX_MS: u8 = 20;
 
     /// Creates a pace that grows to `max_ms` milliseconds on a busy node.
-    pub fn up_to(max_ms: u8) -> Self {
+    pub fn with_max_ms(max_ms: u8) -> Self {
         Self { max: Duration::from_millis(max_ms.into()), entries_per_s: Arc::default() }
     }
 
@@ -42,7 +42,7 @@ impl Pace {
     }
 
     /// Counts the log entries that the node has applied in the last `lasted_ms` milliseconds.
-    pub(crate) fn count(&self, entries: u64, lasted_ms: u64) {
+    pub(crate) fn record_applied(&self, entries: u64, lasted_ms: u64) {
         let before = u64::from(self.entries_per_s.load(Ordering::Relaxed));
         let rate =
             (before * AVERAGING_WINDOW_MS + entries * 1_000) / (AVERAGING_WINDOW_MS + lasted_ms);
@@ -58,9 +58,9 @@ mod tests {
 
     #[test]
     fn only_a_node_that_stays_busy_has_a_pace() {
-        let pace = Pace::up_to(20);
+        let pace = Pace::with_max_ms(20);
         let after = |entries_per_s: u64, tenths| {
-            (0..tenths).for_each(|_| pace.count(entries_per_s / 10, 100));
+            (0..tenths).for_each(|_| pace.record_applied(entries_per_s / 10, 100));
             pace.interval().as_millis()
         };
         assert_eq!(after(100, 100), 0);

@@ -5,7 +5,7 @@ use crate::contract::BoxFuture;
 use proto::NodeId;
 
 /// The largest frame, in bytes. The connection's own message limit is higher.
-pub const FRAME_MAX: usize = 768 << 10;
+pub const FRAME_BYTES_MAX: usize = 768 << 10;
 
 /// The connection for a frame. A snapshot must not delay a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -29,7 +29,7 @@ pub struct Unreachable {
 /// Sends frames to the ledgers of other nodes. A call waits at most a second or two. The ledger has
 /// shorter time limits of its own, and drops the future when they pass.
 pub trait Peers: Send + Sync + 'static {
-    /// Sends one frame of at most [`FRAME_MAX`] bytes and returns the reply.
+    /// Sends one frame of at most [`FRAME_BYTES_MAX`] bytes and returns the reply.
     fn call(
         &self,
         to: NodeId,

@@ -36,7 +36,7 @@ impl TaskMonitor {
     where
         F: Future<Output = ()>,
     {
-        self.watched(name, task, false)
+        self.spawn_monitored(name, task, false)
     }
 
     /// Returns a task that may return. It is reported if it panics.
@@ -48,10 +48,10 @@ impl TaskMonitor {
     where
         F: Future<Output = ()>,
     {
-        self.watched(name, task, true)
+        self.spawn_monitored(name, task, true)
     }
 
-    fn watched<F>(
+    fn spawn_monitored<F>(
         &self,
         name: &'static str,
         task: F,

@@ -11,8 +11,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-const FILE: &str = "generation";
-const TEMPORARY: &str = "generation.new";
+const GENERATION_FILE: &str = "generation";
+const TEMPORARY_FILE: &str = "generation.new";
 
 /// Why there is no generation. The counter on the disk is unchanged, or has already risen.
 #[derive(Debug, thiserror::Error)]
@@ -28,7 +28,7 @@ pub enum GenerationError {
     /// The file contains no number. A restart from 1 could repeat a generation, so an operator must
     /// act: remove the data directory and join under a new id.
     #[error(
-        "the file `{FILE}` in {dir} has no number; empty the directory, and the node joins as a new one"
+        "the file `{GENERATION_FILE}` in {dir} has no number; empty the directory, and the node joins as a new one"
     )]
     Damaged {
         /// The data directory.
@@ -40,7 +40,7 @@ pub enum GenerationError {
 pub fn next_generation(dir: &Path) -> Result<u64, GenerationError> {
     let name = || dir.display().to_string();
     let io = |error| GenerationError::Io { dir: name(), error };
-    let last: u64 = match fs::read_to_string(dir.join(FILE)) {
+    let last: u64 = match fs::read_to_string(dir.join(GENERATION_FILE)) {
         Ok(text) => text.trim().parse().map_err(|_| GenerationError::Damaged { dir: name() })?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -54,11 +54,11 @@ pub fn next_generation(dir: &Path) -> Result<u64, GenerationError> {
 }
 
 fn write_durably(dir: &Path, generation: u64) -> io::Result<()> {
-    let temporary = dir.join(TEMPORARY);
+    let temporary = dir.join(TEMPORARY_FILE);
     let mut file = File::create(&temporary)?;
     writeln!(file, "{generation}")?;
     file.sync_all()?;
-    fs::rename(&temporary, dir.join(FILE))?;
+    fs::rename(&temporary, dir.join(GENERATION_FILE))?;
     // The rename is an entry of the directory, and only durable once the directory is synced.
     File::open(dir)?.sync_all()
 }
@@ -73,14 +73,14 @@ mod tests {
         for expected in 1..=5 {
             assert_eq!(next_generation(dir.path()).unwrap(), expected);
         }
-        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "5\n");
+        assert_eq!(fs::read_to_string(dir.path().join(GENERATION_FILE)).unwrap(), "5\n");
     }
 
     #[test]
     fn a_crash_before_the_rename_is_forgotten() {
         let dir = tempfile::tempdir().unwrap();
         next_generation(dir.path()).unwrap();
-        fs::write(dir.path().join(TEMPORARY), "garba").unwrap();
+        fs::write(dir.path().join(TEMPORARY_FILE), "garba").unwrap();
         assert_eq!(next_generation(dir.path()).unwrap(), 2);
     }
 
@@ -88,7 +88,7 @@ mod tests {
     fn a_damaged_counter_is_not_started_again() {
         let dir = tempfile::tempdir().unwrap();
         for damaged in [&b""[..], b"minus one", b"18446744073709551615", b"\xff\xfe"] {
-            fs::write(dir.path().join(FILE), damaged).unwrap();
+            fs::write(dir.path().join(GENERATION_FILE), damaged).unwrap();
             let error = next_generation(dir.path()).unwrap_err();
             assert!(matches!(error, GenerationError::Damaged { .. }), "{damaged:?}: {error}");
         }

@@ -31,7 +31,7 @@ const PHI_THRESHOLD: f64 = 8.0;
 /// Heartbeat intervals that the mean is taken over.
 const SAMPLING_WINDOW: usize = 100;
 /// Longer intervals come from a pause and do not count for the mean.
-const INTERVAL_MAX: Duration = Duration::from_secs(2);
+const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// How long a dead generation is remembered. It takes a line in every digest for half of this time,
 /// so a node that restarts every 5 s adds one line. A forgotten member is found again as a seed.
 const DEAD_GRACE: Duration = Duration::from_secs(10);
@@ -54,7 +54,7 @@ pub(crate) async fn start(
         failure_detector_config: FailureDetectorConfig {
             phi_threshold: PHI_THRESHOLD,
             sampling_window_size: SAMPLING_WINDOW,
-            max_interval: INTERVAL_MAX,
+            max_interval: HEARTBEAT_INTERVAL_MAX,
             // The prior mean, with the weight of five intervals. The default of 5 s would delay the
             // detection of a new peer's death.
             initial_interval: GOSSIP_INTERVAL,
@@ -65,7 +65,7 @@ pub(crate) async fn start(
         extra_liveness_predicate: None,
     };
     let transport = SingleSocketTransport(Mutex::new(Some(socket)));
-    chitchat::spawn_chitchat(chitchat, properties::announce(me), &transport)
+    chitchat::spawn_chitchat(chitchat, properties::initial_properties(me), &transport)
         .await
         .map_err(|error| error.to_string())
 }
@@ -92,7 +92,7 @@ pub(crate) fn changed_addresses(
     live: &BTreeMap<ChitchatId, NodeState>,
 ) -> Vec<SocketAddr> {
     let moved = |(id, state): (&ChitchatId, &NodeState)| {
-        let peer = state.get(properties::PEER)?.parse().ok()?;
+        let peer = state.get(properties::PEER_KEY)?.parse().ok()?;
         (id != me && peer != id.gossip_advertise_addr).then_some(peer)
     };
     live.iter().filter_map(moved).collect()

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A peer is unreachable once its failed checks outnumber the passed ones by this much.
 const FAILURE_THRESHOLD: u8 = 6;
 /// After a long fault, a peer must pass this many checks to be reachable again.
-const PENALTY_MAX: u8 = 16;
+const RECOVERY_CHECKS_MAX: u8 = 16;
 
 /// Decides from health checks which peers are unreachable, with hysteresis.
 ///
@@ -31,7 +31,7 @@ impl LinkMonitor {
     pub fn record(&mut self, failed: &BTreeSet<NodeId>) -> &BTreeSet<NodeId> {
         for peer in failed {
             let penalty = self.penalties.entry(*peer).or_default();
-            *penalty = PENALTY_MAX.min(*penalty + 1);
+            *penalty = RECOVERY_CHECKS_MAX.min(*penalty + 1);
             if *penalty >= FAILURE_THRESHOLD {
                 self.unreachable.insert(*peer);
             }
@@ -55,7 +55,7 @@ pub struct BrokenLinks {
 
 impl BrokenLinks {
     /// Combines the reports of all live members.
-    pub fn among(members: &[Member]) -> Self {
+    pub fn from_reports(members: &[Member]) -> Self {
         let mut ends: BTreeMap<NodeId, BTreeSet<NodeId>> = BTreeMap::new();
         for from in members.iter().filter(|member| !member.unreachable.is_empty()) {
             for to in members.iter().filter(|to| from.unreachable.contains(&to.id)) {

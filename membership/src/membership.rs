@@ -50,7 +50,7 @@ pub enum MembershipError {
 #[derive(Debug, Clone)]
 pub struct Membership {
     shared: Arc<Shared>,
-    running: Arc<Running>,
+    running: Arc<GossipTask>,
 }
 
 /// Written by the task, read through the handles.
@@ -71,7 +71,7 @@ struct Shared {
 
 /// The task. It ends when `stop` is sent or dropped.
 #[derive(Debug)]
-struct Running {
+struct GossipTask {
     stop: watch::Sender<bool>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
@@ -95,8 +95,8 @@ impl Shared {
         let splits = self.splits.lock();
         let last = self.current.load_full();
         let parts = Parts { splits: Arc::clone(&splits), ..parts(&last) };
-        let next = Arc::new(View::reusing(parts, Some(&last)));
-        if next.same(&last) {
+        let next = Arc::new(View::reusing_ring(parts, Some(&last)));
+        if next.has_same_contents(&last) {
             return None;
         }
         self.current.store(Arc::clone(&next));
@@ -114,7 +114,7 @@ impl Membership {
     ) -> Result<Self, MembershipError> {
         config.check()?;
         config.me.split_version = config.splits.version();
-        let mut observer = Observer {
+        let mut observer = GossipObserver {
             roster: Roster::new(config.me.clone()),
             me: config.me.id,
             splits: Arc::new(config.splits.clone()),
@@ -124,7 +124,7 @@ impl Membership {
             ticks: 0,
             moved: Vec::new(),
         };
-        let shared = Shared::new(View::new(observer.parts()));
+        let shared = Shared::new(View::new(observer.view_parts()));
         shared.seeds.store(Arc::new(config.seeds.iter().copied().collect()));
         let socket =
             GossipSocket { transport: Box::new(transport), own_address: Arc::clone(&shared.peer) };
@@ -135,14 +135,14 @@ impl Membership {
             let shared = Arc::clone(&shared);
             async move { observer.run(gossip, &shared, stopped).await }
         });
-        let running = Arc::new(Running { stop, task: Mutex::new(Some(task)) });
+        let running = Arc::new(GossipTask { stop, task: Mutex::new(Some(task)) });
         Ok(Self { shared, running })
     }
 
     /// Returns a membership whose view never changes, for unit tests and benchmarks.
     pub fn fixed(view: View) -> Self {
         let (stop, _) = watch::channel(false);
-        let running = Arc::new(Running { stop, task: Mutex::new(None) });
+        let running = Arc::new(GossipTask { stop, task: Mutex::new(None) });
         Self { shared: Shared::new(view), running }
     }
 
@@ -228,7 +228,7 @@ enum LoopEvent {
 }
 
 /// Follows gossip and publishes views.
-struct Observer {
+struct GossipObserver {
     roster: Roster,
     me: NodeId,
     /// The table whose version was gossiped last.
@@ -242,13 +242,13 @@ struct Observer {
     moved: Vec<SocketAddr>,
 }
 
-impl Observer {
-    fn parts(&self) -> Parts {
+impl GossipObserver {
+    fn view_parts(&self) -> Parts {
         Parts {
             me: self.me,
             members: self.roster.members(),
             splits: Arc::clone(&self.splits),
-            fault: self.roster.fault(),
+            fault: self.roster.not_ready_reason(),
         }
     }
 
@@ -301,7 +301,7 @@ impl Observer {
             }
             self.publish(shared);
         }
-        shared.publish(|_| Parts { fault: Some(NotReady::GossipEnded), ..self.parts() });
+        shared.publish(|_| Parts { fault: Some(NotReady::GossipEnded), ..self.view_parts() });
         if let Err(error) = gossip.shutdown().await {
             tracing::warn!(member = %self.me, %error, "gossip did not shut down cleanly");
         }
@@ -331,7 +331,7 @@ impl Observer {
             let version = newest.version().to_string();
             gossip
                 .with_chitchat(|chitchat| {
-                    chitchat.self_node_state().set(properties::SPLIT, &version)
+                    chitchat.self_node_state().set(properties::SPLIT_KEY, &version)
                 })
                 .await;
         }
@@ -344,7 +344,9 @@ impl Observer {
         if self.roster.set_weight(weight) {
             let text = weight.to_string();
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(properties::WEIGHT, &text))
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::WEIGHT_KEY, &text)
+                })
                 .await;
         }
     }
@@ -356,7 +358,7 @@ impl Observer {
             let text = properties::id_list(&peers);
             gossip
                 .with_chitchat(|chitchat| {
-                    chitchat.self_node_state().set(properties::UNREACHABLE, &text)
+                    chitchat.self_node_state().set(properties::UNREACHABLE_KEY, &text)
                 })
                 .await;
         }
@@ -387,7 +389,9 @@ impl Observer {
         if self.roster.set_peer(peer) {
             let text = peer.to_string();
             gossip
-                .with_chitchat(|chitchat| chitchat.self_node_state().set(properties::PEER, &text))
+                .with_chitchat(|chitchat| {
+                    chitchat.self_node_state().set(properties::PEER_KEY, &text)
+                })
                 .await;
         }
     }
@@ -406,14 +410,16 @@ impl Observer {
 
     /// Publishes a view if it differs from the last.
     fn publish(&self, shared: &Shared) {
-        if let Some((last, next)) = shared.publish(|_| self.parts()) {
+        if let Some((last, next)) = shared.publish(|_| self.view_parts()) {
             log_changes(&last, &next);
         }
     }
 }
 
 async fn announce_leave(gossip: &ChitchatHandle) {
-    gossip.with_chitchat(|chitchat| chitchat.self_node_state().set(properties::LEFT, "1")).await;
+    gossip
+        .with_chitchat(|chitchat| chitchat.self_node_state().set(properties::LEFT_KEY, "1"))
+        .await;
     tokio::time::sleep(LEAVE_GOSSIP_DURATION).await;
 }
 

@@ -7,19 +7,19 @@ use proto::NodeId;
 use std::collections::BTreeSet;
 
 /// The address for peers. Sent again when the member's host name moves.
-pub(crate) const PEER: &str = "peer";
-const ADVERTISED: &str = "advertised";
-const HTTP: &str = "http";
-const ZONE: &str = "zone";
+pub(crate) const PEER_KEY: &str = "peer";
+const ADVERTISED_KEY: &str = "advertised";
+const HTTP_KEY: &str = "http";
+const ZONE_KEY: &str = "zone";
 /// The member's weight on the ring. Sent again when it changes.
-pub(crate) const WEIGHT: &str = "weight";
-const VERSION: &str = "version";
+pub(crate) const WEIGHT_KEY: &str = "weight";
+const VERSION_KEY: &str = "version";
 /// The version of the split table. Sent again when it changes.
-pub(crate) const SPLIT: &str = "split";
+pub(crate) const SPLIT_KEY: &str = "split";
 /// The members that fail its health checks. Sent again when they change.
-pub(crate) const UNREACHABLE: &str = "unreachable";
+pub(crate) const UNREACHABLE_KEY: &str = "unreachable";
 /// Present once a member has said goodbye.
-pub(crate) const LEFT: &str = "left";
+pub(crate) const LEFT_KEY: &str = "left";
 
 /// A live process as gossip shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) struct GossipedMember {
 }
 
 /// Returns the properties that a member sends when it starts.
-pub(crate) fn announce(me: &Member) -> Vec<(String, String)> {
+pub(crate) fn initial_properties(me: &Member) -> Vec<(String, String)> {
     let Member {
         id: _,
         generation: _,
@@ -45,14 +45,14 @@ pub(crate) fn announce(me: &Member) -> Vec<(String, String)> {
         unreachable,
     } = me;
     vec![
-        (PEER.to_owned(), peer.to_string()),
-        (ADVERTISED.to_owned(), advertised.to_string()),
-        (HTTP.to_owned(), http.to_string()),
-        (ZONE.to_owned(), zone.clone()),
-        (WEIGHT.to_owned(), weight.to_string()),
-        (VERSION.to_owned(), version.clone()),
-        (SPLIT.to_owned(), split_version.to_string()),
-        (UNREACHABLE.to_owned(), id_list(unreachable)),
+        (PEER_KEY.to_owned(), peer.to_string()),
+        (ADVERTISED_KEY.to_owned(), advertised.to_string()),
+        (HTTP_KEY.to_owned(), http.to_string()),
+        (ZONE_KEY.to_owned(), zone.clone()),
+        (WEIGHT_KEY.to_owned(), weight.to_string()),
+        (VERSION_KEY.to_owned(), version.clone()),
+        (SPLIT_KEY.to_owned(), split_version.to_string()),
+        (UNREACHABLE_KEY.to_owned(), id_list(unreachable)),
     ]
 }
 
@@ -68,20 +68,21 @@ pub(crate) fn read<'a>(
     fact: impl Fn(&str) -> Option<&'a str>,
 ) -> Option<GossipedMember> {
     let name = |key| fact(key).filter(|text| text.len() <= NAME_LEN_MAX).map(str::to_owned);
-    let unreachable = fact(UNREACHABLE)?.split_whitespace().map(|id| id.parse().ok().map(NodeId));
+    let unreachable =
+        fact(UNREACHABLE_KEY)?.split_whitespace().map(|id| id.parse().ok().map(NodeId));
     let member = Member {
         id,
         generation,
-        peer: fact(PEER)?.parse().ok()?,
-        advertised: fact(ADVERTISED)?.parse().ok()?,
-        http: fact(HTTP)?.parse().ok()?,
-        zone: name(ZONE)?,
-        weight: fact(WEIGHT)?.parse().ok().filter(|weight| *weight <= WEIGHT_MAX)?,
-        version: name(VERSION)?,
-        split_version: fact(SPLIT)?.parse().ok()?,
+        peer: fact(PEER_KEY)?.parse().ok()?,
+        advertised: fact(ADVERTISED_KEY)?.parse().ok()?,
+        http: fact(HTTP_KEY)?.parse().ok()?,
+        zone: name(ZONE_KEY)?,
+        weight: fact(WEIGHT_KEY)?.parse().ok().filter(|weight| *weight <= WEIGHT_MAX)?,
+        version: name(VERSION_KEY)?,
+        split_version: fact(SPLIT_KEY)?.parse().ok()?,
         unreachable: unreachable.collect::<Option<_>>()?,
     };
-    Some(GossipedMember { member, left: fact(LEFT).is_some() })
+    Some(GossipedMember { member, left: fact(LEFT_KEY).is_some() })
 }
 
 #[cfg(test)]
@@ -107,7 +108,7 @@ mod tests {
     }
 
     fn facts() -> BTreeMap<String, String> {
-        announce(&member()).into_iter().collect()
+        initial_properties(&member()).into_iter().collect()
     }
 
     fn read_from(facts: &BTreeMap<String, String>) -> Option<GossipedMember> {
@@ -123,7 +124,9 @@ mod tests {
 
     #[test]
     fn a_member_with_a_fact_missing_is_not_seen() {
-        for missing in [PEER, ADVERTISED, HTTP, ZONE, WEIGHT, VERSION, SPLIT] {
+        for missing in
+            [PEER_KEY, ADVERTISED_KEY, HTTP_KEY, ZONE_KEY, WEIGHT_KEY, VERSION_KEY, SPLIT_KEY]
+        {
             let mut facts = facts();
             facts.remove(missing);
             assert_eq!(read_from(&facts), None, "{missing}");
@@ -133,7 +136,13 @@ mod tests {
     #[test]
     fn a_member_with_a_senseless_fact_is_not_seen() {
         let long = "z".repeat(NAME_LEN_MAX + 1);
-        let bad = [(PEER, "nowhere"), (WEIGHT, "17"), (WEIGHT, "-1"), (ZONE, &long), (SPLIT, "")];
+        let bad = [
+            (PEER_KEY, "nowhere"),
+            (WEIGHT_KEY, "17"),
+            (WEIGHT_KEY, "-1"),
+            (ZONE_KEY, &long),
+            (SPLIT_KEY, ""),
+        ];
         for (key, value) in bad {
             let mut facts = facts();
             facts.insert(key.to_owned(), value.to_owned());
@@ -144,7 +153,7 @@ mod tests {
     #[test]
     fn a_member_that_has_said_goodbye_is_seen_as_such() {
         let mut facts = facts();
-        facts.insert(LEFT.to_owned(), "1".to_owned());
+        facts.insert(LEFT_KEY.to_owned(), "1".to_owned());
         let seen = read_from(&facts).unwrap();
         assert!(seen.left);
     }
@@ -162,7 +171,7 @@ mod tests {
             // A parsed member must be the same after another round through text.
             if let Some(GossipedMember { member, .. }) = read_from(&facts) {
                 let again: BTreeMap<String, String> =
-                    announce(&member).into_iter().collect();
+                    initial_properties(&member).into_iter().collect();
                 let again = read_from(&again).map(|seen| seen.member);
                 prop_assert_eq!(again, Some(member));
             }

@@ -76,13 +76,13 @@ impl Roster {
     }
 
     /// Returns a reason not to be ready that does not depend on the other members.
-    pub(crate) fn fault(&self) -> Option<NotReady> {
+    pub(crate) fn not_ready_reason(&self) -> Option<NotReady> {
         self.superseded.map(|generation| NotReady::Superseded { generation })
     }
 
     /// Takes the live processes, without this one, and updates the members.
     pub(crate) fn update(&mut self, sightings: Vec<GossipedMember>) {
-        let newest = self.newest(sightings);
+        let newest = self.newest_generations(sightings);
         let mut seen = BTreeSet::new();
         for (id, sighting) in newest {
             if sighting.left {
@@ -118,7 +118,10 @@ impl Roster {
 
     /// Returns the highest generation of each id. Also checks whether another process uses this
     /// member's id.
-    fn newest(&mut self, sightings: Vec<GossipedMember>) -> BTreeMap<NodeId, GossipedMember> {
+    fn newest_generations(
+        &mut self,
+        sightings: Vec<GossipedMember>,
+    ) -> BTreeMap<NodeId, GossipedMember> {
         let mut newest: BTreeMap<NodeId, GossipedMember> = BTreeMap::new();
         self.superseded = None;
         for sighting in sightings {
@@ -219,12 +222,12 @@ mod tests {
     fn another_process_under_the_same_id_is_a_fault_unless_it_is_older() {
         let mut roster = roster();
         roster.update(vec![sighting(1, 0)]);
-        assert_eq!(roster.fault(), None);
+        assert_eq!(roster.not_ready_reason(), None);
         roster.update(vec![sighting(1, 1)]);
-        assert_eq!(roster.fault(), Some(NotReady::Superseded { generation: 1 }));
+        assert_eq!(roster.not_ready_reason(), Some(NotReady::Superseded { generation: 1 }));
         roster.update(vec![sighting(1, 5), sighting(1, 3)]);
-        assert_eq!(roster.fault(), Some(NotReady::Superseded { generation: 5 }));
+        assert_eq!(roster.not_ready_reason(), Some(NotReady::Superseded { generation: 5 }));
         roster.update(vec![]);
-        assert_eq!(roster.fault(), None);
+        assert_eq!(roster.not_ready_reason(), None);
     }
 }

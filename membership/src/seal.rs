@@ -23,7 +23,7 @@ pub const SECRET_LEN_MIN: usize = 16;
 /// Bytes that sealing adds to a value.
 pub const OVERHEAD: usize = 1 + NONCE_LEN + 16;
 
-const LAYOUT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 const NONCE_LEN: usize = 12;
 
 /// The use of a key. Keys for different purposes reveal nothing about each other.
@@ -38,7 +38,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    const fn info(self) -> &'static [u8] {
+    const fn hkdf_info(self) -> &'static [u8] {
         match self {
             Self::Hello => b"hansom/hello/1",
             Self::Quote => b"hansom/quote/1",
@@ -70,7 +70,7 @@ impl ClusterKey {
         }
         let mut key = [0; 32];
         Hkdf::<Sha256>::new(Some(cluster.as_bytes()), secret.as_bytes())
-            .expand(purpose.info(), &mut key)
+            .expand(purpose.hkdf_info(), &mut key)
             .expect("32 bytes are within HKDF's 8,160");
         Ok(Self(key))
     }
@@ -156,7 +156,7 @@ impl Seal {
 
     /// Creates the seal of a cluster with keys that may rotate.
     pub fn with_keys(cluster: &str, keys: KeyRing) -> Self {
-        let mut associated = vec![LAYOUT];
+        let mut associated = vec![FORMAT_VERSION];
         associated.extend_from_slice(cluster.as_bytes());
         Self { keys, associated }
     }
@@ -166,7 +166,7 @@ impl Seal {
         let mut nonce = [0; NONCE_LEN];
         rng.fill_bytes(&mut nonce);
         let mut value = Vec::with_capacity(message.len() + OVERHEAD);
-        value.push(LAYOUT);
+        value.push(FORMAT_VERSION);
         value.extend_from_slice(&nonce);
         value.extend_from_slice(message);
         let nonce = Nonce::assume_unique_for_key(nonce);
@@ -185,7 +185,7 @@ impl Seal {
     pub fn open(&self, value: &[u8]) -> Option<Vec<u8>> {
         let (layout, rest) = value.split_first()?;
         let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
-        if *layout != LAYOUT {
+        if *layout != FORMAT_VERSION {
             return None;
         }
         // A value does not name its key. There are several only during a rotation.

@@ -39,11 +39,11 @@ pub struct View {
 impl View {
     /// Creates a view.
     pub fn new(parts: Parts) -> Self {
-        Self::reusing(parts, None)
+        Self::reusing_ring(parts, None)
     }
 
     /// Creates a view. Reuses the ring of the last one if nothing about it has changed.
-    pub(crate) fn reusing(mut parts: Parts, last: Option<&Self>) -> Self {
+    pub(crate) fn reusing_ring(mut parts: Parts, last: Option<&Self>) -> Self {
         let mut newest: BTreeMap<NodeId, Member> = BTreeMap::new();
         for member in parts.members.drain(..) {
             let known = newest.get(&member.id).map_or(0, |known| known.generation);
@@ -52,7 +52,7 @@ impl View {
             }
         }
         parts.members = newest.into_values().collect();
-        let broken_links = BrokenLinks::among(&parts.members);
+        let broken_links = BrokenLinks::from_reports(&parts.members);
         for member in parts.members.iter_mut().filter(|it| broken_links.is_degraded(it.id)) {
             member.weight = 0;
         }
@@ -85,7 +85,7 @@ impl View {
     }
 
     /// Returns true if both views have the same contents.
-    pub(crate) fn same(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_contents(&self, other: &Self) -> bool {
         self.parts == other.parts
     }
 
@@ -281,7 +281,7 @@ mod tests {
         let joined = Parts { members: parts(&[1, 2, 3]).members, ..split.clone() };
         for next in [split, joined, parts(&[1])] {
             assert!(!last.keys_within(place, 3_000).is_empty());
-            last = View::reusing(next.clone(), Some(&last));
+            last = View::reusing_ring(next.clone(), Some(&last));
             let afresh = View::new(next);
             assert_eq!(last.keys_within(place, 3_000), afresh.keys_within(place, 3_000));
             for key in coarse.children(Resolution::Seven).map(u64::from) {
@@ -295,9 +295,9 @@ mod tests {
         let first = View::new(parts(&[1, 2]));
         let mut restarted = parts(&[1]);
         restarted.members.push(member(2, 2, 1));
-        let next = View::reusing(restarted, Some(&first));
-        assert!(Arc::ptr_eq(&first.ring, &next.ring) && !next.same(&first));
-        let third = View::reusing(parts(&[1]), Some(&next));
+        let next = View::reusing_ring(restarted, Some(&first));
+        assert!(Arc::ptr_eq(&first.ring, &next.ring) && !next.has_same_contents(&first));
+        let third = View::reusing_ring(parts(&[1]), Some(&next));
         assert!(third.ring_version() != next.ring_version());
         assert_eq!(third.ring(), View::new(parts(&[1])).ring());
     }

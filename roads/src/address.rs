@@ -7,7 +7,7 @@ use proto::Point;
 /// The largest distance between a place and its street, in metres.
 const STREET_RADIUS_M: f32 = 100.0;
 /// Maximum number of pieces of a street that are searched for a cross street in each direction.
-const PIECES_MAX: usize = 16;
+const STREET_PIECES_MAX: usize = 16;
 
 /// The address of a place.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,9 +46,9 @@ fn cross_street<'a>(
     mut end: Point,
 ) -> Option<&'a str> {
     let own = network.name_of(piece)?;
-    for _ in 0..PIECES_MAX {
+    for _ in 0..STREET_PIECES_MAX {
         let mut next = None;
-        for (other, _) in index.ending_at(end) {
+        for (other, _) in index.streets_ending_at(end) {
             match network.name_of(other) {
                 Some(name) if name != own => return Some(name),
                 Some(_) if other != piece => next = Some(other),

@@ -45,7 +45,7 @@ pub struct PublishedResult {
 }
 
 /// Reads the rides, in order of time.
-pub fn rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
+pub fn read_rides(path: &Path) -> Result<Vec<Ride>, SourceError> {
     let table = open(path)?;
     let at = table.column("pickup_time")?;
     let pickup = place_columns(&table, "pickup_")?;
@@ -78,29 +78,29 @@ pub const TRACE_STEP_S: u32 = 15;
 
 /// Reads the positions of taxis with a rider, one list for each ride. Rides without a position are
 /// left out.
-pub fn traces(path: &Path) -> Result<Vec<Vec<Point>>, SourceError> {
+pub fn read_traces(path: &Path) -> Result<Vec<Vec<Point>>, SourceError> {
     let table = open(path)?;
     let line = table.column("POLYLINE")?;
     let mut traces = table.collect(|row| {
         let places: Vec<(f64, f64)> = serde_json::from_str(row.text(line))
-            .map_err(|error| row.problem(line, error.to_string()))?;
+            .map_err(|error| row.field_error(line, error.to_string()))?;
         let places = places.into_iter().map(|(lng, lat)| Point::from_degrees(lat, lng));
         let places: Result<Vec<Point>, _> = places.collect();
-        places.map_err(|error| row.problem(line, error.to_string()))
+        places.map_err(|error| row.field_error(line, error.to_string()))
     })?;
     traces.retain(|places| !places.is_empty());
     Ok(traces)
 }
 
 /// Reads the places where cars stand.
-pub fn stands(path: &Path) -> Result<Vec<Point>, SourceError> {
+pub fn read_stands(path: &Path) -> Result<Vec<Point>, SourceError> {
     let table = open(path)?;
     let place = place_columns(&table, "")?;
     table.collect(|row| row.point(place))
 }
 
 /// Reads the published results.
-pub fn published(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
+pub fn read_published_results(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
     let table = open(path)?;
     let fleet = table.column("fleet")?;
     let policy = table.column("policy")?;
@@ -111,9 +111,9 @@ pub fn published(path: &Path) -> Result<Vec<PublishedResult>, SourceError> {
         Ok(PublishedResult {
             fleet: row.number(fleet)?,
             policy: row.text(policy).into(),
-            served_share: row.amount(rate, 1.0)?,
-            wait_mean_s: row.amount(mean, f64::MAX)?,
-            wait_p95_s: row.amount(p95, f64::MAX)?,
+            served_share: row.bounded_number(rate, 1.0)?,
+            wait_mean_s: row.bounded_number(mean, f64::MAX)?,
+            wait_p95_s: row.bounded_number(p95, f64::MAX)?,
         })
     })
 }
@@ -124,7 +124,7 @@ fn open(path: &Path) -> Result<Table, SourceError> {
 
 /// Returns the columns of a place: its junction if the table has one, else its GPS position.
 fn place_columns(table: &Table, prefix: &str) -> Result<(usize, usize), SourceError> {
-    let node = if table.has(&format!("{prefix}node_lat")) { "node_" } else { "" };
+    let node = if table.has_column(&format!("{prefix}node_lat")) { "node_" } else { "" };
     let column = |name: &str| table.column(&format!("{prefix}{node}{name}"));
     Ok((column("lat")?, column("lon")?))
 }
@@ -157,7 +157,7 @@ mod tests {
     fn rides_are_sorted_counted_from_the_first_and_taken_at_the_junction() {
         let dir = tempfile::tempdir().unwrap();
         for name in ["rides.csv", "rides.csv.gz"] {
-            let rides = rides(&file(dir.path(), name, RIDES)).unwrap();
+            let rides = read_rides(&file(dir.path(), name, RIDES)).unwrap();
             let at: Vec<_> = rides.iter().map(|ride| ride.at_ms).collect();
             assert_eq!(at, [0, 5_000], "{name}");
             assert_eq!(format!("{:?}", rides[1].pickup), "40.1100000,-73.1100000");
@@ -169,7 +169,7 @@ mod tests {
         let text =
             "pickup_time,pickup_lat,pickup_lon,dropoff_lat,dropoff_lon\n30,1,2,3,4\n31.5,1,2,3,4\n";
         let dir = tempfile::tempdir().unwrap();
-        let rides = rides(&file(dir.path(), "d.csv", text)).unwrap();
+        let rides = read_rides(&file(dir.path(), "d.csv", text)).unwrap();
         assert_eq!((rides[0].at_ms, rides[1].at_ms), (0, 1_500));
     }
 
@@ -177,11 +177,11 @@ mod tests {
     fn a_trace_is_a_list_of_places_and_an_empty_one_is_left_out() {
         let text = "TRIP_ID,POLYLINE\n1,\"[[-8.61, 41.16], [-8.62, 41.17]]\"\n2,[]\n";
         let dir = tempfile::tempdir().unwrap();
-        let read = traces(&file(dir.path(), "t.csv", text)).unwrap();
+        let read = read_traces(&file(dir.path(), "t.csv", text)).unwrap();
         let place = |lat, lng| Point::from_degrees(lat, lng).unwrap();
         assert_eq!(read, [[place(41.16, -8.61), place(41.17, -8.62)]]);
         let wrong = "TRIP_ID,POLYLINE\n1,\"[[-8.61, 91.16]]\"\n";
-        let error = traces(&file(dir.path(), "w.csv", wrong)).unwrap_err().to_string();
+        let error = read_traces(&file(dir.path(), "w.csv", wrong)).unwrap_err().to_string();
         assert!(error.contains("w.csv, line 2, column POLYLINE"), "{error}");
     }
 
@@ -196,13 +196,13 @@ mod tests {
             ("lat,lon\n1\n", "line 2, column lon: the row has 1 of 2 fields"),
         ];
         for (text, expected) in cases {
-            let error = stands(&file(dir.path(), "f.csv", text)).unwrap_err().to_string();
+            let error = read_stands(&file(dir.path(), "f.csv", text)).unwrap_err().to_string();
             assert!(error.contains(expected), "{error:?} should contain {expected:?}");
         }
-        let error = stands(&dir.path().join("none.csv")).unwrap_err().to_string();
+        let error = read_stands(&dir.path().join("none.csv")).unwrap_err().to_string();
         assert!(error.contains("none.csv"), "{error}");
         let broken = dir.path().join("broken.csv.gz");
         std::fs::write(&broken, b"\x1f\x8bnot gzip").unwrap();
-        assert!(stands(&broken).is_err());
+        assert!(read_stands(&broken).is_err());
     }
 }

@@ -36,7 +36,7 @@ impl Feature {
 
 /// The geometry of a kind of feature.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum Geometry {
     Area,
     Line,
     /// A line whose name is an address.
@@ -59,15 +59,15 @@ macro_rules! kinds {
                 }
             }
 
-            pub(crate) const fn form(self) -> Form {
+            pub(crate) const fn form(self) -> Geometry {
                 match self {
-                    $(Self::$kind => Form::$form),*
+                    $(Self::$kind => Geometry::$form),*
                 }
             }
 
             /// Returns true if houses can be named after it.
             pub(crate) const fn is_way(self) -> bool {
-                matches!(self.form(), Form::Street) || matches!(self, Self::Square | Self::Path)
+                matches!(self.form(), Geometry::Street) || matches!(self, Self::Square | Self::Path)
             }
 
             pub(crate) const fn is_locality(self) -> bool {

@@ -26,7 +26,7 @@ const FEATURE_VALUES: usize = 80;
 /// frame has at most 810 kB.
 const FRAME_FEATURE_VALUES: usize = 1 << 15;
 /// The longest frame, in bytes.
-const FRAME_MAX: u32 = 1 << 20;
+const FRAME_BYTES_MAX: u32 = 1 << 20;
 
 /// Why a file of streets cannot be used. The file is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +117,7 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
         names: count(names.len()),
         features: count(features.len()),
     };
-    frame(&plain::encode(&counts), out)?;
+    write_frame(&plain::encode(&counts), out)?;
     values(first_point, out)?;
     values(line, out)?;
     for numbers in [length_cm, edge_street, edge_ms, edge_of, first_out, head, turn_ms, order] {
@@ -125,7 +125,7 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
     }
     values(street_name, out)?;
     values(stopping, out)?;
-    names.chunks(FRAME_NAMES).try_for_each(|some| frame(&plain::encode(&some), out))?;
+    names.chunks(FRAME_NAMES).try_for_each(|some| write_frame(&plain::encode(&some), out))?;
     let mut size = 0;
     let fits = |_: &Feature, next: &Feature| {
         size += next.line.len() + next.aliases.len() + FEATURE_VALUES;
@@ -133,14 +133,14 @@ fn write(network: &Network, out: &mut dyn Write) -> std::io::Result<()> {
         size = if fits { size } else { 0 };
         fits
     };
-    features.chunk_by(fits).try_for_each(|some| frame(&plain::encode(&some), out))
+    features.chunk_by(fits).try_for_each(|some| write_frame(&plain::encode(&some), out))
 }
 
 fn values<T: Serialize>(all: &[T], out: &mut dyn Write) -> std::io::Result<()> {
-    all.chunks(FRAME_VALUES).try_for_each(|some| frame(&plain::encode(&some), out))
+    all.chunks(FRAME_VALUES).try_for_each(|some| write_frame(&plain::encode(&some), out))
 }
 
-fn frame(bytes: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
+fn write_frame(bytes: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
     let length = crate::geometry::number(bytes.len());
     out.write_all(&length.to_le_bytes())?;
     out.write_all(&crc32c::crc32c(bytes).to_le_bytes())?;
@@ -150,12 +150,12 @@ fn frame(bytes: &[u8], out: &mut dyn Write) -> std::io::Result<()> {
 /// Reads a network and checks all of it.
 pub(crate) fn load(path: &Path) -> Result<Network, FileError> {
     let file = File::open(path).map_err(|source| FileError::Io { path: path.into(), source })?;
-    let mut frames = Frames { path, file: BufReader::with_capacity(1 << 18, file), read: 0 };
+    let mut frames = FrameReader { path, file: BufReader::with_capacity(1 << 18, file), read: 0 };
     let mut magic = [0; 16];
-    if frames.fill(&mut magic).is_err() || magic != *MAGIC {
+    if frames.read_exact(&mut magic).is_err() || magic != *MAGIC {
         return Err(FileError::Foreign { path: path.into() });
     }
-    let found = frames.number()?;
+    let found = frames.read_u32()?;
     if found != VERSION {
         return Err(FileError::Version { path: path.into(), found });
     }
@@ -180,26 +180,26 @@ pub(crate) fn load(path: &Path) -> Result<Network, FileError> {
     };
     network
         .check()
-        .map_err(|Inconsistent { .. }| frames.damaged("its parts do not fit together"))?;
+        .map_err(|Inconsistent { .. }| frames.damaged_error("its parts do not fit together"))?;
     Ok(network)
 }
 
-struct Frames<'a> {
+struct FrameReader<'a> {
     path: &'a Path,
     file: BufReader<File>,
     read: u64,
 }
 
-impl Frames<'_> {
-    fn damaged(&self, what: &str) -> FileError {
+impl FrameReader<'_> {
+    fn damaged_error(&self, what: &str) -> FileError {
         let what = format!("{what}, {} bytes in", self.read);
         FileError::Damaged { path: self.path.into(), what }
     }
 
-    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), FileError> {
+    fn read_exact(&mut self, bytes: &mut [u8]) -> Result<(), FileError> {
         self.file.read_exact(bytes).map_err(|source| {
             if source.kind() == std::io::ErrorKind::UnexpectedEof {
-                return self.damaged("it ends too early");
+                return self.damaged_error("it ends too early");
             }
             FileError::Io { path: self.path.into(), source }
         })?;
@@ -207,25 +207,25 @@ impl Frames<'_> {
         Ok(())
     }
 
-    fn number(&mut self) -> Result<u32, FileError> {
+    fn read_u32(&mut self) -> Result<u32, FileError> {
         let mut bytes = [0; 4];
-        self.fill(&mut bytes)?;
+        self.read_exact(&mut bytes)?;
         Ok(u32::from_le_bytes(bytes))
     }
 
     fn next<T: DeserializeOwned>(&mut self) -> Result<T, FileError> {
-        let length = self.number()?;
-        let checksum = self.number()?;
-        if length > FRAME_MAX {
-            return Err(self.damaged("a frame is too long"));
+        let length = self.read_u32()?;
+        let checksum = self.read_u32()?;
+        if length > FRAME_BYTES_MAX {
+            return Err(self.damaged_error("a frame is too long"));
         }
         let mut bytes = vec![0; length as usize];
-        self.fill(&mut bytes)?;
+        self.read_exact(&mut bytes)?;
         if crc32c::crc32c(&bytes) != checksum {
-            return Err(self.damaged("a checksum is wrong"));
+            return Err(self.damaged_error("a checksum is wrong"));
         }
         let value = plain::decode(&bytes);
-        value.map_err(|error: CodecError| self.damaged(&error.to_string()))
+        value.map_err(|error: CodecError| self.damaged_error(&error.to_string()))
     }
 
     fn values<T: DeserializeOwned>(&mut self, count: u32) -> Result<Vec<T>, FileError> {
@@ -233,12 +233,12 @@ impl Frames<'_> {
         while all.len() < count as usize {
             let some: Vec<T> = self.next()?;
             if some.is_empty() {
-                return Err(self.damaged("an empty frame"));
+                return Err(self.damaged_error("an empty frame"));
             }
             all.extend(some);
         }
         if all.len() > count as usize {
-            return Err(self.damaged("a frame of another part"));
+            return Err(self.damaged_error("a frame of another part"));
         }
         Ok(all)
     }

@@ -47,16 +47,16 @@ impl Plane {
     }
 
     /// Returns the position of a point on the map. The error is one centimetre at 100 km.
-    pub(crate) fn place(&self, point: Point) -> [f32; 2] {
+    pub(crate) fn project(&self, point: Point) -> [f32; 2] {
         let metres_per_degree = EARTH_RADIUS_M.to_radians();
         let east = (point.lng() - self.origin.lng()) * self.lng_scale * metres_per_degree;
         let north = (point.lat() - self.origin.lat()) * metres_per_degree;
-        [narrow(east), narrow(north)]
+        [to_f32(east), to_f32(north)]
     }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "metres within a city need no f64")]
-fn narrow(metres: f64) -> f32 {
+fn to_f32(metres: f64) -> f32 {
     metres as f32
 }
 
@@ -74,14 +74,14 @@ pub(crate) fn share_along(p: [f32; 2], a: [f32; 2], b: [f32; 2]) -> f64 {
 }
 
 /// Returns the point at a share of the way from `a` to `b`.
-pub(crate) fn between(a: Point, b: Point, share: f64) -> Point {
+pub(crate) fn interpolate(a: Point, b: Point, share: f64) -> Point {
     let lat = a.lat() + (b.lat() - a.lat()) * share;
     let lng = a.lng() + (b.lng() - a.lng()) * share;
     Point::from_degrees(lat, lng).unwrap_or(a)
 }
 
 /// Returns the south-western and the north-eastern corner of the smallest box around points.
-pub(crate) fn corners<'a>(points: impl IntoIterator<Item = &'a Point>) -> Option<[Point; 2]> {
+pub(crate) fn bounding_box<'a>(points: impl IntoIterator<Item = &'a Point>) -> Option<[Point; 2]> {
     let boxes = points.into_iter().map(|point| (point.to_e7(), point.to_e7()));
     let (least, most) = boxes.reduce(|(least, most), (at, _)| {
         ((least.0.min(at.0), least.1.min(at.1)), (most.0.max(at.0), most.1.max(at.1)))
@@ -131,7 +131,7 @@ mod tests {
     fn a_place_on_the_flat_map_is_as_far_as_the_point() {
         let origin = at(41.15, -8.62);
         let p = at(41.19, -8.55);
-        let [east, north] = Plane::around(origin).place(p);
+        let [east, north] = Plane::around(origin).project(p);
         let flat_m = f64::from(east).hypot(f64::from(north));
         assert!((flat_m / metres(origin, p) - 1.0).abs() < 0.001, "{flat_m}");
     }

@@ -46,7 +46,7 @@ mod table;
 mod tests;
 
 pub use address::Address;
-pub use atlas::gazetteer::{Found, FoundKind, Gazetteer, unmatched};
+pub use atlas::gazetteer::{Found, FoundKind, Gazetteer, unmatched_words};
 pub use atlas::{ClippedFeature, Tile, ZOOM_MAX};
 pub use build::{BuildError, BuildInput, build};
 pub use cli::output::{one_line, print, print_message, printable};

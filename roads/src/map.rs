@@ -72,7 +72,9 @@ impl Map {
         let junctions = table.collect(|row| {
             let number: u32 = row.number(node)?;
             if number != expected {
-                return Err(row.problem(node, format!("{number} where {expected} was expected")));
+                return Err(
+                    row.field_error(node, format!("{number} where {expected} was expected"))
+                );
             }
             expected += 1;
             row.point(place)
@@ -86,12 +88,12 @@ impl Map {
                 let junction: u32 = row.number(column)?;
                 if junction as usize >= junctions.len() {
                     let problem = format!("junction {junction}, but there are {}", junctions.len());
-                    return Err(row.problem(column, problem));
+                    return Err(row.field_error(column, problem));
                 }
                 Ok(junction)
             });
-            let metres = whole(row.amount(amounts[0], LENGTH_MAX_KM)? * 1_000.0);
-            let ms = whole(row.amount(amounts[1], TIME_MAX_S)? * 1_000.0).max(1);
+            let metres = whole(row.bounded_number(amounts[0], LENGTH_MAX_KM)? * 1_000.0);
+            let ms = whole(row.bounded_number(amounts[1], TIME_MAX_S)? * 1_000.0).max(1);
             Ok(Road { from: from?, to: to?, metres, ms })
         })?;
         Ok(Self { junctions, roads })

@@ -75,18 +75,18 @@ impl Matrix {
             head.extend(roads.iter().map(|road| road.to));
             first_out.push(number(head.len()));
         }
-        let linked = component::largest(&first_out, &head);
+        let linked = component::largest_component(&first_out, &head);
         Ok(Self { junctions, exact, out, linked, ms })
     }
 
     /// Returns the time from one junction to another, in milliseconds; [`UNREACHABLE`] if there is no
     /// way.
     pub fn ms(&self, from: u32, to: u32) -> u32 {
-        self.to(to)[from as usize]
+        self.times_to(to)[from as usize]
     }
 
     /// Returns the times from every junction to one, in the order of the junctions.
-    pub fn to(&self, goal: u32) -> &[u32] {
+    pub fn times_to(&self, goal: u32) -> &[u32] {
         let row = goal as usize;
         let n = self.junctions.len();
         &self.ms[row * n..(row + 1) * n]
@@ -94,7 +94,7 @@ impl Matrix {
 
     /// Returns the first road of the fastest way. `None` if `at` is `goal`, or if there is no way.
     pub fn next(&self, at: u32, goal: u32) -> Option<Road> {
-        let to_goal = self.to(goal);
+        let to_goal = self.times_to(goal);
         let left_ms = |road: &&Road| to_goal[road.to as usize].saturating_add(road.ms);
         let best = self.out[at as usize].iter().min_by_key(left_ms)?;
         (at != goal && left_ms(&best) < UNREACHABLE).then_some(*best)

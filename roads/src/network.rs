@@ -1,8 +1,8 @@
 //! A city's streets as they are stored: lines, edges, states and turns, and the order in which the
-//! hierarchy contracts the states. After the build, only [`Network::scale`] changes it.
+//! hierarchy contracts the states. After the build, only [`Network::scale_times`] changes it.
 
 use crate::feature::Feature;
-use crate::geometry::{between, metres, number, whole};
+use crate::geometry::{interpolate, metres, number, whole};
 use proto::Point;
 use serde::{Deserialize, Serialize};
 
@@ -79,11 +79,11 @@ impl Network {
         number(self.length_cm.len())
     }
 
-    pub(crate) fn edges(&self) -> u32 {
+    pub(crate) fn edge_count(&self) -> u32 {
         number(self.edge_ms.len())
     }
 
-    pub(crate) fn states(&self) -> u32 {
+    pub(crate) fn state_count(&self) -> u32 {
         number(self.edge_of.len())
     }
 
@@ -118,9 +118,9 @@ impl Network {
     }
 
     /// Returns the cost of each turn, including the edge before it, if edges take `edge_ms`.
-    pub(crate) fn weights(&self, edge_ms: &[u32]) -> Vec<u32> {
+    pub(crate) fn turn_weights(&self, edge_ms: &[u32]) -> Vec<u32> {
         let mut weights = Vec::with_capacity(self.head.len());
-        for state in 0..self.states() {
+        for state in 0..self.state_count() {
             let ms = edge_ms[self.edge_of[state as usize] as usize];
             let turns = &self.turn_ms[self.turns_from(state)];
             weights.extend(turns.iter().map(|turn_ms| ms.saturating_add(*turn_ms)));
@@ -131,7 +131,7 @@ impl Network {
     /// Returns the states of each edge except the first one, where drives begin. They are pairs
     /// (edge, state), sorted by edge.
     pub(crate) fn extra_states(&self) -> Vec<(EdgeId, u32)> {
-        let further = self.edges()..self.states();
+        let further = self.edge_count()..self.state_count();
         let mut states: Vec<_> =
             further.map(|state| (self.edge_of[state as usize], state)).collect();
         states.sort_unstable();
@@ -139,7 +139,7 @@ impl Network {
     }
 
     /// Returns the line of an edge between two positions on it, each in 65,536ths of its length.
-    pub(crate) fn part(&self, edge: EdgeId, from: u32, to: u32) -> Vec<Point> {
+    pub(crate) fn edge_polyline(&self, edge: EdgeId, from: u32, to: u32) -> Vec<Point> {
         let (street, back) = self.street_of(edge);
         let mut line = self.line_of(street).to_vec();
         if back {
@@ -153,7 +153,7 @@ impl Network {
         let mut part = Vec::new();
         let mut here_m = 0.0;
         for (pair, length) in line.windows(2).zip(lengths) {
-            let place = |wanted: f64| between(pair[0], pair[1], (wanted - here_m) / length);
+            let place = |wanted: f64| interpolate(pair[0], pair[1], (wanted - here_m) / length);
             let end_m = here_m + length;
             if part.is_empty() && from_m <= end_m && length > 0.0 {
                 part.push(place(from_m));
@@ -174,7 +174,7 @@ impl Network {
     }
 
     /// Multiplies all driving times by `share`. An edge takes at least 1 ms.
-    pub(crate) fn scale(&mut self, share: f64) {
+    pub(crate) fn scale_times(&mut self, share: f64) {
         let times = self.edge_ms.iter_mut().map(|ms| (ms, 1));
         for (ms, least) in times.chain(self.turn_ms.iter_mut().map(|ms| (ms, 0))) {
             let gates_ms = *ms / GATE_PENALTY_MS * GATE_PENALTY_MS;
@@ -215,7 +215,7 @@ impl Network {
             (edges, "edges and streets"),
             (all_begin && below(&self.edge_of, self.edge_ms.len()), "states and edges"),
             (turns, "turns and states"),
-            (order.into_iter().eq(0..self.states()), "order and states"),
+            (order.into_iter().eq(0..self.state_count()), "order and states"),
             (self.features.iter().all(|it| !it.line.is_empty()), "features and their lines"),
         ] {
             if !fits {

@@ -27,10 +27,10 @@ impl<'a> Places<'a> {
     /// Returns a random place.
     pub fn draw(&mut self) -> Point {
         let network = self.roads.network();
-        let mut edges = (0..NEAR_TRIES).map(|_| self.rng.random_range(0..network.edges()));
+        let mut edges = (0..NEAR_TRIES).map(|_| self.rng.random_range(0..network.edge_count()));
         let edge = edges.find(|edge| network.may_stop(network.street_of(*edge).0)).unwrap_or(0);
         let at = self.rng.random_range(0..=EDGE_UNITS);
-        network.part(edge, at, at)[0]
+        network.edge_polyline(edge, at, at)[0]
     }
 
     /// Returns a random place within `within_m` metres of `center`. `None` if hardly any streets

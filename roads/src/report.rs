@@ -81,7 +81,7 @@ pub struct Report {
 }
 
 /// A table of two columns: names to the left, figures to the right.
-pub(crate) fn figures(rows: &[(String, String)]) -> Table {
+pub(crate) fn two_column_table(rows: &[(String, String)]) -> Table {
     let mut table = Table::new();
     table.load_preset(presets::UTF8_BORDERS_ONLY);
     for (name, figure) in rows {
@@ -136,6 +136,6 @@ impl Report {
         if let Some(peak_kb) = self.peak_kb {
             row("peak memory (VmHWM), MB", peak_kb.div_ceil(1_000));
         }
-        figures(&rows)
+        two_column_table(&rows)
     }
 }

@@ -5,15 +5,15 @@ use crate::address::{Address, address};
 use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer};
 use crate::atlas::{Atlas, Tile, ZOOM_MAX};
 use crate::build::{BuildError, network_of};
-use crate::feature::{Feature, Form, Kind};
+use crate::feature::{Feature, Geometry, Kind};
 use crate::file::{self, FileError};
-use crate::geometry::{corners, metres};
+use crate::geometry::{bounding_box, metres};
 use crate::map::Map;
 use crate::network::{EDGE_UNITS, EdgeId, Network};
 use crate::routing::hierarchy::{Direction, Hierarchy, Times};
 use crate::routing::index::{Index, Snap, SnapError};
 use crate::routing::oracle::{self, IncomingTurns};
-use crate::routing::query::{End, Streets};
+use crate::routing::query::{Endpoint, Streets};
 use crate::routing::route::{Leg, Route};
 use proto::Point;
 use proto::record::admin::map::MapBox;
@@ -59,7 +59,7 @@ pub struct Roads {
 
 /// Data for Dijkstra's algorithm.
 #[derive(Debug)]
-pub(crate) struct Oracle {
+pub(crate) struct DijkstraData {
     backward: IncomingTurns,
     weights: Vec<u32>,
 }
@@ -79,17 +79,17 @@ impl Roads {
     /// a simulated city whose clock runs faster than theirs. Returns its size in bytes.
     pub fn save_faster(&self, path: &Path, times: f64) -> Result<u64, FileError> {
         let mut network = self.network.clone();
-        network.scale(1.0 / times);
+        network.scale_times(1.0 / times);
         file::save(&network, path)
     }
 
     pub(crate) fn new(mut network: Network, settings: &Settings) -> Self {
-        network.scale(f64::from(settings.time_pct) / 100.0);
+        network.scale_times(f64::from(settings.time_pct) / 100.0);
         let hierarchy = Hierarchy::of(&network);
-        let times = hierarchy.customize(&network.weights(&network.edge_ms));
-        let [south_west, north_east] = corners(&network.line).unwrap_or([network.line[0]; 2]);
+        let times = hierarchy.customize(&network.turn_weights(&network.edge_ms));
+        let [south_west, north_east] = bounding_box(&network.line).unwrap_or([network.line[0]; 2]);
         Self {
-            index: Index::of(&network, settings.off_road_max_m),
+            index: Index::new(&network, settings.off_road_max_m),
             extra_states: network.extra_states(),
             times,
             bounds: MapBox { south_west, north_east },
@@ -118,17 +118,20 @@ impl Roads {
     pub fn missing_map_data(&self) -> Vec<&'static str> {
         let has = |test: fn(&Feature) -> bool| self.network.features.iter().any(test);
         let parts = [
-            ("street names", has(|it| it.kind.form() == Form::Street && !it.name.is_empty())),
+            ("street names", has(|it| it.kind.form() == Geometry::Street && !it.name.is_empty())),
             ("water", has(|it| matches!(it.kind, Kind::Water | Kind::Coast))),
             ("parks", has(|it| it.kind == Kind::Park)),
             ("house numbers", has(|it| it.kind == Kind::Address)),
-            ("named places", has(|it| it.kind.form() == Form::Point && it.kind != Kind::Address)),
+            (
+                "named places",
+                has(|it| it.kind.form() == Geometry::Point && it.kind != Kind::Address),
+            ),
         ];
         parts.into_iter().filter(|(_, has)| !has).map(|(part, _)| part).collect()
     }
 
     fn atlas(&self) -> &Atlas {
-        self.atlas.get_or_init(|| Atlas::of(&self.network.features))
+        self.atlas.get_or_init(|| Atlas::from_features(&self.network.features))
     }
 
     /// Returns a tile of the map; `None` if `zoom` is above [`ZOOM_MAX`], or `x` or `y` is not below
@@ -183,12 +186,12 @@ impl Roads {
 
     /// Returns the driving times from one place to many, in the order of `to`.
     pub fn one_to_many(&self, from: &Snap, to: &[Snap]) -> Vec<u64> {
-        self.fast(Direction::Out, from, to)
+        self.times_by_hierarchy(Direction::Out, from, to)
     }
 
     /// Returns the driving times from many places to one, in the order of `from`.
     pub fn many_to_one(&self, from: &[Snap], to: &Snap) -> Vec<u64> {
-        self.fast(Direction::Into, to, from)
+        self.times_by_hierarchy(Direction::Into, to, from)
     }
 
     fn streets(&self) -> Streets<'_> {
@@ -199,7 +202,7 @@ impl Roads {
         }
     }
 
-    fn fast(&self, direction: Direction, one: &Snap, many: &[Snap]) -> Vec<u64> {
+    fn times_by_hierarchy(&self, direction: Direction, one: &Snap, many: &[Snap]) -> Vec<u64> {
         self.streets().times(direction, one, many, &|sources, targets| {
             self.hierarchy.times(&self.times, direction, sources, targets)
         })
@@ -208,20 +211,20 @@ impl Roads {
     /// Computes driving times with Dijkstra's algorithm, as a slow reference to check fast queries.
     pub(crate) fn times_by_dijkstra(
         &self,
-        oracle: &Oracle,
+        oracle: &DijkstraData,
         direction: Direction,
         one: &Snap,
         many: &[Snap],
     ) -> Vec<u64> {
-        let Oracle { backward, weights } = oracle;
+        let DijkstraData { backward, weights } = oracle;
         self.streets().times(direction, one, many, &|sources, targets| {
             oracle::times(&self.network, backward, weights, direction, sources, targets)
         })
     }
 
-    pub(crate) fn oracle(&self) -> Oracle {
-        let weights = self.network.weights(&self.network.edge_ms);
-        Oracle { backward: IncomingTurns::of(&self.network), weights }
+    pub(crate) fn dijkstra_data(&self) -> DijkstraData {
+        let weights = self.network.turn_weights(&self.network.edge_ms);
+        DijkstraData { backward: IncomingTurns::new(&self.network), weights }
     }
 
     /// Returns the fastest drive, street by street. It begins and ends on the road. If a place is
@@ -242,17 +245,17 @@ impl Roads {
         };
         let starts = streets.departures(from);
         let goals = streets.arrivals(to);
-        let sources: Vec<_> = starts.iter().map(End::head_start).collect();
+        let sources: Vec<_> = starts.iter().map(Endpoint::head_start).collect();
         let targets: Vec<_> = goals.iter().map(|end| end.state).collect();
         let there = request(Direction::Out, &sources, &targets);
-        let total = |(end, ms): &(&End, u32)| end.total_ms(*ms);
+        let total = |(end, ms): &(&Endpoint, u32)| end.total_ms(*ms);
         let goal = goals.iter().zip(there).min_by_key(total);
-        let direct = streets.direct(from, to);
+        let direct = streets.same_edge_drive(from, to);
         let through = goal.filter(|goal| direct.is_none_or(|(.., ms)| total(goal) < u64::from(ms)));
         let Some((goal, _)) = through else {
             let (on, at) = direct.map_or((from.on[0], from.on[0].at), |(a, b, _)| (a, b.at));
             let leg = Leg { edge: on.edge, from: on.at, to: at, turn_ms: 0 };
-            return Route::of(&self.network, &[leg]);
+            return Route::from_legs(&self.network, &[leg]);
         };
         // Finds the start that belongs to the chosen end, with a query backwards from that end.
         let firsts: Vec<_> = starts.iter().map(|end| end.state).collect();
@@ -262,7 +265,7 @@ impl Roads {
             Some((start, self.hierarchy.path(&self.times, start.state, goal.state)?))
         });
         let Some((start, states)) = path else {
-            return Route::standing(from.on[0], &self.network);
+            return Route::stationary(from.on[0], &self.network);
         };
         let mut legs =
             vec![Leg { edge: start.on.edge, from: start.on.at, to: EDGE_UNITS, turn_ms: 0 }];
@@ -280,6 +283,6 @@ impl Roads {
         if let Some(last) = legs.last_mut() {
             last.to = goal.on.at;
         }
-        Route::of(&self.network, &legs)
+        Route::from_legs(&self.network, &legs)
     }
 }

@@ -44,7 +44,7 @@ impl Table {
         Ok(Self { path: path.into(), header, separator, rows })
     }
 
-    pub(crate) fn has(&self, column: &str) -> bool {
+    pub(crate) fn has_column(&self, column: &str) -> bool {
         self.header.iter().any(|name| name == column)
     }
 
@@ -77,7 +77,7 @@ impl Table {
             if record.len() != header.len() {
                 let column = record.len().min(header.len().saturating_sub(1));
                 let problem = format!("the row has {} of {} fields", record.len(), header.len());
-                return Err(row.problem(column, problem));
+                return Err(row.field_error(column, problem));
             }
             made.push(make(&row)?);
         }
@@ -94,7 +94,7 @@ impl Row<'_> {
     }
 
     /// Returns an error for a field, with its position.
-    pub(crate) fn problem(&self, column: usize, problem: impl Into<String>) -> SourceError {
+    pub(crate) fn field_error(&self, column: usize, problem: impl Into<String>) -> SourceError {
         SourceError::Field {
             path: self.path.into(),
             line: self.line,
@@ -112,17 +112,17 @@ impl Row<'_> {
     }
 
     pub(crate) fn number<T: FromStr>(&self, column: usize) -> Result<T, SourceError> {
-        let wrong = || self.problem(column, format!("'{}' is not a number", self.text(column)));
+        let wrong = || self.field_error(column, format!("'{}' is not a number", self.text(column)));
         self.parse(column).ok_or_else(wrong)
     }
 
     /// Returns a number that must be from 0 to `most`.
-    pub(crate) fn amount(&self, column: usize, most: f64) -> Result<f64, SourceError> {
+    pub(crate) fn bounded_number(&self, column: usize, most: f64) -> Result<f64, SourceError> {
         let amount: f64 = self.number(column)?;
         if (0.0..=most).contains(&amount) {
             Ok(amount)
         } else {
-            Err(self.problem(column, format!("{amount} must be 0 to {most}")))
+            Err(self.field_error(column, format!("{amount} must be 0 to {most}")))
         }
     }
 
@@ -130,7 +130,7 @@ impl Row<'_> {
         let degrees_lat = self.number(lat)?;
         let degrees_lng = self.number(lng)?;
         Point::from_degrees(degrees_lat, degrees_lng)
-            .map_err(|error| self.problem(lat, error.to_string()))
+            .map_err(|error| self.field_error(lat, error.to_string()))
     }
 
     /// Returns the seconds since some fixed moment. The field is a number or a calendar time.
@@ -142,7 +142,7 @@ impl Row<'_> {
         }
         let text = self.text(column);
         calendar_s(text).ok_or_else(|| {
-            self.problem(column, format!("'{text}' is not a time like 2013-11-18 16:00:00"))
+            self.field_error(column, format!("'{text}' is not a time like 2013-11-18 16:00:00"))
         })
     }
 }

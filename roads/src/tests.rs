@@ -273,7 +273,7 @@ fn a_place_off_the_roads_is_refused_and_says_how_far_it_is() {
 #[test]
 fn every_kind_of_query_says_what_dijkstra_says() {
     let (roads, _) = town();
-    let oracle = roads.oracle();
+    let oracle = roads.dijkstra_data();
     let steps = |n: i32| (0..n).map(|step| f64::from(step) * 0.31);
     let places: Vec<Point> =
         steps(20).flat_map(|x| steps(10).map(move |y| xy(x - 0.4, y))).collect();
@@ -411,7 +411,7 @@ fn porto_is_built_and_equals_dijkstra_where_its_data_are() {
     assert_eq!(report.read.restrictions.read, 357);
     assert!(report.read.restrictions.effective > 300, "{:?}", report.read.restrictions);
     let roads = Roads::open(&path, &Settings::default()).unwrap();
-    let oracle = roads.oracle();
+    let oracle = roads.dijkstra_data();
     let mut drawn = Places::new(&roads, 1);
     let mut places = |n| -> Vec<_> { (0..n).map(|_| roads.snap(drawn.draw()).unwrap()).collect() };
     // 40 times 50 random drives, compared to the millisecond in both directions.

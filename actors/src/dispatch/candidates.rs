@@ -10,8 +10,8 @@ use crate::queue;
 use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supply::replicas::ReadPreference;
-use crate::supply::search::{NearbyQuery, NearbyResult, Searcher};
-use domain::geo::{blur_position, distance_m};
+use crate::supply::search::{NearbyQuery, NearbyResult, SearchPurpose, Searcher};
+use domain::geo::{BLUR_MAX_M, blur_position, distance_m};
 use domain::load_shedding::Work;
 use domain::matching::advice::CallLimiter;
 use domain::matching::dispatch;
@@ -97,7 +97,8 @@ impl Matcher {
             join(self.search_cells(policy, wanted, Some(demand)), turn).await;
         let queued = queue::apply_queue_order(policy, scope, turn, is_late, &mut nearby);
         let estimates_us = self.env.stage_begins();
-        let findings = Findings { requested, ..self.estimate(policy, wanted, nearby, queued) };
+        let findings =
+            Findings { requested, ..self.add_driving_times(policy, wanted, nearby, queued) };
         self.env.stage_ended(booking, DispatchPart::Estimate { age_ms }, estimates_us, "OK");
         let outcome = if findings.partial { "PARTIAL" } else { "OK" };
         self.env.stage_ended(booking, DispatchPart::Search { age_ms }, began_us, outcome);
@@ -107,8 +108,8 @@ impl Matcher {
     /// Returns when the driver whom a new booking would ask first could be at its pickup, in seconds. `None` if the
     /// booking would find none.
     ///
-    /// Any rider may ask for this, and exact times from several places would reveal where a car is. So positions are
-    /// [`blur_position`], and the time of a shared car is in whole minutes.
+    /// Any rider may ask for this, and exact times from several places would reveal where a car is. So cars are selected
+    /// and timed by [`blur_position`], and the time of a shared car is in whole minutes.
     pub async fn pickup_s(
         &self,
         policy: &Policy,
@@ -119,7 +120,7 @@ impl Matcher {
         let wait_max_ms = cost::within_ms(policy, 0).min(policy.pickup_cap_ms.into());
         let mut shared = self
             .searcher
-            .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, ReadPreference::Local)
+            .cars_to_share(policy, need, (pickup, dropoff), wait_max_ms, SearchPurpose::Quote)
             .await;
         for car in &mut shared {
             car.eta_ms = car.eta_ms.next_multiple_of(60_000).min(wait_max_ms);
@@ -138,7 +139,7 @@ impl Matcher {
             let turn = queue::likely_turn(policy, scope, pickup, &nearby.candidates);
             let queued = queue::apply_queue_order(policy, scope, turn, false, &mut nearby);
             nearby.candidates.iter_mut().for_each(|car| car.point = blur_position(car.point));
-            let mut findings = self.estimate(policy, wanted, nearby, queued);
+            let mut findings = self.add_driving_times(policy, wanted, nearby, queued);
             // The time that a ride still takes reveals no place, so only the way from its end is blurred.
             for car in findings.candidates.iter_mut().filter(|car| car.free_in_ms > 0) {
                 let end = blur_position(car.candidate.point);
@@ -156,7 +157,7 @@ impl Matcher {
     /// pickup. If the booking gets a request to yield, the free drivers may be as far away as any
     /// search goes. The trip is then read first, because an actor that only got the request has not
     /// received whether the driver has arrived.
-    pub(super) async fn alternatives(
+    pub(super) async fn find_alternative_drivers(
         &self,
         (driver, trip): (DriverId, TripId),
         booking: &Booking,
@@ -210,12 +211,17 @@ impl Matcher {
         let (me, placement) = (self.env.node, self.searcher.topology.placement());
         // The drivers who wait in a queue nearby are removed from the result.
         let max = queue::search_limit(policy, scope, (pickup, radius_m), max);
+        // Only an owner can take a demand. A search without one is for a quote.
+        let (prefer, seek, margin_m) = match post {
+            Some(_) => (ReadPreference::Owner, StatusFilter::Free, 0),
+            None => (ReadPreference::Local, StatusFilter::FreeBlurred, BLUR_MAX_M),
+        };
         let request = Search {
             node: me,
             center: pickup,
             radius_m,
             need: Some(need),
-            seek: StatusFilter::Free,
+            seek,
             max,
             fresh_ms: policy.fresh_ms,
             ending_m: cost::ending_m(policy, None, Crowd::default()),
@@ -224,9 +230,8 @@ impl Matcher {
             copies: false,
             scope,
         };
-        // Only an owner can take a demand.
-        let prefer = if post.is_some() { ReadPreference::Owner } else { ReadPreference::Local };
-        let mut owners = placement.sources_within(pickup, radius_m.min(WIDEST_RADIUS_M), prefer);
+        let mut owners =
+            placement.sources_within(pickup, radius_m.min(WIDEST_RADIUS_M) + margin_m, prefer);
         if radius_m > WIDEST_RADIUS_M {
             for member in placement.view.members().iter().filter(|member| member.weight > 0) {
                 owners.entry(member.id).or_default();
@@ -243,11 +248,15 @@ impl Matcher {
                 .map(candidate_count),
         });
         let requested = requested.collect();
-        (self.searcher.merged(responses.into_iter().map(|(.., response)| response), max), requested)
+        (
+            self.searcher
+                .merge_responses(responses.into_iter().map(|(.., response)| response), max),
+            requested,
+        )
     }
 
     /// Adds driving times to the result of a search. `queued` is true if a queue has named its drivers.
-    fn estimate(
+    fn add_driving_times(
         &self,
         policy: &Policy,
         wanted: CarQuery,

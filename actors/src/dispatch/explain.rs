@@ -2,7 +2,7 @@
 //! each attempt. The full explanation comes from the running actor, or from what was stored when
 //! the search ended.
 
-use super::{DispatchActor, Dispatcher, Message, Running};
+use super::{ActiveSearch, DispatchActor, Dispatcher, Message};
 use domain::matching::dispatch::Step;
 use proto::record::matching::explain::Explanation;
 use proto::record::{Attempt, AttemptStatus};
@@ -16,7 +16,7 @@ const EXPLAIN_TIMEOUT: Duration = Duration::from_millis(300);
 
 impl DispatchActor {
     /// Returns the attempts so far, as the booking's record stores them.
-    pub(super) fn attempts(&self, running: &Running) -> Vec<Attempt> {
+    pub(super) fn attempts(&self, running: &ActiveSearch) -> Vec<Attempt> {
         let mono = self.env.clock.mono();
         let wall = self.env.clock.wall();
         let at = |then: MonoMs| WallMs(wall.0.saturating_sub(mono.since(then)));
@@ -34,14 +34,14 @@ impl DispatchActor {
         running.dispatch.steps().iter().map(row).collect()
     }
 
-    pub(super) fn explanation(&self, running: &Running, under_way: bool) -> Explanation {
+    pub(super) fn explanation(&self, running: &ActiveSearch, under_way: bool) -> Explanation {
         let (searches, forgotten) = running.dispatch.searches();
         let node = self.env.node;
         let term = running.term;
         Explanation { node, term, searches, forgotten, under_way }
     }
 
-    pub(super) fn save_explanation(&self, running: &Running) {
+    pub(super) fn save_explanation(&self, running: &ActiveSearch) {
         self.explanations.save(self.id, self.explanation(running, false));
     }
 }

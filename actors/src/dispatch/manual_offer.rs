@@ -8,7 +8,7 @@ use super::{Dispatcher, Message};
 use crate::env::Env;
 use domain::geo::distance_m;
 use domain::matching::dispatch::RankedCandidate;
-use domain::positions::unmet;
+use domain::positions::unmet_requirement;
 use domain::rides::booking::{check_searching, pending};
 use domain::rides::driver::can_accept;
 use proto::code::{Code, Refusal};
@@ -114,7 +114,7 @@ impl Dispatcher {
         // A trip occupies the seats only for a while.
         let (seats_free, boxes_free) = (record.vehicle.seats, record.vehicle.boxes);
         let able = DriverAvailability { seats_free, boxes_free, ..record.availability() };
-        if let Some(filter) = unmet(&able, &booking.need) {
+        if let Some(filter) = unmet_requirement(&able, &booking.need) {
             let detail = format!("the driver does not fit the booking: {}", filter.as_str());
             return Err(Refusal::new(Code::DriverUnsuitable, detail));
         }

@@ -15,17 +15,17 @@ mod yield_request;
 use crate::deps::{CityPredicate, Explanations};
 use crate::env::Env;
 use crate::infra::Infra;
-use crate::load_shedding::LoadShedder;
 use crate::peers::Peers;
 use crate::retry::{BACKOFF_MAX_MS, Backoff, RETRY_DELAY};
 use crate::stages::DispatchPart;
 use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
-use crate::supply::replicas::ReadPreference;
+use crate::supply::search::SearchPurpose;
 use candidates::{BookingSearch, Matcher};
 use domain::matching::dispatch::{
     AskedDrivers, Dispatch, Effect, Event, Origin, Prospect, RankedCandidate, Start,
 };
+use domain::matching::reassign::Event as ReassignEvent;
 use domain::rides::booking;
 use domain::rides::booking::schedule;
 use domain::seeded_bugs::SeededBug;
@@ -38,9 +38,8 @@ use proto::record::matching::explain::Explanation;
 use proto::record::positions::cell::{Candidate, Demand};
 use proto::record::{Attempt, Booking, BookingState, Key, Offer};
 use proto::rpc::{CreateBooking, HoldResponse, OfferNews, Withdraw};
-use proto::{BookingId, Code, DriverId, GroupId, MonoMs, OfferId, TripId};
+use proto::{BookingId, Code, GroupId, MonoMs, OfferId, TripId};
 use reassign::ReassignActor;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -62,8 +61,6 @@ pub(crate) enum Message {
     Recover,
     /// An event for the dispatch core.
     Event(Event),
-    /// The driver's actor reports that an offer ended.
-    OfferEnded(OfferId, OfferNews),
     /// An operator has offered the booking to a driver of their choice. The offer is recorded.
     ManualOffer(Box<Offer>, HoldReply),
     /// A driver has become free.
@@ -90,18 +87,17 @@ impl From<Event> for Message {
 pub(crate) struct DispatchActor {
     id: BookingId,
     /// `None` before the dispatch begins and after it ends.
-    running: Option<Running>,
+    running: Option<ActiveSearch>,
     offers: Offers,
     env: Arc<Env>,
     store: Arc<Store>,
     peers: Arc<Peers>,
     matcher: Arc<Matcher>,
-    shedder: Arc<LoadShedder>,
     explanations: Arc<dyn Explanations>,
     reassigns: Arc<Mailboxes<ReassignActor>>,
 }
 
-struct Running {
+struct ActiveSearch {
     /// The booking when the dispatch began. The fields that are read never change.
     booking: Booking,
     dispatch: Dispatch,
@@ -130,7 +126,6 @@ impl Actor for DispatchActor {
             Message::Recover if self.running.is_none() => self.recover(ctx).await,
             Message::Begin(_) | Message::Recover => {}
             Message::Event(event) => self.step(ctx, event).await,
-            Message::OfferEnded(offer, news) => self.step(ctx, Event::News(offer, news)).await,
             Message::ManualOffer(offer, reply) => {
                 if let Some(running) = &mut self.running {
                     running.manual = Some((offer.id, reply));
@@ -144,7 +139,7 @@ impl Actor for DispatchActor {
                 {
                     running.found = true;
                     self.env.counters.assignments.add(1);
-                    self.shedder.overload().assigned();
+                    self.matcher.shedder.overload().assigned();
                     let Env { stages, clock, .. } = &*self.env;
                     stages.assigned(clock.wall().since(running.booking.opened_at));
                 }
@@ -253,7 +248,7 @@ impl DispatchActor {
         let leadership = partitions.ledger().leadership();
         let term =
             leadership.borrow().get(&partitions.group(self.id.slot())).map_or(0, |term| term.0);
-        self.running = Some(Running {
+        self.running = Some(ActiveSearch {
             booking,
             dispatch,
             term,
@@ -263,11 +258,11 @@ impl DispatchActor {
             settled: false,
             found: false,
         });
-        self.perform(ctx, effects).await;
+        self.perform_effects(ctx, effects).await;
     }
 
     async fn car_became_free(&mut self, ctx: &Context<Self>, car: Candidate) {
-        let Some(Running { booking, .. }) = &self.running else { return };
+        let Some(ActiveSearch { booking, .. }) = &self.running else { return };
         let Env { eta, policy, clock, .. } = &*self.env;
         if policy.load().queue_zones.at(self.env.scope_of(booking.id.slot()), car.point).is_some() {
             return; // Drivers in a queue zone are offered in queue order.
@@ -282,17 +277,22 @@ impl DispatchActor {
         let Some(running) = &mut self.running else { return };
         let mut effects = Vec::new();
         running.dispatch.step(self.env.clock.mono(), event, &mut effects);
-        self.perform(ctx, effects).await;
+        self.perform_effects(ctx, effects).await;
     }
 
     /// Performs effects in order. Requests to other actors run in tasks.
-    async fn perform(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
+    async fn perform_effects(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = &self.running else { return };
             match effect {
                 Effect::Search { radius_m } => self.search(ctx, running, radius_m),
                 Effect::Claim { candidate, priority_ms, contended } => {
-                    self.claim(ctx, candidate, priority_ms, contended);
+                    if let Some(taken) = self.offers.taken_since(&candidate) {
+                        ctx.send(taken);
+                    } else {
+                        let claim = (self.id, candidate);
+                        self.offers.spawn_claim(ctx, claim, priority_ms, contended, Event::Claimed);
+                    }
                 }
                 Effect::Start { candidate, attempt } => {
                     self.record_offer(ctx, running, candidate, attempt);
@@ -302,22 +302,23 @@ impl DispatchActor {
                         .running
                         .as_mut()
                         .and_then(|it| it.manual.take_if(|(id, _)| *id == offer.id));
-                    self.send_offer(ctx, *offer, manual.map(|(_, reply)| reply));
+                    self.offers.spawn_send(ctx, *offer, |offer, response| {
+                        let _caller_gone = manual.map(|(_, reply)| reply.send(response));
+                        Event::Held(offer, response)
+                    });
                 }
                 Effect::EndOffer(offer, cause) => {
-                    debug!(%offer, ?cause, "ending offer");
-                    let command = Command::OfferEnd { booking: self.id, offer, fate: cause };
-                    let ended = self.store.propose::<Booking>(None, command).await;
-                    if let Err(refusal) = ended {
-                        debug!(%offer, error = %refusal, "failed to end an offer");
-                    }
+                    self.offers.record_end(self.id, offer, cause).await;
                 }
-                // If the release is lost, the offer timer of the driver's actor frees the driver.
                 Effect::Release(driver, offer) => {
                     ctx.spawn(self.offers.clone().try_release(driver, offer))
                 }
                 Effect::RequestYield { within_ms, but_not } => {
-                    self.request_yield(ctx, running, within_ms, but_not);
+                    let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
+                    ctx.pipe_to_self(async move {
+                        let result = matcher.request_yield(&booking, within_ms, &but_not).await;
+                        Event::YieldRequested(result)
+                    });
                 }
                 Effect::Advise { chosen } => {
                     self.matcher.advise_idle_driver(ctx, &running.booking, chosen)
@@ -329,7 +330,7 @@ impl DispatchActor {
                     let began_us = running.booking.opened_at.0.saturating_mul(1_000);
                     self.env.stage_ended(self.id, DispatchPart::Dispatch, began_us, outcome);
                     debug!(outcome, "dispatch finished");
-                    self.withdraw(running);
+                    self.withdraw_demand(running);
                     self.save_explanation(running);
                     self.running = None;
                     ctx.stop_when_drained();
@@ -348,13 +349,13 @@ impl DispatchActor {
         }
     }
 
-    fn search(&self, ctx: &Context<Self>, running: &Running, radius_m: u32) {
+    fn search(&self, ctx: &Context<Self>, running: &ActiveSearch, radius_m: u32) {
         let pickup = running.booking.pickup.point;
-        let need = self.offers.need(&running.booking);
+        let need = self.offers.requirements_of(&running.booking);
         let now = self.env.clock.mono();
         let age_ms = running.dispatch.age_ms(now);
         let priority_ms = running.dispatch.priority_ms(now, 0);
-        if !self.shedder.may_search(age_ms) {
+        if !self.matcher.shedder.may_search(age_ms) {
             ctx.send(Event::Deferred);
             return;
         }
@@ -385,7 +386,7 @@ impl DispatchActor {
                 need,
                 (pickup, dropoff),
                 wait_max_ms,
-                ReadPreference::Owner,
+                SearchPurpose::Booking,
             );
             let (mut found, shared) = join(alone, sharing).await;
             // A car with other jobs cannot wait for the time of a pickup, and has no place in a queue.
@@ -396,84 +397,32 @@ impl DispatchActor {
         });
     }
 
-    fn request_yield(
-        &self,
-        ctx: &Context<Self>,
-        running: &Running,
-        within_ms: u64,
-        excluded: BTreeSet<DriverId>,
-    ) {
-        let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
-        ctx.pipe_to_self(async move {
-            Event::YieldRequested(matcher.request_yield(&booking, within_ms, &excluded).await)
-        });
-    }
-
-    fn claim(
-        &self,
-        ctx: &Context<Self>,
-        candidate: RankedCandidate,
-        priority_ms: i64,
-        contended: bool,
-    ) {
-        if let Some(taken) = self.offers.taken_since(&candidate) {
-            ctx.send(taken);
-            return;
-        }
-        let (offers, booking) = (self.offers.clone(), self.id);
-        ctx.pipe_to_self(async move {
-            let response = offers.claim(booking, candidate, priority_ms, contended).await;
-            Event::Claimed(candidate.driver, response)
-        });
-    }
-
     /// Records the offer before the driver is held. If the booking rejects the offer, the driver is
     /// not asked.
     fn record_offer(
         &self,
         ctx: &Context<Self>,
-        running: &Running,
+        running: &ActiveSearch,
         candidate: RankedCandidate,
         attempt: u16,
     ) {
         let offer = self.offers.create(&running.booking, candidate, attempt);
         let command =
             Command::OfferStart { offer: offer.clone(), attempts: self.attempts(running) };
-        let (offers, actor) = (self.offers.clone(), ctx.clone());
-        ctx.pipe_to_self(async move {
-            let Offer { booking: id, driver, .. } = offer;
-            let started = offers.record(&offer, None, command, || actor.is_running()).await;
-            if let Err(refusal) = &started {
-                debug!(error = %refusal, "failed to start an offer");
-            }
-            let ended = |refusal: &Refusal| {
-                matches!(refusal.code, Code::BookingEnded | Code::BookingAssigned)
-            };
-            if started.as_ref().is_err_and(ended) {
+        let (id, driver) = (self.id, candidate.driver);
+        self.offers.spawn_record(ctx, offer, command, move |offers, ctx, recorded| {
+            if matches!(recorded, Err(Code::BookingEnded | Code::BookingAssigned)) {
                 // The actor normally receives a message when its booking is settled. This covers a
                 // lost message: for a settled booking, `Expire` only reads how it was settled.
-                actor.send(Message::Expire);
+                ctx.send(Message::Expire);
             }
-            let offer = match started {
-                Ok(_) => Some(offer),
+            let offer = match recorded {
                 // The record has an earlier offer to this driver. It was committed after this node
                 // had given up on it, so nobody has sent it.
-                Err(refusal) if refusal.code == Code::OfferExpired => offers.pending_to(id, driver),
-                Err(_) => None,
+                Err(Code::OfferExpired) => offers.pending_offer_to(id, driver),
+                recorded => recorded.ok(),
             };
-            Event::Started(driver, offer)
-        });
-    }
-
-    /// Sends an offer to its driver.
-    fn send_offer(&self, ctx: &Context<Self>, offer: Offer, reply: Option<HoldReply>) {
-        let (offers, actor) = (self.offers.clone(), ctx.clone());
-        ctx.pipe_to_self(async move {
-            let response = offers.send(&offer, || actor.is_running()).await;
-            if let Some(reply) = reply {
-                let _caller_gone = reply.send(response);
-            }
-            Event::Held(offer.id, response)
+            ctx.send(Event::Started(driver, offer));
         });
     }
 
@@ -518,7 +467,7 @@ impl DispatchActor {
     }
 
     /// Removes the booking from the demand boards. Entries that the message does not reach expire.
-    fn withdraw(&self, running: &Running) {
+    fn withdraw_demand(&self, running: &ActiveSearch) {
         let booking = self.id;
         let pickup = running.booking.pickup.point;
         let radius_m = running.dispatch.radius_m();
@@ -554,10 +503,7 @@ impl Dispatcher {
         serves: CityPredicate,
         recover_trip: RecoverTrip,
     ) -> Arc<Self> {
-        let reassigns = infra.mailboxes({
-            let (matcher, recover_trip) = (matcher.clone(), recover_trip.clone());
-            move |infra, id| ReassignActor::new(infra, id, matcher.clone(), recover_trip.clone())
-        });
+        let reassigns = ReassignActor::mailboxes(infra, matcher.clone(), recover_trip.clone());
         let actors = infra.mailboxes({
             let (matcher, explanations, reassigns) =
                 (matcher.clone(), explanations.clone(), reassigns.clone());
@@ -569,7 +515,6 @@ impl Dispatcher {
                 store: infra.store.clone(),
                 peers: infra.peers.clone(),
                 matcher: matcher.clone(),
-                shedder: matcher.shedder.clone(),
                 explanations: explanations.clone(),
                 reassigns: reassigns.clone(),
             }
@@ -621,14 +566,14 @@ impl Dispatcher {
     }
 
     /// Reports that a booking has the driver of this offer. Its search ends.
-    pub(crate) fn assigned(&self, id: BookingId, offer: OfferId) {
+    pub(crate) fn booking_assigned(&self, id: BookingId, offer: OfferId) {
         self.actors.send_if_running(id, Message::Settled(Some(offer)));
     }
 
     /// Reports that an offer ended, to the actor that made it.
     pub(crate) fn offer_ended(&self, id: BookingId, offer: OfferId, news: OfferNews) {
-        if !self.actors.send_if_running(id, Message::OfferEnded(offer, news)) {
-            self.reassigns.send_if_running(id, reassign::Message::OfferEnded(offer, news));
+        if !self.actors.send_if_running(id, Event::News(offer, news).into()) {
+            self.reassigns.send_if_running(id, ReassignEvent::News(offer, news).into());
         }
     }
 
@@ -643,12 +588,14 @@ impl Dispatcher {
         let Some(booking) = self.store.applied::<Booking>(Key::Booking(id)) else { return };
         let is_served = (self.serves)(booking.need.city);
         let this = Arc::clone(self);
-        tokio::spawn(async move {
+        self.env.spawn("open scheduled booking", async move {
             let command = Command::OpenBooking { booking: id, is_served };
             match this.store.propose::<Booking>(None, command).await {
                 Ok(booking) if booking.state.is_searching() => this.recover(id),
                 Ok(_) => {}
-                Err(refusal) => debug!(booking = %id, error = %refusal, "failed to open a booking"),
+                Err(refusal) => {
+                    debug!(booking = %id, error = %refusal, "failed to start a scheduled booking")
+                }
             }
         });
     }

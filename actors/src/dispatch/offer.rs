@@ -7,6 +7,7 @@ use crate::peers::Peers;
 use crate::retry::{BACKOFF_MIN_MS, Backoff, retry};
 use crate::stages::{DispatchPart, outcome};
 use crate::store::Store;
+use crate::supervisor::{Actor, Context};
 use domain::matching::dispatch::{Event, RankedCandidate, cost};
 use domain::matching::insertion::Limits;
 use domain::matching::{claim, insertion};
@@ -14,12 +15,12 @@ use domain::policy::Policy;
 use domain::rides::booking::{pending, schedule};
 use domain::seeded_bugs::SeededBug;
 use proto::code::{Code, Refusal};
-use proto::record::command::{Command, Idempotency};
+use proto::record::command::{Command, Idempotency, OfferEndCause};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Company, JobSpec};
 use proto::record::{Booking, Driver, DriverStatus, Key, Offer};
 use proto::rpc::{Claim, ClaimResponse, HoldDriver, HoldResponse};
-use proto::{BookingId, DriverId, WallMs};
+use proto::{BookingId, DriverId, OfferId, WallMs};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
@@ -53,7 +54,7 @@ where
 }
 
 /// Returns the load and the deadlines of an offer that is made `now` to a driver who needs `eta_s`.
-fn spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: WallMs) -> JobSpec {
+fn job_spec(policy: &Policy, booking: &Booking, need: Need, eta_s: u32, now: WallMs) -> JobSpec {
     let early_ms = booking.pickup_at().map_or(0, |at| at.since(now));
     let wait_ms = early_ms.max(u64::from(eta_s) * 1_000);
     let age_ms = u32::try_from(now.since(booking.opened_at)).unwrap_or(u32::MAX);
@@ -123,8 +124,23 @@ impl Offers {
         response
     }
 
+    /// Claims a driver in a task, and sends the response to the actor as an `event`.
+    pub(super) fn spawn_claim<A: Actor, E: Into<A::Message> + 'static>(
+        &self,
+        ctx: &Context<A>,
+        (booking, candidate): (BookingId, RankedCandidate),
+        priority_ms: i64,
+        contended: bool,
+        event: fn(DriverId, Option<ClaimResponse>) -> E,
+    ) {
+        let this = self.clone();
+        ctx.pipe_to_self(async move {
+            event(candidate.driver, this.claim(booking, candidate, priority_ms, contended).await)
+        });
+    }
+
     /// Returns what a booking needs of a car.
-    pub(super) fn need(&self, booking: &Booking) -> Need {
+    pub(super) fn requirements_of(&self, booking: &Booking) -> Need {
         match self.env.seeded_bugs {
             bugs if bugs.has(SeededBug::PrivateRideShared) => {
                 Need { company: Company::Riders, ..booking.need }
@@ -157,7 +173,13 @@ impl Offers {
             created_at,
             ttl_ms: policy.offer_ttl_ms,
             shown_ms: policy.offer_shown_ms,
-            spec: spec(&policy, booking, self.need(booking), candidate.eta_s, created_at),
+            spec: job_spec(
+                &policy,
+                booking,
+                self.requirements_of(booking),
+                candidate.eta_s,
+                created_at,
+            ),
             placement: candidate.placement(),
         }
     }
@@ -179,19 +201,58 @@ impl Offers {
         recorded
     }
 
+    /// Records an offer in a task of the actor, and calls `then` there with the result.
+    pub(super) fn spawn_record<A: Actor>(
+        &self,
+        ctx: &Context<A>,
+        offer: Offer,
+        command: Command,
+        then: impl FnOnce(&Self, &Context<A>, Result<Offer, Code>) + Send + 'static,
+    ) {
+        let (this, actor) = (self.clone(), ctx.clone());
+        ctx.spawn(async move {
+            let recorded = this.record(&offer, None, command, || actor.is_running()).await;
+            let recorded =
+                recorded.inspect_err(|error| debug!(%error, "failed to record an offer"));
+            then(&this, &actor, recorded.map(|_| offer).map_err(|refusal| refusal.code));
+        });
+    }
+
+    /// Records that an offer has ended. Returns false if that failed, or if the outcome is unknown.
+    pub(super) async fn record_end(
+        &self,
+        booking: BookingId,
+        offer: OfferId,
+        cause: OfferEndCause,
+    ) -> bool {
+        debug!(%offer, ?cause, "ending offer");
+        let command = Command::OfferEnd { booking, offer, fate: cause };
+        let ended = self.store.propose::<Booking>(None, command).await;
+        ended.inspect_err(|error| debug!(%offer, %error, "failed to end an offer")).is_ok()
+    }
+
     /// Returns the pending offer of a booking to a driver, as this node's replica has it.
-    pub(super) fn pending_to(&self, booking: BookingId, driver: DriverId) -> Option<Offer> {
+    pub(super) fn pending_offer_to(&self, booking: BookingId, driver: DriverId) -> Option<Offer> {
         let booking: Booking = self.store.applied(Key::Booking(booking))?;
         pending(&booking).find(|offer| offer.driver == driver).cloned()
     }
 
+    /// Sends an offer in a task, and sends the response to the actor as an `event`.
+    pub(super) fn spawn_send<A: Actor, E: Into<A::Message>>(
+        &self,
+        ctx: &Context<A>,
+        offer: Offer,
+        event: impl FnOnce(OfferId, Option<HoldResponse>) -> E + Send + 'static,
+    ) {
+        let (this, actor) = (self.clone(), ctx.clone());
+        ctx.pipe_to_self(
+            async move { event(offer.id, this.send(&offer, || actor.is_running()).await) },
+        );
+    }
+
     /// Sends an offer to its driver. Without a response it retries for a while,
     /// as long as `is_running` returns true.
-    pub(super) async fn send(
-        &self,
-        offer: &Offer,
-        is_running: impl Fn() -> bool,
-    ) -> Option<HoldResponse> {
+    async fn send(&self, offer: &Offer, is_running: impl Fn() -> bool) -> Option<HoldResponse> {
         // An offer that the booking has given up since must not reach the driver.
         let until = self.env.clock.mono().plus_ms(DELIVERY_TIMEOUT_MS.min(offer.ttl_ms.into()));
         let Offer { booking, driver, .. } = *offer;

@@ -18,18 +18,16 @@ use crate::env::Env;
 use crate::infra::Infra;
 use crate::retry::RETRY_DELAY;
 use crate::store::Store;
-use crate::supervisor::{Actor, ActorKind, Context};
+use crate::supervisor::{Actor, ActorKind, Context, Mailboxes};
 use domain::matching::dispatch::RankedCandidate;
 use domain::matching::reassign::{Effect, Event, ReassignSearch, Start, is_protected};
 use domain::policy::Policy;
 use domain::rides::booking::{accepted_offer, pending, reassign};
 use ledger::Partitions;
-use proto::code::Refusal;
-use proto::record::command::{Command, OfferEndCause};
+use proto::record::command::Command;
 use proto::record::rides::itinerary::Company;
-use proto::record::{Booking, BookingState, Key, Offer, Trip, TripState};
-use proto::rpc::OfferNews;
-use proto::{BookingId, Code, DriverId, GroupId, MonoMs, OfferId, TripId};
+use proto::record::{Booking, BookingState, Key, Trip, TripState};
+use proto::{BookingId, Code, DriverId, GroupId, TripId};
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::debug;
@@ -51,10 +49,6 @@ pub(crate) enum Message {
     Yield(DriverId),
     /// An event for the core.
     Event(Event),
-    /// The driver's actor reports that an offer ended.
-    OfferEnded(OfferId, OfferNews),
-    /// The timer fired.
-    Timer,
 }
 
 impl From<Event> for Message {
@@ -66,7 +60,7 @@ impl From<Event> for Message {
 pub(crate) struct ReassignActor {
     id: BookingId,
     /// `None` until the record was read.
-    running: Option<Running>,
+    running: Option<ActiveSearch>,
     offers: Offers,
     env: Arc<Env>,
     store: Arc<Store>,
@@ -74,7 +68,7 @@ pub(crate) struct ReassignActor {
     recover_trip: RecoverTrip,
 }
 
-struct Running {
+struct ActiveSearch {
     /// The booking when the watch began.
     booking: Booking,
     driver: DriverId,
@@ -137,8 +131,6 @@ impl Actor for ReassignActor {
             }
             Message::Yield(_) => {} // the booking has another driver by now
             Message::Event(event) => self.step(ctx, event).await,
-            Message::OfferEnded(offer, news) => self.step(ctx, Event::News(offer, news)).await,
-            Message::Timer => self.step(ctx, Event::Tick).await,
         }
     }
 
@@ -152,21 +144,20 @@ impl Actor for ReassignActor {
 }
 
 impl ReassignActor {
-    pub(super) fn new(
+    pub(super) fn mailboxes(
         infra: &Infra,
-        id: BookingId,
         matcher: Arc<Matcher>,
         recover_trip: RecoverTrip,
-    ) -> Self {
-        Self {
+    ) -> Arc<Mailboxes<Self>> {
+        infra.mailboxes(move |infra, id| Self {
             id,
             running: None,
             offers: Offers::new(infra),
             env: infra.env.clone(),
             store: infra.store.clone(),
-            matcher,
-            recover_trip,
-        }
+            matcher: matcher.clone(),
+            recover_trip: recover_trip.clone(),
+        })
     }
 
     /// Starts from the booking's record. `yields` is the driver that the booking is requested to
@@ -198,34 +189,44 @@ impl ReassignActor {
         let mut effects = Vec::new();
         debug!(%driver, "reassignment search started");
         let search = ReassignSearch::begin(clock.mono(), policy, start, &mut effects);
-        self.running = Some(Running { booking, driver, trip, search });
-        self.perform(ctx, effects).await;
+        self.running = Some(ActiveSearch { booking, driver, trip, search });
+        self.perform_effects(ctx, effects).await;
     }
 
     async fn step(&mut self, ctx: &Context<Self>, event: Event) {
         let Some(running) = &mut self.running else { return };
         let mut effects = Vec::new();
         running.search.step(self.env.clock.mono(), event, &mut effects);
-        self.perform(ctx, effects).await;
+        self.perform_effects(ctx, effects).await;
     }
 
     /// Performs effects in order. Requests to other actors run in tasks.
-    async fn perform(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
+    async fn perform_effects(&mut self, ctx: &Context<Self>, effects: Vec<Effect>) {
         for effect in effects {
             let Some(running) = &self.running else { return };
             match effect {
                 Effect::Look { yields } => self.search(ctx, running, yields),
-                Effect::Claim(candidate) => self.claim(ctx, candidate),
+                // Always as contended, so that bookings without a driver come first.
+                Effect::Claim(candidate) => {
+                    let claim = (self.id, candidate);
+                    self.offers.spawn_claim(ctx, claim, PRIORITY_MS, true, Event::Claimed);
+                }
                 Effect::Start(candidate, attempt) => {
                     self.record_offer(ctx, running, candidate, attempt);
                 }
-                Effect::Hold(offer) => self.send_offer(ctx, *offer),
-                Effect::EndOffer(offer, cause) => self.end_offer(ctx, offer, cause).await,
-                // If the release is lost, the offer timer of the driver's actor frees the driver.
+                Effect::Hold(offer) => self.offers.spawn_send(ctx, *offer, Event::Held),
+                Effect::EndOffer(offer, cause) => {
+                    if !self.offers.record_end(self.id, offer, cause).await {
+                        recover_later(ctx);
+                    }
+                }
                 Effect::Release(driver, offer) => {
                     ctx.spawn(self.offers.clone().try_release(driver, offer))
                 }
-                Effect::WakeAt(at) => self.wake_at(ctx, at),
+                Effect::WakeAt(at) => {
+                    let delay = Duration::from_millis(at.since(self.env.clock.mono()));
+                    ctx.send_after(delay, Event::Tick.into());
+                }
                 Effect::Finish => {
                     debug!("reassignment search finished");
                     self.running = None;
@@ -235,25 +236,11 @@ impl ReassignActor {
         }
     }
 
-    fn wake_at(&self, ctx: &Context<Self>, at: MonoMs) {
-        let wait_ms = at.since(self.env.clock.mono());
-        ctx.send_after(Duration::from_millis(wait_ms), Message::Timer);
-    }
-
-    fn search(&self, ctx: &Context<Self>, running: &Running, yields: bool) {
+    fn search(&self, ctx: &Context<Self>, running: &ActiveSearch, yields: bool) {
         let (matcher, booking) = (Arc::clone(&self.matcher), running.booking.clone());
         let current = (running.driver, running.trip);
         ctx.pipe_to_self(async move {
-            Event::Looked(matcher.alternatives(current, &booking, yields).await)
-        });
-    }
-
-    /// Claims a driver as contended, so that bookings without a driver come first.
-    fn claim(&self, ctx: &Context<Self>, candidate: RankedCandidate) {
-        let (offers, booking) = (self.offers.clone(), self.id);
-        ctx.pipe_to_self(async move {
-            let response = offers.claim(booking, candidate, PRIORITY_MS, true).await;
-            Event::Claimed(candidate.driver, response)
+            Event::Looked(matcher.find_alternative_drivers(current, &booking, yields).await)
         });
     }
 
@@ -261,7 +248,7 @@ impl ReassignActor {
     fn record_offer(
         &self,
         ctx: &Context<Self>,
-        running: &Running,
+        running: &ActiveSearch,
         candidate: RankedCandidate,
         attempt: u16,
     ) {
@@ -270,38 +257,10 @@ impl ReassignActor {
         let max = policy.changes_max();
         let rest_ms = policy.reassign_rest_ms;
         let command = Command::Reassign { offer: offer.clone(), max, rest_ms };
-        let (offers, actor) = (self.offers.clone(), ctx.clone());
-        ctx.spawn(async move {
-            let started = offers.record(&offer, None, command, || actor.is_running()).await;
-            let driver = offer.driver;
-            let started = match started {
-                Ok(_) => Event::Started(driver, Some(offer)),
-                Err(refusal) => {
-                    debug!(error = %refusal, "failed to start an offer to a better driver");
-                    if refusal.code.retryable() {
-                        return recover_later(&actor); // it may have been recorded
-                    }
-                    Event::Started(driver, None)
-                }
-            };
-            actor.send(started);
+        self.offers.spawn_record(ctx, offer, command, move |_, ctx, recorded| match recorded {
+            Err(code) if code.retryable() => recover_later(ctx), // It may have been recorded.
+            recorded => ctx.send(Event::Started(candidate.driver, recorded.ok())),
         });
-    }
-
-    fn send_offer(&self, ctx: &Context<Self>, offer: Offer) {
-        let (offers, actor) = (self.offers.clone(), ctx.clone());
-        ctx.pipe_to_self(async move {
-            Event::Held(offer.id, offers.send(&offer, || actor.is_running()).await)
-        });
-    }
-
-    async fn end_offer(&self, ctx: &Context<Self>, offer: OfferId, cause: OfferEndCause) {
-        let command = Command::OfferEnd { booking: self.id, offer, fate: cause };
-        let ended: Result<Booking, Refusal> = self.store.propose::<Booking>(None, command).await;
-        if let Err(refusal) = ended {
-            debug!(%offer, error = %refusal, "failed to end an offer");
-            recover_later(ctx);
-        }
     }
 }
 

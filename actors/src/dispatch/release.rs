@@ -28,7 +28,7 @@ impl Offers {
     }
 
     /// Frees a driver from an offer that became no trip, and gives up after
-    /// [`RELEASE_TIMEOUT`].
+    /// [`RELEASE_TIMEOUT`]. The offer timer of the driver's actor then frees them.
     pub(super) async fn try_release(self, driver: DriverId, offer: OfferId) {
         let _late = timeout(RELEASE_TIMEOUT, self.release_offer(driver, offer)).await;
     }

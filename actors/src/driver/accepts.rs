@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tracing::warn;
 
 /// Maximum number of callers that wait for one accept: a phone that retries, through a few nodes.
-const WAITERS_MAX: usize = 16;
+const ACCEPT_WAITERS_MAX: usize = 16;
 
 impl DriverActor {
     pub(super) async fn accept(
@@ -48,7 +48,7 @@ impl DriverActor {
         }
         match &mut self.assigning {
             Some((assigning, waiters)) if *assigning == offer => {
-                if waiters.len() < WAITERS_MAX {
+                if waiters.len() < ACCEPT_WAITERS_MAX {
                     waiters.push(to);
                 } else {
                     // The driver is bound already, and `OVERLOADED` would deny that.
@@ -99,7 +99,7 @@ impl DriverActor {
             Err(_) => Command::Release { driver, offer, ended: None, with_strike: false },
         };
         // The booking may already have released the driver, with a push to the phone.
-        let was_held = self.holds(offer);
+        let was_held = self.has_offer(offer);
         let stored = self.propose(None, command).await;
         let waiters = match self.assigning.take() {
             Some((assigning, waiters)) if assigning == offer => waiters,

@@ -45,7 +45,7 @@ impl DriverActor {
             let claim = Claim { ticket: 0, booking, score_ms, contended: false };
             self.claims.count_on(now, claim)
         } else {
-            ClaimResponse::Busy(self.committed_to())
+            ClaimResponse::Busy(self.current_booking())
         };
         reply(to, Ok(response));
     }
@@ -70,7 +70,7 @@ impl DriverActor {
                     };
                     counter.add(1);
                     if let Some(to) = self.claimants.remove(&ticket) {
-                        reply(to, Ok(response.or_busy_with(self.committed_to())));
+                        reply(to, Ok(response.or_busy_with(self.current_booking())));
                     }
                 }
                 claim::Effect::WakeAt(at) => {

@@ -203,7 +203,7 @@ impl Actor for DriverActor {
                 let response = self.release(ctx, offer, ended, with_strike).await;
                 if had_no_trip {
                     // The caller needs to know that the phone gets no more pushes about this offer.
-                    let flushed = self.phone.flushed();
+                    let flushed = self.phone.wait_until_flushed();
                     ctx.spawn(async move {
                         flushed.await;
                         reply(to, response);
@@ -217,7 +217,7 @@ impl Actor for DriverActor {
                 reply(to, response);
                 self.drop_next_ride_if_ineligible(ctx);
             }
-            Message::Resumed(trip) => self.resumed(ctx, &trip),
+            Message::Resumed(trip) => self.notify_trip_resumed(ctx, &trip),
             Message::Recover | Message::Restarted => {
                 self.refresh().await;
                 self.recover(ctx);
@@ -412,12 +412,12 @@ impl DriverActor {
     }
 
     /// Returns true if the driver has this offer or has accepted it.
-    fn holds(&self, offer: OfferId) -> bool {
+    fn has_offer(&self, offer: OfferId) -> bool {
         self.record.as_ref().is_some_and(|driver| driver.job(offer).is_some())
     }
 
     /// Returns the booking of the driver's latest job.
-    fn committed_to(&self) -> Option<BookingId> {
+    fn current_booking(&self) -> Option<BookingId> {
         self.record.as_ref()?.jobs.last().map(|job| job.offer.booking)
     }
 

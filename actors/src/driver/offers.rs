@@ -28,7 +28,7 @@ impl DriverActor {
         let booking = offer.booking;
         let now = self.env.clock.wall();
         let is_unverified = |driver: &Driver| !driver::is_verified(driver, now);
-        if !self.holds(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
+        if !self.has_offer(offer.id) && self.record.as_ref().is_some_and(is_unverified) {
             // The verification ended while the driver was on duty. A trip still goes on.
             let off_duty = Command::SetDuty { driver: self.id, online: false };
             let _on_a_trip = self.change(off_duty, None).await;
@@ -79,7 +79,7 @@ impl DriverActor {
             ctx.send_after(RETRY_DELAY, Message::OfferTimeout(offer));
             return;
         }
-        if !self.holds(offer) {
+        if !self.has_offer(offer) {
             self.notify_booking(booking, offer, OfferNews::Expired);
             let ended = Push::OfferEnded { offer, how: OfferEnd::Expired };
             self.phone.push(ctx, ended);
@@ -109,7 +109,7 @@ impl DriverActor {
         with_strike: bool,
     ) -> Result<(), Refusal> {
         let driver = self.id;
-        let was_held = self.holds(offer);
+        let was_held = self.has_offer(offer);
         let known = |known: &Driver| driver::outcome(known, offer).is_some();
         let is_over = !was_held && self.record.as_ref().is_some_and(known);
         if is_over && !self.env.seeded_bugs.has(SeededBug::ReleasePostsAgain) {

@@ -54,7 +54,7 @@ pub(crate) struct DriverPresence {
 
 impl DriverPresence {
     /// Stores a session that its node reports. Of those with recent reports, the newest epoch wins.
-    pub(super) fn attach(&self, driver: DriverId, session: Session, now: MonoMs) {
+    pub(super) fn attach_session(&self, driver: DriverId, session: Session, now: MonoMs) {
         let mut drivers = self.drivers.lock();
         let entry = drivers.entry(driver).or_default();
         let is_superseded = |(known, reported): (Session, MonoMs)| {
@@ -66,7 +66,7 @@ impl DriverPresence {
     }
 
     /// Removes a session that has ended, unless a newer one has replaced it.
-    pub(super) fn detach(&self, driver: DriverId, session: Session) {
+    pub(super) fn detach_session(&self, driver: DriverId, session: Session) {
         if let Some(entry) = self.drivers.lock().get_mut(&driver)
             && entry.session.is_some_and(|(known, _)| known == session)
         {
@@ -86,7 +86,7 @@ impl DriverPresence {
 
     /// Stores where a driver was seen. If two ring keys report the driver, returns the one that is
     /// out of date, and when the driver was seen in the other.
-    pub(super) fn seen(
+    pub(super) fn record_sighting(
         &self,
         driver: DriverId,
         ring_key: u64,
@@ -227,7 +227,7 @@ mod tests {
         let ahead = session(600_000, 1);
         let new = session(1, 2);
         let reported = |session, now| {
-            presence.attach(dee, session, MonoMs(now));
+            presence.attach_session(dee, session, MonoMs(now));
             presence.session(dee)
         };
         assert_eq!(reported(new, 0), Some(new));
@@ -235,9 +235,9 @@ mod tests {
         assert_eq!(reported(ahead, 5_000), Some(ahead));
         assert_eq!(reported(new, 4_999 + SESSION_TTL_MS), Some(ahead), "its node may live");
         assert_eq!(reported(new, 5_000 + SESSION_TTL_MS), Some(new));
-        presence.detach(dee, ahead);
+        presence.detach_session(dee, ahead);
         assert_eq!(presence.session(dee), Some(new));
-        presence.detach(dee, new);
+        presence.detach_session(dee, new);
         assert_eq!(presence.session(dee), None);
     }
 
@@ -248,7 +248,7 @@ mod tests {
         let west = 1;
         let east = 2;
         let now = MonoMs(0);
-        let report = |cell, at, now| presence.seen(dee, cell, WallMs(at), now);
+        let report = |cell, at, now| presence.record_sighting(dee, cell, WallMs(at), now);
         assert_eq!(report(west, 10, now), None);
         assert_eq!(report(west, 11, now), None);
         assert_eq!(report(east, 12, now), Some((west, WallMs(12))), "the driver moved");
@@ -271,7 +271,7 @@ mod tests {
         presence.expect_position(dee, MonoMs(10));
         presence.expect_position(dee, MonoMs(90));
         assert_eq!(silent(109, 9), []);
-        presence.seen(ann, 7, WallMs(1), MonoMs(50));
+        presence.record_sighting(ann, 7, WallMs(1), MonoMs(50));
         assert_eq!(silent(149, 9), [dee]);
         presence.expect_position(dee, MonoMs(149));
         assert_eq!(silent(250, 1), [ann], "one at a time");
@@ -283,7 +283,7 @@ mod tests {
         let presence = DriverPresence::default();
         let dee = DriverId::from_raw(9);
         let is_silent = |before| {
-            presence.seen(dee, 7, WallMs(1), MonoMs(0));
+            presence.record_sighting(dee, 7, WallMs(1), MonoMs(0));
             presence.expect_position_after(Some(before), dee, MonoMs(99));
             presence.take_silent(MonoMs(100), 100, 9) == [dee]
         };

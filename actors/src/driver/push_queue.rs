@@ -79,7 +79,7 @@ impl PushQueue {
             let request = PushDown { session, push };
             let shown = tracker.peers.request_within(request, PUSH_TIMEOUT_MS).await;
             if let Ok(false) = shown {
-                tracker.presence.detach(driver, session);
+                tracker.presence.detach_session(driver, session);
             } else if let Some(booking) = offered {
                 tracker.env.stage_ended(
                     booking,
@@ -97,7 +97,7 @@ impl PushQueue {
     }
 
     /// Waits until all pushes so far have been written, but at most [`FLUSH_TIMEOUT`].
-    pub(super) fn flushed(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(super) fn wait_until_flushed(&self) -> impl Future<Output = ()> + Send + use<> {
         let last = self.last.clone();
         async move {
             if let Some(last) = last {

@@ -31,7 +31,7 @@ impl DriverActor {
     }
 
     /// Tells the phone that the trip goes on in this region, as after an accept.
-    pub(super) fn resumed(&mut self, ctx: &Context<Self>, trip: &Trip) {
+    pub(super) fn notify_trip_resumed(&mut self, ctx: &Context<Self>, trip: &Trip) {
         self.record.iter().for_each(|record| self.tracker.track_new_trip(record, trip));
         let goes_on = Push::Trip { trip: trip.id, state: trip.state };
         self.phone.push(ctx, goes_on);

@@ -1,7 +1,7 @@
 //! Registers the sockets of drivers, and returns the offers that a phone may have missed.
 
 use super::Drivers;
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::{Driver, Key};
@@ -14,7 +14,7 @@ impl Drivers {
         driver: DriverId,
         session: Session,
     ) -> Result<Vec<Push>, Refusal> {
-        self.tracker.presence.attach(driver, session, self.env.clock.mono());
+        self.tracker.presence.attach_session(driver, session, self.env.clock.mono());
         let record = self.store.driver(driver).await?;
         Ok(pending_pushes(&self.tracker.with_times_left(record)))
     }
@@ -24,13 +24,13 @@ impl Drivers {
         &self,
         sessions: Vec<(DriverId, Session)>,
     ) -> Result<Vec<(DriverId, Push)>, Refusal> {
-        if sessions.len() > BATCH_MAX {
+        if sessions.len() > ITEMS_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         let mut pushes = Vec::new();
         let now = self.env.clock.mono();
         for (driver, session) in sessions {
-            self.tracker.presence.attach(driver, session, now);
+            self.tracker.presence.attach_session(driver, session, now);
             // The driver's actor pushes what this replica applies from now on, so the applied record is
             // enough. If the driver is not registered, or another node leads the partition, there is
             // nothing to push here. A new leader receives the socket as well. A driver without an actor has

@@ -15,7 +15,7 @@
 //! The remaining driving time is not sent. Each search estimates it from the driver's last ping.
 
 use super::presence::DriverPresence;
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
@@ -103,7 +103,7 @@ impl DriverTracker {
         self: &Arc<Self>,
         request: GetAvailability,
     ) -> Result<AvailabilityReply, Refusal> {
-        if request.seen.len() > BATCH_MAX {
+        if request.seen.len() > ITEMS_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         let view = self.peers.membership.view();
@@ -125,7 +125,7 @@ impl DriverTracker {
                 }
                 None => continue,
             }
-            if let Some((ring_key, at)) = self.presence.seen(driver, ring_key, at, now) {
+            if let Some((ring_key, at)) = self.presence.record_sighting(driver, ring_key, at, now) {
                 for node in self.topology.replicas_of(&view, ring_key) {
                     moved.entry(node).or_default().push((ring_key, driver, at));
                 }
@@ -179,7 +179,7 @@ impl DriverTracker {
             if !self.presence.expect_progress(driver, offer) {
                 continue;
             }
-            tokio::spawn(async move {
+            self.env.spawn("fetch trip progress", async move {
                 let read = this.peers.request(GetTrip { trip });
                 if let Ok(trip) = read.await {
                     this.update_progress(progress_report(&trip));
@@ -192,7 +192,7 @@ impl DriverTracker {
 
     /// Returns the ring key of the cell that last saw each driver.
     pub(crate) fn cells_of(&self, drivers: &[DriverId]) -> Result<Vec<Option<u64>>, Refusal> {
-        if drivers.len() > BATCH_MAX {
+        if drivers.len() > ITEMS_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         Ok(drivers.iter().map(|driver| self.presence.ring_key(*driver)).collect())

@@ -306,7 +306,7 @@ impl Processor {
         call: impl FnOnce(&'a dyn Provider) -> BoxFuture<'a, Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
         let response = call(&*self.provider);
-        let _permit = self.in_flight.calls.acquire().await; // The semaphore is never closed.
+        let _permit = self.in_flight.admit_call(self.id).await;
         response.await
     }
 
@@ -323,7 +323,7 @@ impl Processor {
                 let (_, next_poll) = self.continue_refund(state, &payment, refunds).await?;
                 Ok(Progress { payment, client_secret: None, next_poll })
             }
-            PaymentState::WrittenOff => Ok(Progress::done(payment)),
+            PaymentState::WrittenOff | PaymentState::InReview => Ok(Progress::done(payment)),
         }
     }
 
@@ -363,18 +363,19 @@ impl Processor {
             return Err(Code::PaymentSettled.into());
         }
         let saved = self.store.rider(rider).await?.card.ok_or(Code::CardMissing)?;
-        match self.prepare(&payment, saved).await {
-            Ok(Prepared::Ready { cancelled }) => {
+        match self.prepare_retry(&payment, saved).await {
+            Ok(RetryReadiness::Ready { cancelled }) => {
                 let command = Command::PayAgain { payment: self.id, cancelled };
                 let payment = self.store.propose_payment(self.id, idempotency, command).await?;
                 match payment.state {
                     PaymentState::Processing => self.collect(state, payment).await,
-                    PaymentState::Failed(_) | PaymentState::Paid | PaymentState::WrittenOff => {
-                        Ok(Progress::done(payment))
-                    }
+                    PaymentState::Failed(_)
+                    | PaymentState::Paid
+                    | PaymentState::WrittenOff
+                    | PaymentState::InReview => Ok(Progress::done(payment)),
                 }
             }
-            Ok(Prepared::UnderWay) => self.look_up(state).await,
+            Ok(RetryReadiness::UnderWay) => self.look_up(state).await,
             Err(StepError::Provider(ProviderError::Refused(why))) => {
                 error!(payment = %self.id, error = why, "payment retry rejected by provider");
                 Ok(Progress::done(payment))
@@ -385,40 +386,46 @@ impl Processor {
 
     /// Gives the saved card to the intent, which clears the old decline. So a later look-up can
     /// tell an old decline from a new one.
-    async fn prepare(&self, payment: &Payment, saved: Card) -> Result<Prepared, StepError> {
+    async fn prepare_retry(
+        &self,
+        payment: &Payment,
+        saved: Card,
+    ) -> Result<RetryReadiness, StepError> {
         let is_under_way = payment.state == PaymentState::Processing;
         let Some(committed) = intent_of(payment) else {
             return Ok(match is_under_way {
-                true => Prepared::UnderWay,
-                false => Prepared::Ready { cancelled: None },
+                true => RetryReadiness::UnderWay,
+                false => RetryReadiness::Ready { cancelled: None },
             });
         };
         let intent = self.call(|provider| provider.look_up(committed.clone())).await?;
         match intent.state {
-            IntentState::Succeeded | IntentState::Processing => return Ok(Prepared::UnderWay),
-            IntentState::Ready if is_under_way => return Ok(Prepared::UnderWay),
+            IntentState::Succeeded | IntentState::Processing => {
+                return Ok(RetryReadiness::UnderWay);
+            }
+            IntentState::Ready if is_under_way => return Ok(RetryReadiness::UnderWay),
             IntentState::Authenticating { .. }
                 if is_under_way && payment.card.as_ref() == Some(&saved) =>
             {
-                return Ok(Prepared::UnderWay);
+                return Ok(RetryReadiness::UnderWay);
             }
             IntentState::Cancelled => {
-                return Ok(Prepared::Ready { cancelled: Some(committed.intent) });
+                return Ok(RetryReadiness::Ready { cancelled: Some(committed.intent) });
             }
             IntentState::Ready | IntentState::Declined(_) | IntentState::Authenticating { .. } => {}
         }
         if payment.card.as_ref().is_some_and(|card| share_intents(card, &saved)) {
             self.call(|provider| provider.set_card(committed, saved)).await?;
-            return Ok(Prepared::Ready { cancelled: None });
+            return Ok(RetryReadiness::Ready { cancelled: None });
         }
         let left = self.call(|provider| provider.cancel(committed)).await?;
         match left.state {
-            IntentState::Cancelled => Ok(Prepared::Ready { cancelled: Some(left.reference) }),
+            IntentState::Cancelled => Ok(RetryReadiness::Ready { cancelled: Some(left.reference) }),
             IntentState::Ready
             | IntentState::Declined(_)
             | IntentState::Authenticating { .. }
             | IntentState::Processing
-            | IntentState::Succeeded => Ok(Prepared::UnderWay),
+            | IntentState::Succeeded => Ok(RetryReadiness::UnderWay),
         }
     }
 
@@ -432,32 +439,53 @@ impl Processor {
         match payment.state {
             PaymentState::Paid => return Err(Code::PaymentSettled.into()),
             PaymentState::WrittenOff => return Ok(Progress::done(payment)),
-            PaymentState::Processing | PaymentState::Failed(_) => {}
+            PaymentState::Processing | PaymentState::Failed(_) | PaymentState::InReview => {}
         }
-        if let Some(committed) = intent_of(&payment) {
-            let left = self.call(|provider| provider.cancel(committed)).await;
-            let left = left.map_err(|error| Refusal::from(StepError::Provider(error)))?;
-            if left.state != IntentState::Cancelled {
-                // The card was charged, or is being charged at this moment.
-                let progress = self.look_up(state).await?;
-                return match progress.payment.state {
-                    PaymentState::Paid => Err(Code::PaymentSettled.into()),
-                    PaymentState::Processing | PaymentState::Failed(_) => {
-                        let detail = "the provider is charging the card; nothing was written off";
-                        Err(Refusal::new(Code::Retry, detail))
-                    }
-                    PaymentState::WrittenOff => Ok(progress),
-                };
-            }
-        }
+        self.cancel_intent(state, &payment).await?;
         let command = Command::WriteOff { payment: self.id, intent: payment.intent };
         let payment = self.store.propose_payment(self.id, idempotency, command).await?;
         Ok(Progress::done(payment))
     }
+
+    /// Cancels the intent, so that the rider cannot pay twice, and marks the amount as paid in cash.
+    pub(super) async fn record_cash(
+        &self,
+        state: &mut RetryState,
+        idempotency: Option<Idempotency>,
+    ) -> Result<Progress, Refusal> {
+        let mut payment = self.store.payment(self.id).await?;
+        if !payment.state.is_settled() {
+            self.cancel_intent(state, &payment).await?;
+            let command = Command::RecordCash { payment: self.id, intent: payment.intent };
+            payment = self.store.propose_payment(self.id, idempotency, command).await?;
+        } else if payment.method.cash_paid() != Some(true) {
+            return Err(Code::PaymentSettled.into());
+        }
+        self.outbox.flush(payment.payer);
+        Ok(Progress::done(payment))
+    }
+
+    /// Makes sure that the card will not be charged. Fails if it was, or is being charged at this moment.
+    async fn cancel_intent(
+        &self,
+        state: &mut RetryState,
+        payment: &Payment,
+    ) -> Result<(), Refusal> {
+        let Some(committed) = intent_of(payment) else { return Ok(()) };
+        let left = self.call(|provider| provider.cancel(committed)).await;
+        let left = left.map_err(|error| Refusal::from(StepError::Provider(error)))?;
+        if left.state == IntentState::Cancelled {
+            return Ok(());
+        }
+        if self.look_up(state).await?.payment.state == PaymentState::Paid {
+            return Err(Code::PaymentSettled.into());
+        }
+        Err(Refusal::new(Code::Retry, "the provider is charging the card; nothing was changed"))
+    }
 }
 
 /// Whether the next attempt can begin.
-enum Prepared {
+enum RetryReadiness {
     /// It can. `cancelled` is the intent, if it was cancelled.
     Ready { cancelled: Option<String> },
     /// The last attempt is still under way, or has succeeded.

@@ -24,6 +24,7 @@ use crate::store::Store;
 use crate::supervisor::{Actor, ActorKind, Context, Mailboxes, Reply};
 use collect::Progress;
 use domain::payments::provider::Provider;
+use domain::quota::{FairPool, Holder, Permit};
 use futures_util::future::join_all;
 use ledger::Partitions;
 use parking_lot::Mutex;
@@ -38,26 +39,27 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::AbortHandle;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Maximum number of actors, besides those that requests start. While a provider is down, their
 /// number grows. The payments beyond it wait in the state, and a later scan finds them. An actor
 /// takes some kilobytes.
-const ACTORS_MAX: usize = 16_384;
+const PAYMENT_ACTORS_MAX: usize = 16_384;
 /// Maximum number of calls to providers at once. At one second each, that is 20 times the rides of
 /// a partition in a large city.
-const CALLS_MAX: usize = 512;
+const PROVIDER_CALLS_MAX: usize = 512;
+/// The longest pause before an actor asks again for one of these calls, in milliseconds.
+const CALL_RETRY_MS: u64 = 1_000;
 /// Maximum number of callers that wait for an actor at once: a quarter of the requests in progress.
 /// Requests about rides can use the rest, however slow a provider is.
-const CALLERS_MAX: usize = IN_FLIGHT_MAX / 4;
+const WAITING_CALLERS_MAX: usize = IN_FLIGHT_MAX / 4;
 /// A caller gets a response after this time, even if the provider has not responded yet.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A caller whose request is queued behind others of the same payment gives up after this time.
 const CALLER_TIMEOUT: Duration = Duration::from_secs(9);
 /// Maximum number of payments or bills in one response.
-const PAGE_MAX: usize = 50;
+const PAGE_SIZE_MAX: usize = 50;
 
 pub(crate) enum Message {
     /// Read the records and continue what is under way.
@@ -68,6 +70,8 @@ pub(crate) enum Message {
     LookUp { audit: bool, reply: Reply<PaymentReply> },
     /// Cancel the intent and give up the amount.
     WriteOff { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
+    /// Cancel the intent and mark the amount as paid in cash.
+    RecordCash { idempotency: Option<Idempotency>, reply: Reply<PaymentReply> },
     /// Refund an amount, or all that is left.
     Refund { minor: Option<u64>, idempotency: Option<Idempotency>, reply: Reply<Refunds> },
 }
@@ -77,9 +81,10 @@ impl Message {
     fn is_abandoned(&self) -> bool {
         match self {
             Self::Resume => false,
-            Self::Pay { reply, .. } | Self::LookUp { reply, .. } | Self::WriteOff { reply, .. } => {
-                reply.is_closed()
-            }
+            Self::Pay { reply, .. }
+            | Self::LookUp { reply, .. }
+            | Self::WriteOff { reply, .. }
+            | Self::RecordCash { reply, .. } => reply.is_closed(),
             Self::Refund { reply, .. } => reply.is_closed(),
         }
     }
@@ -163,6 +168,9 @@ impl Actor for PaymentActor {
             Message::WriteOff { idempotency, reply } => {
                 processor.respond(reply, Box::pin(processor.write_off(state, idempotency))).await
             }
+            Message::RecordCash { idempotency, reply } => {
+                processor.respond(reply, Box::pin(processor.record_cash(state, idempotency))).await
+            }
             Message::Refund { minor, idempotency, reply } => {
                 processor.respond_to_refund(state, minor, idempotency, reply).await
             }
@@ -204,7 +212,7 @@ impl Processor {
                 let refunds = self.store.refunds(self.id).await.ok()??;
                 self.continue_refund(state, &payment, refunds).await.ok()?.1
             }
-            PaymentState::Failed(_) | PaymentState::WrittenOff => None,
+            PaymentState::Failed(_) | PaymentState::WrittenOff | PaymentState::InReview => None,
         }
     }
 
@@ -243,7 +251,10 @@ async fn with_refunds(
 ) -> Result<PaymentReply, Refusal> {
     let refunds = match payment.state {
         PaymentState::Paid => store.refunds(payment.id).await?,
-        PaymentState::Processing | PaymentState::Failed(_) | PaymentState::WrittenOff => None,
+        PaymentState::Processing
+        | PaymentState::Failed(_)
+        | PaymentState::WrittenOff
+        | PaymentState::InReview => None,
     };
     Ok(PaymentReply { payment, refunds, client_secret })
 }
@@ -252,22 +263,34 @@ async fn with_refunds(
 pub(crate) struct InFlight {
     /// When the current attempt of each payment without a result began.
     open: Mutex<BTreeMap<PaymentId, WallMs>>,
-    calls: Semaphore,
-    callers: Semaphore,
+    calls: FairPool,
+    callers: FairPool,
 }
 
 impl InFlight {
     fn new() -> Self {
         Self {
             open: Mutex::default(),
-            calls: Semaphore::new(CALLS_MAX),
-            callers: Semaphore::new(CALLERS_MAX),
+            calls: FairPool::new(PROVIDER_CALLS_MAX),
+            callers: FairPool::new(WAITING_CALLERS_MAX),
         }
     }
 
     /// Acquires a permit for a caller that waits for an actor. Refuses the caller if too many wait.
-    fn admit_caller(&self) -> Result<SemaphorePermit<'_>, Refusal> {
-        self.callers.try_acquire().map_err(|_| Code::Overloaded.into())
+    fn admit_caller(&self, payment: PaymentId) -> Result<Permit, Refusal> {
+        let permit = self.callers.try_acquire(Holder::of_slot(payment.slot()));
+        permit.ok_or_else(|| Code::Overloaded.into())
+    }
+
+    /// Waits for the permit to call a provider. If the provider of one tenant hangs, the payments
+    /// of the others do not wait for it.
+    async fn admit_call(&self, payment: PaymentId) -> Permit {
+        loop {
+            if let Some(permit) = self.calls.try_acquire(Holder::of_slot(payment.slot())) {
+                return permit;
+            }
+            sleep(Duration::from_millis(with_jitter(payment, 0, CALL_RETRY_MS))).await;
+        }
     }
 
     /// Notes a payment without a result. A rider may pay days after the ride, so only the current
@@ -276,8 +299,7 @@ impl InFlight {
         self.open.lock().insert(payment.id, payment.tried_at);
     }
 
-    /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
-    pub(crate) fn open_ms(&self, now: WallMs) -> u64 {
+    fn open_ms(&self, now: WallMs) -> u64 {
         self.open.lock().values().min().map_or(0, |tried_at| now.since(*tried_at))
     }
 
@@ -288,7 +310,7 @@ impl InFlight {
 
 /// The payments of the partitions that this node leads.
 pub(crate) struct Payments {
-    actors: Arc<Mailboxes<PaymentActor>>,
+    pub(crate) actors: Arc<Mailboxes<PaymentActor>>,
     pub(crate) in_flight: Arc<InFlight>,
     store: Arc<Store>,
 }
@@ -320,9 +342,16 @@ impl Payments {
         Arc::new(Self { actors, in_flight, store: infra.store.clone() })
     }
 
+    /// Returns how long the oldest payment has no result, in milliseconds; 0 if there is none.
+    pub(crate) fn oldest_open_ms(&self, now: WallMs) -> u64 {
+        // An actor that panics while it stops has no successor that would remove its entry.
+        self.in_flight.remove_where(|id| !self.actors.contains(*id));
+        self.in_flight.open_ms(now)
+    }
+
     /// Charges the card of a payment or continues its refund, unless its actor does so already.
     pub(crate) fn resume(&self, id: PaymentId) {
-        if !self.actors.contains(id) && self.actors.running() < ACTORS_MAX {
+        if !self.actors.contains(id) && self.actors.running() < PAYMENT_ACTORS_MAX {
             self.actors.send(id, Message::Resume);
         }
     }
@@ -334,7 +363,7 @@ impl Payments {
         id: PaymentId,
         message: impl FnOnce(Reply<T>) -> Message,
     ) -> Result<T, Refusal> {
-        let _permit = self.in_flight.admit_caller()?;
+        let _permit = self.in_flight.admit_caller(id)?;
         // A payment that does not exist needs no actor.
         self.store.payment(id).await?;
 
@@ -350,7 +379,7 @@ impl Payments {
 
     /// Returns some payments of a rider, without those that do not exist.
     pub(crate) async fn list(&self, request: GetPayments) -> Result<Vec<PaymentReply>, Refusal> {
-        if request.payments.len() > PAGE_MAX {
+        if request.payments.len() > PAGE_SIZE_MAX {
             return Err(Code::TooLarge.into());
         }
         let read = request.payments.into_iter().map(|id| async move {
@@ -366,7 +395,7 @@ impl Payments {
 
     /// Returns what a rider pays for some of their trips, without those that have no bill.
     pub(crate) async fn bills(&self, request: GetBills) -> Result<Vec<(TripId, u64)>, Refusal> {
-        if request.trips.len() > PAGE_MAX {
+        if request.trips.len() > PAGE_SIZE_MAX {
             return Err(Code::TooLarge.into());
         }
         let read = request.trips.into_iter().map(|id| self.store.trip(id));
@@ -385,13 +414,15 @@ mod tests {
     #[test]
     fn callers_that_wait_for_a_provider_leave_places_to_rides() {
         let payments = InFlight::new();
-        let entered = (0..IN_FLIGHT_MAX).map_while(|_| payments.admit_caller().ok());
+        let entered =
+            (0..IN_FLIGHT_MAX).map_while(|_| payments.admit_caller(PaymentId::from_raw(1)).ok());
         let waiting: Vec<_> = entered.collect();
         assert!((1..=IN_FLIGHT_MAX / 2).contains(&waiting.len()), "{} wait", waiting.len());
-        let refused = payments.admit_caller().map(drop).map_err(|refusal| refusal.code);
+        let refused =
+            payments.admit_caller(PaymentId::from_raw(1)).map(drop).map_err(|refusal| refusal.code);
         assert_eq!(refused, Err(Code::Overloaded));
         drop(waiting);
-        assert!(payments.admit_caller().is_ok());
+        assert!(payments.admit_caller(PaymentId::from_raw(1)).is_ok());
     }
 
     #[test]

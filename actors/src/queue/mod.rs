@@ -61,7 +61,7 @@ pub(crate) struct QueueActor {
     polling_since: Option<MonoMs>,
     /// When the zone was first found to be removed.
     removed_since: Option<MonoMs>,
-    lengths: Lengths,
+    lengths: QueueLengths,
     env: Arc<Env>,
     store: Arc<Store>,
     reader: Arc<ZoneReader>,
@@ -244,12 +244,12 @@ impl QueueActor {
 }
 
 /// The number of drivers in each queue.
-type Lengths = Arc<Mutex<BTreeMap<ZoneId, usize>>>;
+type QueueLengths = Arc<Mutex<BTreeMap<ZoneId, usize>>>;
 
 /// The queues that this node manages.
 pub(crate) struct Queues {
     pub(crate) actors: Arc<Mailboxes<QueueActor>>,
-    lengths: Lengths,
+    lengths: QueueLengths,
     env: Arc<Env>,
     store: Arc<Store>,
 }
@@ -258,7 +258,7 @@ impl Queues {
     pub(crate) fn new(infra: &Infra, searcher: &Arc<Searcher>) -> Arc<Self> {
         let reader =
             Arc::new(ZoneReader { peers: infra.peers.clone(), searcher: searcher.clone() });
-        let lengths = Lengths::default();
+        let lengths = QueueLengths::default();
         let actors = infra.mailboxes({
             let lengths = lengths.clone();
             move |infra, zone| QueueActor {
@@ -277,7 +277,7 @@ impl Queues {
     }
 
     /// Returns the number of drivers in the queues that this node manages.
-    pub(crate) fn drivers(&self) -> u64 {
+    pub(crate) fn queued_driver_count(&self) -> u64 {
         self.lengths.lock().values().map(|length| *length as u64).sum()
     }
 

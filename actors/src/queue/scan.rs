@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// are seen outside. At 30 km/h a car takes a minute for it.
 const ZONE_MARGIN_M: u32 = 500;
 /// Maximum number of drivers in a check: all who may wait, and as many passing through.
-const DRIVERS_MAX: usize = 2 * QUEUE_MAX;
+const SCANNED_DRIVERS_MAX: usize = 2 * QUEUE_MAX;
 /// Timeout for reading a record, in milliseconds. A healthy partition responds in a few. A busy
 /// machine takes longer, and no driver should lose a turn because of it.
 const READ_TIMEOUT_MS: u32 = 400;
@@ -43,7 +43,7 @@ impl ZoneReader {
             radius_m: radius_m.saturating_add(ZONE_MARGIN_M),
             need: None,
             seek: StatusFilter::All,
-            max: u16::try_from(DRIVERS_MAX).unwrap_or(u16::MAX),
+            max: u16::try_from(SCANNED_DRIVERS_MAX).unwrap_or(u16::MAX),
             fresh_ms: None,
             within_ms: 0,
             scope,

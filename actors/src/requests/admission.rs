@@ -79,7 +79,10 @@ impl Admission {
         if runs_inline(&request) && !self.shedder.overload().is_far_behind() {
             let serving = Box::pin(self.handlers.serve(request, 0));
             let served = AssertUnwindSafe(serving).catch_unwind().await;
-            return served.unwrap_or_else(|_| Err(Refusal::new(Code::Retry, "the request failed")));
+            return served.unwrap_or_else(|_| {
+                self.env.report_panic("request");
+                Err(Refusal::new(Code::Retry, "the request failed"))
+            });
         }
         let (response, responded) = oneshot::channel();
         let this = Arc::clone(self);
@@ -101,7 +104,7 @@ impl Admission {
         self.threads.spawn(async move {
             let newest_first = this.shedder.overload().is_far_behind();
             if let Some(job) = this.queue.next(newest_first) {
-                job.await;
+                this.env.catch_panic("request", job).await;
             }
         });
         response_of("request", responded).await

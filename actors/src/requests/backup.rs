@@ -63,7 +63,7 @@ impl PhoneBackups {
             Err(refusal) => return Err(refusal),
         };
         let mut exchange = BackupExchange::new(self, driver, &app, record);
-        let mut trips = exchange.current();
+        let mut trips = exchange.current_trips();
         trips.extend(keys.iter().map(|key| key.trip));
         let mut seen = BTreeSet::new();
         trips.retain(|trip| seen.insert(*trip));
@@ -71,7 +71,7 @@ impl PhoneBackups {
         for trip in trips {
             let keys = keys.iter().filter(|key| key.trip == trip).cloned().collect();
             let held = PhoneCopy { keys, values: values.remove(&trip) };
-            if let Err(refusal) = exchange.compare(trip, held).await {
+            if let Err(refusal) = exchange.compare_trip(trip, held).await {
                 refused.get_or_insert(refusal);
             }
         }

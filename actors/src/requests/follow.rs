@@ -25,7 +25,7 @@ use tail::Tails;
 use tokio::time::timeout;
 
 /// Maximum number of queries in one request.
-const FOLLOWS_MAX: usize = 256;
+const QUERIES_PER_REQUEST_MAX: usize = 256;
 /// Timeout for reading records. One reply contains the responses to all queries, and the caller
 /// waits half a second for it. A query whose records are late gets its response the next time, and
 /// does not delay the others.
@@ -53,7 +53,7 @@ const fn wants_records(query: &Following, response: &Followed) -> bool {
 }
 
 /// Returns the maximum size of a response in a reply, in bytes.
-const fn size(query: &Following, response: &Followed) -> usize {
+const fn response_bytes_max(query: &Following, response: &Followed) -> usize {
     let records = match query.of {
         FollowTarget::Booking { .. } | FollowTarget::Former { .. } => BOOKING_BYTES_MAX,
         FollowTarget::Driver(_) => DRIVER_BYTES_MAX,
@@ -79,7 +79,7 @@ impl Followers {
         &self,
         follows: Vec<Following>,
     ) -> Result<Vec<Option<Followed>>, Refusal> {
-        if follows.len() > FOLLOWS_MAX {
+        if follows.len() > QUERIES_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         // If the response must cover everything acknowledged, a record is read before the log.
@@ -106,13 +106,14 @@ impl Followers {
             }
             let Some((_, Some(newest))) = end else { continue };
             let response = self.new_events(query, newest, &mut cache).await;
-            let left = response.as_ref().and_then(|it| room.checked_sub(size(query, it)));
+            let left =
+                response.as_ref().and_then(|it| room.checked_sub(response_bytes_max(query, it)));
             room = left.unwrap_or(room);
             responses[place] = response.filter(|_| left.is_some());
         }
         for (query, place) in follows.iter().zip(&mut responses) {
             if let Some(response) = place
-                && self.complete(query, response).await.is_none()
+                && self.attach_records(query, response).await.is_none()
             {
                 *place = None;
             }
@@ -121,7 +122,7 @@ impl Followers {
     }
 
     /// Adds the records to a response that needs them. Returns `None` if it must not be sent.
-    async fn complete(&self, query: &Following, response: &mut Followed) -> Option<()> {
+    async fn attach_records(&self, query: &Following, response: &mut Followed) -> Option<()> {
         if wants_records(query, response) {
             // The events were read here, so the records are at least as new.
             let now = self.applied_records(query.of)?;
@@ -169,7 +170,7 @@ impl Followers {
         if let Some(page) = cache.at(group, after) {
             return Some(page.events_for(of, after));
         }
-        let max = cache.room()?;
+        let max = cache.next_page_size()?;
         let ledger = partitions.ledger();
         let page = FollowedEvents::load(after, max, |from, max| ledger.events(group, from, max))
             .await
@@ -226,12 +227,12 @@ impl Followers {
 
     /// Returns true if a quorum confirms this leader in time.
     async fn is_confirmed(&self, of: FollowTarget) -> bool {
-        matches!(timeout(READ_TIMEOUT, self.confirm(of)).await, Ok(Ok(())))
+        matches!(timeout(READ_TIMEOUT, self.read_with_quorum(of)).await, Ok(Ok(())))
     }
 
     /// Reads the record of a followed booking or driver, confirmed by a quorum. A booking's trips are
     /// in the same partition, so that confirms them too.
-    async fn confirm(&self, of: FollowTarget) -> Result<(), Refusal> {
+    async fn read_with_quorum(&self, of: FollowTarget) -> Result<(), Refusal> {
         match of {
             FollowTarget::Booking { booking, .. } | FollowTarget::Former { booking, .. } => {
                 self.store.booking(booking).await.map(drop)

@@ -88,7 +88,7 @@ impl Handlers {
             Search(rpc) => {
                 let began_us = self.env.stage_begins();
                 let post = rpc.post;
-                let found = self.searcher.search_local(rpc);
+                let found = self.searcher.serve_search(rpc).await;
                 if let Some(Demand { booking, age_ms, .. }) = post {
                     let part = DispatchPart::Cells { age_ms, node: self.env.node };
                     self.env.stage_ended(booking, part, began_us, outcome(&found));
@@ -113,7 +113,7 @@ impl Handlers {
             },
             Moved(rpc) => {
                 for (ring_key, driver, at) in rpc.moved {
-                    self.cells.forget(ring_key, driver, at);
+                    self.cells.remove_driver(ring_key, driver, at);
                 }
                 Ok(())
             },
@@ -148,7 +148,8 @@ impl Handlers {
             GetCancellationFee(rpc) => Box::pin(self.trips.cancellation_fee(rpc.trip)).await,
             AssignBooking(rpc) => self.trips.assign(rpc).await,
             DriverStep(rpc) => {
-                let by = initiator(Initiator::Driver, Some(rpc.driver), None);
+                let mut by = initiator(Initiator::Driver, Some(rpc.driver), None);
+                by.car.report = rpc.report;
                 self.trips.step(rpc.trip, rpc.step, by, rpc.staff, rpc.idempotency).await
             },
             RiderStep(rpc) => {
@@ -231,6 +232,11 @@ impl Handlers {
             WriteOff(rpc) => {
                 let idempotency = rpc.idempotency;
                 let message = |reply| payments::Message::WriteOff { idempotency, reply };
+                self.payments.request(rpc.payment, message).await
+            },
+            RecordCash(rpc) => {
+                let idempotency = rpc.idempotency;
+                let message = |reply| payments::Message::RecordCash { idempotency, reply };
                 self.payments.request(rpc.payment, message).await
             },
             RefundPayment(rpc) => {
@@ -325,6 +331,10 @@ impl Handlers {
         let entity = self.store.commit(idempotency, *command).await?;
         if moves_money && let Entity::Rider(rider) = &entity {
             self.outbox.flush(rider.id);
+        }
+        if let Entity::Payment(payment) = &entity {
+            self.payments.resume(payment.id);
+            self.outbox.flush(payment.payer);
         }
         Ok(entity)
     }

@@ -5,6 +5,7 @@
 
 use super::Handlers;
 use domain::people::search::PersonMatcher;
+use domain::quota::{FairPool, Holder, Permit};
 use futures_util::future::join_all;
 use ledger::LiveRecords;
 use proto::code::{Code, Refusal};
@@ -14,32 +15,32 @@ use proto::units::Clock;
 use proto::{GroupId, RiderId, Scope};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tracing::warn;
 
 /// Maximum number of scans at once. Each may occupy a core for [`SCAN_TIMEOUT_MS`].
-const SCANS_MAX: usize = 2;
+/// A firm without tenants gets two of them, and a tenant one.
+const CONCURRENT_SCANS_MAX: usize = 3;
 /// Maximum time of a scan, in milliseconds: about a million records.
 const SCAN_TIMEOUT_MS: u32 = 1_000;
 /// Timeout for the copy of a partition. It waits for a quorum, which may be missing.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// The scans in progress.
-pub(crate) struct Scans(Arc<Semaphore>);
+pub(crate) struct Scans(FairPool);
 
 impl Default for Scans {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(SCANS_MAX)))
+        Self(FairPool::new(CONCURRENT_SCANS_MAX))
     }
 }
 
 impl Scans {
     /// Returns the permit for one more scan. Refuses it if there are too many.
-    fn begin(&self) -> Result<OwnedSemaphorePermit, Refusal> {
-        Arc::clone(&self.0).try_acquire_owned().map_err(|_| {
-            let detail = format!("{SCANS_MAX} searches are already in progress, try again");
+    fn begin(&self, scope: Scope) -> Result<Permit, Refusal> {
+        self.0.try_acquire(Holder::named(scope, "office")).ok_or_else(|| {
+            let detail = "too many searches are already in progress, try again";
             let retry_after_ms = Some(SCAN_TIMEOUT_MS);
             Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) }
         })
@@ -53,7 +54,7 @@ impl Handlers {
         scope: Scope,
         text: &SearchText,
     ) -> Result<FoundPeople, Refusal> {
-        let permit = self.scans.begin()?;
+        let permit = self.scans.begin(scope)?;
         let ledger = self.store.partitions.ledger();
         let led = ledger.leadership().borrow().clone();
         let copies = self.store.partitions.groups().filter(|group| led.contains_key(group));
@@ -103,11 +104,11 @@ mod tests {
     #[test]
     fn a_third_search_is_told_when_to_come_again() {
         let scans = Scans::default();
-        let first = scans.begin().unwrap();
-        let _second = scans.begin().unwrap();
-        let refusal = scans.begin().unwrap_err();
+        let first = scans.begin(Scope::All).unwrap();
+        let _second = scans.begin(Scope::All).unwrap();
+        let refusal = scans.begin(Scope::All).unwrap_err();
         assert_eq!((refusal.code, refusal.retry_after_ms), (Code::Overloaded, Some(1_000)));
         drop(first);
-        assert!(scans.begin().is_ok());
+        assert!(scans.begin(Scope::All).is_ok());
     }
 }

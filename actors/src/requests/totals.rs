@@ -12,7 +12,7 @@ use proto::rpc::{DriverTrips, GetTotals, RiderBookings};
 use proto::{DriverId, RiderId, TripId, WallMs};
 
 /// Maximum number of pages in one response: 2,000 rides. A driver has some 20 on a day.
-const PAGES_MAX: usize = 40;
+const PAGES_PER_RESPONSE_MAX: usize = 40;
 /// Entries in a page.
 const PAGE_SIZE: u16 = 50;
 /// A booking from before the first day can end on that day, in milliseconds.
@@ -46,7 +46,7 @@ impl Reports {
         totals: &mut Totals,
     ) -> Result<(), Refusal> {
         let mut before = Some((end, TripId::from_raw(0)));
-        for _ in 0..PAGES_MAX {
+        for _ in 0..PAGES_PER_RESPONSE_MAX {
             let page = self.store.trips_of(DriverTrips { driver, before, max: PAGE_SIZE }).await?;
             for driven in &page {
                 if let Some(earned) = driven.earned {
@@ -72,7 +72,7 @@ impl Reports {
     ) -> Result<(), Refusal> {
         let mut before = None;
         let mut is_complete = false;
-        for _ in 0..PAGES_MAX {
+        for _ in 0..PAGES_PER_RESPONSE_MAX {
             let page =
                 self.store.bookings_of(RiderBookings { rider, before, max: PAGE_SIZE }).await?;
             // A ride may have been booked long before it began.

@@ -4,10 +4,7 @@
 //! the actor with exponential backoff. The new actor reads its record from the ledger, as it would after a
 //! change of leader. During the backoff its messages are dropped, and callers get `RETRY`.
 //!
-//! # Not done
-//! * Panics are not counted in tasks that belong to no actor, such as those of the outbox, or if the
-//!   task's actor is stopped at that moment. The panic hook still logs them.
-//! * A restarted cell counts as a warm replica, so searches miss its cars until their next pings.
+//! A task that belongs to no actor starts with `Env::spawn`, which counts its panics.
 
 mod faults;
 mod mailboxes;

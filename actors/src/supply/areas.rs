@@ -2,7 +2,7 @@
 
 use super::Cells;
 use super::cell::Cell;
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use h3o::{CellIndex, Resolution};
 use proto::code::{Code, Refusal};
 use proto::record::VehicleType;
@@ -22,7 +22,9 @@ impl Cells {
         // The owner of a cell counts it, not the nodes with copies.
         let owned = |key: u64| view.cell_owner(key) == Some(self.env.node);
         match of {
-            AreaSet::Cells(areas) if areas.len() > BATCH_MAX => Err(Code::TooLarge.into()),
+            AreaSet::Cells(areas) if areas.len() > ITEMS_PER_REQUEST_MAX => {
+                Err(Code::TooLarge.into())
+            }
             AreaSet::Cells(areas) => {
                 let areas: BTreeSet<CellIndex> =
                     areas.into_iter().filter_map(|area| CellIndex::try_from(area).ok()).collect();
@@ -30,13 +32,13 @@ impl Cells {
                 let ring_keys: BTreeSet<u64> = inside.map(|cell| view.ring_key(cell)).collect();
                 let ring_keys = ring_keys.into_iter().filter(|key| owned(*key));
                 let cells = ring_keys.filter_map(|key| self.table.get(key)).collect();
-                Ok(sums(cells, scope, now, |area| areas.contains(&area)))
+                Ok(sum_by_area(cells, scope, now, |area| areas.contains(&area)))
             }
             AreaSet::City(city) => {
                 let policy = self.env.policy.load_full();
                 let cells = self.table.select(owned);
                 let mut counts =
-                    sums(cells, scope, now, |area| policy.cities().has_area(city, area));
+                    sum_by_area(cells, scope, now, |area| policy.cities().has_area(city, area));
                 counts.retain(|it| it.is_new || it.drivers > 0 || it.requested > 0 || it.left > 0);
                 if counts.len() > ROWS_MAX {
                     counts.sort_by_key(|it| Reverse(it.requested));
@@ -49,7 +51,7 @@ impl Cells {
 }
 
 /// Adds up the counts of some cells, by area and vehicle type.
-fn sums(
+fn sum_by_area(
     cells: Vec<Arc<Cell>>,
     scope: Scope,
     now: MonoMs,

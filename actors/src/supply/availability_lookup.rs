@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 const BATCH_INTERVAL_MS: u64 = 50;
 /// Maximum number of requests that wait: a node's share of 100,000 drivers who all appear within
 /// one period.
-const QUEUE_MAX: usize = 32_768;
+const QUEUED_LOOKUPS_MAX: usize = 32_768;
 /// Maximum number of drivers in one message. The receiver reads their records in one go, at some 2
 /// us each. A search that waits for the same core should not be delayed by it.
 const DRIVERS_PER_MESSAGE_MAX: usize = 256;
@@ -32,7 +32,7 @@ pub(crate) type Sighting = (DriverId, u64, WallMs);
 impl AvailabilityLookup {
     /// Returns the sender, and what the task receives from.
     pub(super) fn new() -> (Self, mpsc::Receiver<Sighting>) {
-        let (sender, requests) = mpsc::channel(QUEUE_MAX);
+        let (sender, requests) = mpsc::channel(QUEUED_LOOKUPS_MAX);
         (Self(sender), requests)
     }
 
@@ -53,7 +53,7 @@ impl Cells {
         mut requests: mpsc::Receiver<Sighting>,
     ) {
         let mut gathered = Vec::new();
-        while requests.recv_many(&mut gathered, QUEUE_MAX).await > 0 {
+        while requests.recv_many(&mut gathered, QUEUED_LOOKUPS_MAX).await > 0 {
             let mut by_node: BTreeMap<NodeId, Sightings> = BTreeMap::new();
             for (driver, ring_key, at) in gathered.drain(..) {
                 // If there is no node to query, the availability stays unknown, and the cell
@@ -72,7 +72,8 @@ impl Cells {
                     .map(|(driver, (ring_key, at))| (driver, ring_key, at))
                     .collect();
                 for batch in seen.chunks(DRIVERS_PER_MESSAGE_MAX) {
-                    tokio::spawn(self.clone().query_with_fallback(node, batch.to_vec()));
+                    let query = self.clone().query_with_fallback(node, batch.to_vec());
+                    self.env.spawn("look up availability", query);
                 }
             }
             tokio::time::sleep(Duration::from_millis(BATCH_INTERVAL_MS)).await;

@@ -1,11 +1,11 @@
 //! The state of one cell, which its actor shares with pings and searches.
 
-use super::SWEEP_MAX;
+use super::DRIVERS_PER_TICK_MAX;
 use super::availability_lookup::AvailabilityLookup;
 use super::ownership::Ownership;
 use domain::geo;
 use domain::policy::Policy;
-use domain::positions::board::{Board, WAITING_MAX, WAKE_MAX};
+use domain::positions::board::{Board, WAITING_MAX, WOKEN_BOOKINGS_MAX};
 use domain::positions::crowd::CrowdCounter;
 use domain::positions::demand::DemandCounts;
 use domain::positions::index;
@@ -107,15 +107,20 @@ impl Cell {
     /// Requests the availability of those drivers whose last confirmation is too old. A cell that
     /// this node no longer keeps must not claim the drivers that it has handed over. If the request
     /// queue is full, the cell checks the driver again soon.
-    pub(super) fn verify(&self, lookup: &AvailabilityLookup, state: &mut State, now: MonoMs) {
-        let requested = if state.ownership.is_kept() { SWEEP_MAX } else { 0 };
-        for (driver, at) in state.supply.unverified(now, requested) {
+    pub(super) fn request_stale_availability(
+        &self,
+        lookup: &AvailabilityLookup,
+        state: &mut State,
+        now: MonoMs,
+    ) {
+        let requested = if state.ownership.is_kept() { DRIVERS_PER_TICK_MAX } else { 0 };
+        for (driver, at) in state.supply.drivers_to_verify(now, requested) {
             lookup.request(driver, self.ring_key, at);
         }
     }
 
     /// Requests at once the availability of the drivers whose slots match.
-    pub(super) fn refresh(
+    pub(super) fn refresh_availability(
         &self,
         lookup: &AvailabilityLookup,
         now: MonoMs,
@@ -123,7 +128,7 @@ impl Cell {
     ) {
         let mut state = self.state.lock();
         state.supply.mark_for_refresh(now, |driver| matches(driver.slot()));
-        self.verify(lookup, &mut state, now);
+        self.request_stale_availability(lookup, &mut state, now);
     }
 
     /// Applies the pings with the indices `items`, and stores the result of each in `results`.
@@ -175,7 +180,7 @@ impl Cell {
         if board.post(demand, now)
             && let Some(area) = self.area_of(pickup)
         {
-            riders.requested(&demand, area, now);
+            riders.record_booking(&demand, area, now);
             if age_ms < NEW_BOOKING_MS {
                 pressure.count(area, need.kind, now);
             }
@@ -184,7 +189,7 @@ impl Cell {
     }
 
     /// Returns the best cars that a booking could share.
-    pub(crate) fn sharing(&self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
+    pub(crate) fn shareable_cars(&self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
         self.state.lock().supply.sharing(query, now)
     }
 
@@ -198,10 +203,15 @@ impl Cell {
 
     /// Returns how many other bookings than that of a demand were made here within `within_ms`, and
     /// how many of them wait.
-    pub(crate) fn crowd(&self, demand: &Demand, within_ms: u64, now: MonoMs) -> Crowd {
+    pub(crate) fn count_other_bookings(
+        &self,
+        demand: &Demand,
+        within_ms: u64,
+        now: MonoMs,
+    ) -> Crowd {
         let mut state = self.state.lock();
         let Market { board, riders, crowd, .. } = self.market(&mut state, demand.booking.slot());
-        crowd.others(demand, within_ms, riders, board, now)
+        crowd.count_other_bookings(demand, within_ms, riders, board, now)
     }
 
     /// Returns the r7 cell of a place, or `None` if the place does not belong to this ring key.
@@ -270,7 +280,7 @@ impl Cell {
         }
         let eta_ms = |distance_m| geo::eta_ms(distance_m, policy.speed_cms, policy.detour_pct);
         let board = &self.market(&mut state, car.driver.slot()).board;
-        board.wake(&car, availability, eta_ms, WAKE_MAX, now)
+        board.wake(&car, availability, eta_ms, WOKEN_BOOKINGS_MAX, now)
     }
 
     /// Returns the last known positions of those drivers who are in this cell.

@@ -29,7 +29,7 @@ impl Cells {
                 let of_changed = |slot| changed.contains(&partitions.group(slot));
                 let now = self.env.clock.mono();
                 for cell in self.table.select(|_| true) {
-                    cell.refresh(&self.lookup, now, of_changed);
+                    cell.refresh_availability(&self.lookup, now, of_changed);
                 }
             }
         }

@@ -4,7 +4,7 @@ use super::Cells;
 use std::cmp::Reverse;
 
 /// Maximum number of cells in one response: some 80 KiB, 6,000 km2.
-const CELLS_MAX: usize = 8_192;
+const REPORTED_CELLS_MAX: usize = 8_192;
 
 impl Cells {
     /// Returns the load per second of each r8 cell that this node owns, since the last call. A ping
@@ -30,7 +30,7 @@ impl Cells {
 
     /// Returns the r8 cells with the highest load on this node, with their load per second.
     pub(crate) fn busiest(&self) -> Vec<(u64, u64)> {
-        busiest(self.loads(), CELLS_MAX)
+        busiest(self.loads(), REPORTED_CELLS_MAX)
     }
 }
 

@@ -24,7 +24,7 @@ const SLOTS_PER_YIELD: usize = 4 * SLOTS_PER_LOCK;
 /// What a look at a cell costs besides its cars, in slots.
 const CELL_OVERHEAD_SLOTS: usize = 64;
 /// Maximum number of H3 cells and of places in a response.
-const PARTS_MAX: usize = 1_024;
+const AREAS_PER_RESPONSE_MAX: usize = 1_024;
 
 impl Cells {
     /// Returns what this node shows of the cells that it owns. The nodes with copies show nothing.
@@ -114,7 +114,7 @@ impl CellReader<'_> {
         highest_rank: u64,
     ) -> (MapCars, u32) {
         let mut selection = Selection::up_to(highest_rank);
-        for cell in near(cells, within, KEY_REACH_E7) {
+        for cell in cells_near(cells, within, KEY_REACH_E7) {
             self.each_car(cell, Some(within), |car| selection.add(car)).await;
         }
         let (cars, total) = selection.finish();
@@ -123,7 +123,7 @@ impl CellReader<'_> {
 
     /// Returns the bookings whose riders wait in a cell, and in the box if there is one. Other
     /// bookings are on the cell's board because their circle touches it.
-    async fn waiting(&mut self, cell: &Cell, within: Option<&MapBox>) -> Vec<MapBooking> {
+    async fn waiting_bookings(&mut self, cell: &Cell, within: Option<&MapBox>) -> Vec<MapBooking> {
         let posted: Vec<MapBooking> = {
             let state = cell.state.lock();
             let posted = state.markets(self.scope).flat_map(|it| it.board.waiting(self.now));
@@ -139,8 +139,8 @@ impl CellReader<'_> {
     async fn bookings(&mut self, cells: &[Arc<Cell>], within: &MapBox) -> (Vec<MapBooking>, bool) {
         let mut bookings = Vec::new();
         let mut more = false;
-        for cell in near(cells, within, KEY_REACH_E7) {
-            bookings.extend(self.waiting(cell, Some(within)).await);
+        for cell in cells_near(cells, within, KEY_REACH_E7) {
+            bookings.extend(self.waiting_bookings(cell, Some(within)).await);
             if bookings.len() > 2 * BOOKINGS_MAX {
                 more |= keep_oldest(&mut bookings);
             }
@@ -156,8 +156,8 @@ impl CellReader<'_> {
         };
         let within = &area.within;
         let mut sums = TotalsByCell { resolution, within, cells: BTreeMap::new() };
-        for cell in near(cells, within, PARENT_REACH_E7) {
-            for booking in self.waiting(cell, None).await {
+        for cell in cells_near(cells, within, PARENT_REACH_E7) {
+            for booking in self.waiting_bookings(cell, None).await {
                 sums.add(cell_of(booking.pickup), |sum| sum.waiting += 1);
             }
             let state = cell.state.lock();
@@ -178,7 +178,7 @@ impl CellReader<'_> {
         let mut sums: Vec<MapCell> = sums.cells.into_values().flatten().collect();
         sums.retain(|cell| busy(cell) > 0);
         sums.sort_by_key(|cell| Reverse(busy(cell)));
-        sums.truncate(PARTS_MAX);
+        sums.truncate(AREAS_PER_RESPONSE_MAX);
         sums
     }
 
@@ -194,11 +194,14 @@ impl CellReader<'_> {
                 place = Some(MapPlace { within: within.with(point), count: count + 1 });
             };
             self.each_car(cell, None, |car| add(car.point)).await;
-            self.waiting(cell, None).await.into_iter().for_each(|booking| add(booking.pickup));
+            self.waiting_bookings(cell, None)
+                .await
+                .into_iter()
+                .for_each(|booking| add(booking.pickup));
             places.extend(place);
         }
         places.sort_by_key(|place| Reverse(place.count));
-        places.truncate(PARTS_MAX);
+        places.truncate(AREAS_PER_RESPONSE_MAX);
         places
     }
 }
@@ -225,7 +228,7 @@ impl TotalsByCell<'_> {
 }
 
 /// Returns the cells that may have something within `reach_e7` of the box.
-fn near<'a>(cells: &'a [Arc<Cell>], within: &MapBox, reach_e7: i64) -> Vec<&'a Cell> {
+fn cells_near<'a>(cells: &'a [Arc<Cell>], within: &MapBox, reach_e7: i64) -> Vec<&'a Cell> {
     let touches = |cell: &&Cell| {
         CellIndex::try_from(cell.ring_key).is_ok_and(|key| may_touch(key, within, reach_e7))
     };

@@ -1,6 +1,6 @@
 //! The supply actor: one for each H3 cell (ring key) on this node. It owns the cell's index of cars and
 //! its demand board: it creates them, hands them over and drops them. After a panic it restarts empty,
-//! and the next pings fill it again.
+//! and the next pings fill it again. Until then, searches also read another replica.
 //!
 //! Pings and searches come up to a million times a second, so they bypass the mailbox. They lock
 //! the cell and call the core directly, and a ping is acknowledged after that. A message would cost
@@ -25,7 +25,7 @@ mod ring_key_cache;
 pub(crate) mod search;
 mod table;
 
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use crate::env::Env;
 use crate::infra::Infra;
 use crate::peers::Peers;
@@ -57,7 +57,7 @@ const TICK_MS: u64 = 500;
 const DRIVER_EVICTION_AGE_MS: u64 = 60_000;
 /// Maximum number of drivers removed or verified in one tick. 512 ids with their availability fill
 /// a frame of some 20 KB.
-const SWEEP_MAX: usize = 512;
+const DRIVERS_PER_TICK_MAX: usize = 512;
 /// Number of ticks without any entry after which the cell is removed: a minute.
 const EMPTY_TICKS: u32 = 120;
 
@@ -105,7 +105,7 @@ impl Actor for SupplyActor {
                 market.board.withdraw(booking);
                 debug!(found, "removed booking from the demand board");
                 if found {
-                    market.riders.found(booking);
+                    market.riders.mark_assigned(booking);
                 }
             }
             Message::UpdateAvailability(availabilities) => {
@@ -122,7 +122,9 @@ impl Actor for SupplyActor {
                 self.cell.state.lock().supply.forget(driver, at);
             }
             Message::RingChanged => self.check_ownership(ctx),
-            Message::Restarted => self.cell.refresh(&self.lookup, self.env.clock.mono(), |_| true),
+            Message::Restarted => {
+                self.cell.refresh_availability(&self.lookup, self.env.clock.mono(), |_| true)
+            }
             Message::Tick => self.tick(ctx),
         }
     }
@@ -134,6 +136,9 @@ impl Actor for SupplyActor {
     }
 
     fn stopped(&mut self) {
+        if !self.cell.state.lock().closed {
+            self.topology.mark_lost(self.cell.ring_key);
+        }
         self.table.remove_if(&self.cell, |_| true);
     }
 
@@ -174,12 +179,12 @@ impl SupplyActor {
     fn tick(&mut self, ctx: &Context<Self>) {
         let now = self.env.clock.mono();
         let mut state = self.cell.state.lock();
-        state.supply.expire(now, DRIVER_EVICTION_AGE_MS, SWEEP_MAX);
+        state.supply.expire(now, DRIVER_EVICTION_AGE_MS, DRIVERS_PER_TICK_MAX);
         for market in state.markets.values_mut() {
             market.board.expire(now);
             market.riders.expire(now);
         }
-        self.cell.verify(&self.lookup, &mut state, now);
+        self.cell.request_stale_availability(&self.lookup, &mut state, now);
         let empty = state.is_empty(now);
         self.empty_ticks = if empty { self.empty_ticks + 1 } else { 0 };
         let is_unused = self.empty_ticks >= EMPTY_TICKS;
@@ -262,7 +267,7 @@ impl Cells {
     }
 
     /// Removes a driver who was seen in another cell at this time.
-    pub(crate) fn forget(&self, ring_key: u64, driver: DriverId, at: WallMs) {
+    pub(crate) fn remove_driver(&self, ring_key: u64, driver: DriverId, at: WallMs) {
         self.actors.send_if_running(ring_key, Message::Forget(driver, Some(at)));
     }
 
@@ -271,7 +276,7 @@ impl Cells {
         &self,
         sought: Vec<(DriverId, u64)>,
     ) -> Result<Vec<LastPosition>, Refusal> {
-        if sought.len() > BATCH_MAX {
+        if sought.len() > ITEMS_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         let mut by_key: BTreeMap<u64, Vec<DriverId>> = BTreeMap::new();

@@ -3,7 +3,7 @@
 
 use super::Cells;
 use super::cell::{Cell, CellClosed};
-use crate::BATCH_MAX;
+use crate::ITEMS_PER_REQUEST_MAX;
 use membership::View;
 use proto::NodeId;
 use proto::code::{Code, Refusal};
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Maximum number of ring keys that are kept from batch to batch. A gateway's city has some fifty.
 /// Beyond this number, the groups are built again.
-const KEYS_MAX: usize = 512;
+const CACHED_RING_KEYS_MAX: usize = 512;
 /// Number of pings whose tiles are prefetched together.
 const PREFETCH_BATCH: usize = 16;
 
@@ -42,7 +42,7 @@ impl PingsByCell {
     pub fn sort(&mut self, cells: &Cells, pings: &[Ping]) {
         let view = cells.peers.membership.view();
         let versions = (view.ring_version(), view.split_version());
-        if self.versions != versions || self.groups.len() > KEYS_MAX {
+        if self.versions != versions || self.groups.len() > CACHED_RING_KEYS_MAX {
             *self = Self { versions, ..Self::default() };
         }
         for at in self.touched.drain(..) {
@@ -126,7 +126,7 @@ impl CellPings {
 impl Cells {
     /// Applies pings of cells of which this node is a replica in the sender's ring.
     pub(crate) fn apply_pings(&self, batch: &PingBatch) -> Result<PingResults, Refusal> {
-        if batch.len() > BATCH_MAX {
+        if batch.len() > ITEMS_PER_REQUEST_MAX {
             return Err(Code::TooLarge.into());
         }
         let read = batch.iter().collect::<Result<Vec<Ping>, BadPing>>();

@@ -7,7 +7,7 @@
 //!
 //! A cell without cars does not exist, so a node cannot tell from its cells whether it has missed
 //! any. The recent rings tell: a replica is *warm* once it has had its ring key for
-//! [`REPLICA_WARM_UP_MS`].
+//! [`REPLICA_WARM_UP_MS`]. A cell that is lost in a panic of its actor is cold for the same time.
 
 use super::ring_key_cache::RingKeyCache;
 use crate::env::Env;
@@ -48,17 +48,30 @@ pub(crate) struct Placement {
     earlier: Vec<(Arc<View>, MonoMs)>,
     /// When this history began, unless that was more than [`REPLICA_WARM_UP_MS`] ago.
     began: Option<MonoMs>,
+    /// The ring keys whose cells this node has lost in a panic, and when. Other nodes don't know them.
+    lost_at: Option<Arc<BTreeMap<u64, MonoMs>>>,
     replica_count: usize,
 }
 
 impl Placement {
     const fn new(view: Arc<View>, replica_count: usize, now: MonoMs) -> Self {
-        Self { view, since: now, earlier: Vec::new(), began: Some(now), replica_count }
+        Self {
+            view,
+            since: now,
+            earlier: Vec::new(),
+            began: Some(now),
+            lost_at: None,
+            replica_count,
+        }
     }
 
     fn update(&mut self, view: Arc<View>, now: MonoMs) {
         self.earlier.retain(|(_, replaced)| now.since(*replaced) < REPLICA_WARM_UP_MS);
         self.began = self.began.filter(|began| now.since(*began) < REPLICA_WARM_UP_MS);
+        let is_recent = |at: &MonoMs| now.since(*at) < REPLICA_WARM_UP_MS;
+        if let Some(lost_at) = self.lost_at.as_mut().filter(|it| !it.values().all(is_recent)) {
+            Arc::make_mut(lost_at).retain(|_, at| is_recent(at));
+        }
         let versions = |view: &View| (view.ring_version(), view.split_version());
         let last = std::mem::replace(&mut self.view, view);
         if versions(&last) != versions(&self.view) {
@@ -84,13 +97,18 @@ impl Placement {
         if is_key { view.cell_owners(ring_key, self.replica_count) } else { Vec::new() }
     }
 
-    /// Returns true if `replica` has got this ring key only lately, so that it may lack drivers.
+    /// Returns when this node lost the cell of a ring key, if that was within [`REPLICA_WARM_UP_MS`].
+    pub(super) fn lost_at(&self, ring_key: u64) -> Option<MonoMs> {
+        self.lost_at.as_ref()?.get(&ring_key).copied()
+    }
+
+    /// Returns true if `replica` may lack drivers, because it has lately got this ring key or lost its cell.
     pub(crate) fn is_cold(&self, replica: NodeId, ring_key: u64) -> bool {
         let had_key = |view: &View| {
             view.member(replica).is_some_and(|member| member.weight > 0)
                 && self.replicas_in(view, ring_key).contains(&replica)
         };
-        (self.began.is_some() && replica == self.view.me())
+        (self.began.or(self.lost_at(ring_key)).is_some() && replica == self.view.me())
             || !self.earlier.iter().all(|(view, _)| had_key(view))
     }
 
@@ -101,7 +119,12 @@ impl Placement {
     }
 
     /// Returns the node that a search reads first for a ring key of this owner.
-    pub(crate) fn source(&self, owner: NodeId, ring_key: u64, prefer: ReadPreference) -> NodeId {
+    pub(crate) fn replica_to_read(
+        &self,
+        owner: NodeId,
+        ring_key: u64,
+        prefer: ReadPreference,
+    ) -> NodeId {
         let me = self.view.me();
         let is_local =
             owner == me || prefer == ReadPreference::Local && self.is_warm_here(ring_key);
@@ -117,14 +140,14 @@ impl Placement {
     ) -> BTreeMap<NodeId, Vec<u64>> {
         let mut by_node: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
         for key in self.view.keys_within(center, radius_m) {
-            let node = self.source(key.owner, key.ring_key, prefer);
+            let node = self.replica_to_read(key.owner, key.ring_key, prefer);
             by_node.entry(node).or_default().push(key.ring_key);
         }
         by_node
     }
 
     /// Returns ring keys by the replica that stands in for `node`. `None` if a key has no other.
-    pub(crate) fn backups(
+    pub(crate) fn fallback_replicas(
         &self,
         node: NodeId,
         ring_keys: &[u64],
@@ -180,6 +203,14 @@ impl Topology {
         placement.clone()
     }
 
+    /// Makes this node a cold replica of a ring key, because it has lost the cell.
+    pub(super) fn mark_lost(&self, ring_key: u64) {
+        if let Some(placement) = &mut *self.placement.lock() {
+            let lost_at = Arc::make_mut(placement.lost_at.get_or_insert_default());
+            lost_at.insert(ring_key, self.env.clock.mono());
+        }
+    }
+
     /// Returns the nodes that get the pings of a ring key, the owner first. While the ring is empty,
     /// that is this node.
     pub(crate) fn replicas_of(&self, view: &View, ring_key: u64) -> Vec<NodeId> {
@@ -224,11 +255,11 @@ mod tests {
     fn a_node_that_has_just_started_does_not_read_its_copies() {
         let (key, owner) = (key_of([2, 1]), NodeId(2));
         let mut placement = Placement::new(view(&[1, 2, 3]), 2, MonoMs(0));
-        assert_eq!(placement.source(owner, key, ReadPreference::Local), owner);
+        assert_eq!(placement.replica_to_read(owner, key, ReadPreference::Local), owner);
         placement.update(view(&[1, 2, 3]), MonoMs(REPLICA_WARM_UP_MS));
-        assert_eq!(placement.source(owner, key, ReadPreference::Local), ME);
-        assert_eq!(placement.source(owner, key, ReadPreference::Owner), owner);
-        assert_eq!(placement.source(owner, key_of([2, 3]), ReadPreference::Local), owner);
+        assert_eq!(placement.replica_to_read(owner, key, ReadPreference::Local), ME);
+        assert_eq!(placement.replica_to_read(owner, key, ReadPreference::Owner), owner);
+        assert_eq!(placement.replica_to_read(owner, key_of([2, 3]), ReadPreference::Local), owner);
     }
 
     #[test]
@@ -241,12 +272,15 @@ mod tests {
         assert!(placement.is_warm_here(gained));
         placement.update(view(&[1, 2, 3]), MonoMs(3 * REPLICA_WARM_UP_MS));
         assert!(placement.is_cold(NodeId(3), kept) && placement.is_warm_here(kept));
-        assert_eq!(placement.backups(NodeId(3), &[kept]), Some([(ME, vec![kept])].into()));
+        assert_eq!(
+            placement.fallback_replicas(NodeId(3), &[kept]),
+            Some([(ME, vec![kept])].into())
+        );
     }
 
     #[test]
     fn a_single_node_has_no_backup() {
         let placement = Placement::new(view(&[1]), 2, MonoMs(0));
-        assert_eq!(placement.backups(ME, &[key_of([2, 3])]), None);
+        assert_eq!(placement.fallback_replicas(ME, &[key_of([2, 3])]), None);
     }
 }

@@ -21,9 +21,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// one.
 const TILE_BITS: [u32; 2] = [15, 13];
 /// Number of entries that a tile may be in: one cache line of the processor.
-const WAYS: usize = 4;
+const CACHE_WAYS: usize = 4;
 /// Number of sets of entries, 4 MiB in all. 1,600 square kilometres need a quarter of them.
-const SETS: usize = 1 << 16;
+const CACHE_SETS: usize = 1 << 16;
 /// Maximum distance between the sample points around a tile's margin, in ten-millionths of a degree
 /// of latitude (101 m).
 const STEP_E7: i32 = 9_100;
@@ -39,16 +39,16 @@ const SPANS_SEVERAL_KEYS: u64 = 1;
 /// The entries of one set, aligned to a cache line of the processor.
 #[derive(Default)]
 #[repr(align(64))]
-struct Set([[AtomicU64; 2]; WAYS]);
+struct CacheSet([[AtomicU64; 2]; CACHE_WAYS]);
 
 /// The table of tiles.
 pub(super) struct RingKeyCache {
-    sets: Box<[Set]>,
+    sets: Box<[CacheSet]>,
 }
 
 impl RingKeyCache {
     pub(super) fn new() -> Self {
-        Self { sets: (0..SETS).map(|_| Set::default()).collect() }
+        Self { sets: (0..CACHE_SETS).map(|_| CacheSet::default()).collect() }
     }
 
     /// Returns the ring key of a point in `view`.
@@ -74,13 +74,13 @@ impl RingKeyCache {
     }
 
     /// Returns the number of a tile, and the set that may contain it.
-    fn set(&self, view: &View, bits: u32, row: i32, column: i32) -> (u64, &Set) {
+    fn set(&self, view: &View, bits: u32, row: i32, column: i32) -> (u64, &CacheSet) {
         let place = u64::from(row.cast_unsigned()) << 32 | u64::from(column.cast_unsigned());
         // Rows have 18 bits and a sign, and the size goes above them. Another split table has other
         // keys. Its version is part of the number, so entries from before a change match no tile.
-        let tile = mix(place ^ u64::from(bits) << 58) ^ view.split_version();
+        let tile = hash_tile(place ^ u64::from(bits) << 58) ^ view.split_version();
         #[expect(clippy::cast_possible_truncation, reason = "any bits do; they are masked")]
-        let set = &self.sets[tile as usize % SETS];
+        let set = &self.sets[tile as usize % CACHE_SETS];
         (tile, set)
     }
 
@@ -97,8 +97,8 @@ impl RingKeyCache {
                 return known;
             }
         }
-        let found = survey(view, bits, row << bits, column << bits);
-        let [key, check] = free.unwrap_or(&set.0[(tile >> 32) as usize % WAYS]);
+        let found = compute_tile_key(view, bits, row << bits, column << bits);
+        let [key, check] = free.unwrap_or(&set.0[(tile >> 32) as usize % CACHE_WAYS]);
         key.store(found, Ordering::Relaxed);
         check.store(found ^ tile, Ordering::Relaxed);
         found
@@ -108,7 +108,7 @@ impl RingKeyCache {
 /// Returns the key that contains a tile and its margin, or [`SPANS_SEVERAL_KEYS`]. A corner of an
 /// r8 cell has 100 degrees or more. So a corner that reaches into the tile is 130 m wide at the
 /// outer edge of the margin. The sample points there are at most 101 m apart.
-fn survey(view: &View, bits: u32, south_e7: i32, west_e7: i32) -> u64 {
+fn compute_tile_key(view: &View, bits: u32, south_e7: i32, west_e7: i32) -> u64 {
     // A degree of longitude is shorter than one of latitude, so the margin has more degrees there.
     let shrinks = (f64::from(south_e7.unsigned_abs().max(1)) / 1e7 + 0.01).to_radians().cos();
     #[expect(clippy::cast_possible_truncation, reason = "three times MARGIN_E7 at most")]
@@ -136,7 +136,7 @@ fn survey(view: &View, bits: u32, south_e7: i32, west_e7: i32) -> u64 {
 
 /// Spreads the bits of a tile's number. Different numbers give different results (the finisher of
 /// splitmix64).
-const fn mix(number: u64) -> u64 {
+const fn hash_tile(number: u64) -> u64 {
     let a = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let b = (a ^ a >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
     b ^ b >> 31
@@ -217,7 +217,8 @@ mod tests {
                         let bits = TILE_BITS[1];
                         let corner = |e7: i32| e7 >> bits << bits;
                         several += i32::from(
-                            survey(&view, bits, corner(south), corner(west)) == SPANS_SEVERAL_KEYS,
+                            compute_tile_key(&view, bits, corner(south), corner(west))
+                                == SPANS_SEVERAL_KEYS,
                         );
                     }
                 }

@@ -5,6 +5,8 @@ mod ending_rides;
 mod local;
 mod sharing;
 
+pub(crate) use sharing::SearchPurpose;
+
 use super::Cells;
 use super::replicas::{ReadPreference, Topology};
 use crate::env::Env;
@@ -15,7 +17,7 @@ use domain::geo::SEARCH_RADIUS_MAX_M;
 use domain::matching::dispatch::Prospect;
 use domain::matching::hedge::Hedge;
 use domain::policy::Policy;
-use domain::positions::index::{ENDING_MAX, Query};
+use domain::positions::index::{ENDING_RIDES_MAX, Query};
 use futures_util::future::{FusedFuture, join_all};
 use futures_util::{FutureExt, future};
 use membership::NearbyKey;
@@ -141,14 +143,14 @@ impl Searcher {
         let mut others: Vec<NearbyKey> = Vec::new();
         let now = self.env.clock.mono();
         let mut found: Vec<Candidate> = Vec::new();
-        for key in placement.view.keys_within(center, radius_m) {
+        for key in placement.view.keys_within(center, radius_m + query.margin_m()) {
             let NearbyKey { ring_key, nearest_m, owner, .. } = key;
-            if nearest_m > query.radius_m {
+            if nearest_m > query.radius_m + query.margin_m() {
                 break;
             }
             let needs_backup = placement.is_cold(self.env.node, ring_key)
-                && placement.backups(self.env.node, &[ring_key]).is_some();
-            if needs_backup || placement.source(owner, ring_key, prefer) != self.env.node {
+                && placement.fallback_replicas(self.env.node, &[ring_key]).is_some();
+            if needs_backup || placement.replica_to_read(owner, ring_key, prefer) != self.env.node {
                 others.push(key);
                 continue;
             }
@@ -157,7 +159,7 @@ impl Searcher {
             add_candidates(&mut found, more, &mut query);
         }
         let mut owners: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
-        for key in others.iter().filter(|key| key.nearest_m <= query.radius_m) {
+        for key in others.iter().filter(|key| key.nearest_m <= query.radius_m + query.margin_m()) {
             owners.entry(key.owner).or_default().push(key.ring_key);
         }
         let mut partial = false;
@@ -186,7 +188,7 @@ impl Searcher {
         }
         let (expected, missed) = match within_ms {
             0 => (Vec::new(), false),
-            _ => self.expected(wanted, within_ms, prefer).await,
+            _ => self.soon_free_drivers(wanted, within_ms, prefer).await,
         };
         let ending = Vec::new();
         let dropped = Vec::new();
@@ -209,7 +211,7 @@ impl Searcher {
         let mut query = Query { ending_m: 0, ..query };
         let mut found = Vec::new();
         for (nearest_m, cell) in self.cells.table.by_distance(query.center, is_left) {
-            if nearest_m > query.radius_m {
+            if nearest_m > query.radius_m + query.margin_m() {
                 break;
             }
             if is_owned(cell.ring_key) || placement.is_warm_here(cell.ring_key) {
@@ -277,7 +279,7 @@ impl Searcher {
         let placement = self.topology.placement();
         let is_cold = |key: &u64| placement.is_cold(request.node, *key);
         let cold: Vec<u64> = request.ring_keys.iter().copied().filter(is_cold).collect();
-        let backups = placement.backups(request.node, &cold).unwrap_or_default();
+        let backups = placement.fallback_replicas(request.node, &cold).unwrap_or_default();
         let (owner, copies) =
             future::join(self.query_hedged(&request), self.query_backups(&request, backups)).await;
         if copies.is_empty() || !matches!(owner, Some(Ok(_))) {
@@ -293,7 +295,7 @@ impl Searcher {
             return self.query_one(request.clone()).await;
         }
         let begun_us = self.env.clock.precise_us();
-        let p95_us = self.hedge.lock().requested();
+        let p95_us = self.hedge.lock().begin_request();
         let wait_us = if request.post.is_some() { BOOKING_BACKUP_DELAY_US } else { p95_us };
         let (peers, to_owner) = (Arc::clone(&self.peers), request.clone());
         let timeout_ms = self.search_timeout_ms();
@@ -302,7 +304,7 @@ impl Searcher {
         let first = tokio::time::timeout(Duration::from_micros(wait_us), &mut owner).await;
         let alone = match first {
             Ok(response) => Some(response),
-            Err(_) if self.hedge.lock().spend() => None,
+            Err(_) if self.hedge.lock().try_spend_budget() => None,
             Err(_) => Some(owner.as_mut().await),
         };
         let response = match alone {
@@ -323,16 +325,17 @@ impl Searcher {
             }
         };
         if request.post.is_some() && !owner.is_terminated() {
-            tokio::spawn(owner);
+            self.env.spawn("post demand", owner.map(drop));
         }
-        self.hedge.lock().responded(self.env.clock.precise_us().saturating_sub(begun_us));
+        self.hedge.lock().record_latency(self.env.clock.precise_us().saturating_sub(begun_us));
         response
     }
 
     /// Returns what the nodes with copies of an owner's cells find, or `None` if one of them does
     /// not respond.
     async fn query_copies(&self, request: &Search) -> Option<Found> {
-        let backups = self.topology.placement().backups(request.node, &request.ring_keys)?;
+        let backups =
+            self.topology.placement().fallback_replicas(request.node, &request.ring_keys)?;
         self.env.counters.searches_hedged.add(1);
         let found = merge(self.query_backups(request, backups).await, request.max);
         self.hedge.lock().replicas_responded(!found.partial);
@@ -358,7 +361,7 @@ impl Searcher {
         query_node(&self.peers, request, self.search_timeout_ms())
     }
 
-    pub(crate) fn merged(
+    pub(crate) fn merge_responses(
         &self,
         responses: impl IntoIterator<Item = Option<Result<Found, Refusal>>>,
         max: u16,
@@ -444,7 +447,7 @@ pub(crate) fn merge(
     riding.retain(|driver, it| newest.get(driver).is_none_or(|free| !supersedes(free, &it.car)));
     let mut ending: Vec<Ending> = riding.into_values().collect();
     ending.sort_by_key(|it| (it.way_m(), it.car.driver));
-    ending.truncate(ENDING_MAX);
+    ending.truncate(ENDING_RIDES_MAX);
     let mut candidates: Vec<Candidate> = newest.into_values().collect();
     candidates.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
     candidates.truncate(max.into());

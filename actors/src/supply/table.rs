@@ -48,7 +48,11 @@ impl CellTable {
 
     pub(super) fn get_or_insert(&self, ring_key: u64, topology: &Topology) -> Arc<Cell> {
         let tenancy = topology.env.policy.load().cities().tenancy();
-        let empty = || Cell::new(ring_key, tenancy, topology.placement().since);
+        let empty = || {
+            let placement = topology.placement();
+            let counted_since = placement.lost_at(ring_key).unwrap_or(placement.since);
+            Cell::new(ring_key, tenancy, counted_since)
+        };
         Arc::clone(self.0.write().entry(ring_key).or_insert_with(empty))
     }
 

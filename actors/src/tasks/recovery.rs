@@ -128,7 +128,7 @@ impl Recovery {
         };
         let count = open.len();
         open.iter().for_each(|key| self.recover(group, key));
-        tokio::spawn(Arc::clone(&self.drivers).expect_positions(group));
+        self.env.spawn("expect positions", Arc::clone(&self.drivers).expect_positions(group));
         if count > 0 {
             info!(%group, count, "resumed unfinished work as new partition leader");
         }

@@ -76,7 +76,7 @@ impl SurgeUpdater {
                 return false;
             }
         };
-        let census = self.census(city, last.as_ref()).await;
+        let census = self.collect_counts(city, last.as_ref()).await;
         let limits = self.limits(book, city, minute);
         let surge_table = surge::next(last.as_ref(), city, minute, &census, limits);
         if surge_table.rows.is_empty() && last.is_none_or(|last| last.rows.is_empty()) {
@@ -108,7 +108,7 @@ impl SurgeUpdater {
     }
 
     /// Returns what all nodes have counted in a city.
-    async fn census(&self, city: CityId, last: Option<&SurgeTable>) -> Census {
+    async fn collect_counts(&self, city: CityId, last: Option<&SurgeTable>) -> Census {
         let view = self.peers.membership.view();
         let scope = self.env.policy.load().cities().scope(city);
         let requests = view.members().iter().map(|member| {
@@ -136,7 +136,7 @@ impl SurgeUpdater {
                 let mut owners = area.children(Resolution::Eight).filter_map(owner);
                 owners.any(|owner| unresponsive.contains(&owner))
             };
-            let missing = around(&census, last).into_iter().filter(is_silent);
+            let missing = areas_with_neighbours(&census, last).into_iter().filter(is_silent);
             census.incomplete.extend(missing.map(u64::from));
         }
         census
@@ -156,7 +156,7 @@ fn widest_limits(book: &Rulebook, known: RuleInput, area: CellIndex, is_off: boo
 }
 
 /// Returns the areas of a table and of new counts, and their neighbours.
-fn around(census: &Census, last: Option<&SurgeTable>) -> BTreeSet<CellIndex> {
+fn areas_with_neighbours(census: &Census, last: Option<&SurgeTable>) -> BTreeSet<CellIndex> {
     let counted = census.counts.keys().map(|(_, area)| *area);
     let known = last.into_iter().flat_map(|last| &last.rows).map(|row| row.area);
     let areas: BTreeSet<u64> = counted.chain(known).collect();

@@ -14,7 +14,7 @@ use proto::machine::{Level, StateMachine};
 use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::payments::{Card, RefundState, Returned};
-use proto::rpc::{Push, Request, Session};
+use proto::rpc::{ActorRequest, Found, Push, Request, Session};
 use proto::slot::SlotMap;
 use proto::units::Clock;
 use proto::{
@@ -58,6 +58,8 @@ pub(super) struct Fakes {
     pub(super) leadership: watch::Sender<Leadership>,
     /// How often a card was charged.
     pub(super) charges: AtomicU64,
+    /// The response of another node to the next search.
+    pub(super) found_by_peer: Mutex<Option<Found>>,
     machine: Mutex<Machine>,
     archive: Mutex<BTreeMap<Vec<u8>, Vec<u8>>>,
     sequence: AtomicU64,
@@ -72,6 +74,7 @@ impl Fakes {
                 SlotMap::even(1).groups().map(|it| (it, Term(1))).collect(),
             ),
             charges: AtomicU64::new(0),
+            found_by_peer: Mutex::default(),
             machine: Mutex::default(),
             archive: Mutex::default(),
             sequence: AtomicU64::new(1),
@@ -157,6 +160,12 @@ impl Ledger for Fakes {
 impl Router for Fakes {
     fn send(&self, request: Request, context: Context) -> BoxFuture<'_, Result<Vec<u8>, Refusal>> {
         let Request::Actors(request) = request else { unimplemented!() };
+        if let ActorRequest::Search(search) = &request
+            && search.node != NODE
+        {
+            let found = self.found_by_peer.lock().take().unwrap();
+            return Box::pin(async move { Ok(proto::codec::encode(&found)) });
+        }
         Box::pin(self.runtime.get().unwrap().serve(request, context))
     }
 }

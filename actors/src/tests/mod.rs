@@ -49,18 +49,23 @@ struct World {
 
 impl World {
     async fn new(policy: Policy) -> Self {
+        Self::with_members(policy, &[NODE]).await
+    }
+
+    /// Each member is a replica of every cell. Only [`NODE`] runs actors.
+    async fn with_members(policy: Policy, ids: &[proto::NodeId]) -> Self {
         let fakes = Arc::new(Fakes::new());
         let clock = Arc::new(fakes.clock);
         let policy = Arc::new(ArcSwap::from_pointee(policy.into()));
         let eta =
             Estimator::new(Arc::new(StraightLine), clock.clone(), policy.clone(), Arc::default());
-        let me = Member::at(NODE, "127.0.0.1:1".parse().unwrap());
+        let members = ids.iter().map(|id| Member::at(*id, "127.0.0.1:1".parse().unwrap()));
         let next_panic = Arc::new(Mutex::new(None));
         let armed = next_panic.clone();
         let runtime = Runtime::start(RuntimeDeps {
             node: NODE,
             region: RegionId::FIRST,
-            membership: Membership::fixed(View::of(NODE, vec![me])),
+            membership: Membership::fixed(View::of(NODE, members.collect())),
             partitions: Partitions::new(SlotMap::even(1), fakes.clone()),
             router: fakes.clone(),
             sockets: fakes.clone(),
@@ -75,7 +80,7 @@ impl World {
             eta: Arc::new(eta),
             policy,
             off: Arc::default(),
-            cell_replicas: 1,
+            cell_replicas: ids.len(),
             round_trip_max_ms: 180,
             control_runtime: tokio::runtime::Handle::current(),
             pace: Default::default(),
@@ -186,8 +191,14 @@ impl World {
     }
 
     async fn step(&self, trip: &Trip, step: TripStep) -> Result<Trip, Code> {
-        let request =
-            DriverStep { trip: trip.id, driver: trip.driver, step, staff: None, idempotency: None };
+        let request = DriverStep {
+            trip: trip.id,
+            driver: trip.driver,
+            step,
+            staff: None,
+            idempotency: None,
+            report: None,
+        };
         let trip = self.request(request).await;
         advance(100).await;
         trip

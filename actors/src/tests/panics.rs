@@ -7,7 +7,7 @@ use proto::PaymentId;
 use proto::record::payments::PaymentState;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::{Payment, Queue};
-use proto::rpc::AddTrail;
+use proto::rpc::{AddTrail, Search};
 use std::sync::atomic::Ordering;
 
 #[tokio::test(start_paused = true)]
@@ -38,6 +38,39 @@ async fn a_supply_actor_restarts_empty_and_keeps_the_pings_of_its_backoff() {
     ping();
     advance(100).await;
     assert_eq!((world.free_cars().await, world.stats(ActorKind::Supply)), (vec![dee()], (1, 1)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cell_that_was_lost_in_a_panic_is_cold_and_another_replica_fills_in() {
+    let world = World::with_members(Policy::default(), &[NODE, proto::NodeId(2)]).await;
+    advance(6_000).await; // The replicas of a new node are cold too.
+    world.add_driver(dee(), point()).await;
+    let view = world.runtime.cells().topology.placement().view;
+    let search = |copies| {
+        world.request(Search {
+            node: NODE,
+            center: point(),
+            radius_m: 500,
+            need: None,
+            seek: StatusFilter::Free,
+            max: 8,
+            fresh_ms: 60_000,
+            ending_m: 0,
+            post: None,
+            ring_keys: vec![view.ring_key(domain::geo::cell_of(point()))],
+            copies,
+            scope: Scope::All,
+        })
+    };
+    let before = search(true).await.unwrap();
+    assert_eq!(before.candidates.len(), 1);
+    *world.fakes.found_by_peer.lock() = Some(before.clone());
+    world.panic_once(ActorKind::Supply, BeforeMessage);
+    advance(1_500).await;
+    assert_eq!(search(true).await, Err(Code::NotOwner), "as a copy, it refuses");
+    assert_eq!(search(false).await, Ok(before), "as the owner, it asks the copy");
+    advance(5_000).await;
+    assert!(search(true).await.is_ok() && search(false).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,6 +117,21 @@ async fn a_restarted_driver_actor_publishes_the_last_change() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_reassign_actor_that_panics_before_its_first_search_still_finds_the_better_driver() {
+    let world = World::new(Policy::default()).await;
+    world.add_driver(dee(), offset(15, 0)).await;
+    let booking = world.book().await;
+    world.panic_once(ActorKind::Reassign, BeforeMessage);
+    world.accept(dee()).await.unwrap();
+    advance(28_000).await;
+    let better = DriverId::from_raw(77);
+    world.add_driver(better, point()).await;
+    advance(7_000).await;
+    assert_eq!(world.stats(ActorKind::Reassign), (1, 1));
+    assert_eq!(world.accept(better).await.unwrap().booking, booking);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restarted_reassign_actor_sends_the_offer_to_the_better_driver() {
     let world = World::new(Policy::default()).await;
     world.add_driver(dee(), offset(15, 0)).await;
@@ -127,6 +175,31 @@ async fn a_restarted_payment_actor_charges_the_card_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_payment_actor_that_panics_while_it_stops_leaves_no_open_payment_in_the_gauge() {
+    use crate::payments::Message;
+    let world = World::with_driver().await;
+    let trip = world.start_trip().await;
+    let (id, actors) = (PaymentId::of(trip.id), &world.runtime.handlers.payments.actors);
+    // The first actor only commits the intent, and is not restarted.
+    world.panic_once(ActorKind::Payment, AfterCommit);
+    let cancel_restart = async {
+        advance(20).await;
+        assert!(world.runtime.gauges().payment_open_ms > 0, "it counts during the backoff");
+        actors.stop_where(|_| true);
+    };
+    futures_util::future::join(world.end_trip(&trip), cancel_restart).await.0.unwrap();
+    // An abandoned request stops the second one. It commits the result while it drains its mailbox.
+    world.panic_once(ActorKind::Payment, AfterCommit);
+    let reply = tokio::sync::oneshot::channel().0;
+    actors.send(id, Message::LookUp { audit: false, reply });
+    actors.send(id, Message::Resume);
+    advance(100).await;
+    assert_eq!(world.record::<Payment>(Key::Payment(id)).state, PaymentState::Paid);
+    assert_eq!(world.stats(ActorKind::Payment), (0, 2));
+    assert_eq!(world.runtime.gauges().payment_open_ms, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restarted_queue_actor_keeps_the_order() {
     let ring = vec![offset(-3, -3), offset(-3, 3), offset(3, 3), offset(3, -3)];
     let zone = QueueZone {
@@ -150,4 +223,15 @@ async fn a_restarted_queue_actor_keeps_the_order() {
     assert_eq!((world.stats(ActorKind::Queue), world.runtime.gauges().queued_drivers), ((1, 1), 2));
     world.book().await;
     world.accept(dee()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn panics_outside_actors_are_counted() {
+    let world = World::new(Policy::default()).await;
+    world.runtime.handlers.env.spawn("test", async { panic!("on request") });
+    // The fake sockets panic.
+    let session = proto::rpc::Session { epoch: 0, node: NODE, connection: 0 };
+    assert_eq!(world.request(proto::rpc::HasSocket { session }).await, Err(Code::Retry));
+    advance(1).await;
+    assert_eq!(world.runtime.counters().task_panics.get(), 2);
 }

@@ -15,6 +15,7 @@ enum Message {
     Ping(Reply<()>),
     Panic,
     PanicInTask,
+    PanicInTaskWhileBusy,
     PanicWhileDraining,
 }
 
@@ -32,6 +33,10 @@ impl Actor for Fragile {
             Message::Ping(reply) => reply.send(Ok(())).unwrap(),
             Message::Panic => panic!("on request"),
             Message::PanicInTask => ctx.spawn(async { panic!("on request") }),
+            Message::PanicInTaskWhileBusy => {
+                ctx.spawn(async { panic!("on request") });
+                advance(10).await;
+            }
             Message::PanicWhileDraining => {
                 ctx.stop_when_drained();
                 advance(10).await;
@@ -86,6 +91,16 @@ async fn the_backoff_is_reset_once_an_actor_has_been_healthy() {
         assert_eq!(stats(), (1, failures));
         advance(10_000).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_panic_of_a_task_is_counted_even_if_its_actor_stops_before_it_notices() {
+    let (actors, stats) = start();
+    actors.send(1, Message::PanicInTaskWhileBusy);
+    advance(1).await;
+    actors.stop_where(|_| true);
+    advance(100).await;
+    assert_eq!(stats(), (0, 1));
 }
 
 #[tokio::test(start_paused = true)]

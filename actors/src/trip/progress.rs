@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// Maximum number of times that the progress of a trip is sent. That covers half a minute without a
 /// response.
-const ATTEMPTS_MAX: usize = 30;
+const SEND_ATTEMPTS_MAX: usize = 30;
 
 impl TripActor {
     /// Sends the progress of a trip to its driver's partition. That has it from the assignment until the
@@ -33,7 +33,7 @@ impl TripActor {
                 let Some(trip) = store.applied::<Trip>(Key::Trip(id)) else { return Ok(()) };
                 peers.request(progress_report(&trip)).await
             };
-            let _lost = retry(repeat_n(RETRY_DELAY, ATTEMPTS_MAX - 1), report, |_| true).await;
+            let _lost = retry(repeat_n(RETRY_DELAY, SEND_ATTEMPTS_MAX - 1), report, |_| true).await;
         });
     }
 }

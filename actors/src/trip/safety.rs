@@ -37,7 +37,7 @@ impl Checks {
     }
 
     /// Changes the check of a trip, or begins it.
-    fn with<T>(&self, trip: TripId, change: impl FnOnce(&mut Check) -> T) -> T {
+    fn update_check<T>(&self, trip: TripId, change: impl FnOnce(&mut Check) -> T) -> T {
         change(self.0.lock().entry(trip).or_default())
     }
 
@@ -47,7 +47,7 @@ impl Checks {
     }
 
     /// Returns why the rider of a trip was queried, if they have not answered.
-    fn asked_for(&self, trip: TripId) -> Option<Sign> {
+    fn open_question_reason(&self, trip: TripId) -> Option<Sign> {
         self.0.lock().get(&trip)?.asked_for()
     }
 
@@ -102,7 +102,8 @@ impl Trips {
             // After the ride there are no signs. Then the place only shows that the car is there.
             let counts = |car: &LastPosition| trip.state.is_over() || is_accurate(car);
             let place = car.filter(counts).map(|car| car.point);
-            let due = checks.with(trip.id, |check| check.due(&trip, place, now, wall, response_ms));
+            let due = checks
+                .update_check(trip.id, |check| check.due(&trip, place, now, wall, response_ms));
             all.extend(due.map(|due| (trip, car, due)));
         }
         let acting =
@@ -120,7 +121,7 @@ impl Trips {
         let command = Command::AskRider { trip: trip.id, sign };
         if self.store.propose::<Trip>(None, command).await.is_ok() {
             let now = self.env.clock.mono();
-            self.checks.with(trip.id, |check| check.note_asked(sign, now));
+            self.checks.update_check(trip.id, |check| check.note_asked(sign, now));
             self.env.counters.safety_questions.add(1);
         }
     }
@@ -172,7 +173,7 @@ impl Trips {
             self.alarms.is_safe(id).await;
             return Ok(None);
         }
-        let sign = checks.asked_for(id);
+        let sign = checks.open_question_reason(id);
         let moved_at = trip.transitions.last().map(|last| last.at).unwrap_or_default();
         let is_near = is_rider_near(trip.state, moved_at, self.env.clock.wall());
         // While the question is open, the driver may have ended the ride with the rider aboard.
@@ -192,11 +193,14 @@ mod tests {
     async fn a_question_stays_open_until_support_knows_that_the_rider_needs_help() {
         let checks = Checks::default();
         let trip = TripId::from_raw(1);
-        checks.with(trip, |check| check.note_asked(Sign::Detour, MonoMs(0)));
+        checks.update_check(trip, |check| check.note_asked(Sign::Detour, MonoMs(0)));
         let full: Result<(), Refusal> = Err(Code::Overloaded.into());
         assert!(checks.end_after(trip, ready(full)).await.is_err());
-        assert_eq!((checks.asked_for(trip), checks.open()), (Some(Sign::Detour), vec![trip]));
+        assert_eq!(
+            (checks.open_question_reason(trip), checks.open()),
+            (Some(Sign::Detour), vec![trip])
+        );
         assert_eq!(checks.end_after(trip, ready(Ok(7))).await, Ok(7));
-        assert_eq!((checks.asked_for(trip), checks.open()), (None, Vec::new()));
+        assert_eq!((checks.open_question_reason(trip), checks.open()), (None, Vec::new()));
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// trips has no more weight than others.
 const WINDOW_MS: u64 = 3_600_000;
 /// The most samples of a city in a round. They take 6 KB, and fill the memory of an hour's factor.
-const SAMPLES_MAX: usize = 256;
+const SAMPLES_PER_CITY_MAX: usize = 256;
 
 /// The samples that this node has not sent yet. They are lost if it stops.
 #[derive(Default)]
@@ -35,7 +35,7 @@ impl Unsent {
             self.drivers.clear();
         }
         let samples = self.samples.entry(id).or_default();
-        if samples.len() < SAMPLES_MAX && self.drivers.insert(driver) {
+        if samples.len() < SAMPLES_PER_CITY_MAX && self.drivers.insert(driver) {
             samples.push(sample);
         }
     }
@@ -53,7 +53,7 @@ impl Samples {
         let Env { eta, policy, clock, .. } = &*store.env;
         let (city, from, to) = (booking.need.city, trip.pickup.point, trip.destination.point);
         let plain_ms = eta.plain.drive(&policy.load(), from, to).ms;
-        let sample = sample(eta.hour(city, began), [from, to], plain_ms, took_ms);
+        let sample = sample(eta.hour_of_week(city, began), [from, to], plain_ms, took_ms);
         self.0.lock().add(clock.wall(), eta.id(city), trip.driver, sample);
     }
 }

@@ -5,13 +5,14 @@ use crate::env::Env;
 use crate::peers::Peers;
 use crate::penalties::penalise_rider;
 use domain::policy::StartRule;
-use domain::rides::trip::{Stamp, StepInitiator, is_no_show};
+use domain::rides::trip::{Stamp, StepInitiator, backdating, is_no_show};
 use proto::code::{Code, Refusal};
-use proto::record::command::{CarLocation, CodeRule, Command, Idempotency, TripRules, TripStep};
-use proto::record::people::party::{PIN_COUNT, Pin};
+use proto::record::command::{
+    CarLocation, CodeRule, Command, Idempotency, StepReport, TripRules, TripStep,
+};
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, Initiator, Key, Trip, TripState};
-use proto::rpc::{AssignBooking, GetTrip};
+use proto::rpc::{AssignBooking, GetTrip, LastPosition};
 use proto::{BookingId, Point, TripId};
 
 impl Trips {
@@ -26,7 +27,7 @@ impl Trips {
             // Its actor makes sure that it does not wait for the earlier trip for ever.
             self.actors.send(trip.id, Message::Recover);
         }
-        self.dispatcher.assigned(booking, offer);
+        self.dispatcher.booking_assigned(booking, offer);
         Ok(trip)
     }
 
@@ -34,7 +35,7 @@ impl Trips {
     /// so its replica has the record.
     fn rules_for(&self, booking: BookingId) -> TripRules {
         let Env { policy, rng, .. } = &*self.env;
-        let digits = || Pin(u16::try_from(rng.random() % u64::from(PIN_COUNT)).unwrap_or_default());
+        let digits = || rng.pin();
         let book = policy.load();
         let booking: Option<Booking> = self.store.applied(Key::Booking(booking));
         let own = booking.as_ref().map(|booking| book.of(booking));
@@ -50,8 +51,13 @@ impl Trips {
     }
 
     /// Looks up what a step needs from other nodes. The steps of a plain ride need nothing.
-    async fn locate_for_step(&self, id: TripId, step: &TripStep) -> Result<CarLocation, Refusal> {
-        let unknown = CarLocation::default();
+    async fn locate_for_step(
+        &self,
+        id: TripId,
+        step: &TripStep,
+        report: Option<StepReport>,
+    ) -> Result<CarLocation, Refusal> {
+        let unknown = CarLocation { report, ..CarLocation::default() };
         let begins = matches!(step, TripStep::Arrive | TripStep::Start { .. });
         let cancels = matches!(step, TripStep::Cancel { .. });
         let has_place =
@@ -70,8 +76,10 @@ impl Trips {
         let may_charge = matches!(step, TripStep::Start { .. })
             && domain::rides::trip::waiting::is_past_free_time(&trip, self.env.clock.wall());
         let needs_car = has_place || may_charge || cancels && trip.state == TripState::Arrived;
-        let at = if needs_car { car_position(&self.peers, &trip).await } else { None };
-        Ok(CarLocation { at, is_clear, ..unknown })
+        let needs_car = needs_car || backdating::needs_last_position(step, report);
+        let seen = if needs_car { last_position(&self.peers, &trip).await } else { None };
+        let (at, seen_at) = seen.map(|seen| (seen.point, seen.at)).unzip();
+        Ok(CarLocation { at, is_clear, seen_at, ..unknown })
     }
 
     /// Returns what it would cost the rider to cancel a trip now, in minor units.
@@ -98,7 +106,7 @@ impl Trips {
     ) -> Result<Trip, Refusal> {
         let by = initiator.by;
         let cancels = matches!(step, TripStep::Cancel { .. });
-        let car = Box::pin(self.locate_for_step(trip, &step)).await?;
+        let car = Box::pin(self.locate_for_step(trip, &step, initiator.car.report)).await?;
         let command =
             step_command(&self.env, trip, step, StepInitiator { car, ..initiator }, staff);
         let trip =
@@ -112,8 +120,12 @@ impl Trips {
 
 /// Returns where the car of a trip is. `None` if the driver was not seen lately, or is believed anyway.
 pub(super) async fn car_position(peers: &Peers, trip: &Trip) -> Option<Point> {
+    last_position(peers, trip).await.map(|seen| seen.point)
+}
+
+async fn last_position(peers: &Peers, trip: &Trip) -> Option<LastPosition> {
     let driver = Some(trip.driver).filter(|_| trip.top_speed_kmh > 0)?;
-    peers.last_position(driver).await.map(|seen| seen.point)
+    peers.last_position(driver).await
 }
 
 /// Returns true if the trip that this one follows has ended. The read is safe, because an ended trip

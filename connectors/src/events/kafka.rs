@@ -27,7 +27,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(8);
 /// moved, it never queries the configured addresses again.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(9);
 /// Maximum number of records of one delivery.
-const BATCH_MAX: usize = 256;
+const MESSAGES_PER_BATCH_MAX: usize = 256;
 
 /// How a client proves to the brokers who it is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -165,7 +165,7 @@ fn record(message: &Event) -> serde_json::Result<Record> {
 
 impl Sink for Kafka {
     fn batch_max(&self) -> usize {
-        BATCH_MAX
+        MESSAGES_PER_BATCH_MAX
     }
 
     fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>> {

@@ -25,7 +25,7 @@ use tokio_postgres::types::{Json, Type};
 use tokio_postgres::{Client, Config};
 
 /// Maximum number of rows of one transaction.
-const BATCH_MAX: usize = 256;
+const MESSAGES_PER_BATCH_MAX: usize = 256;
 /// Maximum number of connections of a node. By default, a server accepts 100 in all.
 const CONNECTIONS_MAX: usize = 4;
 /// An idle connection is closed after this time, in milliseconds. A firewall may have forgotten it.
@@ -172,7 +172,7 @@ impl Postgres {
 
 impl Sink for Postgres {
     fn batch_max(&self) -> usize {
-        BATCH_MAX
+        MESSAGES_PER_BATCH_MAX
     }
 
     fn deliver<'a>(&'a self, messages: &'a [Event]) -> BoxFuture<'a, Result<(), SinkError>> {

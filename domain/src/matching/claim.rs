@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 
 /// Maximum number of pending claims of the leading booking. It repeats a claim when a response was
 /// lost. Further ones get the response that they lost.
-pub const REPEATS_MAX: usize = 4;
+pub const REPEATED_CLAIMS_MAX: usize = 4;
 
 /// How long a booking counts on a driver without renewing its claim, in milliseconds. It renews
 /// every two seconds, so one renewal may be lost.
@@ -89,7 +89,7 @@ impl Claims {
     ) {
         let respond = |response| Effect::Response(claim.ticket, response);
         let cap = usize::from(policy.offers_per_minute_max);
-        if !free || cap > 0 && self.unaccepted(now) >= cap {
+        if !free || cap > 0 && self.unaccepted_offer_count(now) >= cap {
             out.push(respond(ClaimResponse::Busy(None)));
         } else if let Some(holder) = self.holder(now) {
             let mine = holder == claim.booking;
@@ -159,20 +159,22 @@ impl Claims {
     }
 
     /// Returns the number of such offers in the last minute.
-    fn unaccepted(&self, now: MonoMs) -> usize {
+    fn unaccepted_offer_count(&self, now: MonoMs) -> usize {
         self.unaccepted.iter().filter(|at| now.since(**at) < CAP_WINDOW_MS).count()
     }
 
     /// Returns true if no claim is waiting, the driver is not reserved, and no offer counts against the cap.
     pub fn is_idle(&self, now: MonoMs) -> bool {
-        self.leading.is_empty() && self.holder(now).is_none() && self.unaccepted(now) == 0
+        self.leading.is_empty()
+            && self.holder(now).is_none()
+            && self.unaccepted_offer_count(now) == 0
     }
 
     /// Compares a claim with the leading one of the open window.
     fn contend(&mut self, claim: Claim, leader: Claim, out: &mut Vec<Effect>) {
         let lost = |to| ClaimResponse::Lost(Some(to));
         if claim.booking == leader.booking {
-            if self.leading.len() < REPEATS_MAX {
+            if self.leading.len() < REPEATED_CLAIMS_MAX {
                 self.leading.push(claim);
             } else {
                 out.push(Effect::Response(claim.ticket, lost(leader.booking)));

@@ -103,7 +103,7 @@ pub fn first_choice(policy: &Policy, attempt: u16, findings: Findings) -> Option
     let (now, mut effects) = (MonoMs(0), Vec::new());
     let start = Start { attempt, ..Start::default() };
     let mut dispatch = Dispatch::begin(now, policy.clone(), start, &mut effects);
-    dispatch.found(now, findings, &mut effects);
+    dispatch.on_search_result(now, findings, &mut effects);
     dispatch.candidates.first().copied()
 }
 
@@ -230,12 +230,12 @@ impl Dispatch {
         }
         self.forget_old_candidates(now);
         match event {
-            Event::Found(findings) => self.found(now, findings, out),
+            Event::Found(findings) => self.on_search_result(now, findings, out),
             Event::Deferred => self.on_deferred(now),
-            Event::Claimed(driver, response) => self.claimed(now, driver, response, out),
+            Event::Claimed(driver, response) => self.on_claim_response(now, driver, response, out),
             Event::Taken(driver, with) => self.on_taken(driver, with),
-            Event::Started(driver, offer) => self.started(now, driver, offer, out),
-            Event::Held(offer, response) => self.held(now, offer, response, out),
+            Event::Started(driver, offer) => self.on_record_response(now, driver, offer, out),
+            Event::Held(offer, response) => self.on_hold_response(now, offer, response, out),
             Event::Chosen(offer) => self.on_chosen(now, offer, out),
             Event::News(offer, news) => {
                 let fate = match news {
@@ -245,7 +245,7 @@ impl Dispatch {
                 self.end_offer(now, offer, fate, out);
                 self.search_again(now);
             }
-            Event::Woken(prospect) => self.woken(now, &prospect),
+            Event::Woken(prospect) => self.on_driver_freed(now, &prospect),
             Event::YieldRequested(requested) => self.on_yield_requested(requested),
             Event::Settled(won) => {
                 self.phase = Phase::Done;
@@ -274,19 +274,19 @@ impl Dispatch {
     /// Returns the booking's priority for a driver that would arrive after `arrival_ms`. It is in
     /// milliseconds of pickup time, and higher wins.
     pub fn priority_ms(&self, now: MonoMs, arrival_ms: u64) -> i64 {
-        cost::priority_ms(&self.policy, self.factors(now), arrival_ms)
+        cost::priority_ms(&self.policy, self.booking_factors(now), arrival_ms)
     }
 
     /// Returns how long a driver who gets an offer now may take to the pickup, in milliseconds.
     pub fn wait_max_ms(&self, now: MonoMs) -> u64 {
-        cost::wait_max_ms(&self.policy, self.factors(now))
+        cost::wait_max_ms(&self.policy, self.booking_factors(now))
     }
 
-    fn factors(&self, now: MonoMs) -> BookingFactors {
+    fn booking_factors(&self, now: MonoMs) -> BookingFactors {
         BookingFactors {
             age_ms: self.age_ms(now),
             crowd: self.crowd,
-            attempt: self.steps.now().number,
+            attempt: self.steps.current().number,
             ride_ms: self.ride_ms,
             origin: self.origin,
             stranded: self.stranded,
@@ -296,7 +296,7 @@ impl Dispatch {
 
     /// Returns the radius of the current step, in metres. The booking is on the demand boards within it.
     pub fn radius_m(&self) -> u32 {
-        self.steps.now().radius_m
+        self.steps.current().radius_m
     }
 
     /// Returns the radius steps so far, oldest first. The last one is under way.
@@ -318,7 +318,7 @@ impl Dispatch {
 
     /// Returns true if the booking [is late](BookingFactors::is_late).
     pub fn is_late(&self, now: MonoMs) -> bool {
-        self.factors(now).is_late()
+        self.booking_factors(now).is_late()
     }
 
     /// Returns true if the booking has a driver, or has ended.
@@ -330,7 +330,7 @@ impl Dispatch {
     fn advance(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
         self.expire_offers(now, out);
         if self.phase != Phase::Idle {
-            return self.wake(out);
+            return self.schedule_wake_up(out);
         }
         let over = now >= self.expires_at || self.asked.drivers().len() >= OFFERS_MAX;
         if over && self.in_flight.used_slots() == 0 && self.in_flight.has_no_offers() {
@@ -340,11 +340,11 @@ impl Dispatch {
         }
         if over {
             self.next_search_at = self.expires_at; // no more searches
-            return self.wake(out);
+            return self.schedule_wake_up(out);
         }
         self.claim_next(now, out);
         if self.claim_capacity() == 0 || self.in_flight.pending_requests() > 0 {
-            return self.wake(out);
+            return self.schedule_wake_up(out);
         }
         if self.take_candidates_exhausted() && self.steps.widen(now) {
             self.next_search_at = now;
@@ -355,7 +355,7 @@ impl Dispatch {
             self.phase = Phase::Searching { radius_m };
             out.push(Effect::Search { radius_m });
         }
-        self.wake(out);
+        self.schedule_wake_up(out);
     }
 
     /// Returns the radius of a far search in metres, if one is due. Where hundreds of bookings may wait, each makes
@@ -385,7 +385,7 @@ impl Dispatch {
         {
             let candidate = self.candidates.remove(next);
             let priority_ms = self.priority_ms(now, u64::from(candidate.eta_s) * 1_000);
-            self.in_flight.claim(candidate);
+            self.in_flight.add_claim(candidate);
             self.trace.set_outcome(candidate.driver, CandidateOutcome::Asked);
             out.push(Effect::Claim { candidate, priority_ms, contended });
         }
@@ -406,7 +406,7 @@ impl Dispatch {
     /// Requests a wake-up for the next deadline that no response will come before. Each response
     /// leads to a new decision anyway. While requests are under way, a passed deadline must not
     /// cause a wake-up, because the actor would loop until the response arrives.
-    fn wake(&self, out: &mut Vec<Effect>) {
+    fn schedule_wake_up(&self, out: &mut Vec<Effect>) {
         let idle = self.is_idle();
         let full = self.claim_capacity() == 0;
         // After its end, a booking only waits for its pending offers.
@@ -467,7 +467,7 @@ impl Dispatch {
         fate: OfferEndCause,
         out: &mut Vec<Effect>,
     ) {
-        if let Some(driver) = self.in_flight.end(offer) {
+        if let Some(driver) = self.in_flight.remove_offer(offer) {
             self.asked.offer_ended(now, &self.policy, driver, fate);
             out.push(Effect::EndOffer(offer, fate));
         }

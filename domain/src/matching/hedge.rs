@@ -38,7 +38,7 @@ impl Default for Hedge {
 impl Hedge {
     /// Counts a request. Returns how long to wait before sending it to a second owner, in
     /// microseconds.
-    pub fn requested(&mut self) -> u64 {
+    pub fn begin_request(&mut self) -> u64 {
         self.earned = (self.earned + 1).min(REQUESTS_PER_HEDGE * BURST_MAX);
         self.p95_us
     }
@@ -46,7 +46,7 @@ impl Hedge {
     /// Counts the response time of a request, in microseconds. For a response that was not awaited,
     /// it is the time until then. The estimate rises by 19 parts for each time above it, and falls
     /// by one for each below. So it settles where one in twenty is above.
-    pub fn responded(&mut self, took_us: u64) {
+    pub fn record_latency(&mut self, took_us: u64) {
         let part = (self.p95_us / 400).max(1);
         let next = match took_us > self.p95_us {
             true => self.p95_us + 19 * part,
@@ -56,7 +56,7 @@ impl Hedge {
     }
 
     /// Returns true if a second request may be sent, and takes it from the budget.
-    pub fn spend(&mut self) -> bool {
+    pub fn try_spend_budget(&mut self) -> bool {
         let may = self.earned >= REQUESTS_PER_HEDGE;
         if may {
             self.earned -= REQUESTS_PER_HEDGE;
@@ -67,7 +67,7 @@ impl Hedge {
     /// Returns true if replicas may be queried in place of a failed owner. Takes it from the budget
     /// only if most replicas have failed too.
     pub fn replace_owner(&mut self) -> bool {
-        self.trust > 0 || self.spend()
+        self.trust > 0 || self.try_spend_budget()
     }
 
     /// Counts a request to replicas, and whether they responded.
@@ -91,9 +91,9 @@ mod tests {
         let mut above = 0;
         for round in 0..40_000 {
             let took_us = rng.random_range(1_000..11_000);
-            let wait_us = hedge.requested();
+            let wait_us = hedge.begin_request();
             above += u32::from(round >= 20_000 && took_us > wait_us);
-            hedge.responded(took_us);
+            hedge.record_latency(took_us);
         }
         assert!((600..1_500).contains(&above), "{above} of 20,000 were above, 1,000 should be");
     }
@@ -111,16 +111,16 @@ mod tests {
         let mut second = 0;
         for _ in 0..20_000 {
             let took_us = respond();
-            let wait_us = hedge.requested();
+            let wait_us = hedge.begin_request();
             plain.push(took_us);
-            let took_us = if took_us > wait_us && hedge.spend() {
+            let took_us = if took_us > wait_us && hedge.try_spend_budget() {
                 second += 1;
                 took_us.min(wait_us + respond())
             } else {
                 took_us
             };
             hedged.push(took_us);
-            hedge.responded(took_us);
+            hedge.record_latency(took_us);
         }
         let p99 = |mut all: Vec<u64>| {
             all.sort_unstable();
@@ -139,7 +139,7 @@ mod tests {
         let mut replaced = |replicas_response: bool| {
             let mut count = 0;
             for _ in 0..1_000 {
-                hedge.requested();
+                hedge.begin_request();
                 if hedge.replace_owner() {
                     count += 1;
                     hedge.replicas_responded(replicas_response);
@@ -157,10 +157,14 @@ mod tests {
     #[test]
     fn the_estimate_stays_within_bounds() {
         let mut hedge = Hedge::default();
-        (0..10_000).for_each(|_| hedge.responded(0));
-        assert_eq!(hedge.requested(), DELAY_MIN_US);
-        (0..10_000).for_each(|_| hedge.responded(u64::MAX));
-        assert_eq!(hedge.requested(), DELAY_MAX_US);
-        assert_eq!((0..1_000).filter(|_| hedge.spend()).count(), 0, "two requests are too few");
+        (0..10_000).for_each(|_| hedge.record_latency(0));
+        assert_eq!(hedge.begin_request(), DELAY_MIN_US);
+        (0..10_000).for_each(|_| hedge.record_latency(u64::MAX));
+        assert_eq!(hedge.begin_request(), DELAY_MAX_US);
+        assert_eq!(
+            (0..1_000).filter(|_| hedge.try_spend_budget()).count(),
+            0,
+            "two requests are too few"
+        );
     }
 }

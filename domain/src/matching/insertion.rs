@@ -147,7 +147,8 @@ pub fn cheapest(
                 added += from_dropoff[second] - next.leg;
             }
             let detour = dropped - (wait + stop + direct);
-            let delays = delay(&plan[first..second], between).zip(delay(&plan[second..], after));
+            let delays = total_dropoff_delay(&plan[first..second], between)
+                .zip(total_dropoff_delay(&plan[second..], after));
             let Some((during, later)) =
                 delays.filter(|_| detour <= to_signed_ms(limits.detour_max_ms))
             else {
@@ -220,7 +221,7 @@ pub fn cheapest_of_each(
 
 /// Returns the sum of the delays of the drop-offs, if all these stops are `by` milliseconds later.
 /// Returns `None` if one of them cannot wait so long.
-fn delay(stops: &[PlannedStopTimes], by: i64) -> Option<i64> {
+fn total_dropoff_delay(stops: &[PlannedStopTimes], by: i64) -> Option<i64> {
     stops.iter().map(|stop| (by <= stop.slack).then_some(by * i64::from(stop.is_dropoff))).sum()
 }
 

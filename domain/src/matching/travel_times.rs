@@ -28,21 +28,21 @@ use proto::record::rides::trip::Route;
 use proto::record::{Initiator, Trip};
 
 /// The hours of a week.
-pub const HOURS: u8 = 168;
+pub const HOURS_PER_WEEK: u8 = 168;
 /// The bounds of a ratio, and of the product of all factors. The upper one leaves room for the rush
 /// hour on a map that is three times too fast.
 const RATIO_BP: (u32, u32) = (2_500, 60_000);
 /// The bounds of a cell's factor.
 const CELL_BP: (u32, u32) = (5_000, 20_000);
 /// Minimum number of trips whose median is used.
-const TRIPS_MIN: usize = 20;
+const MEDIAN_TRIPS_MIN: usize = 20;
 /// Number of recent trips in the median. A sum is halved when it reaches this count. So old trips
 /// fade.
-const TRIPS_MAX: u32 = 200;
+const MEDIAN_TRIPS_MAX: u32 = 200;
 /// The number of imaginary trips with which a mean begins.
 const PRIOR_TRIPS: u32 = 10;
 /// Maximum number of cells of a city. They cover 20,000 square kilometres, and take some 70 KB.
-const CELLS_MAX: usize = 4_096;
+const CELLS_PER_CITY_MAX: usize = 4_096;
 /// A shorter ride says more about getting in and out than about the traffic, in milliseconds.
 const RIDE_MIN_MS: u64 = 120_000;
 
@@ -52,7 +52,8 @@ pub fn driving_ms(trip: &Trip) -> Option<u64> {
     let Bill::Ride { moving_ms, paused_ms: 0, doubt: None, .. } = trip.bill? else { return None };
     let ended = trip.transitions.last()?;
     let is_direct = trip.spec.company == Company::Alone && trip.route == Route::default();
-    let has_arrived = ended.by == Initiator::Driver && !fare::has_ended_away(trip, ended.at);
+    let has_arrived =
+        ended.by == Initiator::Driver && !fare::has_ended_away(trip, ended.taken_at());
     (is_direct && has_arrived && moving_ms >= RIDE_MIN_MS).then_some(moving_ms)
 }
 
@@ -64,17 +65,17 @@ pub fn area_of(place: Point) -> u64 {
 /// Returns the sample of a drive that took `took_ms`, and whose plain estimate is `plain_ms`.
 pub fn sample(hour: u8, ends: [Point; 2], plain_ms: u64, took_ms: u64) -> Sample {
     let ratio_bp = took_ms.saturating_mul(ONE_BP.into()) / plain_ms.max(1);
-    Sample { hour, cells: ends.map(area_of), ratio_bp: within(ratio_bp, RATIO_BP) }
+    Sample { hour, cells: ends.map(area_of), ratio_bp: clamp_bp(ratio_bp, RATIO_BP) }
 }
 
 /// Adds a sample to a table.
 pub fn learn(table: &mut TravelTimes, Sample { hour, cells, ratio_bp }: Sample) {
-    let ratio_bp = within(ratio_bp.into(), RATIO_BP);
-    if table.recent_bp.len() >= TRIPS_MAX as usize {
+    let ratio_bp = clamp_bp(ratio_bp.into(), RATIO_BP);
+    if table.recent_bp.len() >= MEDIAN_TRIPS_MAX as usize {
         table.recent_bp.pop_front();
     }
     table.recent_bp.push_back(ratio_bp);
-    if table.recent_bp.len() < TRIPS_MIN {
+    if table.recent_bp.len() < MEDIAN_TRIPS_MIN {
         return;
     }
     let mut recent_bp = Vec::from(table.recent_bp.clone());
@@ -82,14 +83,14 @@ pub fn learn(table: &mut TravelTimes, Sample { hour, cells, ratio_bp }: Sample) 
     table.city_bp = Some(city_bp);
 
     let ratio_bp = ratio_bp.clamp(city_bp / 2, city_bp * 2);
-    add(table.hours.entry(hour % HOURS).or_default(), ratio_bp);
+    add(table.hours.entry(hour % HOURS_PER_WEEK).or_default(), ratio_bp);
     let expected_bp = u64::from(factor_bp(table, hour, cells));
     let ends = if cells[0] == cells[1] { &cells[..1] } else { &cells[..] };
     for cell in ends {
         // This factor of the cell would have made the estimate right.
         let right_bp = u64::from(cell_bp(table, *cell)) * u64::from(ratio_bp) / expected_bp;
-        if table.cells.len() < CELLS_MAX || table.cells.contains_key(cell) {
-            add(table.cells.entry(*cell).or_default(), within(right_bp, RATIO_BP));
+        if table.cells.len() < CELLS_PER_CITY_MAX || table.cells.contains_key(cell) {
+            add(table.cells.entry(*cell).or_default(), clamp_bp(right_bp, RATIO_BP));
         }
     }
 }
@@ -101,12 +102,12 @@ pub fn hour_bp(table: &TravelTimes, hour: u8) -> u32 {
 
 /// Returns the factor of an r7 cell, in basis points.
 pub fn cell_bp(table: &TravelTimes, cell: u64) -> u32 {
-    within(shrunk_bp(table.cells.get(&cell), ONE_BP).into(), CELL_BP)
+    clamp_bp(shrunk_bp(table.cells.get(&cell), ONE_BP).into(), CELL_BP)
 }
 
 fn factor_bp(table: &TravelTimes, hour: u8, [from, to]: [u64; 2]) -> u32 {
     let cells_bp = cell_bp(table, from).midpoint(cell_bp(table, to));
-    within(u64::from(hour_bp(table, hour)) * u64::from(cells_bp) / u64::from(ONE_BP), RATIO_BP)
+    clamp_bp(u64::from(hour_bp(table, hour)) * u64::from(cells_bp) / u64::from(ONE_BP), RATIO_BP)
 }
 
 /// Returns the learned estimate of a drive between two r7 cells, in milliseconds.
@@ -121,12 +122,12 @@ fn shrunk_bp(ratios: Option<&Ratios>, prior_bp: u32) -> u32 {
 
 fn add(ratios: &mut Ratios, ratio_bp: u32) {
     *ratios = Ratios { count: ratios.count + 1, sum_bp: ratios.sum_bp + ratio_bp };
-    if ratios.count == TRIPS_MAX {
+    if ratios.count == MEDIAN_TRIPS_MAX {
         *ratios = Ratios { count: ratios.count / 2, sum_bp: ratios.sum_bp / 2 };
     }
 }
 
-fn within(value_bp: u64, (min_bp, max_bp): (u32, u32)) -> u32 {
+fn clamp_bp(value_bp: u64, (min_bp, max_bp): (u32, u32)) -> u32 {
     u32::try_from(value_bp).unwrap_or(max_bp).clamp(min_bp, max_bp)
 }
 
@@ -148,7 +149,7 @@ mod tests {
 
     #[test]
     fn a_few_trips_change_nothing() {
-        let table = taught([(8, [1, 2], 60_000); TRIPS_MIN - 1]);
+        let table = taught([(8, [1, 2], 60_000); MEDIAN_TRIPS_MIN - 1]);
         assert_eq!(corrected_ms(&table, 8, [1, 2], 123_456), 123_456);
     }
 
@@ -187,13 +188,15 @@ mod tests {
     fn a_map_that_is_three_times_too_fast_is_within_15_pct_after_200_trips() {
         let mut random = (0_u64..).map(|n| frozen_hash(&n.to_be_bytes()));
         let mut below = |max: u8| u8::try_from(random.next().unwrap() % u64::from(max)).unwrap();
-        for (hours, cells) in [(1, 1), (1, 50), (10, 5), (24, 20), (HOURS, 1), (HOURS, 50)] {
+        for (hours, cells) in
+            [(1, 1), (1, 50), (10, 5), (24, 20), (HOURS_PER_WEEK, 1), (HOURS_PER_WEEK, 50)]
+        {
             let trip = |_| {
                 let ends = [below(cells), below(cells)].map(u64::from);
                 (below(hours), ends, 24_000 + 100 * u32::from(below(121)))
             };
             let table = taught((0..200).map(trip));
-            for (hour, cell) in (0..HOURS).zip((0..=cells).cycle()) {
+            for (hour, cell) in (0..HOURS_PER_WEEK).zip((0..=cells).cycle()) {
                 let learned_bp = factor_bp(&table, hour, [cell.into(), 0]);
                 assert!((25_500..=34_500).contains(&learned_bp), "{hours}, {cells}: {learned_bp}");
             }
@@ -206,7 +209,7 @@ mod tests {
             trips in vec((any::<u8>(), [0..3_u64, 0..3_u64], any::<u32>()), 0..300),
         ) {
             let table = taught(trips);
-            prop_assert!(table.hours.len() <= HOURS.into());
+            prop_assert!(table.hours.len() <= HOURS_PER_WEEK.into());
             prop_assert!((250..=6_000).contains(&corrected_ms(&table, 0, [0, 1], 1_000)));
         }
     }

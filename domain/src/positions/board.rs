@@ -29,7 +29,7 @@ pub const POST_TTL_MS: u64 = 3_000;
 /// The Manhattan hour creates 4.4 bookings a second. At 30 times that speed, with no booking served
 /// and a search time of 5 minutes (10 s then), 1,334 wait. Three times that, at about 130 bytes
 /// each, is half a megabyte.
-pub const POSTS_MAX: usize = 4_096;
+pub const BOOKINGS_PER_BOARD_MAX: usize = 4_096;
 
 /// A node stops counting the bookings that wait nearby here. Dispatch only needs to know whether
 /// there are any, and counting all of a full board took most of a search's time.
@@ -37,7 +37,7 @@ pub const WAITING_MAX: usize = 256;
 
 /// Number of bookings that one freed car wakes. If a few of them get another driver meanwhile, some
 /// are left. A larger number would cause a flood of claims in a busy cell.
-pub const WAKE_MAX: usize = 8;
+pub const WOKEN_BOOKINGS_MAX: usize = 8;
 
 #[derive(Debug, Clone, Copy)]
 struct Post {
@@ -66,7 +66,7 @@ impl Board {
     pub fn post(&mut self, demand: Demand, now: MonoMs) -> bool {
         self.expire(now);
         let is_new = !self.withdraw(demand.booking);
-        if self.posts.len() >= POSTS_MAX
+        if self.posts.len() >= BOOKINGS_PER_BOARD_MAX
             && let Some((_, first)) = self.by_expiry.first().copied()
         {
             self.withdraw(first);
@@ -109,7 +109,7 @@ impl Board {
             .filter(|post| flat.distance_within(post.demand.pickup, radius_m).is_some())
             .take(max)
             .count();
-        u32::try_from(near).expect("at most POSTS_MAX")
+        u32::try_from(near).expect("at most BOOKINGS_PER_BOARD_MAX")
     }
 
     /// Returns true if a booking has an unexpired post.
@@ -171,13 +171,13 @@ impl Board {
     }
 
     /// Returns how many unexpired posts a full board has removed so far.
-    pub fn evicted(&self) -> u64 {
+    pub fn evicted_count(&self) -> u64 {
         self.evicted
     }
 
     /// Panics if the fields contradict each other. For tests and simulation.
     pub fn check_invariants(&self) {
-        assert!(self.posts.len() <= POSTS_MAX, "{} posts", self.posts.len());
+        assert!(self.posts.len() <= BOOKINGS_PER_BOARD_MAX, "{} posts", self.posts.len());
         assert_eq!(self.posts.len(), self.by_expiry.len(), "every post has one expiry");
         for (booking, post) in &self.posts {
             assert_eq!(*booking, post.demand.booking, "a post is under its own id");

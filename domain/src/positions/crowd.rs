@@ -24,7 +24,7 @@ pub struct CrowdCounter {
 
 impl CrowdCounter {
     /// Returns the bookings of the last `within_ms`, without that of `demand`.
-    pub fn others(
+    pub fn count_other_bookings(
         &mut self,
         demand: &Demand,
         within_ms: u64,
@@ -83,10 +83,11 @@ mod tests {
         fn search(&mut self, demand: &Demand, now: u64) -> (u32, u32) {
             let now = MonoMs(now);
             if self.board.post(*demand, now) {
-                self.riders.requested(demand, cell_of(demand.pickup), now);
+                self.riders.record_booking(demand, cell_of(demand.pickup), now);
             }
             let Self { riders, board, counter } = self;
-            let Crowd { recent, waiting } = counter.others(demand, TTL_MS, riders, board, now);
+            let Crowd { recent, waiting } =
+                counter.count_other_bookings(demand, TTL_MS, riders, board, now);
             (recent, waiting)
         }
     }
@@ -100,7 +101,7 @@ mod tests {
         }
         for number in 3..10 {
             place.board.withdraw(demand(number, 0).booking);
-            place.riders.found(demand(number, 0).booking);
+            place.riders.mark_assigned(demand(number, 0).booking);
         }
         // The first count is in use for half a second.
         assert_eq!(place.search(&demand(0, 499), 1_499), (0, 0));

@@ -50,24 +50,24 @@ impl Window {
         // Clears the bins that have left the window since the last booking.
         let passed = bin.saturating_sub(self.newest).min(BINS_PER_WINDOW as u64);
         for step in 1..=passed {
-            self.bins[place(self.newest + step)] = 0;
+            self.bins[bin_index(self.newest + step)] = 0;
         }
         if passed == BINS_PER_WINDOW as u64 {
             self.bins = [0; BINS_PER_WINDOW];
         }
         self.newest = self.newest.max(bin);
-        let count = &mut self.bins[place(bin)];
+        let count = &mut self.bins[bin_index(bin)];
         *count = count.saturating_add(1);
     }
 
     fn sum(&self, now: MonoMs) -> u32 {
         let oldest = (now.0 / BIN_MS + 1).saturating_sub(BINS_PER_WINDOW as u64);
         let first = self.newest.saturating_sub(BINS_PER_WINDOW as u64 - 1).max(oldest);
-        (first..=self.newest).map(|bin| self.bins[place(bin)]).fold(0, u32::saturating_add)
+        (first..=self.newest).map(|bin| self.bins[bin_index(bin)]).fold(0, u32::saturating_add)
     }
 }
 
-fn place(bin: u64) -> usize {
+fn bin_index(bin: u64) -> usize {
     usize::try_from(bin % BINS_PER_WINDOW as u64).unwrap_or(0)
 }
 

@@ -52,9 +52,9 @@ mod sharing;
 mod view;
 
 pub use areas::{Area, AreaCounts, SEARCH_LOAD};
-pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCAN_MAX};
-pub use search::{ENDING_MAX, Hits, Query};
-pub use sharing::{SHARING_MAX, best_first};
+pub use availability::{AvailabilityChange, RETRY_AFTER_MS, SCANNED_ENTRIES_MAX};
+pub use search::{ENDING_RIDES_MAX, Hits, Query};
+pub use sharing::{SHAREABLE_CARS_MAX, best_first};
 
 use availability::IndexedAvailability;
 use quality::Quality;
@@ -80,7 +80,7 @@ pub enum PingOutcome {
         moved: bool,
         /// The driver's availability is unknown, and the caller should request it from the driver's
         /// partition now. Until it arrives, no search returns the driver. This is true at most once
-        /// every [`RETRY_AFTER_MS`]. [`Supply::unverified`] repeats the request.
+        /// every [`RETRY_AFTER_MS`]. [`Supply::drivers_to_verify`] repeats the request.
         request: bool,
     },
     /// The ping is not newer than the known position, which stays.
@@ -186,7 +186,7 @@ pub struct Supply {
     left: Recent<DriverId, (CellIndex, VehicleType)>,
     /// The vehicle types that were seen here, the built-in ones first. A driver's entry has the place of theirs.
     kinds: Vec<VehicleType>,
-    /// The slot that [`Supply::unverified`] checks next.
+    /// The slot that [`Supply::drivers_to_verify`] checks next.
     verify_cursor: usize,
     /// Number of drivers, without ghosts.
     len: usize,
@@ -219,15 +219,15 @@ impl Supply {
 
     /// Applies a ping from a cell of this ring key, received at `now`.
     pub fn ping(&mut self, ping: &Ping, now: MonoMs) -> PingOutcome {
-        self.ping_at(self.slot_of.get(&ping.driver).copied(), ping, now)
+        self.apply_ping_to_slot(self.slot_of.get(&ping.driver).copied(), ping, now)
     }
 
     /// Applies the ping of a driver whose slot has been looked up. `None` if the driver has none.
-    fn ping_at(&mut self, slot: Option<u32>, ping: &Ping, now: MonoMs) -> PingOutcome {
+    fn apply_ping_to_slot(&mut self, slot: Option<u32>, ping: &Ping, now: MonoMs) -> PingOutcome {
         match self.try_update_in_place(slot, ping, now) {
             Some(outcome) => outcome,
             None => {
-                let cell = self.locate(ping.point);
+                let cell = self.cell_containing(ping.point);
                 self.move_to_cell(slot, ping, cell, now)
             }
         }
@@ -235,7 +235,7 @@ impl Supply {
 
     /// Returns the cell of a point. H3 computes it only if no known cell certainly contains the
     /// point.
-    fn locate(&mut self, point: Point) -> CellIndex {
+    fn cell_containing(&mut self, point: Point) -> CellIndex {
         let known = self.buckets.iter().find(|bucket| bucket.shape.certainly_contains(point));
         if let Some(bucket) = known {
             return bucket.cell;

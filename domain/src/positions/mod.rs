@@ -24,11 +24,11 @@ pub mod recent;
 /// Returns true if a driver with this availability can serve `need`, busy or not. The driver works
 /// in the city of the booking, and their vehicle has one of the accepted types.
 pub fn meets(availability: &DriverAvailability, need: &Need) -> bool {
-    unmet(availability, need).is_none()
+    unmet_requirement(availability, need).is_none()
 }
 
 /// Returns what a driver with this availability lacks for `need`, if anything.
-pub fn unmet(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
+pub fn unmet_requirement(availability: &DriverAvailability, need: &Need) -> Option<Filter> {
     let free = match need.company {
         Company::Alone | Company::Riders => availability.seats_free,
         Company::Goods => availability.boxes_free,

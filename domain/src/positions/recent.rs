@@ -73,7 +73,7 @@ pub type RecentRiders = Recent<Slot, Rider>;
 impl RecentRiders {
     /// Counts the rider of a waiting booking with its pickup in this area. Of several bookings, the
     /// newest one counts.
-    pub fn requested(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
+    pub fn record_booking(&mut self, demand: &Demand, area: CellIndex, now: MonoMs) {
         let Demand { booking, need, age_ms, .. } = *demand;
         let at = MonoMs(now.0.saturating_sub(age_ms.into()));
         let slot = booking.slot();
@@ -106,7 +106,7 @@ impl RecentRiders {
     }
 
     /// Notes that a booking got a driver.
-    pub fn found(&mut self, booking: BookingId) {
+    pub fn mark_assigned(&mut self, booking: BookingId) {
         let rider = self.entries.get_mut(&booking.slot()).map(|(_, rider)| rider);
         if let Some(rider) = rider.filter(|rider| rider.booking == booking) {
             rider.found = true;
@@ -149,19 +149,19 @@ mod tests {
     fn a_rider_counts_once_and_by_the_newest_booking() {
         let mut riders = RecentRiders::default();
         let [first, second, other] = [demand(1, 1, 0), demand(1, 2, 0), demand(2, 3, 0)];
-        riders.requested(&first, area(), MonoMs(1_000));
-        riders.requested(&other, area(), MonoMs(1_000));
-        riders.found(first.booking);
+        riders.record_booking(&first, area(), MonoMs(1_000));
+        riders.record_booking(&other, area(), MonoMs(1_000));
+        riders.mark_assigned(first.booking);
         assert_eq!(counts(&riders, 1_000), (2, 1));
         // A post that was delayed, after the booking has got its driver.
-        riders.requested(&Demand { age_ms: 2_000, ..first }, area(), MonoMs(3_000));
+        riders.record_booking(&Demand { age_ms: 2_000, ..first }, area(), MonoMs(3_000));
         assert_eq!(counts(&riders, 3_000), (2, 1));
-        riders.requested(&second, area(), MonoMs(4_000));
+        riders.record_booking(&second, area(), MonoMs(4_000));
         assert_eq!(counts(&riders, 4_000), (2, 0), "the driver has cancelled");
-        riders.found(first.booking);
-        riders.requested(&Demand { age_ms: 9_000, ..first }, area(), MonoMs(9_000));
+        riders.mark_assigned(first.booking);
+        riders.record_booking(&Demand { age_ms: 9_000, ..first }, area(), MonoMs(9_000));
         assert_eq!(counts(&riders, 9_000), (2, 0), "messages about the earlier booking are late");
-        riders.found(second.booking);
+        riders.mark_assigned(second.booking);
         assert_eq!(counts(&riders, 9_000), (2, 1));
     }
 
@@ -169,7 +169,7 @@ mod tests {
     fn a_rider_counts_for_five_minutes_from_the_booking() {
         let mut riders = RecentRiders::default();
         // The booking has waited for 20 s when this node becomes the owner of the cell.
-        riders.requested(&demand(1, 1, 20_000), area(), MonoMs(50_000));
+        riders.record_booking(&demand(1, 1, 20_000), area(), MonoMs(50_000));
         assert_eq!(counts(&riders, 30_000 + WINDOW_MS - 1), (1, 0));
         assert_eq!(counts(&riders, 30_000 + WINDOW_MS), (0, 0));
         riders.expire(MonoMs(30_000 + WINDOW_MS));

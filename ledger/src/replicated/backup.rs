@@ -29,7 +29,7 @@ use crate::contract::Refused;
 use crate::peers::Lane;
 use crate::replicated::cluster::Change;
 use crate::replicated::images::Part;
-use crate::replicated::ledger_impl::unreadable;
+use crate::replicated::ledger_impl::log_read_error;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::shared::LocalReplica;
 use crate::replicated::state::snapshot::Header;
@@ -47,7 +47,7 @@ use tokio::time::sleep;
 const HOLD_TIMEOUT_MS: u64 = 250;
 /// How often a waiting proposal, or a leader that waits for proposals in flight, looks again.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-const ATTEMPTS_MAX: usize = 5;
+const CUT_ATTEMPTS_MAX: usize = 5;
 /// The pause between two tries, in which the waiting proposals pass.
 const RETRY_DELAY: Duration = Duration::from_millis(2 * HOLD_TIMEOUT_MS);
 /// Approximate size of a chunk, in bytes. The ids of the segments that it lists must fit the frame too.
@@ -67,7 +67,7 @@ pub struct Cut {
 pub enum CutError {
     #[error("{0} has no leader that responds")]
     NoLeader(GroupId),
-    #[error("{0} changed during each of {ATTEMPTS_MAX} tries; the cluster may be overloaded")]
+    #[error("{0} changed during each of {CUT_ATTEMPTS_MAX} tries; the cluster may be overloaded")]
     Changed(GroupId),
 }
 
@@ -83,7 +83,7 @@ impl Replicated {
     /// Has the leaders of all groups keep images of one moment. Works on every node. `id` must be random.
     pub async fn cut(&self, id: u64) -> Result<Cut, CutError> {
         let mut cut = self.try_cut(id).await;
-        for _ in 1..ATTEMPTS_MAX {
+        for _ in 1..CUT_ATTEMPTS_MAX {
             if cut.is_err() {
                 sleep(RETRY_DELAY).await;
                 cut = self.try_cut(id).await;
@@ -146,7 +146,7 @@ impl Replicated {
     }
 
     /// The first round at the leader of a group. Returns the index of the image's last command.
-    pub(super) async fn hold(&self, cut: u64, group: GroupId) -> Result<u64, Refused> {
+    pub(super) async fn hold_group(&self, cut: u64, group: GroupId) -> Result<u64, Refused> {
         let here = self.leader_replica(group)?;
         let store = here.replica.store();
         if !self.0.settings.seeded_bugs.has(SeededBug::CutInOneRound) {
@@ -154,18 +154,18 @@ impl Replicated {
             here.held_until.store(until.0, Ordering::Relaxed);
             // The first pause lets proposals reach the log that have just passed the hold.
             sleep(POLL_INTERVAL).await;
-            while store.size().0 < here.log.last() && self.0.clock.mono() < until {
+            while store.applied_index_and_len().0 < here.log.last() && self.0.clock.mono() < until {
                 sleep(POLL_INTERVAL).await;
             }
         }
         let image = store.lock().state.snapshot();
         let index = image.progress.index;
-        self.0.deps.images.keep(cut, group, image, self.0.clock.mono());
+        self.0.deps.images.insert(cut, group, image, self.0.clock.mono());
         Ok(index)
     }
 
     /// The second round at the leader of a group. Returns the index of its last committed command.
-    pub(super) async fn release(&self, group: GroupId) -> Result<u64, Refused> {
+    pub(super) async fn release_group(&self, group: GroupId) -> Result<u64, Refused> {
         let here = self.local_replica(group)?;
         let confirmed = self.confirmed_leader_replica(group).await;
         let index = here.replica.store().lock().state.without_write_back().progress.index;
@@ -206,7 +206,7 @@ impl Replicated {
                     Some(sealed) => sealed.bytes.clone(),
                     None => {
                         let loaded = self.0.deps.segments.load((group, *id), *segment).await;
-                        loaded.map_err(|error| unreadable(group, &error))?
+                        loaded.map_err(|error| log_read_error(group, &error))?
                     }
                 };
                 Content::Segment(group, *id, bytes.into())

@@ -94,10 +94,10 @@ impl InitialSet {
     }
 
     /// Returns what a disk stores to become an initial node. `None` if it is not in the set.
-    pub fn record_of(&self, disk: DiskId) -> Option<MemberRecord> {
+    pub fn member_record_for(&self, disk: DiskId) -> Option<MemberRecord> {
         let cluster = self.cluster();
         let cluster_id = ClusterId(frozen_hash(&codec::encode(self)));
-        let node = cluster.node_of(disk)?;
+        let node = cluster.node_with_disk(disk)?;
         Some(MemberRecord { cluster_id, node, initial: self.clone(), cluster })
     }
 }
@@ -177,7 +177,7 @@ pub fn next_step(
     });
     let members: Vec<_> = members.collect();
     let Some(&(first, cluster_id, initial)) = members.first() else {
-        return bootstrap(me, seeds, seeded_bugs).unwrap_or_else(Step::Wait);
+        return next_bootstrap_step(me, seeds, seeded_bugs).unwrap_or_else(Step::Wait);
     };
     if let Some((other, other_id, _)) = members.iter().find(|(_, id, _)| *id != cluster_id) {
         return Step::Wait(vec![format!(
@@ -187,12 +187,13 @@ pub fn next_step(
     }
     if seeded_bugs.has(SeededBug::WipedIsKnown)
         && let Some(place) = seeds.iter().position(|(_, status)| is_me(me, status))
-        && let Some(record) = initial.disks.get(place).and_then(|disk| initial.record_of(*disk))
+        && let Some(record) =
+            initial.disks.get(place).and_then(|disk| initial.member_record_for(*disk))
     {
         return Step::Start(record);
     }
     let wait = |why| Step::Wait(vec![format!("{why}; empty it, and this node joins as a new one")]);
-    match initial.record_of(me.disk) {
+    match initial.member_record_for(me.disk) {
         None => Step::Join(cluster_id, initial.layout),
         // No seed becomes a member before each disk of the set has stored it.
         Some(record) if me.stored.as_ref() != Some(initial) => {
@@ -210,7 +211,7 @@ fn is_me(me: &EmptyNode, status: &Result<SeedStatus, String>) -> bool {
 }
 
 /// Returns the next step if no member has responded, or the reasons to wait.
-fn bootstrap(
+fn next_bootstrap_step(
     me: &EmptyNode,
     seeds: &[Response],
     seeded_bugs: SeededBugs,
@@ -236,7 +237,7 @@ fn bootstrap(
         return Err(reasons);
     }
     let set = set_to_finish(me, &empty).map_err(|reason| vec![reason])?;
-    let Some(record) = set.record_of(me.disk) else {
+    let Some(record) = set.member_record_for(me.disk) else {
         let reason = "the other seeds began a bootstrap before this node had its disk; it joins \
                       them when they have finished";
         return Err(vec![reason.to_owned()]);

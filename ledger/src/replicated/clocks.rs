@@ -43,22 +43,22 @@ fn offset(wall: WallMs, mono: MonoMs) -> i64 {
     wall.0.wrapping_sub(mono.0).cast_signed()
 }
 
-fn wall(offset: i64, mono: MonoMs) -> WallMs {
+fn offset_to_wall(offset: i64, mono: MonoMs) -> WallMs {
     WallMs(mono.0.saturating_add_signed(offset))
 }
 
-fn agree(a: i64, b: i64) -> bool {
+fn offsets_agree(a: i64, b: i64) -> bool {
     a.abs_diff(b) <= CLOCK_SKEW_TOLERANCE_MS
 }
 
-fn around(first: i64, last: i64) -> RangeInclusive<i64> {
+fn tolerance_range(first: i64, last: i64) -> RangeInclusive<i64> {
     first.saturating_sub_unsigned(CLOCK_SKEW_TOLERANCE_MS)
         ..=last.saturating_add_unsigned(CLOCK_SKEW_TOLERANCE_MS)
 }
 
 /// Returns the [`offset`] of a machine's clock. A pause of the process between reading its two clocks would
 /// look like a jump ahead, so the least of several counts.
-fn sample(machine: &dyn Clock) -> i64 {
+fn sample_offset(machine: &dyn Clock) -> i64 {
     let read = |_| {
         let mono = machine.mono();
         offset(machine.wall(), mono)
@@ -68,7 +68,7 @@ fn sample(machine: &dyn Clock) -> i64 {
 
 /// A [`Reading`], in [`offset`]s.
 #[derive(Debug, Clone, Copy)]
-struct Vote {
+struct ClockVote {
     machine: i64,
     trust: Trust,
     agreed: Option<i64>,
@@ -76,7 +76,7 @@ struct Vote {
 
 /// The rules, without a clock. All times of day are [`offset`]s.
 #[derive(Debug, Default)]
-struct State {
+struct ClockState {
     /// The last sample of the machine's clock.
     machine: i64,
     /// The last trusted time on disk, as if the node had started at that moment.
@@ -92,7 +92,7 @@ struct State {
     machine_ahead_ms: i64,
 }
 
-impl State {
+impl ClockState {
     /// Returns the time that the node uses.
     fn offset(&self) -> i64 {
         let floor = self.stored.filter(|_| self.distrust.is_some());
@@ -104,30 +104,31 @@ impl State {
         let gap_ms = gap_ms.filter(|gap_ms| (-START_GAP_MS..START_GAP_MS).contains(gap_ms));
         let downtime_ms = gap_ms.unwrap_or(START_GAP_MS).max(0);
         (self.stored, self.started_at) = (stored, now);
-        self.previous = stored.map(|stored| around(stored, stored.saturating_add(downtime_ms)));
+        self.previous =
+            stored.map(|stored| tolerance_range(stored, stored.saturating_add(downtime_ms)));
         self.distrust = gap_ms.is_none().then_some((Trust::Unconfirmed, now));
     }
 
     fn observe(&mut self, machine: i64, now: MonoMs) {
-        let has_jumped = !agree(machine, self.machine);
+        let has_jumped = !offsets_agree(machine, self.machine);
         self.machine = machine;
         if has_jumped {
-            let has_returned = self.agreed.is_some_and(|agreed| agree(agreed, machine))
+            let has_returned = self.agreed.is_some_and(|agreed| offsets_agree(agreed, machine))
                 || self.previous.as_ref().is_some_and(|previous| previous.contains(&machine));
             self.distrust = (!has_returned).then_some((Trust::Jumped, now));
         }
     }
 
-    fn vote(&self) -> Vote {
+    fn vote(&self) -> ClockVote {
         let trust = match (self.distrust, self.agreed) {
             (Some((trust, _)), _) => trust,
-            (None, Some(agreed)) if agree(agreed, self.machine) => Trust::Confirmed,
+            (None, Some(agreed)) if offsets_agree(agreed, self.machine) => Trust::Confirmed,
             (None, _) => Trust::Plausible,
         };
-        Vote { machine: self.machine, trust, agreed: self.agreed }
+        ClockVote { machine: self.machine, trust, agreed: self.agreed }
     }
 
-    fn compare(&mut self, mut votes: Vec<Vote>, members: usize, now: MonoMs) {
+    fn compare_votes(&mut self, mut votes: Vec<ClockVote>, members: usize, now: MonoMs) {
         // A member that reaches nobody commits nothing, but it could delete its emergencies.
         let is_isolated = members > 1 && votes.is_empty();
         let is_first_start = members == 1 && self.stored.or(self.agreed).is_none();
@@ -141,11 +142,11 @@ impl State {
         votes.push(self.vote());
         votes.sort_by_key(|vote| vote.machine);
 
-        let majority = majority(&votes, members);
+        let majority = majority_offset(&votes, members);
         let held = self.agreed.or_else(|| votes.iter().find_map(|vote| vote.agreed));
         // A node that has just started has agreed on nothing, but its machine may show the agreed time.
         for vote in votes.iter_mut().filter(|vote| vote.trust > Trust::Jumped) {
-            if held.is_some_and(|held| agree(held, vote.machine)) {
+            if held.is_some_and(|held| offsets_agree(held, vote.machine)) {
                 vote.trust = Trust::Confirmed;
             }
         }
@@ -156,7 +157,7 @@ impl State {
         let best = votes.iter().max_by_key(|vote| (vote.trust, Reverse(vote.machine)));
         let source = majority.or(best.filter(|best| best.trust >= least).map(|best| best.machine));
         if let Some(time) = source.or(held) {
-            self.follow(time, now);
+            self.adopt_offset(time, now);
             // Otherwise a rolling restart would collect a majority for a wrong time.
             if let Some((trust, _)) = &mut self.distrust
                 && (has_jump || majority.is_some())
@@ -178,18 +179,21 @@ impl State {
     }
 
     /// Agrees on a time. If the machine's clock is close to it, the node uses that, because NTP is more precise.
-    fn follow(&mut self, mut time: i64, now: MonoMs) {
+    fn adopt_offset(&mut self, mut time: i64, now: MonoMs) {
         let before = self.offset();
-        if agree(time, self.machine) {
+        if offsets_agree(time, self.machine) {
             (time, self.distrust) = (self.machine, None);
         }
-        if !agree(time, before) {
-            let since = wall(before, self.started_at);
-            self.last_step =
-                Some(Correction { since, from: wall(before, now), to: wall(time, now) });
+        if !offsets_agree(time, before) {
+            let since = offset_to_wall(before, self.started_at);
+            self.last_step = Some(Correction {
+                since,
+                from: offset_to_wall(before, now),
+                to: offset_to_wall(time, now),
+            });
             let is_correction = self.previous.take_if(|it| it.contains(&time)).is_some();
             if self.agreed.is_some() && !is_correction {
-                self.previous = Some(around(before, before));
+                self.previous = Some(tolerance_range(before, before));
             }
         }
         self.agreed = Some(if time.abs_diff(before) < STEP_MIN_MS { before } else { time });
@@ -198,12 +202,12 @@ impl State {
 
 /// Returns the median of the machines that have not jumped, if a majority of the members agree with it.
 /// `votes` are sorted by time.
-fn majority(votes: &[Vote], members: usize) -> Option<i64> {
+fn majority_offset(votes: &[ClockVote], members: usize) -> Option<i64> {
     // A node cannot confirm its own start.
     let least = if members > 1 { Trust::Unconfirmed } else { Trust::Plausible };
     let steady = || votes.iter().filter(|vote| vote.trust >= least).map(|vote| vote.machine);
     let median = steady().nth(steady().count() / 2)?;
-    (steady().filter(|time| agree(*time, median)).count() > members / 2).then_some(median)
+    (steady().filter(|time| offsets_agree(*time, median)).count() > members / 2).then_some(median)
 }
 
 /// The clock of a node. The ledger that gets it keeps it in agreement with the other members. Until that
@@ -211,8 +215,8 @@ fn majority(votes: &[Vote], members: usize) -> Option<i64> {
 #[derive(Debug)]
 pub struct AgreedClock {
     machine: Arc<dyn Clock>,
-    state: Mutex<State>,
-    /// A copy of [`State::offset`], so that reading the time takes no lock. Or [`Self::NOT_OPEN`].
+    state: Mutex<ClockState>,
+    /// A copy of [`ClockState::offset`], so that reading the time takes no lock. Or [`Self::NOT_OPEN`].
     offset: AtomicI64,
 }
 
@@ -225,9 +229,9 @@ impl AgreedClock {
     }
 
     /// Returns the state, with a new sample of the machine's clock.
-    fn observed(&self) -> MutexGuard<'_, State> {
+    fn sampled_state(&self) -> MutexGuard<'_, ClockState> {
         let mut state = self.state.lock();
-        state.observe(sample(&*self.machine), self.mono());
+        state.observe(sample_offset(&*self.machine), self.mono());
         state
     }
 }
@@ -255,24 +259,29 @@ impl Clock for AgreedClock {
 
 impl Agreement for AgreedClock {
     fn resume(&self, stored: Option<WallMs>) {
-        let (mut state, now) = (self.observed(), self.mono());
+        let (mut state, now) = (self.sampled_state(), self.mono());
         state.resume(stored.map(|stored| offset(stored, now)), now);
         self.offset.store(state.offset(), Ordering::Relaxed);
     }
 
     fn reading(&self) -> Reading {
-        let (Vote { machine, trust, agreed }, now) = (self.observed().vote(), self.mono());
-        Reading { machine: wall(machine, now), trust, agreed: agreed.map(|it| wall(it, now)) }
+        let (ClockVote { machine, trust, agreed }, now) =
+            (self.sampled_state().vote(), self.mono());
+        Reading {
+            machine: offset_to_wall(machine, now),
+            trust,
+            agreed: agreed.map(|it| offset_to_wall(it, now)),
+        }
     }
 
     fn compare(&self, others: &[(MonoMs, Reading)], members: usize) {
-        let vote = |&(at, Reading { machine, trust, agreed }): &(MonoMs, Reading)| Vote {
+        let vote = |&(at, Reading { machine, trust, agreed }): &(MonoMs, Reading)| ClockVote {
             machine: offset(machine, at),
             trust,
             agreed: agreed.map(|agreed| offset(agreed, at)),
         };
-        let mut state = self.observed();
-        state.compare(others.iter().map(vote).collect(), members, self.mono());
+        let mut state = self.sampled_state();
+        state.compare_votes(others.iter().map(vote).collect(), members, self.mono());
         self.offset.store(state.offset(), Ordering::Relaxed);
     }
 
@@ -281,7 +290,10 @@ impl Agreement for AgreedClock {
         (!state.is_trusted).then(|| {
             let machine = self.machine.wall();
             let trusted = state.agreed.or(state.stored.filter(|_| state.distrust.is_some()));
-            Doubt { trusted: trusted.map_or(machine, |it| wall(it, self.mono())), machine }
+            Doubt {
+                trusted: trusted.map_or(machine, |it| offset_to_wall(it, self.mono())),
+                machine,
+            }
         })
     }
 
@@ -305,7 +317,7 @@ mod tests {
 
     /// The members that run and reach each other.
     struct Nodes {
-        states: Vec<State>,
+        states: Vec<ClockState>,
         members: usize,
         now: MonoMs,
     }
@@ -320,9 +332,9 @@ mod tests {
 
         /// Starts a node that was down for a minute. At first it sees no other.
         fn add(&mut self, machine: i64) {
-            let mut state = State { machine, ..State::default() };
+            let mut state = ClockState { machine, ..ClockState::default() };
             state.resume(Some(-60_000), self.now);
-            state.compare(Vec::new(), self.members, self.now);
+            state.compare_votes(Vec::new(), self.members, self.now);
             self.states.push(state);
         }
 
@@ -334,9 +346,10 @@ mod tests {
             for _ in 0..seconds / 2 {
                 self.now = self.now.plus_ms(2_000);
                 for node in 0..self.states.len() {
-                    let mut others: Vec<Vote> = self.states.iter().map(State::vote).collect();
+                    let mut others: Vec<ClockVote> =
+                        self.states.iter().map(ClockState::vote).collect();
                     others.remove(node);
-                    self.states[node].compare(others, self.members, self.now);
+                    self.states[node].compare_votes(others, self.members, self.now);
                 }
             }
             self.states.iter().map(|state| (state.offset(), state.is_trusted)).collect()

@@ -174,7 +174,7 @@ impl Cluster {
     }
 
     /// Returns the id of the node with this disk.
-    pub fn node_of(&self, disk: DiskId) -> Option<NodeId> {
+    pub fn node_with_disk(&self, disk: DiskId) -> Option<NodeId> {
         self.nodes.iter().find(|(_, node)| node.disk == disk).map(|(id, _)| *id)
     }
 
@@ -184,7 +184,7 @@ impl Cluster {
         if self.nodes.len() > 1 { usize::from(self.replicas) } else { 1 }
     }
 
-    pub(crate) fn active(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn active_node_ids(&self) -> impl Iterator<Item = NodeId> {
         let active = self.nodes.iter().filter(|(_, node)| node.status == NodeStatus::Active);
         active.map(|(id, _)| *id)
     }
@@ -239,7 +239,7 @@ impl Cluster {
             Change::SetSplits(..) | Change::SetDocument(_) => return Ok(()),
             Change::Join(Join { disk, zone, level }) => {
                 self.check_level_supported(level)?;
-                if self.node_of(disk).is_some() {
+                if self.node_with_disk(disk).is_some() {
                     return Ok(());
                 }
                 if self.nodes.len() >= NODES_MAX {
@@ -262,7 +262,7 @@ impl Cluster {
             Change::AcknowledgeLoss => self.lossy = 0,
             Change::BackedUp(at) => self.backed_up_at = Some(at),
             Change::Stand(node, status) => {
-                let active = self.active().count();
+                let active = self.active_node_ids().count();
                 let agreed = self.level;
                 let known = self.nodes.get_mut(&node).ok_or(ChangeRejected::Unknown)?;
                 let leaves = known.status == NodeStatus::Active && status != NodeStatus::Active;

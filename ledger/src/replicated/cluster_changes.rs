@@ -7,14 +7,14 @@ use crate::replicated::cluster::documents::{self, Document, NewDocument, StoredV
 use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::splits::SplitCell;
 use crate::replicated::cluster::{CLUSTER_GROUP, Change};
-use crate::replicated::ledger_impl::unreadable;
+use crate::replicated::ledger_impl::log_read_error;
 use crate::replicated::messages::{Body, Reply};
 use crate::replicated::settings::PROPOSE_TIMEOUT;
 use proto::codec;
 
 impl Replicated {
     /// Sets a document. Works on every node: the change is forwarded to the leader of group 0.
-    /// [`Replicated::known`] has the new version once this node has received it.
+    /// [`Replicated::watch_cluster_info`] has the new version once this node has received it.
     pub async fn set_document(
         &self,
         new: NewDocument,
@@ -64,13 +64,13 @@ impl Replicated {
             before.as_deref(),
             max,
         );
-        let found = found.map_err(|error| unreadable(CLUSTER_GROUP, &error))?;
+        let found = found.map_err(|error| log_read_error(CLUSTER_GROUP, &error))?;
         let versions = found.into_iter().map(|(_, value)| codec::decode(&value));
         versions.collect::<Result<_, _>>().map_err(|_| Refused::Unknown)
     }
 
     /// Replaces the split cells if `expected` is the current version. Works only on the leader of
-    /// group 0. After success [`Replicated::known`] has the new cells.
+    /// group 0. After success [`Replicated::watch_cluster_info`] has the new cells.
     pub async fn set_splits(
         &self,
         expected: u64,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 const IMAGE_TTL_MS: u64 = 10 * 60 * 1_000;
 /// Maximum number of cuts of which a node keeps images. Each may come to cost a copy of the live
 /// state.
-const CUTS_MAX: usize = 2;
+const RETAINED_CUTS_MAX: usize = 2;
 
 /// Says where an object of a backup is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,14 +62,14 @@ type CutImages = (MonoMs, BTreeMap<GroupId, StateSnapshot>);
 pub(crate) struct Images(Arc<Mutex<BTreeMap<u64, CutImages>>>);
 
 impl Images {
-    pub(super) fn keep(&self, cut: u64, group: GroupId, image: StateSnapshot, now: MonoMs) {
+    pub(super) fn insert(&self, cut: u64, group: GroupId, image: StateSnapshot, now: MonoMs) {
         let mut cuts = self.0.lock();
         let (used_at, images) = cuts.entry(cut).or_default();
         *used_at = now;
         images.insert(group, image);
         let others = cuts.iter().filter(|(id, _)| **id != cut);
         let unused = others.min_by_key(|(_, (used_at, _))| *used_at).map(|(id, _)| *id);
-        if let Some(unused) = unused.filter(|_| cuts.len() > CUTS_MAX) {
+        if let Some(unused) = unused.filter(|_| cuts.len() > RETAINED_CUTS_MAX) {
             cuts.remove(&unused);
         }
     }

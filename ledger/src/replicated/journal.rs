@@ -18,9 +18,9 @@ use tokio::time::sleep;
 
 /// Waiting writes. Each is one append of one group, so this is 85 for each of 12 groups. While the
 /// queue is full, a group that writes has to wait, without delaying other groups.
-const QUEUE_MAX: usize = 1_024;
+const QUEUED_WRITES_MAX: usize = 1_024;
 /// Writes in one batch.
-const BATCH_MAX: usize = 1_024;
+const WRITES_PER_BATCH_MAX: usize = 1_024;
 /// The writer waits for further writes for the pace divided by this.
 const LINGER_DIVISOR: u32 = 4;
 
@@ -32,7 +32,7 @@ pub(crate) type WriteCallback = Box<dyn FnOnce(Result<(), JournalFailed>) + Send
 #[error("the write-ahead log has failed and accepts no more writes")]
 pub struct JournalFailed;
 
-enum Job {
+enum WriterJob {
     /// Without `done` the write is lazy: it causes no sync, and reaches the disk with the next one.
     Write {
         batch: Batch,
@@ -61,7 +61,7 @@ pub(crate) struct Counts {
 /// write-ahead log, and other parts of a node can have one for a store of their own.
 #[derive(Clone)]
 pub struct Journal {
-    queue: mpsc::Sender<Job>,
+    queue: mpsc::Sender<WriterJob>,
     failed: watch::Receiver<bool>,
     counts: Arc<Counts>,
 }
@@ -114,8 +114,8 @@ impl Journal {
         store: S,
         sync_takes: Duration,
         seeded_bugs: SeededBugs,
-    ) -> (Self, Writer<S>, mpsc::Receiver<Job>) {
-        let (queue, jobs) = mpsc::channel(QUEUE_MAX);
+    ) -> (Self, Writer<S>, mpsc::Receiver<WriterJob>) {
+        let (queue, jobs) = mpsc::channel(QUEUED_WRITES_MAX);
         let (sender, failed) = watch::channel(false);
         let counts = Arc::new(Counts::default());
         let failure = FailureGuard(sender);
@@ -130,14 +130,14 @@ impl Journal {
     }
 
     /// Makes the writer wait for further writes while there is a pace.
-    pub(crate) async fn follow(&self, pace: Pace) -> Result<(), JournalFailed> {
-        self.queue.send(Job::Pace(pace)).await.map_err(|_| JournalFailed)
+    pub(crate) async fn set_pace(&self, pace: Pace) -> Result<(), JournalFailed> {
+        self.queue.send(WriterJob::Pace(pace)).await.map_err(|_| JournalFailed)
     }
 
     /// Queues a write and returns. Calls `done` once the write is durable or has failed.
     pub async fn write(&self, batch: Batch, done: WriteCallback) {
-        let job = Job::Write { batch, done: Some(done) };
-        if let Err(mpsc::error::SendError(Job::Write { done: Some(done), .. })) =
+        let job = WriterJob::Write { batch, done: Some(done) };
+        if let Err(mpsc::error::SendError(WriterJob::Write { done: Some(done), .. })) =
             self.queue.send(job).await
         {
             done(Err(JournalFailed));
@@ -146,7 +146,7 @@ impl Journal {
 
     /// Queues a lazy write and returns.
     pub(crate) async fn write_lazily(&self, batch: Batch) -> Result<(), JournalFailed> {
-        self.queue.send(Job::Write { batch, done: None }).await.map_err(|_| JournalFailed)
+        self.queue.send(WriterJob::Write { batch, done: None }).await.map_err(|_| JournalFailed)
     }
 
     /// Writes a batch and returns once it is durable.
@@ -174,7 +174,8 @@ impl Journal {
     ) -> Result<T, JournalFailed> {
         let (found, result) = oneshot::channel();
         // The caller may be gone.
-        let job = Job::Read(Box::new(|store| read(store).map(|value| drop(found.send(value)))));
+        let job =
+            WriterJob::Read(Box::new(|store| read(store).map(|value| drop(found.send(value)))));
         self.queue.send(job).await.map_err(|_| JournalFailed)?;
         result.await.map_err(|_| JournalFailed)
     }
@@ -205,7 +206,7 @@ impl Journal {
     /// Accepts no more writes, finishes those in the queue, and closes the store.
     pub async fn stop(&self) {
         let (told, stopped) = oneshot::channel();
-        if self.queue.send(Job::Stop(told)).await.is_ok() {
+        if self.queue.send(WriterJob::Stop(told)).await.is_ok() {
             let _ = stopped.await; // an error means that it has already stopped
         }
     }
@@ -216,8 +217,8 @@ impl Journal {
 }
 
 impl<S: Store> Writer<S> {
-    async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
-        let mut round = Vec::with_capacity(BATCH_MAX);
+    async fn run(mut self, mut jobs: mpsc::Receiver<WriterJob>) {
+        let mut round = Vec::with_capacity(WRITES_PER_BATCH_MAX);
         let mut stops = Vec::new();
         let mut pace = Pace::default();
         let mut maintenance = pin!(sleep(Duration::ZERO));
@@ -226,7 +227,7 @@ impl<S: Store> Writer<S> {
             let is_due = tokio::select! {
                 biased;
                 () = &mut maintenance, if is_maintained => true,
-                received = jobs.recv_many(&mut round, BATCH_MAX) => match received {
+                received = jobs.recv_many(&mut round, WRITES_PER_BATCH_MAX) => match received {
                     0 => break,
                     _ => false,
                 },
@@ -234,7 +235,7 @@ impl<S: Store> Writer<S> {
             let linger = pace.interval() / LINGER_DIVISOR;
             if !linger.is_zero() && !is_due {
                 sleep(linger).await;
-                let room = BATCH_MAX - round.len();
+                let room = WRITES_PER_BATCH_MAX - round.len();
                 round.extend(std::iter::from_fn(|| jobs.try_recv().ok()).take(room));
             }
             let mut batch = Batch::default();
@@ -242,13 +243,13 @@ impl<S: Store> Writer<S> {
             let mut reads = Vec::new();
             for job in round.drain(..) {
                 match job {
-                    Job::Write { batch: one, done } => {
+                    WriterJob::Write { batch: one, done } => {
                         batch.append(one);
                         waiting.extend(done);
                     }
-                    Job::Read(read) => reads.push(read),
-                    Job::Pace(new) => pace = new,
-                    Job::Stop(told) => {
+                    WriterJob::Read(read) => reads.push(read),
+                    WriterJob::Pace(new) => pace = new,
+                    WriterJob::Stop(told) => {
                         jobs.close(); // queued jobs are still handled
                         stops.push(told);
                     }
@@ -288,9 +289,11 @@ impl<S: Store> Writer<S> {
             if written.is_err() {
                 while let Ok(job) = jobs.try_recv() {
                     match job {
-                        Job::Write { done: Some(done), .. } => done(Err(JournalFailed)),
-                        Job::Write { done: None, .. } | Job::Read(_) | Job::Pace(_) => {}
-                        Job::Stop(told) => stops.push(told),
+                        WriterJob::Write { done: Some(done), .. } => done(Err(JournalFailed)),
+                        WriterJob::Write { done: None, .. }
+                        | WriterJob::Read(_)
+                        | WriterJob::Pace(_) => {}
+                        WriterJob::Stop(told) => stops.push(told),
                     }
                 }
                 break;

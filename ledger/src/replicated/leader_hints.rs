@@ -13,7 +13,7 @@ impl Replicated {
             return Some(me);
         }
         let heard = self.0.leader_hints().get(&group).copied().filter(|leader| *leader != me);
-        let known = self.0.known();
+        let known = self.0.cluster_info();
         if self.has_voters(group) {
             let wanted = known.plan.get(&group).is_some_and(|it| it.contains(&me));
             if let Some(word) = leader_from_local_replica(heard, wanted, |node| {

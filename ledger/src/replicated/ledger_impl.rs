@@ -13,7 +13,7 @@ use tokio::sync::watch;
 const EVENTS_RESPONSE_MAX: usize = 1_024;
 
 /// Logs the error and returns `Unknown`, so that an unreadable value is not reported as absent.
-pub(super) fn unreadable(group: GroupId, error: &SegmentError) -> Refused {
+pub(super) fn log_read_error(group: GroupId, error: &SegmentError) -> Refused {
     tracing::error!(%group, %error, "failed to read archived data");
     Refused::Unknown
 }
@@ -35,17 +35,17 @@ impl Ledger for Replicated {
         Box::pin(async move {
             let here = self.confirmed_leader_replica(group).await?;
             let value = here.replica.store().read(&key);
-            value.map_err(|error| unreadable(group, &error))
+            value.map_err(|error| log_read_error(group, &error))
         })
     }
 
     fn read_stale(&self, group: GroupId, key: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
         let here = self.local_replica(group)?;
-        here.replica.store().read(key).map_err(|error| unreadable(group, &error))
+        here.replica.store().read(key).map_err(|error| log_read_error(group, &error))
     }
 
     fn replicas(&self, group: GroupId) -> Vec<NodeId> {
-        self.0.known().plan.get(&group).cloned().unwrap_or_default()
+        self.0.cluster_info().plan.get(&group).cloned().unwrap_or_default()
     }
 
     fn page(
@@ -58,7 +58,7 @@ impl Ledger for Replicated {
         Box::pin(async move {
             let here = self.confirmed_leader_replica(group).await?;
             let page = here.replica.store().scan_back(&prefix, before.as_deref(), max);
-            page.map_err(|error| unreadable(group, &error))
+            page.map_err(|error| log_read_error(group, &error))
         })
     }
 
@@ -85,7 +85,7 @@ impl Ledger for Replicated {
         Box::pin(async move {
             let here = self.local_replica(group)?;
             let page = here.replica.store().events(after, max.min(EVENTS_RESPONSE_MAX)).await;
-            page.map_err(|error| unreadable(group, &error))
+            page.map_err(|error| log_read_error(group, &error))
         })
     }
 
@@ -97,7 +97,7 @@ impl Ledger for Replicated {
     fn newest(&self, group: GroupId) -> Result<Cursor, Refused> {
         let here = self.local_replica(group)?;
         // Includes every event of the last command.
-        Ok(Cursor { index: here.replica.store().position(), n: u32::MAX })
+        Ok(Cursor { index: here.replica.store().applied_index(), n: u32::MAX })
     }
 
     fn applied_until(&self, group: GroupId) -> Result<(u64, WallMs), Refused> {

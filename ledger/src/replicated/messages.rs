@@ -7,7 +7,7 @@ use crate::replicated::cluster::rejected::ChangeRejected;
 use crate::replicated::cluster::{Change, Cluster};
 use crate::replicated::images::{Object, ObjectId};
 use crate::replicated::rollback::Stamp;
-use crate::replicated::state::segment_files::Address;
+use crate::replicated::state::segment_files::SegmentAddress;
 use crate::replicated::state::snapshot::Header;
 use crate::replicated::state::values::{Piece, Segment, SegmentId};
 use crate::store::DiskId;
@@ -42,7 +42,7 @@ pub(crate) enum Body {
     /// Requests the time of the receiver's wall clock. The reply is `Time`.
     GetTime,
     /// Requests a segment, to replace a damaged one. The reply is `Segment`.
-    GetSegment(Address, Segment),
+    GetSegment(SegmentAddress, Segment),
     /// Queries whether the receiver leads a group, confirmed by a quorum. The reply is `Leads`.
     Leads(GroupId),
     /// The first round of the cut with this id, for the leader of a group. The reply is `LastCommand`.

@@ -78,7 +78,7 @@ pub use stats::{Health, ReplicaProgress, Takeover};
 use crate::contract::{Committed, Leadership, Ledger, Refused};
 use crate::partitions::Partitions;
 use crate::peers::Lane;
-use crate::replicated::raft::network::COMMAND_MAX;
+use crate::replicated::raft::network::COMMAND_BYTES_MAX;
 use crate::replicated::shared::{LocalReplica, Shared};
 use crate::store::DiskId;
 use bootstrap::MemberRecord;
@@ -109,7 +109,7 @@ impl Replicated {
 
     /// Returns a watch on the cluster's nodes, plan, split cells and versions of documents, as this
     /// node last received them.
-    pub fn known(&self) -> watch::Receiver<Arc<ClusterInfo>> {
+    pub fn watch_cluster_info(&self) -> watch::Receiver<Arc<ClusterInfo>> {
         self.0.cluster.subscribe()
     }
 
@@ -126,16 +126,20 @@ impl Replicated {
     /// Returns the nodes of which a majority must be live: the active ones. After a restart, until
     /// group 0 has a leader, these are the voters of group 0 in this node's log.
     pub fn active_nodes(&self) -> BTreeSet<NodeId> {
-        let known = self.0.known();
+        let known = self.0.cluster_info();
         let logged = self.find_replica(CLUSTER_GROUP).map(|here| here.replica.members().voters);
         logged
             .filter(|voters| !known.agreed && !voters.is_empty())
-            .unwrap_or_else(|| known.cluster.active().collect())
+            .unwrap_or_else(|| known.cluster.active_node_ids().collect())
     }
 
     /// Returns the live node that has this disk.
     pub fn live_node_with(&self, disk: DiskId) -> Option<NodeId> {
-        self.0.known().cluster.node_of(disk).filter(|node| (self.0.live_nodes)().contains(node))
+        self.0
+            .cluster_info()
+            .cluster
+            .node_with_disk(disk)
+            .filter(|node| (self.0.live_nodes)().contains(node))
     }
 
     /// Gives an empty node an id, and returns the record that it must store before it starts. A
@@ -143,7 +147,7 @@ impl Replicated {
     pub async fn admit(&self, join: Join) -> Result<Result<MemberRecord, ChangeRejected>, Refused> {
         let disk = join.disk;
         Ok(self.submit_change(Change::Join(join)).await?.and_then(|cluster| {
-            let node = cluster.node_of(disk).ok_or(ChangeRejected::Unknown)?;
+            let node = cluster.node_with_disk(disk).ok_or(ChangeRejected::Unknown)?;
             Ok(MemberRecord { node, cluster, ..self.0.member.clone() })
         }))
     }
@@ -175,7 +179,7 @@ impl Replicated {
         change: Change,
     ) -> Result<Result<Cluster, ChangeRejected>, Refused> {
         let changed = self.change_at_leader(change).await?;
-        Ok(changed.inspect(|cluster| self.0.learn(cluster.clone(), true)))
+        Ok(changed.inspect(|cluster| self.0.update_cluster(cluster.clone(), true)))
     }
 
     async fn change_at_leader(
@@ -200,7 +204,7 @@ impl Replicated {
     }
 
     async fn propose_to(&self, group: GroupId, command: Vec<u8>) -> Result<Committed, Refused> {
-        if command.len() > COMMAND_MAX {
+        if command.len() > COMMAND_BYTES_MAX {
             return Err(Refused::TooLarge);
         }
         // The log keeps the command, and the buffer is larger than its content.
@@ -226,7 +230,8 @@ impl Replicated {
         let level = self.0.level();
         let step = self.0.clock.agreement().and_then(|clock| clock.last_step());
         let is_pending = |step: &_| {
-            self.applied_until(group).is_ok_and(|(_, last)| state::timeline::precedes(last, step))
+            self.applied_until(group)
+                .is_ok_and(|(_, last)| state::timeline::may_precede_correction(last, step))
         };
         let step = step.filter(is_pending).map(Box::new);
         let stamped = StampedCommand { at, step, is_in_doubt, level, command, upkeep };
@@ -243,7 +248,7 @@ impl Replicated {
         let here = self.leader_replica(group)?;
         self.0.reads.fetch_add(1, Ordering::Relaxed);
         if !self.0.settings.seeded_bugs.has(SeededBug::ReadWithoutBarrier) {
-            here.reader.confirm().await?;
+            here.reader.confirm_leadership().await?;
         }
         Ok(here)
     }
@@ -268,7 +273,7 @@ impl Replicated {
     /// Takes a snapshot of a group now. Returns the log index that it covers, once it is durable.
     pub async fn take_snapshot(&self, group: GroupId) -> Result<u64, Refused> {
         let here = self.local_replica(group)?;
-        let (applied, _) = here.replica.store().size();
+        let (applied, _) = here.replica.store().applied_index_and_len();
         here.replica.take_snapshot().await;
         loop {
             match self.0.deps.snapshots.newest(group) {
@@ -295,9 +300,9 @@ impl Replicated {
                 voters: members.voters,
                 learners: members.learners,
                 applied,
-                values: here.replica.store().size().1,
+                values: here.replica.store().applied_index_and_len().1,
                 entries: here.log.len(),
-                segments: here.replica.store().archived(),
+                segments: here.replica.store().archived_segment_count(),
                 snapshot: self.0.deps.snapshots.newest(group),
                 fingerprint,
                 level: here.replica.store().level(),
@@ -313,7 +318,7 @@ impl Replicated {
         ReplicatedCounts {
             writes: counts.writes.load(Ordering::Relaxed),
             syncs: counts.syncs.load(Ordering::Relaxed),
-            frames: self.0.sender.frames(),
+            frames: self.0.sender.frames_sent(),
             commands: self.0.commands.load(Ordering::Relaxed),
             reads: self.0.reads.load(Ordering::Relaxed),
         }

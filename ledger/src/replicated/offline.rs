@@ -85,8 +85,8 @@ pub struct OnDisk {
 }
 
 /// The names of the stores in a data directory.
-const LOG: &str = "log";
-const SNAPSHOTS: &str = "snapshots";
+const LOG_DIR: &str = "log";
+const SNAPSHOTS_DIR: &str = "snapshots";
 
 /// Returns a function that turns the error of a store into a message.
 fn describe_store_error<E: Into<DirectoryError>>(
@@ -106,13 +106,14 @@ struct OpenStores {
 
 fn open(data_dir: &Path, keys: &StorageKeys) -> Result<OpenStores, OfflineError> {
     let empty = || OfflineError::Empty(data_dir.display().to_string());
-    let disk =
-        DiskId::of(&data_dir.join(LOG)).map_err(describe_store_error(LOG))?.ok_or_else(empty)?;
+    let disk = DiskId::read_from_directory(&data_dir.join(LOG_DIR))
+        .map_err(describe_store_error(LOG_DIR))?
+        .ok_or_else(empty)?;
     let open = |name| {
         Encrypted::open_directory(&data_dir.join(name), disk, keys)
             .map_err(describe_store_error(name))
     };
-    Ok(OpenStores { log: open(LOG)?, snapshots: open(SNAPSHOTS)?, disk })
+    Ok(OpenStores { log: open(LOG_DIR)?, snapshots: open(SNAPSHOTS_DIR)?, disk })
 }
 
 /// Reads a directory, checks all checksums, sequence numbers and digests, and replays the logs.
@@ -123,7 +124,7 @@ pub fn inspect(
 ) -> Result<OnDisk, OfflineError> {
     let OpenStores { disk, log, snapshots: shelf } = open(data_dir, keys)?;
     let member =
-        Origin::load(&log).map_err(describe_store_error(LOG))?.and_then(|origin| origin.member);
+        Origin::load(&log).map_err(describe_store_error(LOG_DIR))?.and_then(|origin| origin.member);
     let tenancy = member.as_ref().map_or(Tenancy::Single, |(_, member)| member.cluster.tenancy);
     let machine = |group: GroupId| -> Box<dyn StateMachine> {
         if group == CLUSTER_GROUP {
@@ -132,9 +133,9 @@ pub fn inspect(
             new_machine(tenancy)
         }
     };
-    let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS, why };
+    let damaged = |why: String| OfflineError::Damaged { store: SNAPSHOTS_DIR, why };
     let (mut kept, _) = snapshot_files::load(&shelf).map_err(|error| damaged(error.to_string()))?;
-    let mut tails = log::load(&log).map_err(describe_store_error(LOG))?;
+    let mut tails = log::load(&log).map_err(describe_store_error(LOG_DIR))?;
     log::check_levels_supported(&tails, &kept, Level::KNOWN)?;
     for group in kept.keys() {
         tails.entry(*group).or_default();
@@ -190,7 +191,7 @@ pub fn force_single_voter(
 ) -> Result<usize, OfflineError> {
     let OpenStores { mut log, snapshots: _held, .. } = open(data_dir, keys)?;
     let (batch, groups) = single_voter_writes(&log, new_id, now)?;
-    log.write(batch).and_then(|()| log.sync()).map_err(describe_store_error(LOG))?;
+    log.write(batch).and_then(|()| log.sync()).map_err(describe_store_error(LOG_DIR))?;
     Ok(groups)
 }
 
@@ -213,15 +214,15 @@ pub(crate) fn single_voter_writes<S: Store>(
     new_id: ClusterId,
     now: WallMs,
 ) -> Result<(Batch, usize), OfflineError> {
-    let mut tails = log::load(log).map_err(describe_store_error(LOG))?;
+    let mut tails = log::load(log).map_err(describe_store_error(LOG_DIR))?;
     let mut origin =
-        Origin::load(log).map_err(describe_store_error(LOG))?.ok_or(OfflineError::NotJoined)?;
+        Origin::load(log).map_err(describe_store_error(LOG_DIR))?.ok_or(OfflineError::NotJoined)?;
     let (_, member) = origin.member.as_mut().ok_or(OfflineError::NotJoined)?;
     let replaces = std::mem::replace(&mut member.cluster_id, new_id);
     let change = Change::Recover(member.node, origin.disk, Recovery { at: now, replaces });
     let me = member.node;
     let partitions = member.cluster.partitions;
-    let mut batch = origin.batch();
+    let mut batch = origin.to_batch();
     batch.delete(ROLLED_BACK_KEY.to_vec());
     // What remains of a removed replica is only its vote. Other nodes have the group.
     tails.retain(|_, tail| !tail.is_tombstone());

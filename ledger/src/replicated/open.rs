@@ -13,7 +13,7 @@ use super::{OpenReplicatedError, Parts, Replicated, Settings};
 use crate::contract::Leadership;
 use crate::replicated::raft::log::{self, GroupLog, StoredLog};
 use crate::replicated::raft::network::{PeerSender, RaftClientFactory};
-use crate::replicated::raft::reads::Reader;
+use crate::replicated::raft::reads::ReadIndexQueue;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::state_machine_store::{StateMachineStore, StoreDeps};
@@ -38,7 +38,7 @@ const REPLICA_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Proposals in progress. Each is a few kilobytes. At 10,000 per second this is half a second of
 /// work; further proposals are refused at once.
-const PROPOSALS_MAX: usize = 4_096;
+const PROPOSALS_IN_FLIGHT_MAX: usize = 4_096;
 
 /// What was found on the disk, before anything runs.
 struct StoredState {
@@ -53,7 +53,7 @@ struct StoredState {
     witnessed: PeerSyncCounts,
 }
 
-fn find<S: Store>(
+fn load_stored_state<S: Store>(
     log: &S,
     shelf: &S,
     pages: Arc<dyn Pages>,
@@ -90,14 +90,14 @@ async fn read_stores<S: Store>(
 ) -> Result<(StoredState, Journal, Journal), OpenReplicatedError> {
     Ok(match simulated {
         Some(sync_takes) => {
-            let found = find(&log, &shelf, pages)?;
+            let found = load_stored_state(&log, &shelf, pages)?;
             let journal = Journal::on_task(log, sync_takes, settings.seeded_bugs);
             (found, journal, Journal::on_task(shelf, sync_takes, SeededBugs::default()))
         }
         None => {
             // Reads on a blocking thread, not on the runtime's threads.
             let reading = tokio::task::spawn_blocking(move || {
-                find(&log, &shelf, pages).map(|found| (found, log, shelf))
+                load_stored_state(&log, &shelf, pages).map(|found| (found, log, shelf))
             });
             let read = reading.await;
             let read = read.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()));
@@ -114,7 +114,7 @@ async fn read_stores<S: Store>(
 impl Replicated {
     /// Reads the stores and starts their replicas. Returns before any of them has a leader.
     /// [`crate::contract::Ledger::leadership`] then shows the groups that it leads, and
-    /// [`Replicated::broken`] why it cannot serve.
+    /// [`Replicated::wait_for_failure`] why it cannot serve.
     pub async fn open<S: Store>(
         settings: Settings,
         parts: Parts<S>,
@@ -125,7 +125,7 @@ impl Replicated {
         let new_machine = parts.new_machine;
         let (found, journal, snapshot_journal) =
             read_stores(log, shelf, pages, simulated, &settings).await?;
-        journal.follow(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
+        journal.set_pace(settings.pace.clone()).await.map_err(|_| OpenReplicatedError::Journal)?;
         let StoredState {
             origin,
             has_begun,
@@ -142,7 +142,8 @@ impl Replicated {
         log::check_levels_supported(&tails, &kept, settings.level)?;
         if let Some(clock) = clock.agreement() {
             let in_snapshot = |group| Some(kept.get(group)?.snapshot.progress.timeline.trusted);
-            let last = |group| tails.get(group).and_then(StoredLog::time).or(in_snapshot(group));
+            let in_log = |group| tails.get(group).and_then(StoredLog::trusted_time);
+            let last = |group| in_log(group).or(in_snapshot(group));
             let newest = tails.keys().chain(kept.keys()).filter_map(last).max();
             clock.resume(newest.filter(|at| at.0 > 0));
         }
@@ -189,7 +190,7 @@ impl Replicated {
             resigned: AtomicBool::new(false),
             broken: watch::Sender::new(None),
             keep: Mutex::default(),
-            proposals: Semaphore::new(PROPOSALS_MAX),
+            proposals: Semaphore::new(PROPOSALS_IN_FLIGHT_MAX),
             commands: AtomicU64::default(),
             reads: AtomicU64::default(),
             hand_overs: HandOvers::default(),
@@ -202,7 +203,7 @@ impl Replicated {
         ledger.start_stored_replicas(tails, kept).await?;
         // Group 0 may have no leader yet, but the other groups must be served. Until then this node
         // uses the cluster as it was when it became a member.
-        ledger.0.learn(ledger.0.member.cluster.clone(), false);
+        ledger.0.update_cluster(ledger.0.member.cluster.clone(), false);
         ledger.0.read_cluster();
         let monitor = &ledger.0.monitor;
         let mut tasks = ledger.0.tasks();
@@ -233,7 +234,7 @@ impl Replicated {
             let snapshots = &self.0.deps.snapshots;
             if snapshots.newest(group).is_some_and(|index| tail.is_orphaned_snapshot(index)) {
                 tracing::info!(%group, "resuming interrupted replica removal");
-                let forgotten = snapshots.forget(group).await;
+                let forgotten = snapshots.delete_group(group).await;
                 forgotten.map_err(|_| OpenReplicatedError::Journal)?;
                 kept = None;
             }
@@ -270,7 +271,7 @@ impl Replicated {
             Replica::start(core.me(), group, timers, log.clone(), store, network, seed).await?;
         let now = core.clock.mono().0;
         let here = Arc::new(LocalReplica {
-            reader: Reader::start(replica.clone(), &core.monitor),
+            reader: ReadIndexQueue::start(replica.clone(), &core.monitor),
             replica,
             log,
             began_at,

@@ -55,11 +55,11 @@ impl Origin {
 
     /// Stores the origin, and returns once it is durable. For use before the ledger is opened.
     pub async fn save(&self, log: &mut dyn Store) -> Result<(), StoreError> {
-        log.write(self.batch())?;
+        log.write(self.to_batch())?;
         super::journal::sync(log, Duration::ZERO).await
     }
 
-    pub(crate) fn batch(&self) -> Batch {
+    pub(crate) fn to_batch(&self) -> Batch {
         let mut batch = Batch::default();
         batch.put(ORIGIN_KEY.to_vec(), codec::encode(self));
         batch
@@ -100,7 +100,7 @@ pub(crate) async fn mark_groups_started(journal: &Journal) -> Result<(), Journal
 
 impl Replicated {
     /// Stores the members' addresses for the next start. If the disk fails, the ledger reports that
-    /// by [`Replicated::broken`].
+    /// by [`Replicated::wait_for_failure`].
     pub async fn store_addresses(&self, addresses: &LastAddresses) {
         let _reported = self.0.journal.put(ADDRESSES_KEY.to_vec(), codec::encode(addresses)).await;
     }

@@ -89,10 +89,10 @@ impl Replicated {
             }
             Body::Leads(group) => self.redundancy_of(group).await.map_or(Reply::Busy, Reply::Leads),
             Body::Hold(cut, group) => {
-                self.hold(cut, group).await.map_or(Reply::Busy, Reply::LastCommand)
+                self.hold_group(cut, group).await.map_or(Reply::Busy, Reply::LastCommand)
             }
             Body::Release(group) => {
-                self.release(group).await.map_or(Reply::Busy, Reply::LastCommand)
+                self.release_group(group).await.map_or(Reply::Busy, Reply::LastCommand)
             }
             Body::GetObject(id) => self.local_object(&id).await.map_or(Reply::Busy, Reply::Object),
             Body::IsMember(group) => match self.is_member(group, from).await {
@@ -100,9 +100,9 @@ impl Replicated {
                 Err(_) => Reply::Busy,
             },
             Body::Snapshot(group, part) => match self.replica_for_data(group).await {
-                Ok(here) => {
-                    Reply::Snapshot(core.incoming_snapshots.take(from, &here.replica, part).await)
-                }
+                Ok(here) => Reply::Snapshot(
+                    core.incoming_snapshots.receive_part(from, &here.replica, part).await,
+                ),
                 Err(why) => Reply::Snapshot(Err(why)),
             },
         }

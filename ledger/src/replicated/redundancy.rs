@@ -47,7 +47,7 @@ impl Replicated {
     /// Returns the redundancy of a group that this node leads.
     pub(super) async fn redundancy_of(&self, group: GroupId) -> Result<Redundancy, Refused> {
         let voters = self.confirmed_leader_replica(group).await?.replica.members().voters;
-        let is_whole = voters.len() >= self.0.known().cluster.voters_expected()
+        let is_whole = voters.len() >= self.0.cluster_info().cluster.voters_expected()
             && voters.is_subset(&(self.0.live_nodes)());
         Ok(if is_whole { Redundancy::Whole } else { Redundancy::Quorum })
     }

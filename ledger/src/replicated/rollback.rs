@@ -90,14 +90,14 @@ impl RollbackDetector {
     }
 
     /// Returns what is known of the nodes for which `is_listed` is true, and forgets the others.
-    pub(crate) fn witnessed(&self, is_listed: impl Fn(NodeId) -> bool) -> PeerSyncCounts {
+    pub(crate) fn peer_sync_counts(&self, is_listed: impl Fn(NodeId) -> bool) -> PeerSyncCounts {
         let mut others = self.others.lock();
         others.retain(|node, _| is_listed(*node));
         others.clone()
     }
 
     /// Waits until this disk turns out to have gone back, and returns the node that knew.
-    pub(crate) async fn detected(&self) -> NodeId {
+    pub(crate) async fn wait_for_rollback(&self) -> NodeId {
         let mut witness = self.witness.subscribe();
         let found = witness.wait_for(Option::is_some).await;
         found.ok().and_then(|node| *node).unwrap_or(NodeId::NONE) // `self` keeps the channel open

@@ -12,7 +12,7 @@ use crate::replicated::cluster::documents::{DocumentVersions, VERSIONS_KEY};
 use crate::replicated::cluster::splits::Splits;
 use crate::replicated::raft::log::{GroupLog, StoredLog};
 use crate::replicated::raft::network::PeerSender;
-use crate::replicated::raft::reads::Reader;
+use crate::replicated::raft::reads::ReadIndexQueue;
 use crate::replicated::raft::receive::IncomingSnapshots;
 use crate::replicated::raft::replica::Replica;
 use crate::replicated::raft::state_machine_store::StoreDeps;
@@ -32,7 +32,7 @@ use tokio::task::JoinSet;
 pub(super) struct LocalReplica {
     pub(super) replica: Replica,
     pub(super) log: GroupLog,
-    pub(super) reader: Reader,
+    pub(super) reader: ReadIndexQueue,
     /// The last index in its log when it was started.
     pub(super) began_at: u64,
     /// Wakes the task that watches the role of this replica.
@@ -57,7 +57,7 @@ impl LocalReplica {
     pub(super) fn record_leader_contact(&self, now: MonoMs) {
         self.heard_at.store(now.0, Ordering::Relaxed);
         self.led_at.store(now.0, Ordering::Relaxed);
-        self.old_leader.heard(now);
+        self.old_leader.record_contact(now);
     }
 
     /// Records that this replica leads. If it steps down, its election timeout starts here. Without
@@ -151,12 +151,12 @@ impl Shared {
         self.tasks.lock()
     }
 
-    pub(super) fn known(&self) -> Arc<ClusterInfo> {
+    pub(super) fn cluster_info(&self) -> Arc<ClusterInfo> {
         Arc::clone(&self.cluster.borrow())
     }
 
     /// Stores a newer description of the cluster. Ignores an older one.
-    pub(super) fn learn(&self, cluster: Cluster, agreed: bool) {
+    pub(super) fn update_cluster(&self, cluster: Cluster, agreed: bool) {
         self.cluster.send_if_modified(|known| {
             let news = (cluster.version, agreed) > (known.cluster.version, known.agreed);
             if news {
@@ -169,7 +169,7 @@ impl Shared {
         });
     }
 
-    fn learn_splits(&self, splits: Splits) {
+    fn update_splits(&self, splits: Splits) {
         self.cluster.send_if_modified(|known| {
             let news = splits.version > known.splits.version;
             if news {
@@ -179,7 +179,7 @@ impl Shared {
         });
     }
 
-    fn learn_documents(&self, documents: DocumentVersions, caught_up: bool) {
+    fn update_documents(&self, documents: DocumentVersions, caught_up: bool) {
         // Versions only rise, so their sum rises with each change.
         let changes = |documents: &DocumentVersions| documents.values().sum::<u64>();
         self.cluster.send_if_modified(|known| {
@@ -204,13 +204,13 @@ impl Shared {
         let read = |key| here.replica.store().read(key).ok().flatten();
         // After a start the replica is as old as its snapshot. The cluster and the split cells are
         // used only once a leader is known and all of the log at the start is applied.
-        let fresh =
-            here.replica.role().leader.is_some() && here.replica.store().size().0 >= here.began_at;
+        let fresh = here.replica.role().leader.is_some()
+            && here.replica.store().applied_index_and_len().0 >= here.began_at;
         let cluster: Option<Result<Cluster, _>> =
             read(CLUSTER_KEY).filter(|_| fresh).map(|value| codec::decode(&value));
         // A new node begins with an empty log, and applies the whole history of the cluster. The
         // leader that let it join has told it the version of that time.
-        let known = self.known();
+        let known = self.cluster_info();
         let told = known.cluster.version;
         let caught_up = matches!(&cluster, Some(Ok(cluster)) if cluster.version >= told);
         // Old documents are better than none: without them, the flags of the node would apply. But
@@ -218,17 +218,17 @@ impl Shared {
         let is_usable = caught_up || known.caught_up || here.began_at > 0;
         let documents = read(VERSIONS_KEY).filter(|_| is_usable);
         let documents = documents.and_then(|value| codec::decode(&value).ok());
-        self.learn_documents(documents.unwrap_or_default(), caught_up);
+        self.update_documents(documents.unwrap_or_default(), caught_up);
         if let Some(Ok(cluster)) = cluster {
-            self.learn(cluster, true);
+            self.update_cluster(cluster, true);
         }
         let splits = read(SPLITS_KEY).filter(|_| fresh).map(|value| codec::decode(&value));
         if let Some(Ok(splits)) = splits {
-            self.learn_splits(splits);
+            self.update_splits(splits);
         }
     }
 
-    pub(super) fn lead(&self, group: GroupId, term: Option<Term>) {
+    pub(super) fn set_leader_term(&self, group: GroupId, term: Option<Term>) {
         if self.broken.borrow().is_some() {
             return;
         }

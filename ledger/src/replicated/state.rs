@@ -32,7 +32,7 @@ use std::ops::Bound;
 
 /// Maximum number of changes that wait for a write-back. It then takes about 10 ms, in which the
 /// thread for consensus does nothing else.
-const CHANGED_MAX: usize = 8_192;
+const PENDING_CHANGES_MAX: usize = 8_192;
 
 /// No group appends so many entries in a second. A recovery sets the offset of event positions to the Unix
 /// time in seconds times this. So no position is used twice, however many entries were lost.
@@ -91,8 +91,8 @@ impl State {
     fn execute(&mut self, index: u64, stamped: &StampedCommand, wants_outcome: bool) -> Committed {
         // The digest serves as jitter, so that not all groups write back at the same moment.
         let jitter =
-            usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * CHANGED_MAX / 512;
-        if self.changed.len() + jitter >= CHANGED_MAX {
+            usize::from(self.snapshot.progress.digest.to_le_bytes()[0]) * PENDING_CHANGES_MAX / 512;
+        if self.changed.len() + jitter >= PENDING_CHANGES_MAX {
             self.write_back();
         }
         let StateSnapshot { events, archive, progress, .. } = &mut self.snapshot;
@@ -112,7 +112,7 @@ impl State {
         let time = LogTime { position, at, trusted: progress.timeline.trusted.min(at) };
         let applied = match stamped.upkeep {
             Some(Upkeep::Sweep(Sweep { keep, .. })) => {
-                let trusted = progress.swept.trust(stamped.at, keep, self.retention);
+                let trusted = progress.swept.advance_trusted_time(stamped.at, keep, self.retention);
                 self.machine.sweep(LogTime { trusted, ..time }, level)
             }
             Some(Upkeep::Recovery) if stamped.command.is_empty() => Applied::default(),
@@ -128,7 +128,7 @@ impl State {
         // A clock that is behind must not make records old.
         let archived_at = at.max(progress.swept.trusted);
         for (key, value) in applied.archived {
-            archive.keep(self.machine.class(&key), key, value, archived_at);
+            archive.add_record(self.machine.class(&key), key, value, archived_at);
             archive.seal_if_full(self.retention.segment_bytes, upto, archived_at);
         }
         let is_new_second = at.0 / 1_000 > progress.at.0 / 1_000;
@@ -151,12 +151,12 @@ impl State {
     }
 
     /// Returns the retention class that a record with this key has.
-    pub(crate) fn class(&self, key: &[u8]) -> Class {
+    pub(crate) fn retention_class(&self, key: &[u8]) -> Class {
         self.machine.class(key)
     }
 
     /// Returns true if this replica had another state than its leader at the sweep before the last one.
-    pub(crate) const fn differs(&self) -> bool {
+    pub(crate) const fn has_diverged(&self) -> bool {
         self.differs
     }
 
@@ -321,8 +321,8 @@ impl State {
     }
 
     /// Marks a segment as written to disk and its records as indexed.
-    pub(crate) fn saved(&mut self, id: SegmentId) {
-        self.snapshot.archive.saved(id);
+    pub(crate) fn mark_saved(&mut self, id: SegmentId) {
+        self.snapshot.archive.mark_saved(id);
     }
 
     /// Replaces the state with a snapshot. After an error the state is incomplete and must not be
@@ -421,7 +421,7 @@ mod tests {
                 EventsLocation::Here(events) => events,
                 EventsLocation::Sealed(_, segment, bytes) => {
                     let bytes = bytes.expect("the segment is still in memory");
-                    assert!(segment.is(&bytes));
+                    assert!(segment.matches_content(&bytes));
                     archive::events(&bytes, after).unwrap()
                 }
             };
@@ -499,7 +499,10 @@ mod tests {
                 sweep(state, at, 0, fingerprint);
             }
         }
-        assert_eq!([leader.differs(), same.differs(), other.differs()], [false, false, true]);
+        assert_eq!(
+            [leader.has_diverged(), same.has_diverged(), other.has_diverged()],
+            [false, false, true]
+        );
     }
 
     #[test]

@@ -66,14 +66,14 @@ pub(super) struct OldLeader {
 
 impl OldLeader {
     /// Records which node the replica follows.
-    pub(super) fn is(&self, node: NodeId) {
+    pub(super) fn set_leader(&self, node: NodeId) {
         if self.node.swap(node.0, Ordering::Relaxed) != node.0 {
             self.handed_over_at.store(0, Ordering::Relaxed); // to this node
         }
     }
 
     /// Records a heartbeat or an entry.
-    pub(super) fn heard(&self, now: MonoMs) {
+    pub(super) fn record_contact(&self, now: MonoMs) {
         self.heard_at.store(now.0, Ordering::Relaxed);
     }
 
@@ -84,7 +84,7 @@ impl OldLeader {
 
     /// Forgets the old leader, because this replica has replaced it. Returns how long the group had
     /// no leader. `None` if there was none, or if it handed over.
-    fn replaced(&self, now: MonoMs) -> Option<u64> {
+    fn take_leaderless_gap(&self, now: MonoMs) -> Option<u64> {
         let heard = self.heard_at.swap(0, Ordering::Relaxed);
         let handed_over = self.handed_over_at.swap(0, Ordering::Relaxed);
         let planned = handed_over > 0 && heard < handed_over + HANDOVER_GRACE_MS;
@@ -122,7 +122,7 @@ impl Replicated {
     /// Called when a quorum has confirmed that this node leads a group.
     pub(super) fn record_takeover(&self, group: GroupId, old: &OldLeader) {
         let at = self.0.clock.wall();
-        if let Some(gap_ms) = old.replaced(self.0.clock.mono()) {
+        if let Some(gap_ms) = old.take_leaderless_gap(self.0.clock.mono()) {
             tracing::info!(%group, gap_ms, "became Raft leader after the previous leader failed");
             self.0.takeovers.add(Takeover { group, at, gap_ms });
         }
@@ -148,12 +148,12 @@ impl Replicated {
 
     /// Returns the state of the history on this node.
     pub fn health(&self) -> Health {
-        let damaged_segments = self.0.deps.segments.files.damaged().len();
+        let damaged_segments = self.0.deps.segments.files.damaged_segments().len();
         let mut health = Health { damaged_segments, ..Health::default() };
         let keep = *self.0.keep.lock();
         for here in self.local_replicas() {
             let state = &here.replica.store().lock().state;
-            health.differing.extend(state.differs().then_some(here.replica.group));
+            health.differing.extend(state.has_diverged().then_some(here.replica.group));
             let overdue_ms =
                 keep.map_or(0, |keep| state.without_write_back().progress.swept.overdue_ms(keep));
             health.overdue_ms = health.overdue_ms.max(overdue_ms);
@@ -172,7 +172,7 @@ impl Replicated {
     pub fn catching_up(&self) -> usize {
         let replicas = self.0.replicas.read();
         let behind = replicas.values().filter(|here| {
-            let applied = here.replica.store().size().0;
+            let applied = here.replica.store().applied_index_and_len().0;
             here.began_at > 0 && here.first_commit.get().is_some_and(|commit| applied < *commit)
         });
         behind.count()
@@ -189,7 +189,7 @@ impl Replicated {
             let led_in = leads.get(&group).copied();
             let unled_ms = now.since(MonoMs(here.led_at.load(Ordering::Relaxed)));
             let voters = led_in.into_iter().flat_map(|_| here.replica.members().voters).collect();
-            let applied = here.replica.store().size().0;
+            let applied = here.replica.store().applied_index_and_len().0;
             ReplicaProgress { group, applied, leader_term: led_in, leaderless_ms: unled_ms, voters }
         });
         progress.collect()
@@ -203,26 +203,26 @@ mod tests {
     #[test]
     fn only_a_leader_that_failed_leaves_a_gap() {
         let old = OldLeader::default();
-        assert_eq!(old.replaced(MonoMs(5)), None, "there was no leader before");
-        old.is(NodeId(1));
-        old.heard(MonoMs(10));
-        old.heard(MonoMs(20));
-        assert_eq!(old.replaced(MonoMs(900)), Some(880));
-        assert_eq!(old.replaced(MonoMs(950)), None, "this replica led before");
-        old.heard(MonoMs(1_000));
+        assert_eq!(old.take_leaderless_gap(MonoMs(5)), None, "there was no leader before");
+        old.set_leader(NodeId(1));
+        old.record_contact(MonoMs(10));
+        old.record_contact(MonoMs(20));
+        assert_eq!(old.take_leaderless_gap(MonoMs(900)), Some(880));
+        assert_eq!(old.take_leaderless_gap(MonoMs(950)), None, "this replica led before");
+        old.record_contact(MonoMs(1_000));
         old.record_handover(MonoMs(1_001));
-        old.heard(MonoMs(1_002));
-        assert_eq!(old.replaced(MonoMs(1_020)), None, "it handed over");
+        old.record_contact(MonoMs(1_002));
+        assert_eq!(old.take_leaderless_gap(MonoMs(1_020)), None, "it handed over");
         // The leader could not hand over and died later.
-        old.is(NodeId(1));
+        old.set_leader(NodeId(1));
         old.record_handover(MonoMs(2_000));
-        old.heard(MonoMs(4_000));
-        assert_eq!(old.replaced(MonoMs(5_000)), Some(1_000));
+        old.record_contact(MonoMs(4_000));
+        assert_eq!(old.take_leaderless_gap(MonoMs(5_000)), Some(1_000));
         // The leader handed over to another replica, which died at once.
         old.record_handover(MonoMs(6_000));
-        old.is(NodeId(2));
-        old.heard(MonoMs(6_100));
-        assert_eq!(old.replaced(MonoMs(6_600)), Some(500));
+        old.set_leader(NodeId(2));
+        old.record_contact(MonoMs(6_100));
+        assert_eq!(old.take_leaderless_gap(MonoMs(6_600)), Some(500));
     }
 
     #[test]

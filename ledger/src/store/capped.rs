@@ -11,8 +11,8 @@ use super::{Batch, Pages, StoreError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-const VALUE: u8 = b'v';
-const AGE: u8 = b'a';
+const VALUE_PREFIX: u8 = b'v';
+const AGE_PREFIX: u8 = b'a';
 /// A put deletes at most this many values, and two for each that it adds, so that none takes long.
 const EVICTIONS_PER_PUT: usize = 16;
 /// Size of a value's entry besides its key and the value itself, in bytes.
@@ -36,7 +36,7 @@ impl CappedStore {
         bytes_max: u64,
         age_max_ms: u64,
     ) -> Result<Self, StoreError> {
-        let sizes = pages.scan_back(&[AGE], None, usize::MAX)?;
+        let sizes = pages.scan_back(&[AGE_PREFIX], None, usize::MAX)?;
         let bytes = sizes.iter().map(|(_, size)| size_of(size)).sum();
         Ok(Self { pages, bytes_max, age_max_ms, bytes: Mutex::new(bytes) })
     }
@@ -49,18 +49,18 @@ impl CappedStore {
         let mut held = *bytes;
         for (key, value) in values {
             if let Some(old) = self.pages.get(&value_key(key))? {
-                held = held.saturating_sub(size(key, old.len().saturating_sub(8)));
+                held = held.saturating_sub(entry_bytes(key, old.len().saturating_sub(8)));
                 batch.delete(age_key(stored_at(&old), key));
             }
-            let added = size(key, value.len());
+            let added = entry_bytes(key, value.len());
             held += added;
             batch.put(value_key(key), [&now_ms.to_be_bytes()[..], value].concat());
             batch.put(age_key(now_ms, key), added.to_be_bytes().into());
         }
         for (age, size) in
-            self.pages.scan_back(&[AGE], None, EVICTIONS_PER_PUT + 2 * values.len())?
+            self.pages.scan_back(&[AGE_PREFIX], None, EVICTIONS_PER_PUT + 2 * values.len())?
         {
-            let Some((put_ms, old)) = split(&age) else { continue };
+            let Some((put_ms, old)) = parse_age_key(&age) else { continue };
             let too_old = now_ms.saturating_sub(put_ms) > self.age_max_ms;
             if !too_old && held <= self.bytes_max {
                 break;
@@ -96,20 +96,20 @@ impl CappedStore {
     }
 }
 
-fn size(key: &[u8], value: usize) -> u64 {
+fn entry_bytes(key: &[u8], value: usize) -> u64 {
     key.len() as u64 + value as u64 + OVERHEAD_BYTES
 }
 
 fn value_key(key: &[u8]) -> Vec<u8> {
-    [&[VALUE], key].concat()
+    [&[VALUE_PREFIX], key].concat()
 }
 
 fn age_key(at_ms: u64, key: &[u8]) -> Vec<u8> {
-    [&[AGE], &(u64::MAX - at_ms).to_be_bytes()[..], key].concat()
+    [&[AGE_PREFIX], &(u64::MAX - at_ms).to_be_bytes()[..], key].concat()
 }
 
 /// Returns the time and the key from an age key.
-fn split(age: &[u8]) -> Option<(u64, &[u8])> {
+fn parse_age_key(age: &[u8]) -> Option<(u64, &[u8])> {
     let (inverse, key) = age.get(1..)?.split_first_chunk()?;
     Some((u64::MAX - u64::from_be_bytes(*inverse), key))
 }
@@ -155,7 +155,7 @@ mod tests {
         assert_eq!(capped.with_prefix(b"o", 6_000).unwrap(), [b"x"]);
         assert!(capped.with_prefix(b"o", 6_001).unwrap().is_empty());
         capped.put(&one(b"two", b"y"), 6_001).unwrap();
-        assert_eq!(capped.bytes(), size(b"two", 1));
+        assert_eq!(capped.bytes(), entry_bytes(b"two", 1));
     }
 
     #[test]
@@ -168,7 +168,7 @@ mod tests {
         capped.put(&one(b"key", b"after"), 20).unwrap();
         assert_eq!(capped.with_prefix(b"key", 30).unwrap(), [b"after"]);
         let bytes = capped.bytes();
-        assert_eq!(bytes, size(b"key", 5));
+        assert_eq!(bytes, entry_bytes(b"key", 5));
         capped.close();
         let capped = open().unwrap();
         assert_eq!(capped.with_prefix(b"key", 30).unwrap(), [b"after"]);

@@ -8,7 +8,7 @@ use std::fs::{self, File, TryLockError};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
-const LOCK: &str = "in-use";
+const LOCK_FILE: &str = "in-use";
 
 /// Why a directory was not opened, and what to do. Its content may be read and copied. But a node
 /// that lost something it had acknowledged must not return under its old id.
@@ -91,7 +91,7 @@ pub(super) struct Directory {
     _lock: File,
 }
 
-pub(super) fn io(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
+pub(super) fn io_error(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
     move |source| StoreError::Io { doing, source }
 }
 
@@ -99,7 +99,7 @@ pub(super) fn io(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreErr
 pub(super) fn sync_directory(directory: &Path) -> Result<(), StoreError> {
     File::open(directory)
         .and_then(|names| names.sync_all())
-        .map_err(io("sync the names in the data directory"))
+        .map_err(io_error("sync the names in the data directory"))
 }
 
 /// Turns a panic of the database into an error. It panics over some damage that it could report.
@@ -116,12 +116,12 @@ pub(super) fn catch_panic<T>(
 impl Directory {
     /// Creates the directory if necessary, locks it, and refuses that of another owner.
     pub(super) fn lock(path: &Path, wanted: DiskId) -> Result<Self, DirectoryError> {
-        fs::create_dir_all(path).map_err(io("create the data directory"))?;
-        let lock = File::create(path.join(LOCK)).map_err(io("create the lock file"))?;
+        fs::create_dir_all(path).map_err(io_error("create the data directory"))?;
+        let lock = File::create(path.join(LOCK_FILE)).map_err(io_error("create the lock file"))?;
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(DirectoryError::InUse),
-            Err(TryLockError::Error(source)) => Err(io("lock the data directory")(source))?,
+            Err(TryLockError::Error(source)) => Err(io_error("lock the data directory")(source))?,
         }
         let found = identity::read(path)?;
         let named = found.is_some();
@@ -153,14 +153,14 @@ impl Directory {
     }
 
     /// Returns the identity for a copy inside the pages, so that neither can be swapped alone.
-    pub(super) fn mark(&self) -> Vec<u8> {
+    pub(super) fn owner_marker(&self) -> Vec<u8> {
         self.identity.clone().into_bytes()
     }
 
     /// Accepts pages that belong to this directory and have lost nothing. Without an identity file
     /// they may contain only the first write. Then the process crashed while it created them, and
     /// nothing relies on them.
-    pub(super) fn admit(&self, found: StoreSummary) -> Result<LastSynced, DirectoryError> {
+    pub(super) fn verify_pages(&self, found: StoreSummary) -> Result<LastSynced, DirectoryError> {
         let StoreSummary { mark, writes } = found;
         let marked = mark.is_some();
         self.check_owner(mark.map(|mark| String::from_utf8_lossy(&mark).into_owned()))?;

@@ -103,7 +103,7 @@ impl StorageKeys {
     /// [`StoreError::MissingKey`], or [`StoreError::Corrupt`] if the value was changed or moved.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> Result<Vec<u8>, StoreError> {
         let corrupt = || StoreError::Corrupt { what: "an encrypted value", key: about.to_vec() };
-        let (id, rest) = split(sealed).ok_or_else(corrupt)?;
+        let (id, rest) = split_key_id(sealed).ok_or_else(corrupt)?;
         let Some(id) = id else { return Ok(rest.to_vec()) };
         let keys = self.keys.read();
         let key = keys.iter().find(|(known, _)| *known == id);
@@ -111,13 +111,13 @@ impl StorageKeys {
     }
 
     /// Returns the id of the key with which a value was encrypted. `None` if it is in clear.
-    pub fn key_of(sealed: &[u8]) -> Option<KeyId> {
-        split(sealed)?.0
+    pub fn key_id_of(sealed: &[u8]) -> Option<KeyId> {
+        split_key_id(sealed)?.0
     }
 }
 
 /// Returns the id of a value's key, and the rest. `None` if the value has neither layout.
-fn split(sealed: &[u8]) -> Option<(Option<KeyId>, &[u8])> {
+fn split_key_id(sealed: &[u8]) -> Option<(Option<KeyId>, &[u8])> {
     match sealed.split_first()? {
         (&PLAINTEXT_TAG, value) => Some((None, value)),
         (&ENCRYPTED_TAG, rest) => {
@@ -179,7 +179,7 @@ impl<S: Store> Encrypted<S> {
             let Some((key, sealed)) = self.store.scan(b"", &after, 1)?.pop() else {
                 return Ok((batch, None));
             };
-            if StorageKeys::key_of(&sealed) != first {
+            if StorageKeys::key_id_of(&sealed) != first {
                 batch.put(key.clone(), self.keys.open(&key, &sealed)?);
             }
             after = key;
@@ -210,7 +210,7 @@ impl<S: Store> Store for Encrypted<S> {
                 continue;
             };
             let sealed = self.keys.seal(&key, &value);
-            let id = StorageKeys::key_of(&sealed);
+            let id = StorageKeys::key_id_of(&sealed);
             // If the first key has changed, rows that the rotation has passed get another one again.
             self.rotation.take_if(|(wanted, _)| *wanted != id);
             let mut used = self.used.lock();

@@ -18,7 +18,9 @@
 //! * The last number is also in a row that each batch overwrites. This reveals a batch whose
 //!   damaged sequence number is higher than those of later batches.
 
-use super::directory::{Directory, DirectoryError, StoreSummary, catch_panic, io, sync_directory};
+use super::directory::{
+    Directory, DirectoryError, StoreSummary, catch_panic, io_error, sync_directory,
+};
 use super::identity::DiskId;
 use super::{Batch, Pair, Store, StoreError, StoreReader, scan_from};
 use crate::store::last_synced::LastSynced;
@@ -38,7 +40,7 @@ const MEMTABLE_BYTES: u64 = 8 << 20;
 /// that much.
 const JOURNALS_BYTES: u64 = 128 << 20;
 /// One worker writes tables while the other merges them.
-const WORKERS: usize = 2;
+const WORKER_THREADS: usize = 2;
 /// Open tables. A log of 100 MiB has a dozen.
 const OPEN_FILES: usize = 64;
 /// Values of this size or larger are stored outside the tables, so that merges do not copy them.
@@ -103,7 +105,7 @@ impl LogStore {
         let mut directory = Directory::lock(directory, identity)?;
         let path = directory.path().join(PAGES_DIR);
         if !path.exists() && !directory.has_identity_file() {
-            make(&directory, memtable_bytes)?;
+            create_pages(&directory, memtable_bytes)?;
         }
         if !path.join(CREATED_MARKER_FILE).exists() {
             let named = directory.has_identity_file();
@@ -117,14 +119,14 @@ impl LogStore {
         })?;
         // A crash came before the identity file was written, and the next start has drawn another
         // id. Nothing relies on these pages.
-        if !directory.has_identity_file() && writes == 1 && mark != Some(directory.mark()) {
+        if !directory.has_identity_file() && writes == 1 && mark != Some(directory.owner_marker()) {
             drop((rows, pages));
             let at = directory.path().to_owned();
-            fs::rename(&path, at.join(TEMP_DIR)).map_err(io("set unused pages aside"))?;
+            fs::rename(&path, at.join(TEMP_DIR)).map_err(io_error("set unused pages aside"))?;
             drop(directory);
             return Self::open_sized(&at, identity, memtable_bytes);
         }
-        let witness = directory.admit(StoreSummary { mark, writes })?;
+        let witness = directory.verify_pages(StoreSummary { mark, writes })?;
         if !directory.has_identity_file() {
             directory.name(identity)?;
         }
@@ -135,19 +137,19 @@ impl LogStore {
 /// Creates the pages together with their first write, so that they exist completely or not at all.
 /// The identity file is written later. So a draft that a crash left behind contains nothing of
 /// value.
-fn make(directory: &Directory, memtable_bytes: u64) -> Result<(), DirectoryError> {
+fn create_pages(directory: &Directory, memtable_bytes: u64) -> Result<(), DirectoryError> {
     let draft = directory.path().join(TEMP_DIR);
     if draft.exists() {
-        fs::remove_dir_all(&draft).map_err(io("remove an unfinished data directory"))?;
+        fs::remove_dir_all(&draft).map_err(io_error("remove an unfinished data directory"))?;
     }
     let (pages, rows) = open_pages(&draft, memtable_bytes)?;
     let mut first = BTreeMap::new();
-    first.insert(OWNER_KEY.to_vec(), Some(directory.mark()));
+    first.insert(OWNER_KEY.to_vec(), Some(directory.owner_marker()));
     write(&pages, &rows, first, 1)?;
     pages.persist(PersistMode::SyncAll).map_err(StoreError::from)?;
     sync_directory(&draft)?;
     drop((rows, pages)); // the database would keep using the old path
-    fs::rename(&draft, directory.path().join(PAGES_DIR)).map_err(io("rename the pages"))?;
+    fs::rename(&draft, directory.path().join(PAGES_DIR)).map_err(io_error("rename the pages"))?;
     Ok(sync_directory(directory.path())?)
 }
 
@@ -156,7 +158,7 @@ fn open_pages(path: &Path, memtable_bytes: u64) -> Result<(Database, Keyspace), 
         .cache_size(CACHE_BYTES)
         .max_cached_files(Some(OPEN_FILES))
         .max_journaling_size(JOURNALS_BYTES)
-        .worker_threads(WORKERS)
+        .worker_threads(WORKER_THREADS)
         .manual_journal_persist(true) // the ledger decides when to sync
         .open()?;
     let separate = KvSeparationOptions::default()

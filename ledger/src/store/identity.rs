@@ -8,10 +8,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-const FILE: &str = "identity";
+const IDENTITY_FILE: &str = "identity";
 /// The end of the file's line. Lower numbers are from builds before release 0.1.0. Every later release
 /// must read this format.
-const FORMAT: &str = ", format 7";
+const FORMAT_SUFFIX: &str = ", format 7";
 
 /// The random id of a node's data directory. An emptied directory gets a new one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -19,7 +19,7 @@ pub struct DiskId(pub u128);
 
 impl DiskId {
     /// Returns the id in the identity file of a store's directory, if there is one.
-    pub fn of(directory: &Path) -> Result<Option<Self>, StoreError> {
+    pub fn read_from_directory(directory: &Path) -> Result<Option<Self>, StoreError> {
         let Some(line) = read(directory)? else { return Ok(None) };
         let id = line.strip_prefix("disk ").and_then(|hex| u128::from_str_radix(hex, 16).ok());
         let corrupt = || StoreError::Corrupt { what: "the identity file", key: line.into() };
@@ -35,8 +35,8 @@ impl fmt::Display for DiskId {
 
 /// Returns the line in the directory's identity file without its format, if there is one.
 pub(super) fn read(directory: &Path) -> Result<Option<String>, StoreError> {
-    match fs::read_to_string(directory.join(FILE)) {
-        Ok(text) => match text.trim_end().strip_suffix(FORMAT) {
+    match fs::read_to_string(directory.join(IDENTITY_FILE)) {
+        Ok(text) => match text.trim_end().strip_suffix(FORMAT_SUFFIX) {
             Some(line) => Ok(Some(line.to_owned())),
             None if ["disk ", "ledger of node"].iter().any(|old| text.starts_with(old)) => {
                 Err(StoreError::Obsolete)
@@ -53,9 +53,9 @@ pub(super) fn write(directory: &Path, identity: DiskId) -> Result<(), StoreError
     let attempt = || {
         let draft = directory.join("identity.draft");
         let mut file = File::create(&draft)?;
-        writeln!(file, "{identity}{FORMAT}")?;
+        writeln!(file, "{identity}{FORMAT_SUFFIX}")?;
         file.sync_all()?;
-        fs::rename(&draft, directory.join(FILE))?;
+        fs::rename(&draft, directory.join(IDENTITY_FILE))?;
         File::open(directory)?.sync_all() // makes the rename durable
     };
     attempt().map_err(|source| StoreError::Io { doing: "write the identity file", source })

@@ -5,9 +5,9 @@ use std::fs::{File, OpenOptions};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-const FILE: &str = "synced";
+const LAST_SYNCED_FILE: &str = "synced";
 
-fn io(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
+fn io_error(doing: &'static str) -> impl FnOnce(std::io::Error) -> StoreError {
     move |source| StoreError::Io { doing, source }
 }
 
@@ -19,29 +19,34 @@ impl LastSynced {
     /// Creates the file with the number 0 and syncs it, so that its length is durable.
     pub(super) fn create(directory: &Path) -> Result<Self, StoreError> {
         let attempt = || {
-            let file = File::create(directory.join(FILE))?;
+            let file = File::create(directory.join(LAST_SYNCED_FILE))?;
             file.write_all_at(&[0; 16], 0)?;
             file.sync_all()?;
             Ok(file)
         };
-        attempt().map(Self).map_err(io("create the file of synced writes"))
+        attempt().map(Self).map_err(io_error("create the file of synced writes"))
     }
 
     /// Opens the file and reads the number.
     pub(super) fn open(directory: &Path) -> Result<(Self, u64), StoreError> {
         let attempt = || {
-            let file = OpenOptions::new().read(true).write(true).open(directory.join(FILE))?;
+            let file =
+                OpenOptions::new().read(true).write(true).open(directory.join(LAST_SYNCED_FILE))?;
             let mut first = [0; 8];
             let mut second = [0; 8];
             file.read_exact_at(&mut first, 0)?;
             file.read_exact_at(&mut second, 8)?;
             Ok((file, u64::from_be_bytes(first), u64::from_be_bytes(second)))
         };
-        let (file, first, second) = attempt().map_err(io("read the file of synced writes"))?;
+        let (file, first, second) =
+            attempt().map_err(io_error("read the file of synced writes"))?;
         if first == second {
             Ok((Self(file), first))
         } else {
-            Err(StoreError::Corrupt { what: "the number of synced writes", key: FILE.into() })
+            Err(StoreError::Corrupt {
+                what: "the number of synced writes",
+                key: LAST_SYNCED_FILE.into(),
+            })
         }
     }
 
@@ -50,6 +55,6 @@ impl LastSynced {
     pub(super) fn record(&self, writes: u64) -> Result<(), StoreError> {
         let number = writes.to_be_bytes();
         let twice = [number, number].concat();
-        self.0.write_all_at(&twice, 0).map_err(io("write the number of synced writes"))
+        self.0.write_all_at(&twice, 0).map_err(io_error("write the number of synced writes"))
     }
 }

@@ -104,7 +104,7 @@ impl MemoryDisk {
     }
 
     /// Returns the number of writes that a crash could undo now.
-    pub fn unsynced(&self) -> usize {
+    pub fn unsynced_writes(&self) -> usize {
         self.0.lock().unsynced.len()
     }
 
@@ -225,7 +225,7 @@ mod tests {
             write(&mut store, key);
         }
         assert_eq!(store.scan(b"", b"", 9).unwrap().len(), 4, "reads include unsynced writes");
-        assert_eq!((disk.unsynced(), disk.is_syncing()), (3, false));
+        assert_eq!((disk.unsynced_writes(), disk.is_syncing()), (3, false));
         assert!(store.remaining_sync_delay(Duration::ZERO).is_zero() && disk.is_syncing());
 
         disk.crash(1);

@@ -99,7 +99,7 @@ impl SledPages {
         Ok(Self { db: RwLock::new(Some(db)), directory: directory.to_owned() })
     }
 
-    fn with<T>(
+    fn with_db<T>(
         &self,
         request: impl FnOnce(&sled::Db) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
@@ -112,7 +112,7 @@ impl SledPages {
 
 impl Pages for SledPages {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.with(|db| Ok(db.get(key)?.map(|value| value.to_vec())))
+        self.with_db(|db| Ok(db.get(key)?.map(|value| value.to_vec())))
     }
 
     fn scan_back(
@@ -122,7 +122,7 @@ impl Pages for SledPages {
         max: usize,
     ) -> Result<Vec<Pair>, StoreError> {
         let to = scan_back_to(prefix, before);
-        self.with(|db| {
+        self.with_db(|db| {
             let range = db.range((Bound::Included(prefix.to_vec()), to)).rev().take(max);
             let pairs = range.map(|pair| pair.map(|(key, value)| (key.to_vec(), value.to_vec())));
             Ok(pairs.collect::<Result<_, _>>()?)
@@ -137,7 +137,7 @@ impl Pages for SledPages {
                 None => changes.remove(key),
             }
         }
-        self.with(|db| Ok(db.apply_batch(changes)?))
+        self.with_db(|db| Ok(db.apply_batch(changes)?))
     }
 
     fn discard(&self) {

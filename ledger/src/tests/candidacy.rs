@@ -8,7 +8,7 @@ const LEAVES: NodeId = NodeId(2);
 const STAYS: NodeId = NodeId(1);
 
 fn listed(cluster: &Cluster) -> NodeEntry {
-    cluster.up[&STAYS].known().borrow().cluster.nodes[&LEAVES].clone()
+    cluster.up[&STAYS].watch_cluster_info().borrow().cluster.nodes[&LEAVES].clone()
 }
 
 /// Initial nodes could not report a zone at bootstrap, and were never queried again.
@@ -30,7 +30,9 @@ async fn a_node_says_in_which_zone_it_runs_whenever_group_0_has_another() {
 async fn a_node_that_was_drained_and_stopped_is_dead_like_any_other() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster.until("group 0 is bootstrapped", |c| c.up[&STAYS].known().borrow().agreed).await;
+    cluster
+        .until("group 0 is bootstrapped", |c| c.up[&STAYS].watch_cluster_info().borrow().agreed)
+        .await;
     cluster.up[&STAYS].set_node_status(LEAVES, NodeStatus::Draining).await.unwrap().unwrap();
     cluster.until_whole().await;
     cluster.crash(LEAVES, 0).await;

@@ -2,7 +2,7 @@
 //! can be cut.
 
 use super::toy::Toy;
-use crate::peers::{FRAME_MAX, Lane, Peers, Receive, Unreachable};
+use crate::peers::{FRAME_BYTES_MAX, Lane, Peers, Receive, Unreachable};
 use crate::replicated::AgreedClock;
 use crate::replicated::bootstrap::{
     self, ClusterId, EmptyNode, InitialSet, Layout, MemberRecord, SeedStatus, Step,
@@ -122,7 +122,7 @@ impl Peers for Line {
             let there = there.ok_or_else(unreachable)?;
             let sent = frame.len();
             let response = there.receive(frame).await;
-            assert!(sent.max(response.len()) <= FRAME_MAX, "a node would refuse this frame");
+            assert!(sent.max(response.len()) <= FRAME_BYTES_MAX, "a node would refuse this frame");
             tokio::time::sleep(Duration::from_micros(300)).await;
             // The network may have been cut in the meantime.
             let back = !self.board.0.lock().cut.contains(&(to, self.me));
@@ -209,7 +209,7 @@ impl Cluster {
         let disks = self.initial.iter().map(|node| DiskId(node.0.into())).collect();
         let set = InitialSet { disks, layout: LAYOUT };
         for disk in &set.disks {
-            let record = set.record_of(*disk).unwrap();
+            let record = set.member_record_for(*disk).unwrap();
             let node = record.node;
             self.enroll(*disk, record).await;
             self.start(node).await.expect("starts");
@@ -379,7 +379,11 @@ impl Cluster {
 
     /// Returns true if every group has its planned voters, and all have applied the same entries.
     pub(super) fn is_whole(&self) -> bool {
-        let known = self.up.values().map(|ledger| ledger.known().borrow().cluster.version).max();
+        let known = self
+            .up
+            .values()
+            .map(|ledger| ledger.watch_cluster_info().borrow().cluster.version)
+            .max();
         let all: Vec<_> = self.up.iter().map(|(node, l)| (*node, l.replicas())).collect();
         (0..=GROUPS).map(GroupId).all(|group| {
             let replicas: BTreeMap<NodeId, _> = all
@@ -387,9 +391,9 @@ impl Cluster {
                 .filter_map(|(node, all)| Some((*node, all.iter().find(|r| r.group == group)?)))
                 .collect();
             let Some(leader) = self.leader(group) else { return false };
-            let plan = self.up[&leader].known().borrow().plan[&group].clone();
+            let plan = self.up[&leader].watch_cluster_info().borrow().plan[&group].clone();
             let voters = &replicas[&leader].voters;
-            let of_leader = self.up[&leader].known().borrow().clone();
+            let of_leader = self.up[&leader].watch_cluster_info().borrow().clone();
             of_leader.agreed
                 && of_leader.cluster.version == known.unwrap()
                 // In the middle of a change of voters, the old ones are needed too.
@@ -442,7 +446,7 @@ async fn three_nodes_found_a_cluster_and_agree() {
     }
     cluster.until_whole().await;
     cluster.check_equal();
-    let known = cluster.up[&NodeId(1)].known();
+    let known = cluster.up[&NodeId(1)].watch_cluster_info();
     assert_eq!(known.borrow().cluster.nodes.len(), 3);
     assert_eq!(known.borrow().plan[&CLUSTER_GROUP].len(), 3);
 }
@@ -524,7 +528,7 @@ async fn a_node_without_its_disk_is_replaced_under_a_new_id() {
     assert_eq!(cluster.admit(wiped, DiskId(99)).await, Ok(NodeId(4)));
     cluster.start(NodeId(4)).await.unwrap();
     cluster.until_whole().await;
-    let known = cluster.up[&NodeId(1)].known();
+    let known = cluster.up[&NodeId(1)].watch_cluster_info();
     assert!(known.borrow().plan.values().all(|nodes| !nodes.contains(&wiped)));
     cluster.check_equal();
     // Now the first node too, so that every group has at most one original replica left.
@@ -571,7 +575,8 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
     }
     cluster.until_whole().await;
     cluster.check_equal();
-    let lossy = |cluster: &Cluster| cluster.up[&NodeId(5)].known().borrow().cluster.lossy == 1;
+    let lossy =
+        |cluster: &Cluster| cluster.up[&NodeId(5)].watch_cluster_info().borrow().cluster.lossy == 1;
     cluster.until("the node that joined last has the record too", lossy).await;
     assert_eq!(cluster.up[&NodeId(5)].member().cluster_id, ClusterId(7));
     cluster.request("to acknowledge", Replicated::acknowledge_loss).await.unwrap();
@@ -584,7 +589,7 @@ async fn a_survivor_of_a_lost_majority_goes_on_alone_and_says_so() {
 async fn a_node_without_some_partition_does_not_go_on_alone() {
     let mut cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    let plan = cluster.up[&NodeId(1)].known().borrow().plan.clone();
+    let plan = cluster.up[&NodeId(1)].watch_cluster_info().borrow().plan.clone();
     let lacks = |node: NodeId| groups().filter(|group| !plan[group].contains(&node)).count();
     let node = (1..=4).map(NodeId).find(|node| lacks(*node) > 0).unwrap();
     cluster.crash(node, 0).await;

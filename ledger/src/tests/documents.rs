@@ -24,7 +24,7 @@ impl Cluster {
     async fn until_version(&self, version: u64) {
         self.until("every node has the document", |cluster| {
             cluster.up.values().all(|ledger| {
-                let known = ledger.known();
+                let known = ledger.watch_cluster_info();
                 let versions = known.borrow().documents.get(NAME).copied();
                 versions.unwrap_or(0) == version && known.borrow().caught_up
             })
@@ -81,7 +81,7 @@ async fn a_document_and_its_history_are_on_every_node_and_survive_snapshots_and_
         }
         for node in (1..=4).map(NodeId) {
             cluster.start(node).await.expect("starts");
-            let old = cluster.up[&node].known().borrow().clone();
+            let old = cluster.up[&node].watch_cluster_info().borrow().clone();
             assert!(!old.caught_up, "there is no leader yet");
             assert_eq!(old.documents.get(NAME), Some(&9), "the snapshot's version is known");
         }
@@ -111,7 +111,7 @@ async fn a_new_node_has_caught_up_only_with_all_documents_of_the_time_when_it_jo
     cluster.board.isolate(&[joining], &[1, 2, 3, 4].map(NodeId));
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(applied(&cluster) < SENT_IN_PARTS, "it has received everything at once");
-    let known = cluster.up[&joining].known().borrow().clone();
+    let known = cluster.up[&joining].watch_cluster_info().borrow().clone();
     assert!(!known.caught_up && known.documents.is_empty(), "{known:?}");
     cluster.board.heal();
     cluster.until_version(SENT_IN_PARTS).await;

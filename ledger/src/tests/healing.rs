@@ -99,7 +99,7 @@ async fn a_disk_that_went_back_in_time_is_refused_even_if_the_others_have_restar
     for each in [1, 2, 3].map(NodeId) {
         cluster.start(each).await.unwrap();
     }
-    let failure = timeout(Duration::from_secs(5), cluster.up[&node].broken()).await;
+    let failure = timeout(Duration::from_secs(5), cluster.up[&node].wait_for_failure()).await;
     assert!(matches!(failure, Ok(LedgerFailure::RolledBack(_))), "{failure:?}");
     cluster.crash(node, 0).await;
     assert!(cluster.start(node).await.unwrap_err().is_damage(), "it remembers");
@@ -121,6 +121,6 @@ async fn a_replica_that_stops_alone_ends_its_node() {
     for command in ["panic", "n=1"] {
         assert!(ledger.propose(GROUP, command.into()).await.is_err());
     }
-    let failure = timeout(Duration::from_secs(5), ledger.broken()).await;
+    let failure = timeout(Duration::from_secs(5), ledger.wait_for_failure()).await;
     assert_eq!(failure, Ok(LedgerFailure::Replica(GROUP)));
 }

@@ -14,7 +14,8 @@ use tokio::time::timeout;
 
 /// Returns why a node stops to serve.
 async fn failure(cluster: &Cluster, node: u64) -> LedgerFailure {
-    let broken = timeout(Duration::from_secs(10), cluster.up[&NodeId(node)].broken()).await;
+    let broken =
+        timeout(Duration::from_secs(10), cluster.up[&NodeId(node)].wait_for_failure()).await;
     broken.expect("in time")
 }
 

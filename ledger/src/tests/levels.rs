@@ -65,7 +65,7 @@ impl Cluster {
 
     /// Returns a node that stopped serving, if there is one.
     fn broken(&self) -> Option<(NodeId, LedgerFailure)> {
-        let broken = |ledger: &Replicated| ledger.broken().now_or_never();
+        let broken = |ledger: &Replicated| ledger.wait_for_failure().now_or_never();
         self.up.iter().find_map(|(node, ledger)| Some((*node, broken(ledger)?)))
     }
 
@@ -79,7 +79,7 @@ impl Cluster {
     }
 
     fn agreed(&self) -> Vec<Level> {
-        self.up.values().map(|ledger| ledger.known().borrow().cluster.level).collect()
+        self.up.values().map(|ledger| ledger.watch_cluster_info().borrow().cluster.level).collect()
     }
 
     async fn until_level(&self, level: Level) {
@@ -243,10 +243,11 @@ async fn a_node_that_was_away_while_the_level_rose_comes_back_with_a_newer_build
     cluster.until_level(TWO).await;
     cluster.until_whole().await;
     cluster.start_as(4, ONE).await.expect("its disk has the old level");
-    let broken = tokio::time::timeout(Duration::from_secs(5), cluster.up[&NodeId(4)].broken());
+    let broken =
+        tokio::time::timeout(Duration::from_secs(5), cluster.up[&NodeId(4)].wait_for_failure());
     assert_eq!(broken.await, Ok(LedgerFailure::TooOld(TOO_OLD)));
     let listed = |cluster: &Cluster| {
-        let known = cluster.up[&NodeId(1)].known();
+        let known = cluster.up[&NodeId(1)].watch_cluster_info();
         let known = known.borrow();
         known.cluster.nodes[&NodeId(4)].clone()
     };
@@ -270,7 +271,7 @@ async fn a_build_may_be_put_back_until_the_level_has_risen() {
     cluster.replace(3, TWO).await;
     cluster.until_whole().await;
     let level = |cluster: &Cluster, node| {
-        cluster.up[&NodeId(2)].known().borrow().cluster.nodes[&NodeId(node)].level
+        cluster.up[&NodeId(2)].watch_cluster_info().borrow().cluster.nodes[&NodeId(node)].level
     };
     cluster.until("both builds are listed", |c| (level(c, 1), level(c, 3)) == (ONE, TWO)).await;
     assert_eq!(cluster.agreed(), [ONE; 3]);

@@ -171,7 +171,7 @@ fn a_log_directory_is_one_nodes_and_open_once() {
     drop(held);
     let refused = LogStore::open(path, OTHER);
     assert!(matches!(refused, Err(DirectoryError::Foreign { .. })), "{refused:?}");
-    assert_eq!(DiskId::of(path).unwrap(), Some(ME));
+    assert_eq!(DiskId::read_from_directory(path).unwrap(), Some(ME));
     // The identity file of another directory does not help, because the pages contain the identity
     // too.
     fs::write(path.join("identity"), format!("{OTHER}, format 7\n")).unwrap();
@@ -197,7 +197,7 @@ fn a_directory_that_never_got_its_identity_file_takes_another_id() {
     drop(open(directory.path()).unwrap());
     fs::remove_file(directory.path().join("identity")).unwrap();
     drop(LogStore::open(directory.path(), OTHER).unwrap());
-    assert_eq!(DiskId::of(directory.path()).unwrap(), Some(OTHER));
+    assert_eq!(DiskId::read_from_directory(directory.path()).unwrap(), Some(OTHER));
 }
 
 #[test]

@@ -76,7 +76,7 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
     cluster.until_whole().await;
     let all = (1..=4).map(NodeId).collect::<Vec<_>>();
     let group = GroupId(1);
-    let voter = |c: &Cluster| c.up[&NodeId(1)].known().borrow().plan[&group][1];
+    let voter = |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().plan[&group][1];
     let node = voter(&cluster);
     cluster.board.isolate(&[node], &all);
     let requested = *all.iter().find(|other| **other != node).unwrap();
@@ -114,7 +114,9 @@ async fn a_replica_that_never_heard_that_it_votes_no_more_is_removed_all_the_sam
 async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let cluster = Cluster::of(4).await;
     cluster.until_whole().await;
-    cluster.until("group 0 is bootstrapped", |c| c.up[&NodeId(1)].known().borrow().agreed).await;
+    cluster
+        .until("group 0 is bootstrapped", |c| c.up[&NodeId(1)].watch_cluster_info().borrow().agreed)
+        .await;
     let group = GroupId(1);
     let all = (1..=4).map(NodeId).collect::<Vec<_>>();
     let node = cluster.leader(group).unwrap();
@@ -132,8 +134,8 @@ async fn a_leader_that_was_replaced_while_it_handed_over_is_removed() {
     let other = others.next().unwrap();
     cluster
         .until("the node is dead and replaced", |c| {
-            let dead =
-                c.up[&other].known().borrow().cluster.nodes[&node].status == NodeStatus::Dead;
+            let dead = c.up[&other].watch_cluster_info().borrow().cluster.nodes[&node].status
+                == NodeStatus::Dead;
             let now = [other].into_iter().chain(others.clone()).find_map(|at| led(c, at));
             dead && now.is_some_and(|now| !now.learners.contains(&node))
         })
@@ -154,7 +156,7 @@ async fn a_lost_node_is_replaced_before_any_that_works() {
     cluster.crash(lost, 0).await;
     cluster.start(NodeId(4)).await.unwrap();
     let working = BTreeSet::from([NodeId(1), NodeId(2)]);
-    let plan = |c: &Cluster| c.up[&NodeId(1)].known().borrow().plan.clone();
+    let plan = |c: &Cluster| c.up[&NodeId(1)].watch_cluster_info().borrow().plan.clone();
     let mut was_planned = false;
     cluster
         .until("the lost node is dead", |c| {
@@ -163,7 +165,7 @@ async fn a_lost_node_is_replaced_before_any_that_works() {
             for led in c.up.values().flat_map(Replicated::replicas).filter(|own| own.leads) {
                 assert!(led.voters.is_superset(&working), "{led:?}");
             }
-            let known = c.up[&NodeId(1)].known();
+            let known = c.up[&NodeId(1)].watch_cluster_info();
             let status = known.borrow().cluster.nodes[&lost].status;
             status == NodeStatus::Dead
         })
@@ -199,7 +201,7 @@ async fn a_learner_that_died_gets_no_vote() {
     cluster
         .until("the new node is dead", |c| {
             assert!(votes(c) <= before, "a node that is down got a vote");
-            let known = c.up[&NodeId(1)].known();
+            let known = c.up[&NodeId(1)].watch_cluster_info();
             let status = known.borrow().cluster.nodes[&new].status;
             status == NodeStatus::Dead
         })

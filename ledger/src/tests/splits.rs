@@ -13,7 +13,10 @@ fn cells(cells: &[u64]) -> Vec<SplitCell> {
 
 impl Cluster {
     fn splits(&self) -> Vec<Arc<Splits>> {
-        self.up.values().map(|ledger| Arc::clone(&ledger.known().borrow().splits)).collect()
+        self.up
+            .values()
+            .map(|ledger| Arc::clone(&ledger.watch_cluster_info().borrow().splits))
+            .collect()
     }
 
     async fn until_split(&self, version: u64, expected: &[u64]) {

@@ -116,8 +116,8 @@ impl CoverCache {
         };
         let radius_m = radius_m.min(RADIUS_MAX_M);
         let middle = center.to_cell(Resolution::Six);
-        let spots = match rings(radius_m) {
-            0..=CACHED_RINGS => self.around(middle, table, owner),
+        let spots = match rings_to_cover(radius_m) {
+            0..=CACHED_RINGS => self.cached_key_areas(middle, table, owner),
             wide => key_areas_around(middle, wide, table, owner),
         };
         let from = unit_vector(center);
@@ -131,7 +131,7 @@ impl CoverCache {
         keys
     }
 
-    fn around(
+    fn cached_key_areas(
         &self,
         middle: CellIndex,
         table: &SplitTable,
@@ -171,7 +171,7 @@ fn key_areas_around(
 /// `(1.5 k + 0.5) e` of the middle cell's centre. That is the distance to the notch between two
 /// outer cells. The circle's centre is at most `e` from the middle cell's centre, so
 /// `radius <= (1.5 k - 0.5) e`. A place may be outside its key's hexagon.
-fn rings(radius_m: u32) -> u32 {
+fn rings_to_cover(radius_m: u32) -> u32 {
     let farthest_m =
         f64::from(radius_m) * (1.0 + 1.0 / DISTANCE_TOLERANCE_DIVISOR) + CHILD_OVERHANG_M;
     #[expect(

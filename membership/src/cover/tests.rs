@@ -180,10 +180,10 @@ fn no_place_is_farther_from_its_keys_cell_than_the_constants_say() {
 
 #[test]
 fn the_disk_is_bounded() {
-    assert_eq!(rings(RADIUS_MAX_M), 7);
-    assert_eq!(rings(10_000), CACHED_RINGS);
-    assert_eq!(rings(5_000), 2);
-    assert_eq!(rings(0), 1);
+    assert_eq!(rings_to_cover(RADIUS_MAX_M), 7);
+    assert_eq!(rings_to_cover(10_000), CACHED_RINGS);
+    assert_eq!(rings_to_cover(5_000), 2);
+    assert_eq!(rings_to_cover(0), 1);
     let center = LatLng::new(40.75, -73.98).unwrap();
     let table = SplitTable::default();
     assert_eq!(keys(center, u32::MAX, &table), keys(center, RADIUS_MAX_M, &table));

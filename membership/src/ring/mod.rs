@@ -50,13 +50,13 @@ fn token_position(id: NodeId, token: u32) -> u64 {
 
 /// Packs a token into one number, which sorts faster than a pair: its position, then its member
 /// index.
-fn pack(position: u64, index: u32) -> u128 {
+fn pack_token(position: u64, index: u32) -> u128 {
     u128::from(position) << 32 | u128::from(index)
 }
 
 /// Returns the position and the member index of a packed token.
 #[expect(clippy::cast_possible_truncation, reason = "the casts undo `pack`")]
-const fn unpack(token: u128) -> (u64, u32) {
+const fn unpack_token(token: u128) -> (u64, u32) {
     ((token >> 32) as u64, token as u32)
 }
 
@@ -91,7 +91,7 @@ impl Ring {
         for (index, (id, (weight, zone))) in (0u32..).zip(members) {
             version = version.wrapping_add(member_checksum(id, weight, &zone));
             tokens.extend(
-                (0..weight * TOKENS_PER_WEIGHT).map(|t| pack(token_position(id, t), index)),
+                (0..weight * TOKENS_PER_WEIGHT).map(|t| pack_token(token_position(id, t), index)),
             );
             if weight > 0 {
                 seated += 1;
@@ -102,7 +102,7 @@ impl Ring {
         // Member indexes are in order of id, so if two tokens have one position, the lower id wins
         // on every node.
         tokens.sort_unstable();
-        let (positions, owners) = tokens.into_iter().map(unpack).unzip();
+        let (positions, owners) = tokens.into_iter().map(unpack_token).unzip();
         Self {
             members: listed,
             positions,
@@ -115,7 +115,7 @@ impl Ring {
 
     /// Returns the owner of `key`, or `None` if no member has weight.
     pub fn lookup(&self, key: u64) -> Option<NodeId> {
-        self.clockwise(key).next().map(|index| index.id)
+        self.owners_clockwise(key).next().map(|index| index.id)
     }
 
     /// Returns the preference list of `key`: at most `n` distinct members, the owner first. Then
@@ -125,7 +125,7 @@ impl Ring {
         let mut met: Vec<&RingMember> = Vec::new();
         let mut zones: BTreeSet<&str> = BTreeSet::new();
         let mut first_of_zone: Vec<NodeId> = Vec::new();
-        for index in self.clockwise(key) {
+        for index in self.owners_clockwise(key) {
             let enough = met.len() >= n && zones.len() == self.zones;
             if enough || first_of_zone.len() >= n || met.len() == self.members_with_tokens {
                 break;
@@ -172,7 +172,7 @@ impl Ring {
     }
 
     /// Returns the owners of all tokens, once around from the key's position.
-    fn clockwise(&self, key: u64) -> impl Iterator<Item = &RingMember> {
+    fn owners_clockwise(&self, key: u64) -> impl Iterator<Item = &RingMember> {
         let place = key_position(key);
         let start = self.positions.partition_point(|position| *position < place);
         let (before, after) = self.owners.split_at(start);

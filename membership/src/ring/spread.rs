@@ -15,7 +15,8 @@ impl Ring {
             let has_room =
                 |weight: u32, owned: u64| owned * total < u64::from(weight) * keys.len() as u64;
             let room = |id| owned.get(&id).copied().unwrap_or(0);
-            let index = self.clockwise(key).find(|index| has_room(index.weight, room(index.id)))?;
+            let index =
+                self.owners_clockwise(key).find(|index| has_room(index.weight, room(index.id)))?;
             *owned.entry(index.id).or_default() += 1;
             Some(index.id)
         };

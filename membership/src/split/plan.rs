@@ -96,7 +96,7 @@ impl Planner {
         let mut next = table.clone();
         let mut steps = Vec::new();
         while steps.len() < self.rules.changes_max
-            && let Some(step) = self.hottest(&next, limit)
+            && let Some(step) = self.hottest_splittable_key(&next, limit)
             && let Ok(split) = SplitTable::new(next.cells().chain([step.cell]))
         {
             next = split;
@@ -128,7 +128,7 @@ impl Planner {
 
     /// Returns the key with the highest load above the limit that can be split; of equal ones the
     /// first.
-    fn hottest(&self, table: &SplitTable, limit: u64) -> Option<Step> {
+    fn hottest_splittable_key(&self, table: &SplitTable, limit: u64) -> Option<Step> {
         if table.len() >= SPLITS_MAX {
             return None;
         }

@@ -5,12 +5,12 @@
 //! the emergency service are not in the ledger, and come from the node that serves the request.
 
 use crate::App;
-use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
+use crate::http::access::access;
+use crate::http::extractors::{JsonBody, QueryParams};
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use actors::refusal;
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use base64::Engine as _;
@@ -65,6 +65,7 @@ fn links(key: Option<KeyId>, sources: impl Iterator<Item = ObjectSource>) -> Vec
     sources.map(|source| link(ObjectHandle { key, source })).collect()
 }
 
+access!(begin_backup: BACKUP, Platform, before_ready);
 /// Begins a backup.
 ///
 /// Changes wait for some milliseconds meanwhile. Use `hansom backup create`, which calls these endpoints. For
@@ -75,15 +76,14 @@ fn links(key: Option<KeyId>, sources: impl Iterator<Item = ObjectSource>) -> Vec
     tag = "cluster",
     responses((status = 200, description = "The backup", body = BackupBegun), openapi::Operations),
 )]
-pub(crate) async fn begin_backup(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_backup_access()?;
+pub(crate) async fn begin_backup(State(app): State<App>) -> Reply {
     let ledger = &app.cluster_info.ledger;
     let cut = app.rng.random();
     let begun = ledger.cut(cut).await;
     let Cut { at, roots } = begun.map_err(|error| Refusal::new(Code::Retry, error.to_string()))?;
     let incidents = ObjectSource::Incidents { cut, number: 0, after: Vec::new() };
     let key = app.storage_keys.first();
-    let recovery = ledger.known().borrow().cluster.recovery;
+    let recovery = ledger.watch_cluster_info().borrow().cluster.recovery;
     let begun = BackupBegun {
         cluster: app.cluster_info.discovery.cluster().to_owned(),
         cluster_id: ledger.member().cluster_id.to_string(),
@@ -102,6 +102,7 @@ pub(crate) struct ObjectQuery {
     handle: String,
 }
 
+access!(backup_object: BACKUP, Platform, before_ready);
 /// Returns an object of a backup.
 ///
 /// For operators and the role `backup`.
@@ -114,16 +115,14 @@ pub(crate) struct ObjectQuery {
 )]
 pub(crate) async fn backup_object(
     State(app): State<App>,
-    call: RequestContext,
     QueryParams(wanted): QueryParams<ObjectQuery>,
 ) -> Reply {
-    call.identity().require_backup_access()?;
     let handle = URL_SAFE_NO_PAD.decode(wanted.handle).ok();
     let handle = handle.and_then(|bytes| codec::decode::<ObjectHandle>(&bytes).ok());
     let handle = handle.ok_or(Refusal::from(Code::BackupExpired))?;
     let (bytes, more) = read(&app, &handle.source).await?;
     let sealed = app.storage_keys.seal(handle.name().as_bytes(), &bytes);
-    if ledger::StorageKeys::key_of(&sealed) != handle.key {
+    if ledger::StorageKeys::key_id_of(&sealed) != handle.key {
         let detail =
             "the first storage key has changed, or differs between nodes; begin a new backup";
         return Err(Refusal::new(Code::BackupExpired, detail).into());
@@ -152,6 +151,7 @@ async fn read(app: &App, source: &ObjectSource) -> Result<(Bytes, Vec<ObjectSour
     }
 }
 
+access!(record_backup: BACKUP, Platform, before_ready);
 /// Records that a backup is stored.
 ///
 /// The metric `hansom_last_backup_timestamp_seconds` of every node then has its time. For operators and the
@@ -165,10 +165,8 @@ async fn read(app: &App, source: &ObjectSource) -> Result<(Bytes, Vec<ObjectSour
 )]
 pub(crate) async fn record_backup(
     State(app): State<App>,
-    call: RequestContext,
     sent: JsonBody<BackupStored>,
 ) -> Reply {
-    call.identity().require_backup_access()?;
     app.cluster_info.ledger.backed_up(WallMs(sent.value.at_ms)).await.map_err(refusal)?;
     Ok(Json(Empty {}).into_response())
 }

@@ -119,7 +119,7 @@ impl ClusterInfo {
             seen.len(),
             warnings::node_list(missing)
         );
-        Err([vec![sees], self.discovery.problems()].concat().join("; "))
+        Err([vec![sees], self.discovery.join_problems()].concat().join("; "))
     }
 
     /// Refuses a request that needs the feature level `needed`, while a rolling upgrade is under way.
@@ -130,14 +130,14 @@ impl ClusterInfo {
     ///
     /// `NOT_READY` until every node knows that level. The client repeats the request.
     pub fn require_level(&self, needed: Level) -> Result<(), Refusal> {
-        check_level(self.ledger.known().borrow().cluster.level, needed)
+        check_level(self.ledger.watch_cluster_info().borrow().cluster.level, needed)
     }
 
     /// Returns the cluster as this node knows it.
     pub fn cluster(&self) -> api::Cluster {
         let view = self.membership.view();
         let shares = view.ring().shares();
-        let known = self.ledger.known().borrow().clone();
+        let known = self.ledger.watch_cluster_info().borrow().clone();
         let led = |node: NodeId| -> Vec<u16> {
             let groups = known.plan.keys().filter(|group| **group != CLUSTER_GROUP);
             groups.filter(|group| self.ledger.leader(**group) == Some(node)).map(|g| g.0).collect()

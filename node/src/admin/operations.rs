@@ -1,23 +1,22 @@
 //! Endpoints for operators: health, readiness, metrics, nodes, partitions and policy.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
-use crate::http::identity::identify;
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
-use crate::http::tenants::platform_only;
+use crate::http::response::{Json, Reply};
 use api::{Addresses, Cluster, Lookup, Partitions, Readiness};
-use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use proto::code::Refusal;
-use proto::{Code, NodeId, Scope};
+use proto::{Code, NodeId};
 use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 use utoipa::{IntoParams, ToSchema};
 
+access!(healthz: public, untraced);
 /// Returns 200 while the process responds.
 ///
 /// The reply has a second line, `lossy`, if the cluster has continued without a majority of its
@@ -30,12 +29,13 @@ use utoipa::{IntoParams, ToSchema};
     security(()),
 )]
 pub(crate) async fn healthz(State(app): State<App>) -> String {
-    match app.cluster_info.ledger.known().borrow().cluster.lossy {
+    match app.cluster_info.ledger.watch_cluster_info().borrow().cluster.lossy {
         0 => "alive\n".to_owned(),
         times => format!("alive\nlossy: continued {times} times without a majority of disks\n"),
     }
 }
 
+access!(readyz: public, untraced);
 /// Returns whether new clients should use this node, and if not, why.
 #[utoipa::path(
     get,
@@ -55,9 +55,10 @@ pub(crate) async fn readyz(State(app): State<App>) -> Response {
     (status, Json(Readiness { ready: status.is_success(), reasons })).into_response()
 }
 
+access!(metrics: GATEWAY | SERVICE, Platform, unlimited, untraced);
 /// Returns the metrics as OpenMetrics text.
 ///
-/// If the node has keys for tokens, this needs the token of a gateway or operator. The path does
+/// If the node has keys for tokens, this needs the token of a service, gateway or operator. The path does
 /// not exist if the node has a separate address for metrics (`--metrics`).
 #[utoipa::path(
     get,
@@ -74,16 +75,10 @@ pub(crate) async fn readyz(State(app): State<App>) -> Response {
     ),
     security(()),
 )]
-pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> Reply {
+pub(crate) async fn metrics(State(app): State<App>) -> Reply {
     if app.metrics_address.is_some() {
-        // Anyone may read this, so it does not name the address.
         let detail = "the metrics are at another address, see --metrics";
         return Err(Refusal::new(Code::NoSuchPath, detail).into());
-    }
-    let caller = identify(&app, &headers).await?;
-    caller.identity.require_metrics_access()?;
-    if caller.scope != Scope::All {
-        return Err(platform_only().into());
     }
     Ok(metrics_response(&app))
 }
@@ -105,6 +100,7 @@ pub(crate) enum ClusterOrAddresses {
     Addresses(Addresses),
 }
 
+access!(cluster: RIDER | DRIVER | GATEWAY | STAFF | SERVICE, Filtered, before_ready);
 /// Lists the nodes, and which share of the cells each owns.
 ///
 /// Only operators and gateways see more than the addresses at which clients reach each node.
@@ -122,12 +118,13 @@ pub(crate) async fn cluster(
     call: RequestContext,
 ) -> Json<ClusterOrAddresses> {
     let all = app.cluster_info.cluster();
-    Json(match call.caller().may_see_cluster() {
+    Json(match call.may_see_cluster() {
         true => ClusterOrAddresses::Cluster(all),
         false => ClusterOrAddresses::Addresses(all.into()),
     })
 }
 
+access!(partitions: GATEWAY, Platform, before_ready);
 /// Lists the replicas of each partition and their progress.
 ///
 /// For operators and gateways.
@@ -140,8 +137,7 @@ pub(crate) async fn cluster(
         openapi::Operations,
     ),
 )]
-pub(crate) async fn partitions(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_gateway_or_staff()?;
+pub(crate) async fn partitions(State(app): State<App>) -> Reply {
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
@@ -157,6 +153,7 @@ impl FromStr for NodeNumber {
     }
 }
 
+access!(drain: OPERATOR, Platform, before_ready);
 /// Moves all replicas off a node, so that it can be removed.
 ///
 /// For operators.
@@ -169,14 +166,13 @@ impl FromStr for NodeNumber {
 )]
 pub(crate) async fn drain(
     State(app): State<App>,
-    call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().require_staff()?;
     app.cluster_info.set_node_status(node.0, true).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
+access!(activate: OPERATOR, Platform, before_ready);
 /// Puts a drained node back into service.
 ///
 /// For operators.
@@ -189,14 +185,13 @@ pub(crate) async fn drain(
 )]
 pub(crate) async fn activate(
     State(app): State<App>,
-    call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().require_staff()?;
     app.cluster_info.set_node_status(node.0, false).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
+access!(remove_node: OPERATOR, Platform, before_ready);
 /// Deletes a node that was drained or replaced from the list of nodes.
 ///
 /// For operators. The node must be stopped, and no partition may count on its vote. Its data
@@ -210,14 +205,13 @@ pub(crate) async fn activate(
 )]
 pub(crate) async fn remove_node(
     State(app): State<App>,
-    call: RequestContext,
     Id(node): Id<NodeNumber>,
 ) -> Reply {
-    call.identity().require_staff()?;
     app.cluster_info.remove(node.0, &app.live.cluster_state().await).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
 
+access!(acknowledge_loss: OPERATOR, Platform, before_ready);
 /// Ends the warning that data may be lost, which a restore or `hansom ledger unsafe-recover` has raised.
 ///
 /// For operators.
@@ -227,8 +221,7 @@ pub(crate) async fn remove_node(
     tag = "cluster",
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Operations),
 )]
-pub(crate) async fn acknowledge_loss(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_staff()?;
+pub(crate) async fn acknowledge_loss(State(app): State<App>) -> Reply {
     app.cluster_info.acknowledge_loss().await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
@@ -240,6 +233,7 @@ pub(crate) struct LookupQuery {
     key: String,
 }
 
+access!(lookup: GATEWAY, Platform, before_ready);
 /// Returns the node that owns an id or a place.
 ///
 /// For operators and gateways.
@@ -252,10 +246,8 @@ pub(crate) struct LookupQuery {
 )]
 pub(crate) async fn lookup(
     State(app): State<App>,
-    call: RequestContext,
     QueryParams(wanted): QueryParams<LookupQuery>,
 ) -> Reply {
-    call.identity().require_gateway_or_staff()?;
     let found = app
         .cluster_info
         .lookup(&wanted.key)

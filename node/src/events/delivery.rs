@@ -25,7 +25,7 @@ const EVENTS_PER_TURN_MAX: usize = 256;
 const TIME_SLICE_MS: u64 = 1_000;
 /// Maximum number of deliveries of a node to one sink at once. With the events of one turn, and 1
 /// KB for a message, a sink takes at most 4 MB of memory.
-const CONCURRENCY: usize = 16;
+const CONCURRENT_DELIVERIES_MAX: usize = 16;
 /// After this many events, the cursor is stored without waiting for the checkpoint interval.
 const CHECKPOINT_AFTER_EVENTS: u64 = 1_024;
 /// How often a node logs why a sink fails, in milliseconds. The reason may change.
@@ -51,7 +51,7 @@ pub(crate) struct SinkLimiter {
 
 impl Default for SinkLimiter {
     fn default() -> Self {
-        Self { permits: Semaphore::new(CONCURRENCY), warned_at: Mutex::default() }
+        Self { permits: Semaphore::new(CONCURRENT_DELIVERIES_MAX), warned_at: Mutex::default() }
     }
 }
 
@@ -160,7 +160,7 @@ impl Delivery {
             if let Some(lost_upto) = page.lost_upto {
                 let lost_upto = lost_upto.id(*group);
                 tracing::error!(sink = target.name, %lost_upto, "events lost: deleted before delivery to sink");
-                self.count("lost", 1);
+                self.count_outcome("lost", 1);
             }
             read_upto = if page.upto.is_none() { newest } else { None };
             sender.read(page, wants);
@@ -198,7 +198,7 @@ impl Delivery {
         let Self { deps, target, progress, limiter, .. } = self;
         let until = deps.clock.mono().plus_ms(TIME_SLICE_MS);
         loop {
-            let batch = sender.batch(target.sink.batch_max());
+            let batch = sender.next_batch(target.sink.batch_max());
             let first = batch.first()?;
             let count = batch.len();
             let since = first.timestamp.parse().map_or(0, jiff::Timestamp::as_millisecond);
@@ -216,11 +216,11 @@ impl Delivery {
                         tracing::info!(sink = target.name, "event sink recovered");
                     }
                     sender.on_stored(count);
-                    self.count("acknowledged", count as u64);
+                    self.count_outcome("acknowledged", count as u64);
                     progress.advance(sender.cursor(), count);
                 }
                 Err(error) => {
-                    self.count("failed", 1);
+                    self.count_outcome("failed", 1);
                     let event = first.event_id;
                     if limiter.should_log_failure(deps.clock.mono()) {
                         tracing::warn!(
@@ -231,7 +231,7 @@ impl Delivery {
                     match sender.on_failed(&error) {
                         ErrorAction::RetryAfter { ms } => return Some(Duration::from_millis(ms)),
                         ErrorAction::Skip => {
-                            self.count("dead_letter", 1);
+                            self.count_outcome("dead_letter", 1);
                             progress.advance(sender.cursor(), 1);
                         }
                     }
@@ -244,7 +244,7 @@ impl Delivery {
         }
     }
 
-    fn count(&self, outcome: &'static str, count: u64) {
+    fn count_outcome(&self, outcome: &'static str, count: u64) {
         let labels = SinkLabels { sink: self.target.name.clone(), outcome };
         self.deps.metrics.sink_messages.get_or_create(&labels).inc_by(count);
     }

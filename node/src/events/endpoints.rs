@@ -1,14 +1,15 @@
 //! Events for other systems, and the sinks that receive them.
 
+use crate::http::reader::Reader;
 use crate::App;
 use crate::events::topics;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
@@ -33,7 +34,7 @@ const WAIT_MAX_S: u8 = 8;
 /// capacity.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of partitions that are queried at the same time.
-const CONCURRENCY: usize = 64;
+const CONCURRENT_QUERIES_MAX: usize = 64;
 
 /// The requested messages.
 #[derive(Debug, Deserialize, IntoParams)]
@@ -53,6 +54,7 @@ pub(crate) struct EventsQuery {
     wait_s: Option<u8>,
 }
 
+access!(events: SERVICE, Filtered);
 /// Returns what happened to bookings, trips and payments in one partition, oldest first.
 ///
 /// For services and operators. Store `next` together with the effects of the messages, and send it
@@ -70,7 +72,6 @@ pub(crate) async fn events(
     call: RequestContext,
     QueryParams(wanted): QueryParams<EventsQuery>,
 ) -> Reply {
-    call.identity().require_events_access()?;
     let after: EventId = match &wanted.after {
         Some(text) => text.parse().map_err(|error| Problem::bad_request("after", error))?,
         None => Mark::default().id(GroupId(1)),
@@ -101,7 +102,7 @@ pub(crate) async fn events(
         let page = app.router.send(request, call.context()).await.value()?;
         let is_late = app.clock.mono() >= until;
         if !page.messages.is_empty() || page.lost_upto.is_some() || is_late {
-            let page = page_view(after, partitions.groups().count(), page)?;
+            let page = page_view(call.reader(), after, partitions.groups().count(), page)?;
             return Ok(Json(page).into_response());
         }
         // Many events have no message, so the log may go on after this page.
@@ -114,7 +115,8 @@ pub(crate) async fn events(
 
 /// Converts the response of a leader. The first message of each topic names the position from which
 /// the caller reads.
-fn page_view(after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
+fn page_view(reader: Reader, after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
+    reader.require_event_consumer()?;
     let EventPage { messages, upto, lost_upto } = page;
     let lost_upto = lost_upto.map(|lost| lost.id(after.partition));
     let parsed: serde_json::Result<Vec<Event>> =
@@ -130,6 +132,7 @@ fn page_view(after: EventId, partitions: usize, page: EventPage) -> Result<Event
     Ok(EventsPage { partitions, next: upto.id(after.partition), lost_upto, events })
 }
 
+access!(event_schema: RIDER | DRIVER | GATEWAY | SERVICE, Shared);
 /// Returns the JSON Schema (2020-12) of the messages of a topic.
 ///
 /// Later versions may add fields and topics. They remove and rename none, so ignore fields that you
@@ -164,7 +167,7 @@ async fn query_all_partitions<A: Rpc>(
     let partitions = known_partitions(app)?;
     let groups: Vec<GroupId> = partitions.groups().collect();
     let mut responses = Vec::new();
-    for some in groups.chunks(CONCURRENCY) {
+    for some in groups.chunks(CONCURRENT_QUERIES_MAX) {
         let requests = some.iter().map(|group| {
             let request = request(partitions.first_slot(*group));
             app.router.send(request, context)
@@ -216,6 +219,7 @@ fn partition(group: GroupId, state: SinkState) -> SinkPartition {
     }
 }
 
+access!(sink: OPERATOR, Platform);
 /// Returns how far each partition has sent its events to a sink.
 ///
 /// For operators.
@@ -231,12 +235,12 @@ pub(crate) async fn sink(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let of = |slot| GetSink { slot, sink: name.clone() };
     let responses = query_all_partitions(&app, call.context(), of).await?;
     Ok(Json(known_sink(name, responses)?).into_response())
 }
 
+access!(rewind_sink: OPERATOR, Platform);
 /// Sends the events from a time on to a sink again, or skips those before it.
 ///
 /// For operators. After an error, repeat the request.
@@ -254,7 +258,6 @@ pub(crate) async fn rewind_sink(
     Id(name): Id<String>,
     sent: JsonBody<NewCursor>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let at = WallMs(sent.value.at_ms);
     let by = call.author();
     tracing::info!(sink = name, at_ms = at.0, author = by, "operator is moving event sink cursors");
@@ -263,6 +266,7 @@ pub(crate) async fn rewind_sink(
     sink(State(app), call, Id(name)).await
 }
 
+access!(forget_sink: OPERATOR, Platform);
 /// Forgets how far a sink has received the events.
 ///
 /// For operators. Remove the sink from the table `sinks` on all nodes first. Otherwise the
@@ -280,7 +284,6 @@ pub(crate) async fn forget_sink(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let by = call.author();
     tracing::info!(sink = name, author = by, "operator is deleting event sink cursors");
     let of = |slot| ForgetSink { slot, sink: name.clone() };

@@ -129,7 +129,7 @@ impl Outbox {
     }
 
     /// Sets the lag of each sink: how long the oldest event has waited that it lacks.
-    pub(crate) fn refresh(&self) {
+    pub(crate) fn update_lag_metrics(&self) {
         let now = self.clock.wall();
         let names = self.sinks.names().into_iter().map(|name| (name, 0));
         let mut lags: BTreeMap<String, u64> = names.collect();

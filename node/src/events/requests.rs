@@ -1,6 +1,7 @@
 //! Serves the requests about events and sinks. They go to the leader of a partition, like those to
 //! its actors.
 
+use domain::quota::{FairPool, Holder};
 use super::feed::{Feed, predecessors};
 use crate::router::Service;
 use actors::deps::Context;
@@ -18,17 +19,16 @@ use proto::rpc::{
 use proto::units::Clock;
 use proto::{Slot, codec};
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// Maximum number of requests at once. Each reads some thousand events at most, which takes some
-/// tens of milliseconds.
-const CONCURRENCY: usize = 16;
+/// tens of milliseconds. A firm without tenants gets 17 of them, and a tenant 13.
+const CONCURRENT_REQUESTS_MAX: usize = 20;
 /// The events of one read.
 const EVENTS_PER_READ_MAX: usize = 1_024;
 /// The reads of one request. Most events have no message.
 const READS_PER_REQUEST_MAX: usize = 4;
 /// Maximum number of messages in a response.
-const MESSAGES_MAX: usize = 1_000;
+const MESSAGES_PER_RESPONSE_MAX: usize = 1_000;
 /// The largest response, in bytes. A frame takes 1 MiB.
 const RESPONSE_BYTES_MAX: usize = 700_000;
 /// How often a cursor is moved again, if its sender moves it at the same time.
@@ -38,7 +38,7 @@ const REWIND_ATTEMPTS_MAX: usize = 3;
 pub(crate) struct EventServer {
     feed: Feed,
     clock: Arc<dyn Clock>,
-    permits: Semaphore,
+    permits: FairPool,
 }
 
 fn malformed(error: impl std::fmt::Display) -> Refusal {
@@ -50,9 +50,9 @@ impl Service<EventRequest> for EventServer {
         Box::pin(async move {
             match request {
                 EventRequest::ReadEvents(rpc) => rpc.responder().encode(self.read(rpc).await),
-                EventRequest::GetSink(rpc) => rpc.responder().encode(self.sink(rpc).await),
+                EventRequest::GetSink(rpc) => rpc.responder().encode(self.sink_state(rpc).await),
                 EventRequest::RewindSink(rpc) => rpc.responder().encode(self.rewind(rpc).await),
-                EventRequest::ForgetSink(rpc) => rpc.responder().encode(self.forget(rpc).await),
+                EventRequest::ForgetSink(rpc) => rpc.responder().encode(self.delete_cursor(rpc).await),
             }
         })
     }
@@ -60,14 +60,14 @@ impl Service<EventRequest> for EventServer {
 
 impl EventServer {
     pub(crate) fn new(feed: Feed, clock: Arc<dyn Clock>) -> Self {
-        Self { feed, clock, permits: Semaphore::new(CONCURRENCY) }
+        Self { feed, clock, permits: FairPool::new(CONCURRENT_REQUESTS_MAX) }
     }
 
     async fn read(&self, request: ReadEvents) -> Result<EventPage, Refusal> {
-        let _room = self.permits.try_acquire().map_err(|_| Refusal::from(Code::Overloaded))?;
+        let _permit = self.permits.try_acquire(Holder::named(request.scope, "consumers")).ok_or(Code::Overloaded)?;
         let group = self.feed.partitions().group(request.slot);
         self.check_position(request.slot, request.after).await?;
-        let max = usize::from(request.max).min(MESSAGES_MAX);
+        let max = usize::from(request.max).min(MESSAGES_PER_RESPONSE_MAX);
         let mut response = EventPage { messages: Vec::new(), upto: request.after, lost_upto: None };
         let mut bytes = 0;
         let is_named = |topic: &str| request.topic.as_deref() == Some(topic);
@@ -135,7 +135,7 @@ impl EventServer {
         outcome?.try_into()
     }
 
-    async fn sink(&self, request: GetSink) -> Result<Option<SinkState>, Refusal> {
+    async fn sink_state(&self, request: GetSink) -> Result<Option<SinkState>, Refusal> {
         let GetSink { slot, sink } = request;
         let Some(cursor) = self.cursors(slot).await?.sinks.remove(&sink) else { return Ok(None) };
         let SinkCursor { position, dead, .. } = cursor;
@@ -170,7 +170,7 @@ impl EventServer {
         Err(Refusal::new(Code::Retry, "the cursor moves at the same time"))
     }
 
-    async fn forget(&self, request: ForgetSink) -> Result<bool, Refusal> {
+    async fn delete_cursor(&self, request: ForgetSink) -> Result<bool, Refusal> {
         let ForgetSink { slot, sink } = request;
         if !self.cursors(slot).await?.sinks.contains_key(&sink) {
             return Ok(false);

@@ -74,7 +74,7 @@ impl Sender {
     }
 
     /// Returns the next messages to send, at most `max`. Empty if the log must be read.
-    pub(crate) fn batch(&self, max: usize) -> &[Event] {
+    pub(crate) fn next_batch(&self, max: usize) -> &[Event] {
         let left = &self.queue[self.sent..];
         &left[..left.len().min(max)]
     }
@@ -190,16 +190,16 @@ mod tests {
         sender.read(page(&log, at(0), 9), |_| true);
         // The topics of 1, 2, 4, 5, 7 and 8 are started, completed, started, completed, created and
         // started.
-        assert_eq!(ids(sender.batch(99)), [(0, 1), (0, 2), (1, 4), (2, 5), (0, 7), (4, 8)]);
-        assert_eq!(ids(sender.batch(2)), [(0, 1), (0, 2)]);
+        assert_eq!(ids(sender.next_batch(99)), [(0, 1), (0, 2), (1, 4), (2, 5), (0, 7), (4, 8)]);
+        assert_eq!(ids(sender.next_batch(2)), [(0, 1), (0, 2)]);
         sender.on_stored(2);
         assert_eq!(sender.cursor().position, at(2));
         sender.on_stored(4);
         assert_eq!(sender.cursor().position, at(9), "the last event has no message");
-        assert!(sender.batch(99).is_empty());
+        assert!(sender.next_batch(99).is_empty());
         let mut sender = Sender::new(cursor(0), 5_000);
         sender.read(page(&log, at(0), 9), |topic| topic == "trip.created");
-        assert_eq!(ids(sender.batch(99)), [(0, 7)]);
+        assert_eq!(ids(sender.next_batch(99)), [(0, 7)]);
     }
 
     #[test]
@@ -214,7 +214,7 @@ mod tests {
         sender.on_stored(1);
         assert_eq!(sender.on_failed(&failed), ErrorAction::RetryAfter { ms: 100 });
         sender.clear_queue();
-        assert_eq!((sender.batch(9).len(), sender.cursor().position), (0, at(1)));
+        assert_eq!((sender.next_batch(9).len(), sender.cursor().position), (0, at(1)));
     }
 
     #[test]
@@ -234,7 +234,7 @@ mod tests {
         let dead = &sender.cursor().dead;
         assert_eq!((dead.len(), dead[0]), (16, DeadLetter { event: at(2), status: 422 }));
         // The consumer notices that the message is missing.
-        let next = &sender.batch(1)[0];
+        let next = &sender.next_batch(1)[0];
         assert!(next.previous_event_id.index > 0);
     }
 
@@ -244,7 +244,7 @@ mod tests {
         let mut sender = Sender::new(cursor(4), 5_000);
         let page = MessagePage { lost_upto: Some(at(10)), ..page(&log, at(10), 30) };
         sender.read(page, |_| true);
-        assert_eq!(ids(sender.batch(4)), [(10, 11), (10, 13), (13, 14), (10, 16)]);
+        assert_eq!(ids(sender.next_batch(4)), [(10, 11), (10, 13), (13, 14), (10, 16)]);
     }
 
     #[test]
@@ -254,7 +254,7 @@ mod tests {
         let mut sender = Sender::new(cursor(0), 5_000);
         let mut read = |events, wants: fn(&str) -> bool| -> Vec<Event> {
             sender.read(page(&log, sender.cursor().position, events), wants);
-            let sent = sender.batch(99).to_vec();
+            let sent = sender.next_batch(99).to_vec();
             sender.on_stored(sent.len());
             sent.into_iter().filter(|message| message.event_type == topic).collect()
         };
@@ -321,17 +321,17 @@ mod tests {
             let mut senders = [0, 1].map(|_| (Sender::new(cursor(0), 5_000), at(0)));
             for (who, step) in steps {
                 let (sender, known) = &mut senders[who];
-                if sender.batch(1).is_empty() {
+                if sender.next_batch(1).is_empty() {
                     sender.read(page(&log, sender.cursor().position, 5), |_| true);
                 }
                 match step {
                     Step::Sends(max) => {
-                        let batch = sender.batch(max).to_vec();
+                        let batch = sender.next_batch(max).to_vec();
                         batch.iter().for_each(|event| consumer.take(event));
                         sender.on_stored(batch.len());
                     }
                     Step::NoResponse(max) => {
-                        sender.batch(max).iter().for_each(|event| consumer.take(event));
+                        sender.next_batch(max).iter().for_each(|event| consumer.take(event));
                         sender.on_failed(&SinkError::Failed(String::new()));
                         sender.clear_queue();
                     }

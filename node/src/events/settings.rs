@@ -109,10 +109,10 @@ fn validate_entry(entry: SinkEntry, clock: &Arc<dyn Clock>) -> Result<Configured
     let secret = credentials.as_deref().map(read_secret).transpose()?;
     let clock = Arc::clone(clock);
     let sink: Arc<dyn Sink> = match kind {
-        Kind::Nats => Arc::new(Nats::new(nats(&address, secret)?, clock)),
-        Kind::Kafka => Arc::new(kafka(&address, secret, sasl.unwrap_or_default())?),
-        Kind::Postgresql => Arc::new(postgres(&address, secret, clock)?),
-        Kind::Webhook => Arc::new(webhook(&address, secret, clock)?),
+        Kind::Nats => Arc::new(Nats::new(parse_nats(&address, secret)?, clock)),
+        Kind::Kafka => Arc::new(parse_kafka(&address, secret, sasl.unwrap_or_default())?),
+        Kind::Postgresql => Arc::new(parse_postgres(&address, secret, clock)?),
+        Kind::Webhook => Arc::new(parse_webhook(&address, secret, clock)?),
     };
     let start = match start {
         StartPosition::Now => Start::Now,
@@ -165,7 +165,7 @@ fn extract_root_cert(address: &str) -> (String, Option<PathBuf>) {
     (format!("{base}?{}", rest.join("&")), file.filter(|file| *file != "system").map(PathBuf::from))
 }
 
-fn nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
+fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
     let (encrypted, rest) = without_scheme(address, "nats", "tls")?;
     let host = |text| {
         let (host, address) = host_and_port(text, NATS_PORT)?;
@@ -181,7 +181,7 @@ fn nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> {
     Ok(Servers { hosts, encrypted, tls: tls::client(None)?, credentials })
 }
 
-fn kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<Kafka, String> {
+fn parse_kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<Kafka, String> {
     let (encrypted, rest) = without_scheme(address, "kafka", "kafkas")?;
     let brokers: Result<Vec<String>, String> =
         rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();
@@ -197,7 +197,7 @@ fn user_and_password(secret: Secret) -> Result<(String, Secret), String> {
     Ok((user.to_owned(), Secret::new(password)))
 }
 
-fn postgres(
+fn parse_postgres(
     address: &str,
     secret: Option<Secret>,
     clock: Arc<dyn Clock>,
@@ -208,7 +208,7 @@ fn postgres(
     Ok(Postgres::new(postgres::config(&address, user)?, tls, clock))
 }
 
-fn webhook(
+fn parse_webhook(
     address: &str,
     secret: Option<Secret>,
     clock: Arc<dyn Clock>,

@@ -1,25 +1,26 @@
 //! The place search: the firm's places, then those of Photon if there is one, else those of the road file.
 
+use api::input::Check;
+use domain::quota::Holder;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use api::{FoundPlace, FoundPlaces, NewPlaceSearch, PlaceKind};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::code::{Code, Refusal};
 use proto::{Point, Scope};
-use roads::{Found, FoundKind, Gazetteer, Roads, metres, unmatched};
+use roads::{Found, FoundKind, Gazetteer, Roads, metres, unmatched_words};
 use tokio::task::spawn_blocking;
 
-/// The longest text, in characters.
-const QUERY_LEN_MAX: usize = 100;
 const RESULTS_MAX: usize = 8;
 /// A position is named after a place of the firm within this distance, in metres.
 const NAMED_PLACE_RADIUS_M: f64 = 40.0;
 
+access!(search: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, metered, unaudited);
 /// Searches for addresses and named places.
 ///
 /// The text has the beginnings of the words of a name, and may add a house number, district, town or postcode.
@@ -45,15 +46,9 @@ pub(crate) async fn search(
 ) -> Reply {
     let NewPlaceSearch { text, near } = sent.value;
     let near = near.point().map_err(|_| Problem::coordinate_out_of_range("near"))?;
-    if text.as_ref().is_some_and(|text| text.chars().count() > QUERY_LEN_MAX) {
-        return Err(Problem::bad_request(
-            "text",
-            format!("must have at most {QUERY_LEN_MAX} characters"),
-        ));
-    }
-    let text = text.filter(|text| !text.trim().is_empty());
+    let text = text.check("text")?.filter(|text| !text.is_empty());
     let scope = call.scope();
-    let foreign = search_geocoder(&app, scope, text.as_deref(), near).await;
+    let foreign = search_geocoder(&app, call.holder(), scope, text.as_deref(), near).await;
     let most = if text.is_some() { RESULTS_MAX } else { 1 };
     // The first search makes the index, which takes a second for a metropolis.
     let found = spawn_blocking(move || {
@@ -88,12 +83,13 @@ fn service_area_filter(app: &App, scope: Scope, near: Point) -> impl Fn(Point) -
 /// Returns the results of Photon. There are none if there is no Photon, or if it fails.
 async fn search_geocoder(
     app: &App,
+    holder: Holder,
     scope: Scope,
     text: Option<&str>,
     near: Point,
 ) -> Vec<FoundPlace> {
     let Some(photon) = &app.geocoder else { return Vec::new() };
-    let mut places = photon.search(text, near.into()).await.unwrap_or_else(|why| {
+    let mut places = photon.search(holder, text, near.into()).await.unwrap_or_else(|why| {
         if app.rate_limits.may_log_failure() {
             tracing::warn!(
                 error = why,
@@ -106,7 +102,7 @@ async fn search_geocoder(
     places.retain(|(place, _)| place.at.point().is_ok_and(|at| text.is_none() || serves(at)));
     // Photon leaves out words that do not fit, and does not say so.
     let checked = |(place, facts): (FoundPlace, Vec<String>)| {
-        let unmatched = unmatched(text.unwrap_or_default(), &facts);
+        let unmatched = unmatched_words(text.unwrap_or_default(), &facts);
         FoundPlace { approximate: !unmatched.is_empty(), unmatched, ..place }
     };
     places.into_iter().map(checked).collect()

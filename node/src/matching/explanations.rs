@@ -16,14 +16,14 @@ use std::time::Duration;
 
 /// The most stored data, in bytes of values: 20,000 bookings of 3 KB. Until sled has cleaned up,
 /// its files are up to three times as large.
-const BYTES_MAX: u64 = 64 << 20;
+const STORED_BYTES_MAX: u64 = 64 << 20;
 /// How long explanations are stored, in milliseconds.
 const AGE_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
 /// The cache of the index in memory, in bytes. It is small, because most explanations are never
 /// read.
 pub(crate) const CACHE_BYTES: u64 = 8 << 20;
 /// Maximum number of explanations that wait to be written. At 3 KB each, they take 6 MB.
-const QUEUE_MAX: usize = 2_048;
+const QUEUED_WRITES_MAX: usize = 2_048;
 /// The time between two writes.
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -42,7 +42,7 @@ impl ExplanationStore {
         pages: Box<dyn Pages>,
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, StoreError> {
-        let index = CappedStore::open(pages, BYTES_MAX, AGE_MAX_MS)?;
+        let index = CappedStore::open(pages, STORED_BYTES_MAX, AGE_MAX_MS)?;
         let pending = Mutex::default();
         let dropped = AtomicU64::new(0);
         Ok(Arc::new(Self { index, clock, pending, dropped }))
@@ -88,7 +88,7 @@ fn key(booking: BookingId, term: u64) -> Vec<u8> {
 impl Explanations for ExplanationStore {
     fn save(&self, booking: BookingId, explanation: Explanation) {
         let mut waiting = self.pending.lock();
-        if waiting.len() < QUEUE_MAX {
+        if waiting.len() < QUEUED_WRITES_MAX {
             waiting.insert(key(booking, explanation.term), codec::encode(&explanation));
         } else {
             self.dropped.fetch_add(1, Ordering::Relaxed);
@@ -129,7 +129,7 @@ mod tests {
         for term in [3, 4] {
             book.save(booking(1), explanation(term));
         }
-        for n in 0..QUEUE_MAX as u64 {
+        for n in 0..QUEUED_WRITES_MAX as u64 {
             book.save(booking(2 + n), explanation(1));
         }
         assert_eq!(book.dropped(), 2);

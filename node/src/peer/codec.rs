@@ -50,7 +50,7 @@ pub(crate) fn call_context() -> context::Context {
     context
 }
 
-fn invalid(error: CodecError) -> io::Error {
+fn invalid_data_error(error: CodecError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
@@ -78,7 +78,7 @@ impl Deserializer<ClientMessage<PeerRequest>> for PeerCodec {
         self: Pin<&mut Self>,
         frame: &BytesMut,
     ) -> Result<ClientMessage<PeerRequest>, io::Error> {
-        Ok(match plain::decode(frame).map_err(invalid)? {
+        Ok(match plain::decode(frame).map_err(invalid_data_error)? {
             ClientFrame::Request { id, envelope } => ClientMessage::Request(Request {
                 context: call_context(),
                 id,
@@ -107,7 +107,7 @@ impl Deserializer<Response<PeerResponse>> for PeerCodec {
         self: Pin<&mut Self>,
         frame: &BytesMut,
     ) -> Result<Response<PeerResponse>, io::Error> {
-        plain::decode(frame).map_err(invalid)
+        plain::decode(frame).map_err(invalid_data_error)
     }
 }
 

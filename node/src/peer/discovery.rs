@@ -40,7 +40,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of addresses of one host name that are tried.
 const ADDRESSES_PER_HOST_MAX: usize = 8;
 /// Maximum number of callers, and the most nodes of other clusters, that are remembered.
-const CALLERS_MAX: usize = 16;
+const REMEMBERED_CALLERS_MAX: usize = 16;
 /// A node of another cluster is reported for this long after the last contact, in milliseconds.
 const FOREIGN_NODE_TTL_MS: u64 = 10_000;
 
@@ -131,7 +131,7 @@ impl Discovery {
     }
 
     /// Returns what keeps this node from its cluster, as sentences for the operator.
-    pub(crate) fn problems(&self) -> Vec<String> {
+    pub(crate) fn join_problems(&self) -> Vec<String> {
         let state = self.state.lock();
         let bad = state.bad_seeds.iter().map(|(seed, problem)| format!("seed {seed} {problem}"));
         state.wait_reasons.iter().cloned().chain(bad).collect()
@@ -148,7 +148,7 @@ impl Discovery {
     fn record_foreign_node(&self, at: &Address, problem: &str) {
         let known = self.foreign_nodes();
         if !known.contains(at) {
-            if known.len() >= CALLERS_MAX {
+            if known.len() >= REMEMBERED_CALLERS_MAX {
                 return;
             }
             tracing::warn!(
@@ -162,7 +162,7 @@ impl Discovery {
 
     pub(crate) fn record_member(&self, at: SocketAddr) {
         let mut state = self.state.lock();
-        if state.known_members.len() < CALLERS_MAX {
+        if state.known_members.len() < REMEMBERED_CALLERS_MAX {
             state.known_members.insert(at);
         }
     }

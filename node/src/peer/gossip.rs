@@ -43,7 +43,7 @@ const DIAL_INTERVAL: Duration = Duration::from_millis(150);
 const CONNECTIONS_MAX: usize = 256;
 /// Maximum number of messages in each queue. A connection sends one or two requests in a round of
 /// 100 ms.
-const QUEUE_MAX: usize = 16;
+const QUEUED_MESSAGES_MAX: usize = 16;
 /// The largest message, in bytes. chitchat limits its messages to about half of this.
 const MESSAGE_BYTES_MAX: usize = 128 << 10;
 
@@ -78,7 +78,7 @@ impl GossipTransport {
         me: Arc<Identity>,
         rng: Arc<SeededRandom>,
     ) -> (Self, Inbox) {
-        let (sender, received) = mpsc::channel(QUEUE_MAX);
+        let (sender, received) = mpsc::channel(QUEUED_MESSAGES_MAX);
         let connector = Connector { net, me, rng, inbox: Inbox(sender.clone()) };
         let (connections, tasks, reply_to) = Default::default();
         (Self { connector, connections, tasks, received, reply_to }, Inbox(sender))
@@ -94,7 +94,7 @@ impl Transport for GossipTransport {
             return;
         }
         let queue = self.connections.entry(to).or_insert_with(|| {
-            let (queue, mut requests) = mpsc::channel(QUEUE_MAX);
+            let (queue, mut requests) = mpsc::channel(QUEUED_MESSAGES_MAX);
             let connector = self.connector.clone();
             self.tasks.spawn(async move {
                 let next_dial = sleep(DIAL_INTERVAL);
@@ -137,7 +137,7 @@ impl Connector {
         tokio::select! {
             biased;
             () = self.me.keys.superseded(&key) => Ok(()),
-            ended = self.inbox.exchange(Box::new(EncryptedStream::new(stream, session)), requests) => Ok(ended?),
+            ended = self.inbox.run_connection(Box::new(EncryptedStream::new(stream, session)), requests) => Ok(ended?),
         }
     }
 }
@@ -145,20 +145,20 @@ impl Connector {
 impl Inbox {
     /// Serves a connection that another member has dialled.
     pub(super) async fn serve(&self, stream: BoxStream, from: SocketAddr) {
-        if let Err(error) = self.exchange(stream, stream::pending()).await {
+        if let Err(error) = self.run_connection(stream, stream::pending()).await {
             tracing::debug!(%from, %error, "gossip connection failed");
         }
     }
 
     /// Delivers the messages of a connection, and sends requests and replies on it.
-    async fn exchange(
+    async fn run_connection(
         &self,
         stream: BoxStream,
         mut requests: impl Stream<Item = Vec<u8>> + Unpin,
     ) -> io::Result<()> {
         let mut frames =
             LengthDelimitedCodec::builder().max_frame_length(MESSAGE_BYTES_MAX).new_framed(stream);
-        let (reply_to, mut replies) = mpsc::channel(QUEUE_MAX);
+        let (reply_to, mut replies) = mpsc::channel(QUEUED_MESSAGES_MAX);
         let mut deadline = pin!(sleep(IDLE_TIMEOUT));
         let mut awaits_reply = false;
         loop {

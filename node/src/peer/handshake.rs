@@ -30,7 +30,7 @@ use snow::{Builder, HandshakeState};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-const PROTOCOL: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
+const NOISE_PROTOCOL: &str = "Noise_NNpsk0_25519_ChaChaPoly_SHA256";
 /// The largest handshake message, in bytes: a cluster name and a few numbers. An unauthenticated
 /// peer can't make this node allocate more.
 const MESSAGE_BYTES_MAX: u16 = 512;
@@ -209,13 +209,13 @@ fn start(
     let mut seed = [0; 32];
     rng.fill_secret(&mut seed);
     let prologue = codec::encode(hello);
-    let builder = Builder::with_resolver(PROTOCOL.parse()?, Box::new(Primitives { seed }));
+    let builder = Builder::with_resolver(NOISE_PROTOCOL.parse()?, Box::new(NoisePrimitives { seed }));
     side(builder.prologue(&prologue)?.psk(0, key.bytes())?).map(Box::new)
 }
 
 /// The algorithms of one handshake. Its ephemeral key comes from the node's source of secrets, so
 /// that a simulation can replay it.
-struct Primitives {
+struct NoisePrimitives {
     seed: [u8; 32],
 }
 
@@ -228,7 +228,7 @@ impl Random for NoiseRng {
     }
 }
 
-impl CryptoResolver for Primitives {
+impl CryptoResolver for NoisePrimitives {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
         Some(Box::new(NoiseRng(ChaCha20Rng::from_seed(self.seed))))
     }

@@ -14,7 +14,7 @@ pub use lane::{IN_FLIGHT_MAX, Lane};
 use crate::net::Net;
 use crate::peer::handshake::Identity;
 use crate::random::SeededRandom;
-use link::{Connector, Link, maintain, unreachable};
+use link::{Connector, Link, keep_connected, unreachable};
 use parking_lot::Mutex;
 use proto::code::Refusal;
 use proto::envelope::{Envelope, Reply, Subject, decode_response};
@@ -144,7 +144,7 @@ impl Pool {
             let pool = Arc::downgrade(self);
             let _entered = (address.lane == Lane::Calls).then(|| self.worker_runtime.enter());
             Arc::new(Link::spawn(address.lane, now, move |end| {
-                maintain(Arc::clone(&dialler), address, end, Weak::clone(&pool))
+                keep_connected(Arc::clone(&dialler), address, end, Weak::clone(&pool))
             }))
         });
         link.mark_used(now);

@@ -5,7 +5,7 @@ use super::addresses::Addresses;
 use super::pool::{Lane, Pool};
 use crate::telemetry::metrics::{FrameLabels, Metrics, outcome};
 use bytes::Bytes;
-use ledger::{BoxFuture, FRAME_MAX, Peers, Unreachable};
+use ledger::{BoxFuture, FRAME_BYTES_MAX, Peers, Unreachable};
 use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::envelope::PAYLOAD_MAX;
@@ -20,7 +20,7 @@ const CONSENSUS_TIMEOUT_MS: u32 = 1_000;
 const SNAPSHOT_TIMEOUT_MS: u32 = 5_000;
 
 /// A request's payload is a frame with a few bytes around it.
-const _: () = assert!(FRAME_MAX + 64 <= PAYLOAD_MAX);
+const _: () = assert!(FRAME_BYTES_MAX + 64 <= PAYLOAD_MAX);
 
 /// The connections to the ledgers of other nodes.
 #[derive(Debug)]
@@ -42,8 +42,8 @@ impl LedgerPeers {
         lane: ledger::Lane,
         frame: Vec<u8>,
     ) -> Result<Bytes, Refusal> {
-        if frame.len() > FRAME_MAX {
-            let detail = format!("the frame has {} bytes, the limit is {FRAME_MAX}", frame.len());
+        if frame.len() > FRAME_BYTES_MAX {
+            let detail = format!("the frame has {} bytes, the limit is {FRAME_BYTES_MAX}", frame.len());
             return Err(Refusal::new(Code::TooLarge, detail));
         }
         let at = self.addresses.of(to);

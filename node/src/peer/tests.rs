@@ -16,7 +16,7 @@ use crate::router::NodeRouter;
 use crate::telemetry::metrics::Metrics;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
-use ledger::{FRAME_MAX, Peers, Receive};
+use ledger::{FRAME_BYTES_MAX, Peers, Receive};
 use membership::{ClusterKey, KeyRing, Member, Membership, Purpose, View};
 use pipe_net::{ManualClock, PipeNet};
 use proto::envelope::{Envelope, Reply, Route, Subject};
@@ -389,11 +389,11 @@ async fn a_frame_goes_there_and_back_before_there_are_actors() {
     assert!(!router.is_serving());
     for lane in [ledger::Lane::Consensus, ledger::Lane::Snapshots] {
         assert_eq!(peers.call(TWO, lane, frame()).await, Ok(b"emarf".to_vec()), "{lane:?}");
-        let mut largest = vec![7; FRAME_MAX];
+        let mut largest = vec![7; FRAME_BYTES_MAX];
         largest[0] = 8;
         let response = peers.call(TWO, lane, largest).await.unwrap();
-        assert!(response.len() == FRAME_MAX && response.last() == Some(&8), "{lane:?}");
-        let refused = peers.call(TWO, lane, vec![7; FRAME_MAX + 1]).await.unwrap_err();
+        assert!(response.len() == FRAME_BYTES_MAX && response.last() == Some(&8), "{lane:?}");
+        let refused = peers.call(TWO, lane, vec![7; FRAME_BYTES_MAX + 1]).await.unwrap_err();
         assert!(refused.why.starts_with("TOO_LARGE"), "{refused}");
     }
     let nowhere = peers.call(THREE, ledger::Lane::Consensus, frame()).await.unwrap_err();

@@ -1,16 +1,17 @@
 //! Positions of drivers, and the search for drivers near a point.
 
+use crate::http::reader::{DataKind, Reader};
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::place::{CheckedPings, NearbyParams, ping, point};
 use crate::input::position;
 use crate::people::views::driver_status;
 use actors::{NearbyQuery, NearbyResult};
 use api::{DriverFix, Fix, FixCounts, Nearby};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -22,7 +23,7 @@ use proto::record::rides::booking::Need;
 use proto::{Code, DriverId, Point, Scope};
 
 /// Maximum number of positions in a request.
-const BATCH_MAX: usize = 1_000;
+const POSITIONS_PER_REQUEST_MAX: usize = 1_000;
 /// Maximum number of drivers in a reply.
 const RESULTS_MAX: u16 = 200;
 /// The default number of drivers in a reply.
@@ -32,6 +33,7 @@ const LOOKAHEAD_MAX_S: u32 = 600;
 /// The default search radius, in metres.
 const DEFAULT_RADIUS_M: u32 = 2_000;
 
+access!(locate: DRIVER | GATEWAY, Filtered, unaudited, untraced);
 /// Updates the positions of drivers.
 ///
 /// Send one position, or an array of up to 1,000. The newest position of a driver counts. Positions
@@ -49,17 +51,18 @@ pub(crate) async fn locate(
     call: RequestContext,
     OneOrMany(positions): OneOrMany<DriverFix>,
 ) -> Reply {
-    if positions.len() > BATCH_MAX {
-        let detail = format!("{} positions, the limit is {BATCH_MAX}", positions.len());
+    if positions.len() > POSITIONS_PER_REQUEST_MAX {
+        let detail = format!("{} positions, the limit is {POSITIONS_PER_REQUEST_MAX}", positions.len());
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
     for fix in &positions {
         call.check_visible(Key::Driver(fix.driver_id))?;
-        call.effective_identity().require_driver_access(fix.driver_id)?;
+        call.identity().require_driver_access(fix.driver_id)?;
     }
     apply(&app, positions.iter().map(|each| ping(&each.fix, each.driver_id))).await
 }
 
+access!(locate_one: DRIVER | GATEWAY, Driver, unaudited, untraced);
 /// Updates the position of one driver.
 ///
 /// Drivers' apps send positions over their WebSocket instead, which costs less.
@@ -75,11 +78,9 @@ pub(crate) async fn locate(
 )]
 pub(crate) async fn locate_one(
     State(app): State<App>,
-    call: RequestContext,
     Id(driver): Id<DriverId>,
     sent: JsonBody<Fix>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     apply(&app, std::iter::once(ping(&sent.value, driver))).await
 }
 
@@ -110,6 +111,7 @@ pub(crate) fn with_city_at(app: &App, scope: Scope, center: Point, need: Need) -
     Need { city: city.unwrap_or(need.city), ..need }
 }
 
+access!(nearby: GATEWAY | DISPATCHER, Filtered);
 /// Returns the drivers nearest to a point.
 ///
 /// For operators and gateways, because the reply has ids and positions of drivers. With `within_s`,
@@ -126,7 +128,6 @@ pub(crate) async fn nearby(
     call: RequestContext,
     QueryParams(around): QueryParams<NearbyParams>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     let center = point("lat, lng", around.lat, around.lng)?;
     let radius_m = around.radius_m.unwrap_or(DEFAULT_RADIUS_M);
     let max = around.limit.unwrap_or(DEFAULT_RESULTS);
@@ -144,10 +145,11 @@ pub(crate) async fn nearby(
     let wanted = NearbyQuery { center, radius_m, need, seek, max, fresh_ms, within_ms, scope };
     let mut nearby = app.router.nearby(wanted).await?;
     nearby.partial |= app.cluster_info.ready().is_err();
-    Ok(Json(view(nearby)).into_response())
+    Ok(Json(view(call.reader(), nearby)?).into_response())
 }
 
-fn view(nearby: NearbyResult) -> api::Nearby {
+fn view(reader: Reader, nearby: NearbyResult) -> Result<api::Nearby, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
     let NearbyResult { candidates, expected, partial, .. } = nearby;
     let soon = |prospect: &Prospect| {
         let Candidate { driver, point, distance_m, .. } = prospect.candidate;
@@ -161,9 +163,9 @@ fn view(nearby: NearbyResult) -> api::Nearby {
         status: driver_status(candidate.status),
         seen_at_ms: candidate.at.0,
     };
-    api::Nearby {
+    Ok(api::Nearby {
         drivers: candidates.into_iter().map(seen).collect(),
         expected: expected.iter().map(soon).collect(),
         partial,
-    }
+    })
 }

@@ -84,14 +84,14 @@ impl Ingest {
     pub fn apply_without_waiting(&self, ping: Ping) {
         let Some(runtime) = self.runtime.get() else { return self.metrics.ping("refused", 1) };
         let mut group = CellPings::of_one(runtime.cells(), &ping);
-        for (node, role) in self.peers(&group) {
+        for (node, role) in self.remote_replicas(&group) {
             self.outbox(node).add(&[ping], group.items(), role, None);
         }
         self.apply_locally(runtime, &mut group, &[ping], &mut [PingResult::Refused]);
     }
 
     /// Returns the replicas of a cell on other nodes.
-    fn peers(&self, group: &CellPings) -> impl Iterator<Item = (NodeId, CellRole)> {
+    fn remote_replicas(&self, group: &CellPings) -> impl Iterator<Item = (NodeId, CellRole)> {
         let roles = [CellRole::Owner].into_iter().chain(std::iter::repeat(CellRole::Copy));
         group.replicas().iter().copied().zip(roles).filter(|(node, _)| *node != self.me)
     }
@@ -149,7 +149,7 @@ impl BatchWriter {
         let mut forwarded: Option<[Arc<PendingBatch>; 2]> = None;
         for group in groups.touched() {
             let is_here = group.replicas().contains(&ingest.me);
-            for (node, role) in ingest.peers(group) {
+            for (node, role) in ingest.remote_replicas(group) {
                 let awaited = (role == CellRole::Owner || !is_here).then(|| {
                     let [owners, copies] =
                         forwarded.get_or_insert_with(|| [pings.len(); 2].map(PendingBatch::new));
@@ -160,8 +160,8 @@ impl BatchWriter {
             ingest.apply_locally(runtime, group, pings, results);
         }
         if let Some([owners, copies]) = forwarded {
-            let _slow = timeout(OWNER_TIMEOUT, owners.settled()).await;
-            let _lost = timeout(REPLICA_TIMEOUT, collect(&owners, &copies, results)).await;
+            let _slow = timeout(OWNER_TIMEOUT, owners.wait_for_results()).await;
+            let _lost = timeout(REPLICA_TIMEOUT, collect_results(&owners, &copies, results)).await;
         }
         results
     }
@@ -169,7 +169,7 @@ impl BatchWriter {
 
 /// Adds the results of other nodes to `results`, until each ping has one or no more can come. The
 /// best result counts: a ping is stale for a replica that has just got it in a hand-over.
-async fn collect(owners: &PendingBatch, copies: &PendingBatch, results: &mut [PingResult]) {
+async fn collect_results(owners: &PendingBatch, copies: &PendingBatch, results: &mut [PingResult]) {
     loop {
         let is_final = owners.is_settled() && copies.is_settled();
         for (item, result) in (0..).zip(&mut *results) {
@@ -199,7 +199,7 @@ mod tests {
         Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], CellRole::Owner, Some(&owners));
         for (result, is_done) in [(PingResult::Applied, true), (PingResult::Lost, false)] {
             let mut results = [result];
-            assert_eq!(collect(&owners, &copies, &mut results).now_or_never().is_some(), is_done);
+            assert_eq!(collect_results(&owners, &copies, &mut results).now_or_never().is_some(), is_done);
             assert_eq!(results, [result]);
         }
     }

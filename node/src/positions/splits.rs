@@ -29,14 +29,14 @@ enum SplitTableError {
 
 /// Applies the table of split cells of group 0, for as long as the ledger lives. The configured
 /// table applies until group 0 has one.
-pub(crate) async fn follow(ledger: Replicated, membership: Membership) {
-    let mut known = ledger.known();
+pub(crate) async fn apply_split_updates(ledger: Replicated, membership: Membership) {
+    let mut known = ledger.watch_cluster_info();
     let mut version = 0;
     loop {
         let splits = Arc::clone(&known.borrow_and_update().splits);
         if splits.version > version {
             version = splits.version;
-            match table_of(&splits) {
+            match to_split_table(&splits) {
                 Ok(table) => {
                     tracing::info!(
                         version,
@@ -58,7 +58,7 @@ pub(crate) async fn follow(ledger: Replicated, membership: Membership) {
     }
 }
 
-fn table_of(splits: &Splits) -> Result<SplitTable, SplitTableError> {
+fn to_split_table(splits: &Splits) -> Result<SplitTable, SplitTableError> {
     let cell = |split: &SplitCell| {
         CellIndex::try_from(split.cell).map_err(|_| SplitTableError::InvalidCell(split.cell))
     };
@@ -94,11 +94,11 @@ impl Balancer {
 
     async fn rebalance(&self, planner: &mut Planner) {
         let view = self.membership.view();
-        let (loads, complete) = self.loads(&view).await;
-        let agreed = Arc::clone(&self.ledger.known().borrow().splits);
+        let (loads, complete) = self.collect_loads(&view).await;
+        let agreed = Arc::clone(&self.ledger.watch_cluster_info().borrow().splits);
         let table = match agreed.version {
             0 => self.pinned.clone(),
-            _ => match table_of(&agreed) {
+            _ => match to_split_table(&agreed) {
                 Ok(table) => table,
                 Err(_) => return, // `follow` has logged it
             },
@@ -127,7 +127,7 @@ impl Balancer {
     }
 
     /// Returns the load of all cells, and whether every member responded.
-    async fn loads(&self, view: &View) -> (Loads, bool) {
+    async fn collect_loads(&self, view: &View) -> (Loads, bool) {
         let requests = view.members().iter().map(|member| {
             let context = self.router.internal_context(LOAD_REQUEST_TIMEOUT_MS);
             self.router.send(rpc::Loads { node: member.id }, context)
@@ -199,9 +199,9 @@ mod tests {
     fn invalid_stored_cells_are_rejected() {
         let split =
             |cell: u64| Splits { version: 1, cells: vec![SplitCell { cell, load: 0, limit: 0 }] };
-        assert_eq!(table_of(&split(7)), Err(SplitTableError::InvalidCell(7)));
+        assert_eq!(to_split_table(&split(7)), Err(SplitTableError::InvalidCell(7)));
         let too_fine = cell("862a1072fffffff").center_child(Resolution::Nine).unwrap();
-        assert!(matches!(table_of(&split(too_fine.into())), Err(SplitTableError::Refused(_))));
-        assert_eq!(table_of(&Splits::default()), Ok(SplitTable::default()));
+        assert!(matches!(to_split_table(&split(too_fine.into())), Err(SplitTableError::Refused(_))));
+        assert_eq!(to_split_table(&Splits::default()), Ok(SplitTable::default()));
     }
 }

@@ -1,13 +1,13 @@
 //! Supply and demand by area, for pricing and operators.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use api::{AreaSupply, Supply};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::geo::cell_of;
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use utoipa::IntoParams;
 
 /// Maximum number of rings around the central area: 91 areas, about 470 square kilometres.
-const RINGS_MAX: u32 = 5;
+const H3_RINGS_MAX: u32 = 5;
 /// The default number of rings.
 const DEFAULT_RINGS: u32 = 1;
 /// Timeout for the counts of one node, in milliseconds.
@@ -42,6 +42,7 @@ pub(crate) struct SupplyQuery {
     rings: Option<u32>,
 }
 
+access!(supply: GATEWAY | DISPATCHER, Filtered);
 /// Returns the numbers of drivers and bookings by area and vehicle type.
 ///
 /// For operators and gateways. Each change updates the counts. Areas without drivers and bookings
@@ -58,15 +59,14 @@ pub(crate) async fn supply(
     call: RequestContext,
     QueryParams(here): QueryParams<SupplyQuery>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     let center = point("lat, lng", here.lat, here.lng)?;
     let rings = here.rings.unwrap_or(DEFAULT_RINGS);
-    if rings > RINGS_MAX {
-        return Err(Problem::bad_request("rings", format!("must be 0 to {RINGS_MAX}")));
+    if rings > H3_RINGS_MAX {
+        return Err(Problem::bad_request("rings", format!("must be 0 to {H3_RINGS_MAX}")));
     }
     let middle = cell_of(center).parent(Resolution::Seven);
     let areas: Vec<CellIndex> = middle.map(|area| area.grid_disk(rings)).unwrap_or_default();
-    let owners = owners(&app.membership.view(), &areas);
+    let owners = areas_by_owner(&app.membership.view(), &areas);
     let requests = owners.into_iter().map(|(node, areas)| {
         let areas = areas.into_iter().map(u64::from).collect();
         let request = Areas { node, of: AreaSet::Cells(areas), scope: call.scope() };
@@ -91,7 +91,7 @@ pub(crate) async fn supply(
 }
 
 /// Returns the nodes that own cells in these areas, with their areas.
-fn owners(view: &View, areas: &[CellIndex]) -> BTreeMap<NodeId, BTreeSet<CellIndex>> {
+fn areas_by_owner(view: &View, areas: &[CellIndex]) -> BTreeMap<NodeId, BTreeSet<CellIndex>> {
     let mut owners: BTreeMap<NodeId, BTreeSet<CellIndex>> = BTreeMap::new();
     for area in areas {
         for cell in area.children(Resolution::Eight) {

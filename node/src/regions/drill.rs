@@ -10,7 +10,7 @@
 
 use super::neighbours::RegionCallError;
 use super::phones::PhoneCopy;
-use super::rehearsal::TRIPS_MAX;
+use super::rehearsal::TRIPS_PER_REQUEST_MAX;
 use super::sealed::{Message as _, TripQuery, TripResult, TripsRequest, TripsResponse};
 use super::{RegionService, SYSTEM_AUTHOR, TAKEOVER_POLL_TIMEOUT};
 use crate::documents::drill::LastDrill;
@@ -44,9 +44,9 @@ const COUNT_TIMEOUT_MS: u64 = 60_000;
 /// How often other regions are queried about the trips of cities that have moved.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of bytes of copies in a request. A node accepts 256 KiB by default.
-const BYTES_MAX: usize = 128 << 10;
+const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// The requests to another region at the same time.
-const CONCURRENCY: usize = 4;
+const CONCURRENT_REQUESTS_MAX: usize = 4;
 
 /// What the leader of group 0 must do.
 #[derive(Debug, PartialEq, Eq)]
@@ -279,7 +279,7 @@ impl RegionService {
     async fn send_trips(&self, table: &RegionTable, region: RegionId, all: Vec<TripQuery>) -> u32 {
         let mut restored = 0;
         let mut failed = None;
-        for some in batches(all).chunks(CONCURRENCY) {
+        for some in batches(all).chunks(CONCURRENT_REQUESTS_MAX) {
             let told = match failed {
                 None => {
                     join_all(some.iter().map(|batch| self.send_batch(table, region, batch))).await
@@ -406,7 +406,7 @@ fn batches(trips: Vec<TripQuery>) -> Vec<Vec<TripQuery>> {
     for named in trips {
         let more = named.copy.as_ref().map_or(0, |(_, value)| value.len());
         match batches.last_mut() {
-            Some(last) if last.len() < TRIPS_MAX && bytes + more <= BYTES_MAX => {
+            Some(last) if last.len() < TRIPS_PER_REQUEST_MAX && bytes + more <= REQUEST_BYTES_MAX => {
                 bytes += more;
                 last.push(named);
             }
@@ -469,7 +469,7 @@ mod tests {
             |trips: Vec<TripQuery>| -> Vec<usize> { batches(trips).iter().map(Vec::len).collect() };
         assert!(batches(Vec::new()).is_empty());
         assert_eq!(sizes(vec![named(0); 130]), [64, 64, 2]);
-        assert_eq!(sizes(vec![named(BYTES_MAX / 2); 5]), [2, 2, 1]);
-        assert_eq!(sizes(vec![named(BYTES_MAX + 1); 2]), [1, 1]);
+        assert_eq!(sizes(vec![named(REQUEST_BYTES_MAX / 2); 5]), [2, 2, 1]);
+        assert_eq!(sizes(vec![named(REQUEST_BYTES_MAX + 1); 2]), [1, 1]);
     }
 }

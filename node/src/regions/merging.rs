@@ -2,7 +2,7 @@
 
 use super::RegionService;
 use super::sealed::{
-    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_MAX,
+    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_PER_REQUEST_MAX,
 };
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use futures_util::future::join_all;
@@ -54,7 +54,7 @@ impl RegionService {
     }
 
     async fn merge_all(&self, people: Vec<ExportedPerson>) -> Result<(), Refusal> {
-        if people.len() > PEOPLE_MAX {
+        if people.len() > PEOPLE_PER_REQUEST_MAX {
             return Err(bad_request("has too many people"));
         }
         if people.iter().any(|sent| sent.tenant != self.tenant_of(sent.copy.person)) {

@@ -17,7 +17,7 @@ const READ_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a node may take to try the restoration of some trips.
 const TRIPS_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of nodes that are called one after another.
-const ATTEMPTS_MAX: usize = 3;
+const NODES_TRIED_MAX: usize = 3;
 /// The longest response, in bytes. 64 regions with all their addresses have less.
 const RESPONSE_BYTES_MAX: usize = 2 << 20;
 /// The longest refusal whose reason is logged, in bytes.
@@ -142,7 +142,7 @@ impl RegionClient {
     ) -> Result<Vec<u8>, RegionCallError> {
         let count = place.nodes.len();
         let first = usize::try_from(self.rng.random() % count.max(1) as u64).unwrap_or(0);
-        let nodes = place.nodes.iter().cycle().skip(first).take(count.min(ATTEMPTS_MAX));
+        let nodes = place.nodes.iter().cycle().skip(first).take(count.min(NODES_TRIED_MAX));
         let mut last = RegionCallError::Unreachable("the region has no nodes".to_owned());
         for node in nodes {
             let scheme = if node.starts_with("https://") { "" } else { "http://" };

@@ -8,11 +8,11 @@ use proto::{DriverId, TripId, WallMs};
 use std::collections::BTreeMap;
 
 /// How often a copy is requested from a phone. A response can get lost.
-const REQUESTS_MAX: u8 = 2;
+const REQUESTS_PER_COPY_MAX: u8 = 2;
 /// Maximum number of bytes of copies on a node: some 60,000 trips. Further phones get no request.
-const BYTES_MAX: usize = 64 << 20;
+const STORED_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of trips. A phone can name trips that do not exist.
-const TRIPS_MAX: usize = 1 << 16;
+const TRACKED_TRIPS_MAX: usize = 1 << 16;
 
 /// What is known of the copy of a trip on its driver's phone.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl PhoneCopies {
         let mut get = Vec::new();
         for key in sent.keys.iter().filter(|key| !key.over) {
             let request_count = match self.copies.get(&(sent.driver, key.trip)) {
-                None if self.bytes >= BYTES_MAX || self.copies.len() >= TRIPS_MAX => continue,
+                None if self.bytes >= STORED_BYTES_MAX || self.copies.len() >= TRACKED_TRIPS_MAX => continue,
                 None => 0,
                 Some(PhoneCopy::Requested(times)) => *times,
                 Some(PhoneCopy::Current(..) | PhoneCopy::Missing | PhoneCopy::Unreadable) => {
@@ -78,7 +78,7 @@ impl PhoneCopies {
                     PhoneCopy::Current(key.clone(), value.clone())
                 }
                 Some(_) => PhoneCopy::Unreadable,
-                None if values.is_some() || request_count == REQUESTS_MAX => PhoneCopy::Missing,
+                None if values.is_some() || request_count == REQUESTS_PER_COPY_MAX => PhoneCopy::Missing,
                 None => {
                     get.push(key.trip);
                     PhoneCopy::Requested(request_count + 1)

@@ -7,7 +7,7 @@
 use super::RegionService;
 use super::neighbours::RegionCallError;
 use super::sealed::{
-    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_MAX,
+    Copies, CopiesRequest, CopiesResponse, ExportedPerson, Message as _, PEOPLE_PER_REQUEST_MAX,
 };
 use crate::telemetry::metrics::regions::COPIES_PATH;
 use actors::deps::RandomSource as _;
@@ -39,7 +39,7 @@ const PARTITION_CONCURRENCY: usize = 4;
 const REQUEST_BYTES: usize = 64 << 10;
 /// Maximum number of requests with changes that a partition sends before the others have their
 /// turn.
-const REQUESTS_MAX: usize = 16;
+const REQUESTS_PER_TURN_MAX: usize = 16;
 /// How far the stored cursor may be behind, in milliseconds. The next leader sends those changes again.
 const CHECKPOINT_INTERVAL_MS: u64 = 30_000;
 /// The time between two resends of all people, in milliseconds. They repair what a region has lost
@@ -83,7 +83,7 @@ struct Progress {
 }
 
 /// Returns the people of a feed after a position, with their own positions.
-fn changes(live: &LiveRecords, after: u64) -> impl Iterator<Item = (u64, Person)> {
+fn changed_people(live: &LiveRecords, after: u64) -> impl Iterator<Item = (u64, Person)> {
     live.starting_at(Key::changes_start(after.saturating_add(1))).map_while(|(key, _)| {
         let Ok(Key::Change(position, person)) = Key::from_bytes(key) else { return None };
         Some((position, person))
@@ -248,7 +248,7 @@ impl RegionService {
         let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
         let oldest = match sent {
             Err(ReplicationError::DisconnectedTooLong) => Some(cursor.all_at),
-            Ok(()) | Err(_) => changes(&live, cursor.position).next().and_then(|(_, person)| {
+            Ok(()) | Err(_) => changed_people(&live, cursor.position).next().and_then(|(_, person)| {
                 let stamps = live.get(&Key::Stamps(person).to_bytes())?;
                 Some(codec::decode::<Stamps>(stamps).ok()?.changed_at)
             }),
@@ -277,7 +277,7 @@ impl RegionService {
         let now = self.clock.wall();
         let filter = frozen_hash(&codec::encode(&self.store.table().regions_withheld_from(to)));
         progress.cursor = cursor_for(progress.cursor, cluster, filter, now)?;
-        for _ in 0..REQUESTS_MAX {
+        for _ in 0..REQUESTS_PER_TURN_MAX {
             let sent = self.send_page(to, cluster, live, progress.cursor.position).await?;
             let Some(position) = sent else { break };
             progress.cursor.position = position;
@@ -300,7 +300,7 @@ impl RegionService {
         after: u64,
     ) -> Result<Option<u64>, ReplicationError> {
         let (mut people, mut bytes, mut last) = (Vec::new(), 0, None);
-        for (position, person) in changes(live, after).take(PEOPLE_MAX) {
+        for (position, person) in changed_people(live, after).take(PEOPLE_PER_REQUEST_MAX) {
             let copy = Machine::read_copy(person, |key| live.get(key).map(<[u8]>::to_vec))?;
             let sent = copy.and_then(|copy| self.export_person(copy, to));
             bytes += codec::encode(&sent).len();

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// How old a request may be, in milliseconds. The clocks of two regions can differ.
 const REQUEST_AGE_MAX_MS: u64 = 10 * 60 * 1_000;
 /// Maximum number of people in a request.
-pub(super) const PEOPLE_MAX: usize = 128;
+pub(super) const PEOPLE_PER_REQUEST_MAX: usize = 128;
 
 fn is_recent(at: WallMs, now: WallMs) -> bool {
     now.since(at).max(at.since(now)) <= REQUEST_AGE_MAX_MS
@@ -109,7 +109,7 @@ pub(super) struct ExportedPerson {
 /// What a region sends or wants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Copies {
-    /// People to merge, at most [`PEOPLE_MAX`].
+    /// People to merge, at most [`PEOPLE_PER_REQUEST_MAX`].
     People(Vec<ExportedPerson>),
     /// The documents that the sender has. It wants the newer ones.
     Documents(VersionStamps),

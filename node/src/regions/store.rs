@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 /// How often a change is tried, if others change the document at the same time. A node receives
 /// their version within a second.
-const ATTEMPTS_MAX: u32 = 10;
+const UPDATE_ATTEMPTS_MAX: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The content of one of the documents.
@@ -71,7 +71,7 @@ impl RegionStore {
         why: &str,
         change: impl Fn(&mut T) -> Result<(), Refusal>,
     ) -> Result<T, Refusal> {
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..UPDATE_ATTEMPTS_MAX {
             let (version, known) = self.read::<T>()?;
             let mut content = known.clone();
             change(&mut content)?;

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 const REFUSAL_TTL_MAX_MS: u64 = BURST_MS / 2;
 /// Maximum number of nodes whose refusals are stored, at some 150 bytes each. Bookings for further
 /// nodes are sent to them.
-const NODES_MAX: usize = 256;
+const TRACKED_NODES_MAX: usize = 256;
 
 /// The nodes that have just refused a new booking because they are overloaded.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ impl OverloadedNodes {
     /// for [`REFUSAL_TTL_MAX_MS`].
     fn record_refusal(&mut self, now: MonoMs, node: NodeId, refusal: &Refusal) {
         self.0.retain(|_, (until, _)| now < *until);
-        if self.0.len() < NODES_MAX || self.0.contains_key(&node) {
+        if self.0.len() < TRACKED_NODES_MAX || self.0.contains_key(&node) {
             let retry_delay_ms = refusal.retry_after_ms.unwrap_or(RETRY_AFTER_MS);
             let until = now.plus_ms(u64::from(retry_delay_ms).min(REFUSAL_TTL_MAX_MS));
             let detail =
@@ -124,11 +124,11 @@ mod tests {
     #[test]
     fn refusals_of_more_nodes_than_there_is_room_for_are_not_stored() {
         let mut nodes = OverloadedNodes::default();
-        for node in 0..=NODES_MAX as u64 {
+        for node in 0..=TRACKED_NODES_MAX as u64 {
             nodes.record_refusal(MonoMs(0), NodeId(node), &overloaded(300));
         }
-        let last = NodeId(NODES_MAX as u64);
-        assert_eq!((nodes.0.len(), nodes.cached_refusal(MonoMs(1), last)), (NODES_MAX, None));
+        let last = NodeId(TRACKED_NODES_MAX as u64);
+        assert_eq!((nodes.0.len(), nodes.cached_refusal(MonoMs(1), last)), (TRACKED_NODES_MAX, None));
         nodes.record_refusal(MonoMs(300), last, &overloaded(300));
         assert_eq!(nodes.0.len(), 1, "refusals that no longer hold are removed");
     }

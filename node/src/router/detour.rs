@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 /// Maximum number of members that are tried for a detour. Peers consider a dead owner alive for
 /// another second, and each request to it costs as many calls.
-const DETOURS_MAX: usize = 3;
+const RELAY_ATTEMPTS_MAX: usize = 3;
 
 impl NodeRouter {
     /// Calls the owner: directly, or through another member if the link fails its health checks or has no
@@ -22,7 +22,7 @@ impl NodeRouter {
     ) -> Result<Reply, Refusal> {
         let deadline = self.clock.mono().plus_ms(envelope.deadline_ms.into());
         let is_broken = self.membership.view().broken_links().contains(self.me, to);
-        if is_broken && let Some(reply) = self.detour(to, &envelope, deadline).await {
+        if is_broken && let Some(reply) = self.send_via_relay(to, &envelope, deadline).await {
             return Ok(reply);
         }
         let deadline_ms = self.remaining_ms(deadline);
@@ -30,17 +30,17 @@ impl NodeRouter {
         if direct.is_ok() || is_broken || !self.pool.is_down(to, at) {
             return direct;
         }
-        self.detour(to, &envelope, deadline).await.map_or(direct, Ok)
+        self.send_via_relay(to, &envelope, deadline).await.map_or(direct, Ok)
     }
 
     /// Returns the reply through the first member that reaches the owner.
-    async fn detour(&self, to: NodeId, envelope: &Envelope, deadline: MonoMs) -> Option<Reply> {
+    async fn send_via_relay(&self, to: NodeId, envelope: &Envelope, deadline: MonoMs) -> Option<Reply> {
         let view = self.membership.view();
         let relays = view.members().iter().filter(|member| {
             let reaches = |end| member.id != end && !view.broken_links().contains(member.id, end);
             reaches(self.me) && reaches(to) && !self.pool.is_down(member.id, member.peer)
         });
-        for relay in relays.take(DETOURS_MAX) {
+        for relay in relays.take(RELAY_ATTEMPTS_MAX) {
             let deadline_ms = self.remaining_ms(deadline);
             if deadline_ms == 0 || envelope.hops >= HOPS_MAX {
                 break;

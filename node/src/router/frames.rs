@@ -4,7 +4,7 @@
 
 use super::service_slot::ServiceSlot;
 use bytes::Bytes;
-use ledger::{FRAME_MAX, Receive};
+use ledger::{FRAME_BYTES_MAX, Receive};
 use proto::NodeId;
 use proto::code::{Code, Refusal};
 use proto::rpc::{Consensus, Rpc};
@@ -58,9 +58,9 @@ impl LedgerFrames {
         });
         let response =
             received.await.map_err(|_| Refusal::new(Code::Retry, "the frame's task failed"))?;
-        if response.len() > FRAME_MAX {
+        if response.len() > FRAME_BYTES_MAX {
             let detail =
-                format!("the response has {} bytes, the limit is {FRAME_MAX}", response.len());
+                format!("the response has {} bytes, the limit is {FRAME_BYTES_MAX}", response.len());
             return Err(Refusal::new(Code::TooLarge, detail));
         }
         responder.encode(Ok(Bytes::from(response)))

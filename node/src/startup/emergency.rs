@@ -153,7 +153,7 @@ pub(super) fn verify_at_next_start(data: &Path) {
 }
 
 /// Reads all rows, which checks their checksums.
-fn verify(store: &DiskStore) -> Result<(), StoreError> {
+fn verify_checksums(store: &DiskStore) -> Result<(), StoreError> {
     let mut after = Vec::new();
     while let Some((last, _)) = store.scan(&[], &after, INTEGRITY_SCAN_BATCH_ROWS)?.pop() {
         after = last;
@@ -173,7 +173,7 @@ fn open_directory(
     let read = || -> Result<_, DirectoryError> {
         let store = DiskStore::open_directory(dir, disk, keys)?;
         if failed.exists() {
-            verify(&store)?;
+            verify_checksums(&store)?;
         }
         let incidents = sos::load(&store)?;
         Ok((store, incidents))

@@ -9,16 +9,16 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-const FILE: &str = "last-members";
+const LAST_MEMBERS_FILE: &str = "last-members";
 const TEMP_FILE: &str = "last-members.draft";
 /// One address that responds is enough.
-const ADDRESSES_MAX: usize = 8;
+const STORED_ADDRESSES_MAX: usize = 8;
 
 /// Returns the addresses in a data directory, those seen last first.
 pub(super) fn read(dir: &Path) -> Vec<SocketAddr> {
-    let bytes = fs::read(dir.join(FILE)).unwrap_or_default();
+    let bytes = fs::read(dir.join(LAST_MEMBERS_FILE)).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
-    text.lines().filter_map(|line| line.parse().ok()).take(ADDRESSES_MAX).collect()
+    text.lines().filter_map(|line| line.parse().ok()).take(STORED_ADDRESSES_MAX).collect()
 }
 
 /// Keeps the file up to date. Members that are out of sight stay in it until live ones need their place.
@@ -31,10 +31,10 @@ pub(super) async fn store(dir: PathBuf, membership: Membership) {
         let live: Vec<SocketAddr> = others.map(|member| member.peer).collect();
         let missing = stored.iter().filter(|at| !live.contains(at));
         let last: Vec<SocketAddr> =
-            live.iter().chain(missing).take(ADDRESSES_MAX).copied().collect();
+            live.iter().chain(missing).take(STORED_ADDRESSES_MAX).copied().collect();
         if last.iter().any(|at| !stored.contains(at)) {
             let lines: Vec<String> = last.iter().map(ToString::to_string).collect();
-            let (draft, file) = (dir.join(TEMP_FILE), dir.join(FILE));
+            let (draft, file) = (dir.join(TEMP_FILE), dir.join(LAST_MEMBERS_FILE));
             let write =
                 move || fs::write(&draft, lines.join("\n")).and_then(|()| fs::rename(draft, file));
             match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::other).flatten()

@@ -27,12 +27,12 @@ pub(super) fn refresh(parts: &NodeParts) {
     metrics.provider_breaker.set(i64::from(parts.providers.is_stopped()));
     if let Some(runtime) = parts.runtime.get() {
         metrics.set_counters(runtime.counters());
-        actors(metrics, runtime);
+        update_actor_metrics(metrics, runtime);
     }
-    ledger(metrics, &parts.ledger);
+    update_ledger_metrics(metrics, &parts.ledger);
     let set_aside = parts.data_dir.as_deref().map_or(0, |dir| set_aside::all(dir).count());
     metrics.storage.read(&parts.ledger, &parts.storage_keys, set_aside);
-    parts.outbox.refresh();
+    parts.outbox.update_lag_metrics();
     metrics.process.read(&*parts.clock);
     set_disk_space(metrics, &parts.config.data_dir);
     parts.emergencies.sos.update_storage_metrics(&parts.config.data_dir.join("incidents"));
@@ -60,7 +60,7 @@ pub(super) fn set_token_keys_age(metrics: &Metrics, verifier: Option<&Verifier>)
     }
 }
 
-fn ledger(metrics: &Metrics, ledger: &Replicated) {
+fn update_ledger_metrics(metrics: &Metrics, ledger: &Replicated) {
     let counts = ledger.counts();
     metrics.journal_writes.inner().store(counts.writes, Ordering::Relaxed);
     metrics.journal_syncs.inner().store(counts.syncs, Ordering::Relaxed);
@@ -72,7 +72,7 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     let ahead_ms = ledger.clock_ahead_ms();
     let offset_s = Duration::from_millis(ahead_ms.unsigned_abs()).as_secs_f64();
     metrics.clock_offset_seconds.set(if ahead_ms < 0 { -offset_s } else { offset_s });
-    let known = ledger.known().borrow().clone();
+    let known = ledger.watch_cluster_info().borrow().clone();
     metrics.partitions.set(i64::from(known.cluster.partitions) + 1);
     let led = ledger.progress().into_iter().filter(|replica| replica.leader_term.is_some());
     let short = led.filter(|replica| replica.voters.len() < known.cluster.voters_expected());
@@ -85,7 +85,7 @@ fn ledger(metrics: &Metrics, ledger: &Replicated) {
     }
 }
 
-fn actors(metrics: &Metrics, runtime: &Runtime) {
+fn update_actor_metrics(metrics: &Metrics, runtime: &Runtime) {
     let Gauges { queued_drivers, lag_us, payment_open_ms, trip_open_ms } = runtime.gauges();
     metrics.trips_open_seconds.set(gauge(trip_open_ms / 1_000));
     metrics.queued_drivers.set(gauge(queued_drivers));

@@ -170,7 +170,7 @@ pub fn run(args: Args) -> ExitCode {
         use_huge_pages(true);
     }
     let log_format = config.log_format;
-    let pace = Pace::up_to(config.limits.pace_max_ms);
+    let pace = Pace::with_max_ms(config.limits.pace_max_ms);
     match threads::start_paced_threads("work", config.limits.threads(), pace.clone()) {
         Ok(work) => work.block_on(Box::pin(run_on_threads(args, config, pace))),
         Err(error) => report_fatal_error(log_format, &StartError::PriorityThreads(error), 1),

@@ -47,7 +47,7 @@ pub(crate) const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(25);
 pub(crate) const LEADER_POLLS_MAX: u32 = 80;
 
 /// Maximum number of connections of monitoring at once.
-pub(crate) const SCRAPERS_MAX: usize = 16;
+pub(crate) const METRICS_CONNECTIONS_MAX: usize = 16;
 
 /// The share of the hash ring that a node takes. It is equal for all nodes.
 pub(crate) const RING_WEIGHT: u32 = 1;
@@ -142,7 +142,7 @@ impl NodeParts {
                 documents.current().drivers_may_be_elsewhere(city, clock.wall())
             }),
             recovered_at: Arc::new({
-                let known = self.ledger.known();
+                let known = self.ledger.watch_cluster_info();
                 move || known.borrow().cluster.recovery.map(|recovery| recovery.at)
             }),
             figures: Arc::new(move || node_stats(&ledger, &discovery, &metrics, &config)),
@@ -220,7 +220,9 @@ impl NodeParts {
 /// has real clients draws one, and what it seals holds at this node until it stops.
 pub(super) fn quote_keys(config: &Config, rng: &SeededRandom) -> KeyRing {
     let own = (config.key_is_public && config.auth_keys.is_some()).then(|| {
-        let secret = format!("{:032x}{:032x}", rng.random_u128(), rng.random_u128());
+        let mut bytes = [0; 32];
+        rng.fill_secret(&mut bytes);
+        let secret = bytes.map(|byte| format!("{byte:02x}")).concat();
         ClusterKey::derive(&config.cluster, &secret, Purpose::Quote).expect("64 digits are enough")
     });
     own.map_or_else(|| config.keys.quote.clone(), KeyRing::from)

@@ -24,7 +24,7 @@ const UNFINISHED_SUFFIX: &str = "unfinished";
 const INCIDENTS_PREFIX: &str = "incidents.damaged-";
 /// The files that belong to a node's identity. The operator may keep other files in the data
 /// directory.
-const FILES: [&str; 6] = ["log", "snapshots", "incidents", "pages", "stories", "generation"];
+const IDENTITY_FILES: [&str; 6] = ["log", "snapshots", "incidents", "pages", "stories", "generation"];
 /// How often the other nodes are asked, once a second. They may be electing new leaders in place of this node.
 const PROBE_ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
 const HEALTHY_POLLS_REQUIRED: u32 = 2 * 24 * 6;
 
 /// Returns the folders in a data directory whose names begin with a text.
-fn folders(dir: &Path, prefix: &'static str) -> impl Iterator<Item = PathBuf> {
+fn folders_with_prefix(dir: &Path, prefix: &'static str) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .filter(move |it| it.file_name().to_string_lossy().starts_with(prefix))
@@ -41,14 +41,14 @@ fn folders(dir: &Path, prefix: &'static str) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the folders that were set aside, and are not deleted yet.
 pub(super) fn all(dir: &Path) -> impl Iterator<Item = PathBuf> {
-    folders(dir, FOLDER_PREFIX).chain(folders(dir, INCIDENTS_PREFIX))
+    folders_with_prefix(dir, FOLDER_PREFIX).chain(folders_with_prefix(dir, INCIDENTS_PREFIX))
 }
 
 /// Returns when the files of this node were last set aside.
 pub(super) fn last_set_aside_at(dir: &Path) -> Option<WallMs> {
     let seconds =
         |folder: PathBuf| folder.file_stem()?.to_str()?.strip_prefix(FOLDER_PREFIX)?.parse().ok();
-    folders(dir, FOLDER_PREFIX)
+    folders_with_prefix(dir, FOLDER_PREFIX)
         .filter_map(seconds)
         .max()
         .map(|at: u64| WallMs(at.saturating_mul(1_000)))
@@ -96,10 +96,10 @@ async fn is_redundant(config: &Config, seeds: &Discovery) -> bool {
 pub(super) fn finish(dir: &Path) -> io::Result<()> {
     let is_unfinished =
         |folder: &PathBuf| folder.extension().is_some_and(|it| it == UNFINISHED_SUFFIX);
-    let Some(folder) = folders(dir, FOLDER_PREFIX).find(is_unfinished) else { return Ok(()) };
+    let Some(folder) = folders_with_prefix(dir, FOLDER_PREFIX).find(is_unfinished) else { return Ok(()) };
     let sync = |dir: &Path| fs::File::open(dir)?.sync_all();
     sync(dir)?;
-    for name in FILES.into_iter().filter(|name| dir.join(name).exists()) {
+    for name in IDENTITY_FILES.into_iter().filter(|name| dir.join(name).exists()) {
         fs::rename(dir.join(name), folder.join(name))?;
     }
     sync(&folder).and_then(|()| sync(dir))?;

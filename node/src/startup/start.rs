@@ -1,5 +1,6 @@
 //! The steps of the start, in order.
 
+use domain::quota::FairPool;
 use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
@@ -31,7 +32,7 @@ use crate::startup::emergency::Emergency;
 pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
-use crate::startup::parts::{Listeners, NodeParts, SCRAPERS_MAX, quote_keys};
+use crate::startup::parts::{Listeners, NodeParts, METRICS_CONNECTIONS_MAX, quote_keys};
 use crate::startup::reload::{ReloadSignal, Reloadable};
 use crate::startup::stores::{next_incarnation, open_explanations, open_stores};
 use crate::startup::{metrics, routes, starting};
@@ -46,7 +47,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// The time after which a start is unusually long, and between two messages about it.
@@ -352,7 +353,7 @@ impl NodeParts {
             let _ = lost_incidents.send(StartError::Incidents).await; // the node stops already
         });
         tasks.spawn(async move {
-            let _ = failure.send(ledger.broken().await.into()).await;
+            let _ = failure.send(ledger.wait_for_failure().await.into()).await;
         });
         let watching = self.monitor.clone();
         tasks.spawn(async move {
@@ -372,7 +373,7 @@ impl NodeParts {
         tasks.spawn(log_slow_start(self.cluster_info()));
         let cells = (self.ledger.clone(), self.membership.clone());
         spawn_restarting(tasks, "split cells", &cells, |(ledger, members)| {
-            splits::follow(ledger, members)
+            splits::apply_split_updates(ledger, members)
         });
         spawn_restarting(tasks, "documents", &self.documents, Documents::follow);
         spawn_restarting(tasks, "other regions", regions, RegionService::poll_regions);
@@ -495,11 +496,11 @@ impl NodeParts {
                 Arc::clone(&self.clock),
                 self.config.limits.in_flight_max,
             ),
-            in_flight: Semaphore::new(self.config.limits.in_flight_max),
+            in_flight: FairPool::new(self.config.limits.in_flight_max),
             seeded_bugs: self.config.seeded_bugs,
         });
         if let Some(scrapers) = scrapers {
-            let listener = ClientListener::new(scrapers, SCRAPERS_MAX, None);
+            let listener = ClientListener::new(scrapers, METRICS_CONNECTIONS_MAX, None);
             let serving = listener.serve(routes::metrics_only(app.clone()));
             tasks.spawn(self.monitor.must_run("listener for monitoring", serving));
         }

@@ -2,6 +2,7 @@
 //! before that, so clients can connect. Without these responses, each request would wait until its
 //! client gives up.
 
+use crate::http::response::Json;
 use crate::http::problem::Problem;
 use crate::peer::discovery::Discovery;
 use crate::sos::endpoints::{self, SosApp};
@@ -11,14 +12,14 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use axum::routing::get;
-use axum::{Json, Router};
+use axum::Router;
 use proto::code::{Code, Refusal};
 use std::sync::Arc;
 
 /// Returns the router for all clients of a node that is starting. It serves emergencies, and
 /// refuses all other requests with `NOT_READY`.
 pub(crate) fn endpoints(emergencies: SosApp, discovery: Arc<Discovery>) -> Router {
-    let (router, _) = endpoints::routes().split_for_parts();
+    let router = endpoints::routes().into_router();
     let waiting = Arc::clone(&discovery);
     let router = router.route("/healthz", get(healthz));
     let router = router.route("/readyz", get(move || async move { readyz(&waiting) }));
@@ -32,7 +33,7 @@ async fn healthz() -> &'static str {
 }
 
 fn readyz(discovery: &Discovery) -> (StatusCode, Json<Readiness>) {
-    let mut reasons = discovery.problems();
+    let mut reasons = discovery.join_problems();
     if reasons.is_empty() {
         reasons.push("is starting".to_owned());
     }
@@ -43,7 +44,7 @@ fn readyz(discovery: &Discovery) -> (StatusCode, Json<Readiness>) {
 /// never sees the response.
 async fn refuse(request: Request, discovery: Arc<Discovery>) -> Problem {
     let _ignored = endpoints::body(request).await;
-    let detail = match discovery.problems().is_empty() {
+    let detail = match discovery.join_problems().is_empty() {
         true => "this node is starting; the request was not executed",
         false => {
             "this node waits for its cluster, and /readyz says why; the request was not executed"

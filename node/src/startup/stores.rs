@@ -55,7 +55,7 @@ pub(super) async fn next_incarnation(
         .for_each(|path| warn_if_readable_by_others(path));
     let id_of = |store| {
         let dir = dir.join(store);
-        DiskId::of(&dir).map_err(|source| StartError::Directory { dir, source: source.into() })
+        DiskId::read_from_directory(&dir).map_err(|source| StartError::Directory { dir, source: source.into() })
     };
     // The id comes from the log alone. With the id of another store, a node that has lost its log
     // would be taken for the member that it was, although it has forgotten its votes.
@@ -78,7 +78,7 @@ async fn open_store(
         DiskStore::open_directory(&dir, disk, &keys)
             .map_err(|source| StartError::Directory { dir, source })
     };
-    blocking(open).await
+    run_blocking(open).await
 }
 
 /// Logs a warning if other users of this machine can read a file with secrets.
@@ -124,7 +124,7 @@ pub(super) async fn open_stores(
             let open = |name| open_store(config.data_dir.join(name), disk, keys.clone());
             let log = async { if let Some(log) = new_log { Ok(log) } else { open("log").await } };
             let dir = config.data_dir.join("pages");
-            let pages = blocking(move || {
+            let pages = run_blocking(move || {
                 SledPages::open(&dir)
                     .map_err(|source| StartError::Directory { dir, source: source.into() })
             });
@@ -136,7 +136,7 @@ pub(super) async fn open_stores(
 }
 
 /// Runs work that waits for the disk on a thread of its own.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let working = tokio::task::spawn_blocking(work);
     working.await.unwrap_or_else(|died| std::panic::resume_unwind(died.into_panic()))
 }

@@ -24,10 +24,10 @@ const GLOBAL_QUEUE_INTERVAL: u32 = 2;
 
 /// Starts a runtime with a thread for each core, and without a pace.
 pub fn threads(name: &str) -> io::Result<Runtime> {
-    builder(name).build()
+    runtime_builder(name).build()
 }
 
-fn builder(name: &str) -> Builder {
+fn runtime_builder(name: &str) -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder.thread_name(name).global_queue_interval(GLOBAL_QUEUE_INTERVAL).enable_all();
     builder
@@ -54,7 +54,7 @@ pub(super) fn start_paced_threads(
         // A thread that finds tasks waiting does not look at its sockets, unless a task yields.
         tokio::spawn(tokio::task::yield_now());
     };
-    let mut builder = builder(name);
+    let mut builder = runtime_builder(name);
     // First in, first out: the task that writes to a peer then finds the messages of the whole round.
     builder.disable_lifo_slot();
     builder.worker_threads(count.get()).on_thread_park(wait_for_next_round).build()
@@ -80,13 +80,13 @@ impl PriorityThreads {
     /// Runs urgent work on the caller's runtime, because a simulation has one thread. Only the log
     /// follows the pace there.
     pub fn shared() -> Self {
-        Self { runtime: None, pace: Pace::up_to(Pace::DEFAULT_MAX_MS) }
+        Self { runtime: None, pace: Pace::with_max_ms(Pace::DEFAULT_MAX_MS) }
     }
 
     /// Starts further threads without a pace, for work that must not wait for these. A simulation
     /// still has one.
     pub(super) fn separate_pool(&self, name: &str, count: usize) -> io::Result<Self> {
-        let start = |_| builder(name).worker_threads(count).build();
+        let start = |_| runtime_builder(name).worker_threads(count).build();
         Ok(Self { runtime: self.runtime.as_ref().map(start).transpose()?, pace: Pace::default() })
     }
 

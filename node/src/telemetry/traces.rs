@@ -29,10 +29,10 @@ use tokio::time::sleep;
 /// Interval of the requests to the collector.
 const SEND_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of spans in a request: some 150 KB.
-const BATCH_MAX: usize = 512;
+const SPANS_PER_BATCH_MAX: usize = 512;
 /// Maximum number of spans that wait, some 3 MB. 250 dispatches a second make 2,000 spans in
 /// [`SEND_INTERVAL`] if all of them are sampled.
-const QUEUE_MAX: usize = 8_192;
+const QUEUED_SPANS_MAX: usize = 8_192;
 /// Timeout of a request to the collector.
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// The switch with which operators stop all traces.
@@ -77,7 +77,7 @@ impl Traces {
                 KeyValue::text("service.version", env!("CARGO_PKG_VERSION")),
             ],
         };
-        let (queue, receiver) = mpsc::channel(QUEUE_MAX);
+        let (queue, receiver) = mpsc::channel(QUEUED_SPANS_MAX);
         let receiver = Mutex::new(receiver);
         Ok(Arc::new(Self { collector, client, resource, disabled_features, lost, queue, receiver }))
     }
@@ -101,8 +101,8 @@ impl Traces {
         loop {
             sleep(SEND_INTERVAL).await;
             while !waiting.is_empty() {
-                let mut spans = Vec::with_capacity(BATCH_MAX);
-                waiting.recv_many(&mut spans, BATCH_MAX).await;
+                let mut spans = Vec::with_capacity(SPANS_PER_BATCH_MAX);
+                waiting.recv_many(&mut spans, SPANS_PER_BATCH_MAX).await;
                 let count = spans.len();
                 let sent = self.post(spans).await;
                 match &sent {
@@ -166,13 +166,13 @@ mod tests {
         off.store(Arc::new(BTreeSet::from([KILL_SWITCH.to_owned()])));
         assert!(!traces.samples(0), "an operator has stopped them");
 
-        for id in 1..=QUEUE_MAX as u64 + 3 {
+        for id in 1..=QUEUED_SPANS_MAX as u64 + 3 {
             traces.send(span(1, id, "x".into(), (1, 2)));
         }
         assert_eq!(lost.get(), 3, "the queue is full");
         let sender = tokio::spawn(Arc::clone(&traces).run());
         let all_lost = async {
-            while lost.get() < QUEUE_MAX as u64 + 3 {
+            while lost.get() < QUEUED_SPANS_MAX as u64 + 3 {
                 sleep(Duration::from_millis(20)).await;
             }
         };

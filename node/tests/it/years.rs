@@ -76,7 +76,7 @@ impl SingleNodeLedger {
             disks: vec![DISK],
             layout: Layout { partitions: 1, replicas: 1, tenancy: proto::Tenancy::Single },
         };
-        let member = set.record_of(DISK).map(|record| ("hansom".to_owned(), record));
+        let member = set.member_record_for(DISK).map(|record| ("hansom".to_owned(), record));
         Origin { disk: DISK, stored: None, member }.save(&mut log).await.unwrap();
         let system = node::clock::SystemClock::new();
         let now = AtomicU64::new(system.wall().0 - DAY_MS);
@@ -94,7 +94,7 @@ impl SingleNodeLedger {
         let retention = Retention { sweep_ms, ..Retention::default() };
         let ledger =
             Replicated::open(Settings { retention, ..Settings::default() }, parts).await.unwrap();
-        ledger.keep(HistoryRetention {
+        ledger.set_history_retention(HistoryRetention {
             trails_ms: 30 * DAY_MS,
             rides_ms: 130 * DAY_MS,
             confirmed: WallMs(0),

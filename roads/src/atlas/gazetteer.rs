@@ -9,9 +9,9 @@ mod localities;
 mod query;
 mod words;
 
-pub use words::unmatched;
+pub use words::unmatched_words;
 
-use crate::feature::{Feature, Form, Kind};
+use crate::feature::{Feature, Geometry, Kind};
 use crate::geometry::{metres, number, whole};
 use entries::Entry;
 use localities::Localities;
@@ -73,7 +73,7 @@ impl Found {
 
     /// Returns the result for a house or a named place, at its entrance.
     pub(crate) fn of(Feature { kind, name, street, line, .. }: &Feature) -> Option<Self> {
-        let at = *line.last().filter(|_| kind.form() == Form::Point && !name.is_empty())?;
+        let at = *line.last().filter(|_| kind.form() == Geometry::Point && !name.is_empty())?;
         if *kind == Kind::Address {
             return Some(Self::new(
                 FoundKind::Address,
@@ -115,7 +115,7 @@ impl Gazetteer {
     }
 
     pub(crate) fn of_map(features: &[Feature]) -> Self {
-        let localities = Localities::of(features);
+        let localities = Localities::from_features(features);
         Self::of(entries::of_map(features, &localities), localities)
     }
 
@@ -138,7 +138,7 @@ impl Gazetteer {
     pub(crate) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
         self.entries.iter().filter(|it| it.found.kind == FoundKind::Street).flat_map(move |entry| {
             let houses = entry.houses.iter().map(|it| {
-                (entry.numbered(FoundKind::Address, &it.number, it.at), it.number.as_str())
+                (entry.result_for_number(FoundKind::Address, &it.number, it.at), it.number.as_str())
             });
             houses.chain([(entry.found.clone(), "")]).map(move |(found, number)| Sample {
                 found,
@@ -157,7 +157,7 @@ impl Gazetteer {
 
     /// Adds the district or town to a result.
     pub(crate) fn with_locality(&self, found: Found) -> Found {
-        let area = self.localities.area(found.at, "");
+        let area = self.localities.area_at(found.at, "");
         Found { detail: self.localities.append_area(&found.detail, area), ..found }
     }
 
@@ -196,7 +196,7 @@ impl Gazetteer {
                 );
                 for index in indexes {
                     for entry in index.candidates(&query.typed, near) {
-                        query.compare(&index.entries[entry as usize], &mut matches);
+                        query.add_matches(&index.entries[entry as usize], &mut matches);
                     }
                 }
             }
@@ -206,7 +206,7 @@ impl Gazetteer {
                 break;
             }
         }
-        let mut results = best(&matches, most, serves);
+        let mut results = best_results(&matches, most, serves);
         for found in results.iter_mut().filter(|_| !unread.is_empty()) {
             found.approximate = true;
             found.unmatched.extend_from_slice(&unread);
@@ -289,7 +289,7 @@ fn is_same_place(one: &Match<'_>, other: &Match<'_>) -> bool {
 }
 
 /// Returns the results of sorted matches: each place once, and none that fits much worse than the first.
-fn best(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> Vec<Found> {
+fn best_results(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> Vec<Found> {
     let mut results: Vec<(&Match<'_>, Found)> = Vec::new();
     let mut cost_max = None;
     for one in matches.iter().filter(|it| serves(it.at)) {
@@ -310,7 +310,7 @@ fn best(matches: &[Match<'_>], most: usize, serves: &dyn Fn(Point) -> bool) -> V
                 || (it.rank.cost <= one.rank.cost && it.entry.names[0] == one.entry.names[0])
         });
         let chosen = parts.min_by_key(|it| it.gap()).unwrap_or(one);
-        let found = chosen.found();
+        let found = chosen.to_result();
         cost_max.get_or_insert(one.rank.cost + u32::from(!found.unmatched.is_empty()));
         if !results.iter().any(|(it, earlier)| {
             is_same_place(chosen, it) && words(&earlier.name) == words(&found.name)

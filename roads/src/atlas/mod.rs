@@ -6,8 +6,8 @@
 
 pub(crate) mod gazetteer;
 
-use crate::feature::{Feature, Form, Kind};
-use crate::geometry::corners;
+use crate::feature::{Feature, Geometry, Kind};
+use crate::geometry::bounding_box;
 use geo::{Coord, LineString, Simplify};
 use proto::Point;
 use rstar::primitives::{GeomWithData, Rectangle};
@@ -17,9 +17,9 @@ use std::f64::consts::PI;
 /// The highest zoom. Its tiles have all features, with a precision of 15 cm or better.
 pub const ZOOM_MAX: u8 = 16;
 /// The side of a tile in its own coordinates. It is meant for some 512 pixels.
-const EXTENT: f64 = 4_096.0;
+const TILE_EXTENT: f64 = 4_096.0;
 /// How far a tile reaches into its neighbours, so that wide lines have no gaps at its border.
-const MARGIN: f64 = 128.0;
+const TILE_MARGIN: f64 = 128.0;
 /// How far a simplified line may be from the real one: a quarter of a pixel.
 const SIMPLIFICATION_TOLERANCE: f64 = 2.0;
 /// Smaller areas are left to higher zooms.
@@ -28,7 +28,7 @@ const AREA_SIDE_MIN: f64 = 24.0;
 const COAST_BAND_M: f64 = 400.0;
 /// A tile takes no further shape after this many numbers, which are 1 MB of JSON. The details of higher
 /// zooms come last.
-const NUMBERS_MAX: usize = 200_000;
+const TILE_COORDINATES_MAX: usize = 200_000;
 const EQUATOR_M: f64 = 40_075_017.0;
 
 /// A square of the map.
@@ -68,14 +68,15 @@ fn world_m(y: f64) -> f64 {
 }
 
 impl Atlas {
-    pub(crate) fn of(features: &[Feature]) -> Self {
+    pub(crate) fn from_features(features: &[Feature]) -> Self {
         let mut zooms: Vec<Vec<Entry>> = vec![Vec::new(); usize::from(ZOOM_MAX) + 1];
         for (number, Feature { kind, line, .. }) in features.iter().enumerate() {
-            let Some(box_corners) = corners(line) else { continue };
+            let Some(box_corners) = bounding_box(line) else { continue };
             let [[left, bottom], [right, top]] = box_corners.map(to_web_mercator);
             let side = (right - left).max(bottom - top);
             let is_seen = |zoom: &u8| {
-                kind.form() != Form::Area || side * EXTENT * f64::from(1 << zoom) >= AREA_SIDE_MIN
+                kind.form() != Geometry::Area
+                    || side * TILE_EXTENT * f64::from(1 << zoom) >= AREA_SIDE_MIN
             };
             let zoom = (kind.zoom_min()..ZOOM_MAX).find(is_seen).unwrap_or(ZOOM_MAX);
             let more = if *kind == Kind::Coast { COAST_BAND_M / world_m(top) } else { 0.0 };
@@ -87,7 +88,12 @@ impl Atlas {
     }
 
     /// Returns the features up to a zoom whose boxes touch a square around `[x, y]`.
-    fn around(&self, zoom: u8, [x, y]: [f64; 2], reach: f64) -> impl Iterator<Item = usize> {
+    fn features_around(
+        &self,
+        zoom: u8,
+        [x, y]: [f64; 2],
+        reach: f64,
+    ) -> impl Iterator<Item = usize> {
         let square = AABB::from_corners([x - reach, y - reach], [x + reach, y + reach]);
         let trees = self.0.iter().take(usize::from(zoom) + 1);
         trees.flat_map(move |tree| tree.locate_in_envelope_intersecting(square)).map(|it| it.data)
@@ -96,7 +102,7 @@ impl Atlas {
     /// Returns the numbers of the features that may be within `reach_m` of a place.
     pub(crate) fn near(&self, place: Point, reach_m: f64) -> impl Iterator<Item = usize> {
         let at = to_web_mercator(place);
-        self.around(ZOOM_MAX, at, reach_m / world_m(at[1]))
+        self.features_around(ZOOM_MAX, at, reach_m / world_m(at[1]))
     }
 
     /// Returns a tile. `zoom` is at most [`ZOOM_MAX`].
@@ -107,30 +113,32 @@ impl Atlas {
         let side_m = world_m(middle[1]) / count;
         let local = |point: &Point| {
             let [x, y] = to_web_mercator(*point);
-            Coord { x: (x * count - left) * EXTENT, y: (y * count - top) * EXTENT }
+            Coord { x: (x * count - left) * TILE_EXTENT, y: (y * count - top) * TILE_EXTENT }
         };
         let mut shapes = Vec::new();
         let mut numbers = 0;
-        for number in self.around(zoom, middle, (0.5 + MARGIN / EXTENT) / count) {
+        for number in self.features_around(zoom, middle, (0.5 + TILE_MARGIN / TILE_EXTENT) / count)
+        {
             let Feature { kind, name, line, .. } = &features[number];
             // The names of squares and paths are only for the search.
-            let name = if matches!(kind.form(), Form::Area | Form::Line) { "" } else { name };
+            let name =
+                if matches!(kind.form(), Geometry::Area | Geometry::Line) { "" } else { name };
             let line: Vec<Coord> = line.iter().map(local).collect();
-            let band = if *kind == Kind::Coast { COAST_BAND_M / side_m * EXTENT } else { 0.0 };
+            let band = if *kind == Kind::Coast { COAST_BAND_M / side_m * TILE_EXTENT } else { 0.0 };
             let parts = match kind.form() {
-                Form::Point => vec![vec![line[0]]],
-                Form::Area => vec![clip_ring(line)],
-                Form::Line | Form::Street => touching(&line, MARGIN + band),
+                Geometry::Point => vec![vec![line[0]]],
+                Geometry::Area => vec![clip_ring(line)],
+                Geometry::Line | Geometry::Street => parts_touching_tile(&line, TILE_MARGIN + band),
             };
             for part in parts.into_iter().filter(|part| !part.is_empty()) {
                 let line = simplify_line(part);
                 // A line that is shorter than a unit would look like a point.
-                if line.len() > 2 || kind.form() == Form::Point {
+                if line.len() > 2 || kind.form() == Geometry::Point {
                     numbers += line.len();
                     shapes.push(ClippedFeature { kind: kind.name(), name, line });
                 }
             }
-            if numbers > NUMBERS_MAX {
+            if numbers > TILE_COORDINATES_MAX {
                 break;
             }
         }
@@ -140,7 +148,7 @@ impl Atlas {
 
 /// Returns how far a point is outside each of the four sides of the tile with a margin; below 0 if inside.
 fn distances_outside(Coord { x, y }: Coord, margin: f64) -> [f64; 4] {
-    [-x, -y, x - EXTENT, y - EXTENT].map(|distance| distance - margin)
+    [-x, -y, x - TILE_EXTENT, y - TILE_EXTENT].map(|distance| distance - margin)
 }
 
 /// Cuts a ring to the tile, one side after the other (Sutherland and Hodgman, 1974).
@@ -148,8 +156,10 @@ fn clip_ring(mut ring: Vec<Coord>) -> Vec<Coord> {
     for side in 0..4 {
         let mut inside = Vec::new();
         for (&from, &to) in ring.iter().zip(ring.iter().cycle().skip(1)) {
-            let (a, b) =
-                (distances_outside(from, MARGIN)[side], distances_outside(to, MARGIN)[side]);
+            let (a, b) = (
+                distances_outside(from, TILE_MARGIN)[side],
+                distances_outside(to, TILE_MARGIN)[side],
+            );
             if a <= 0.0 {
                 inside.push(from);
             }
@@ -163,7 +173,7 @@ fn clip_ring(mut ring: Vec<Coord>) -> Vec<Coord> {
 }
 
 /// Returns the parts of a line that may touch the tile. Their first and last segments are not cut.
-fn touching(line: &[Coord], margin: f64) -> Vec<Vec<Coord>> {
+fn parts_touching_tile(line: &[Coord], margin: f64) -> Vec<Vec<Coord>> {
     let may_touch = |from: &Coord, to: &Coord| {
         let sides =
             distances_outside(*from, margin).into_iter().zip(distances_outside(*to, margin));

@@ -5,7 +5,7 @@ use crate::geometry::number;
 /// Returns for each node whether it is in the largest strongly connected component. If two are
 /// equally large, the one found first is used. This is Tarjan's algorithm (1972) without recursion,
 /// since a city's streets would overflow the stack.
-pub(crate) fn largest(first_out: &[u32], head: &[u32]) -> Vec<bool> {
+pub(crate) fn largest_component(first_out: &[u32], head: &[u32]) -> Vec<bool> {
     const UNSEEN: u32 = u32::MAX;
     let nodes = first_out.len() - 1;
     let mut order = vec![UNSEEN; nodes];
@@ -95,7 +95,7 @@ mod tests {
             let first_out: Vec<u32> =
                 (0..=nodes).map(|n| number(arcs.iter().filter(|(a, _)| *a < n).count())).collect();
             let head: Vec<u32> = arcs.iter().map(|(_, b)| number(*b)).collect();
-            let found = largest(&first_out, &head);
+            let found = largest_component(&first_out, &head);
             let to = reaches(nodes, &arcs);
             let size = |a: usize| (0..nodes).filter(|b| to[a][*b] && to[*b][a]).count();
             let most = (0..nodes).map(size).max().unwrap();

@@ -1,10 +1,10 @@
 //! Finds where rides to a named area end. The middle of an airfield or a park is far from any street.
 
-use crate::feature::{Feature, Form, Kind};
-use crate::geometry::{between, corners, metres, whole};
+use crate::feature::{Feature, Geometry, Kind};
+use crate::geometry::{bounding_box, interpolate, metres, whole};
 use crate::network::Network;
 use crate::routing::index::Index;
-use crate::source::features::aliases;
+use crate::source::features::merge_aliases;
 use proto::Point;
 use std::collections::BTreeSet;
 
@@ -17,12 +17,14 @@ const TERMINAL_RADIUS_M: f64 = 2_500.0;
 /// entrances of the map. An airport takes the entrance of its largest terminal, and its names also
 /// find the others.
 pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network: &Network) {
-    let index = Index::of(network, u32::MAX);
+    let index = Index::new(network, u32::MAX);
     let off_m = |at: &Point| index.snap(network, *at).map_or(u32::MAX, |snap| snap.off_m);
     let (mut airports, mut terminals) = (Vec::new(), Vec::new());
     for (number, Feature { kind, line, .. }) in features.iter_mut().enumerate() {
-        let Some([a, b]) = corners(&*line).filter(|_| kind.form() == Form::Point) else { continue };
-        let middle = if a == b { a } else { between(a, b, 0.5) };
+        let Some([a, b]) = bounding_box(&*line).filter(|_| kind.form() == Geometry::Point) else {
+            continue;
+        };
+        let middle = if a == b { a } else { interpolate(a, b, 0.5) };
         let door = line.iter().copied().filter(|at| doors.contains(at)).min_by_key(off_m);
         let entrance = door.or_else(|| {
             let is_far = a != b && !kind.is_locality() && off_m(&middle) > WALK_DISTANCE_MAX_M;
@@ -50,6 +52,6 @@ pub(super) fn locate(features: &mut [Feature], doors: &BTreeSet<Point>, network:
         features[airport].line = vec![middle, entrance];
         let (own, airport) = (&features[terminal], &features[airport]);
         features[terminal].aliases =
-            aliases(&own.name, [&*own.aliases, &*airport.name, &*airport.aliases]);
+            merge_aliases(&own.name, [&*own.aliases, &*airport.name, &*airport.aliases]);
     }
 }

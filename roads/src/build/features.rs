@@ -5,11 +5,11 @@
 
 use super::entrances;
 use super::survey::LatestVersions;
-use crate::feature::{Feature, Form, Kind, POINTS_MAX};
-use crate::geometry::{corners, metres};
+use crate::feature::{Feature, Geometry, Kind, POINTS_MAX};
+use crate::geometry::{bounding_box, metres};
 use crate::input::SourceError;
 use crate::network::Network;
-use crate::source::features::{aliases, features, set_street};
+use crate::source::features::{features, merge_aliases, set_street};
 use crate::source::{self, Element, Format, MemberKind};
 use indicatif::ProgressBar;
 use proto::Point;
@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// How often the file is read.
-pub(super) const PASSES: u64 = 3;
+pub(super) const FILE_PASSES: u64 = 3;
 /// Equal addresses within this distance are one house, in metres.
 const SAME_HOUSE_RADIUS_M: f64 = 300.0;
 
@@ -113,7 +113,7 @@ pub(super) fn read(
             let members = members.iter().filter(|(_, is_inner)| *is_inner == inner);
             let lines =
                 members.filter_map(|(id, _)| ways.get(id)).flat_map(|(_, refs)| pieces(refs));
-            join(lines.collect(), true)
+            join_lines(lines.collect(), true)
         };
         let (outer, inner) = (rings(false), rings(true));
         all.extend(meant.iter().flat_map(|meant| with_geometry(meant, &outer, &inner)));
@@ -131,7 +131,7 @@ pub(super) fn read(
 /// Returns the streets of a network that was built from tables. Their speeds stand in for their classes.
 pub(super) fn of_network(network: &Network) -> Vec<Feature> {
     let mut kinds = vec![Kind::Street; network.streets() as usize];
-    for edge in 0..network.edges() {
+    for edge in 0..network.edge_count() {
         let street = network.street_of(edge).0 as usize;
         // A centimetre a millisecond is 36 km/h.
         if network.length_cm[street] >= network.edge_ms[edge as usize] {
@@ -147,13 +147,15 @@ pub(super) fn of_network(network: &Network) -> Vec<Feature> {
 fn with_geometry(meant: &Feature, outer: &[Line], inner: &[Line]) -> Vec<Feature> {
     let is_ring = |line: &&Line| line.len() > 3 && line.first() == line.last();
     let lines: Vec<Line> = match meant.kind.form() {
-        Form::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
-        Form::Line | Form::Street => outer.iter().filter(|line| line.len() > 1).cloned().collect(),
-        Form::Area => {
+        Geometry::Point => Vec::from_iter((!outer.is_empty()).then(|| outer.concat())),
+        Geometry::Line | Geometry::Street => {
+            outer.iter().filter(|line| line.len() > 1).cloned().collect()
+        }
+        Geometry::Area => {
             let rings = || outer.iter().filter(is_ring);
             // A hole whose area was dropped would be drawn as an area itself.
             let is_within = |hole: &&Line| {
-                rings().any(|ring| corners(ring.iter().chain(*hole)) == corners(ring))
+                rings().any(|ring| bounding_box(ring.iter().chain(*hole)) == bounding_box(ring))
             };
             let holes = inner.iter().filter(is_ring).filter(is_within);
             let holes = holes.map(|hole| with_winding(hole, false));
@@ -178,7 +180,7 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
     let mut addresses: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for feature in features {
         let Feature { kind, name, street, line, .. } = &feature;
-        if *kind == Kind::Coast || (kind.form() == Form::Street && !name.is_empty()) {
+        if *kind == Kind::Coast || (kind.form() == Geometry::Street && !name.is_empty()) {
             groups.entry((*kind, name.clone())).or_default().push(feature);
             continue;
         }
@@ -200,12 +202,14 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
         all.push(feature);
     }
     for ((kind, name), pieces) in groups {
-        for line in join(pieces.iter().map(|it| it.line.clone()).collect(), kind != Kind::Coast) {
+        for line in
+            join_lines(pieces.iter().map(|it| it.line.clone()).collect(), kind != Kind::Coast)
+        {
             // A street of the same name elsewhere has its own aliases.
             let points: BTreeSet<&Point> = line.iter().collect();
             let own =
                 pieces.iter().filter(|it| !it.aliases.is_empty() && points.contains(&it.line[0]));
-            let aliases = aliases(&name, own.map(|it| it.aliases.as_str()));
+            let aliases = merge_aliases(&name, own.map(|it| it.aliases.as_str()));
             all.push(Feature { name: name.clone(), aliases, ..Feature::nameless(kind, line) });
         }
     }
@@ -218,7 +222,7 @@ fn join_segments(features: Vec<Feature>) -> Vec<Feature> {
 }
 
 /// Joins lines where one ends and another begins. With `may_turn`, a line may be reversed for that.
-fn join(mut lines: Vec<Line>, may_turn: bool) -> Vec<Line> {
+fn join_lines(mut lines: Vec<Line>, may_turn: bool) -> Vec<Line> {
     let mut ends: BTreeMap<Point, Vec<usize>> = BTreeMap::new();
     for (number, line) in lines.iter().enumerate() {
         for end in [line[0], line[line.len() - 1]] {

@@ -33,7 +33,7 @@ pub(crate) struct Grid {
 impl Grid {
     /// Makes the edges of streets. `junctions` is the number of junctions; the ends of the streets
     /// are below it.
-    pub(crate) fn of(streets: Vec<Street>, junctions: usize) -> Self {
+    pub(crate) fn from_streets(streets: Vec<Street>, junctions: usize) -> Self {
         let mut edges: Vec<Edge> = Vec::with_capacity(streets.len() * 2);
         for (index, street) in streets.iter().enumerate() {
             let street_no = number(index);
@@ -55,13 +55,13 @@ impl Grid {
     }
 
     /// Returns the edges that leave a junction.
-    pub(crate) fn out(&self, junction: u32) -> &[u32] {
+    pub(crate) fn outgoing_edges(&self, junction: u32) -> &[u32] {
         let at = junction as usize;
         &self.out[self.first_out[at] as usize..self.first_out[at + 1] as usize]
     }
 
     /// Returns the edges that reach a junction.
-    pub(crate) fn into(&self, junction: u32) -> &[u32] {
+    pub(crate) fn incoming_edges(&self, junction: u32) -> &[u32] {
         let at = junction as usize;
         &self.into[self.first_into[at] as usize..self.first_into[at + 1] as usize]
     }
@@ -75,7 +75,7 @@ impl Grid {
     }
 
     /// Returns the source's id of the way that the edge is a piece of.
-    pub(crate) fn way(&self, edge: u32) -> i64 {
+    pub(crate) fn way_id(&self, edge: u32) -> i64 {
         self.street(edge).way
     }
 }

@@ -25,11 +25,11 @@ use crate::source::Format;
 use crate::source::access::Vehicle;
 use grid::Grid;
 use indicatif::ProgressBar;
-use restrictions::Sequence;
+use restrictions::ForbiddenSequence;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use streets::Street;
-use survey::Survey;
+use survey::SourceStreets;
 use turns::{Junctions, TurnCostModel, Turns};
 
 /// Maximum number of nodes, edges or turns that a source may have. Numbers have 32 bits, and memory
@@ -79,16 +79,16 @@ pub(crate) fn network(
     let source = name.to_string_lossy().into_owned();
     let mut formats = Vec::new();
     for path in &plan.sources {
-        formats.push(Format::of(path)?);
+        formats.push(Format::detect(path)?);
     }
     let bytes = |path: &PathBuf| path.metadata().map_or(0, |found| found.len());
     let total: u64 = plan.sources.iter().map(bytes).sum();
     bar.set_message("reading");
     let (network, mut report) = match (&formats[..], &plan.sources[..]) {
         ([format @ (Format::Pbf | Format::Xml)], [path]) => {
-            bar.set_length(total * (2 + features::PASSES)); // the survey reads it twice
+            bar.set_length(total * (2 + features::FILE_PASSES)); // the survey reads it twice
             let vehicle = if plan.taxi_lanes { Vehicle::Taxi } else { Vehicle::Car };
-            let survey = Survey::of(path, *format, vehicle, bar, &mut read)?;
+            let survey = SourceStreets::read(path, *format, vehicle, bar, &mut read)?;
             bar.set_message("cutting streets");
             let (network, report) = from_survey(&survey, plan.left_hand, read)?;
             drop(survey);
@@ -110,7 +110,7 @@ pub(crate) fn network(
     let network = with_contraction_order(Network { source, ..network });
     bar.set_message("contracting");
     report.features = network.features.len() as u64;
-    report.shortcuts = Hierarchy::of(&network).arcs();
+    report.shortcuts = Hierarchy::of(&network).arc_count();
     Ok((network, report))
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn network_of(map: &Map) -> Result<Network, BuildError> {
 }
 
 fn with_contraction_order(mut network: Network) -> Network {
-    network.order = hierarchy::order(&network);
+    network.order = hierarchy::contraction_order(&network);
     network
 }
 
@@ -139,14 +139,14 @@ fn check_element_count(what: &'static str, count: usize) -> Result<(), BuildErro
 
 /// Makes a network from the streets of an OpenStreetMap file.
 fn from_survey(
-    survey: &Survey,
+    survey: &SourceStreets,
     left_hand: bool,
     mut read: Read,
 ) -> Result<(Network, Report), BuildError> {
     check_element_count("nodes", survey.nodes.len())?;
-    let streets = streets::cut(survey, &mut read);
-    let grid = Grid::of(streets, survey.nodes.len());
-    let forbidden = restrictions::sequences(survey, &grid, &mut read);
+    let streets = streets::split_at_junctions(survey, &mut read);
+    let grid = Grid::from_streets(streets, survey.nodes.len());
+    let forbidden = restrictions::forbidden_sequences(survey, &grid, &mut read);
     let junctions = Junctions {
         blocked: &|junction| survey.nodes[junction as usize].mark.blocked,
         gated: &|junction| survey.nodes[junction as usize].mark.gated,
@@ -189,7 +189,7 @@ fn from_map(map: &Map) -> Result<(Network, Report), BuildError> {
         let slot = if back { &mut street.backward_ms } else { &mut street.forward_ms };
         *slot = Some(slot.map_or(road.ms, |known| known.min(road.ms)));
     }
-    let grid = Grid::of(streets.into_values().collect(), junctions.len());
+    let grid = Grid::from_streets(streets.into_values().collect(), junctions.len());
     let none = Junctions {
         blocked: &|_| false,
         gated: &|_| false,
@@ -205,14 +205,14 @@ fn from_map(map: &Map) -> Result<(Network, Report), BuildError> {
 /// everything.
 fn from_grid(
     grid: &Grid,
-    forbidden: &BTreeSet<Sequence>,
+    forbidden: &BTreeSet<ForbiddenSequence>,
     junctions: &Junctions<'_>,
     prices: TurnCostModel,
     mut report: Report,
 ) -> Result<(Network, Report), BuildError> {
-    let turns = turns::turns(grid, forbidden, junctions, prices);
+    let turns = turns::build_turns(grid, forbidden, junctions, prices);
     check_element_count("turns", turns.head.len())?;
-    let within = component::largest(&turns.first_out, &turns.head);
+    let within = component::largest_component(&turns.first_out, &turns.head);
     let network = subnetwork(grid, &turns, &within);
     if network.edge_ms.is_empty() || network.head.is_empty() {
         return Err(BuildError::Empty);
@@ -220,13 +220,13 @@ fn from_grid(
     let km = |edges: &mut dyn Iterator<Item = u64>| edges.sum::<u64>() / 100_000;
     let all =
         km(&mut (0..number(grid.edges.len())).map(|edge| u64::from(grid.street(edge).length_cm)));
-    report.edge_km = km(&mut (0..network.edges())
+    report.edge_km = km(&mut (0..network.edge_count())
         .map(|edge| u64::from(network.length_cm[network.street_of(edge).0 as usize])));
     report.edge_km_dropped = all - report.edge_km;
     report.streets = u64::from(network.streets());
-    report.edges = u64::from(network.edges());
+    report.edges = u64::from(network.edge_count());
     report.edges_dropped = grid.edges.len() as u64 - report.edges;
-    report.states = u64::from(network.states());
+    report.states = u64::from(network.state_count());
     report.turns = network.head.len() as u64;
     Ok((network, report))
 }

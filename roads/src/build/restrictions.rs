@@ -7,7 +7,7 @@
 
 use super::grid::Grid;
 use super::rules::{Rule, TurnDirection, Via};
-use super::survey::Survey;
+use super::survey::SourceStreets;
 use crate::geometry::{bearing_deg, length_m, number, turn_deg};
 use crate::report::Read;
 use proto::Point;
@@ -20,7 +20,7 @@ const VIA_EDGES_MAX: usize = 64;
 const HEADING_M: f64 = 15.0;
 
 /// A forbidden sequence of edges, at least two.
-pub(crate) type Sequence = Vec<u32>;
+pub(crate) type ForbiddenSequence = Vec<u32>;
 
 /// Why a rule has no effect here.
 enum NoEffectReason {
@@ -30,17 +30,21 @@ enum NoEffectReason {
 }
 
 /// Returns all sequences that the rules of a survey forbid on its grid.
-pub(crate) fn sequences(survey: &Survey, grid: &Grid, read: &mut Read) -> BTreeSet<Sequence> {
+pub(crate) fn forbidden_sequences(
+    survey: &SourceStreets,
+    grid: &Grid,
+    read: &mut Read,
+) -> BTreeSet<ForbiddenSequence> {
     let mut by_way: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
     for edge in 0..number(grid.edges.len()) {
-        by_way.entry(grid.way(edge)).or_default().push(edge);
+        by_way.entry(grid.way_id(edge)).or_default().push(edge);
     }
     let mut forbidden = BTreeSet::new();
     for rule in &survey.rules {
         let known = |ways: &[i64]| ways.iter().all(|way| by_way.contains_key(way));
         let found = if known(&rule.from) && known(&rule.to) {
             match &rule.via {
-                Via::Node(id) => via_node(rule, survey.node(*id), grid),
+                Via::Node(id) => via_node(rule, survey.node_index(*id), grid),
                 Via::Ways(ways) if known(ways) => via_ways(rule, ways, grid, &by_way),
                 Via::Ways(_) => Err(NoEffectReason::NotStreets),
             }
@@ -79,20 +83,21 @@ fn via_node(
     rule: &Rule,
     junction: Option<u32>,
     grid: &Grid,
-) -> Result<Vec<Sequence>, NoEffectReason> {
+) -> Result<Vec<ForbiddenSequence>, NoEffectReason> {
     let Some(junction) = junction else { return Err(NoEffectReason::NotStreets) };
-    let into: Vec<u32> = grid.into(junction).to_vec();
-    let out: Vec<u32> = grid.out(junction).to_vec();
+    let into: Vec<u32> = grid.incoming_edges(junction).to_vec();
+    let out: Vec<u32> = grid.outgoing_edges(junction).to_vec();
     let mut paths = Vec::new();
     for from in &rule.from {
         for to in &rule.to {
             let from: Vec<u32> =
-                into.iter().copied().filter(|edge| grid.way(*edge) == *from).collect();
-            let to: Vec<u32> = out.iter().copied().filter(|edge| grid.way(*edge) == *to).collect();
+                into.iter().copied().filter(|edge| grid.way_id(*edge) == *from).collect();
+            let to: Vec<u32> =
+                out.iter().copied().filter(|edge| grid.way_id(*edge) == *to).collect();
             if from.is_empty() || to.is_empty() {
                 continue;
             }
-            paths.extend(pair(rule.turn, &from, &to, grid)?);
+            paths.extend(matching_edge_pairs(rule.turn, &from, &to, grid)?);
         }
     }
     if paths.is_empty() { Err(NoEffectReason::Impossible) } else { Ok(paths) }
@@ -100,15 +105,15 @@ fn via_node(
 
 /// Returns the pairs of edges that a rule means. If a way continues through the junction, several
 /// of its edges fit. Then the direction of the turn decides.
-fn pair(
+fn matching_edge_pairs(
     turn: TurnDirection,
     from: &[u32],
     to: &[u32],
     grid: &Grid,
-) -> Result<Vec<Sequence>, NoEffectReason> {
+) -> Result<Vec<ForbiddenSequence>, NoEffectReason> {
     let all = from.iter().flat_map(|f| to.iter().map(move |t| (*f, *t)));
     if turn == TurnDirection::U {
-        let back: Vec<Sequence> = all
+        let back: Vec<ForbiddenSequence> = all
             .clone()
             .filter(|(f, t)| grid.edge(*f).twin == Some(*t))
             .map(|(f, t)| vec![f, t])
@@ -140,11 +145,11 @@ fn via_ways(
     ways: &[i64],
     grid: &Grid,
     by_way: &BTreeMap<i64, Vec<u32>>,
-) -> Result<Vec<Sequence>, NoEffectReason> {
+) -> Result<Vec<ForbiddenSequence>, NoEffectReason> {
     let mut paths = Vec::new();
     let starts = rule.from.iter().flat_map(|way| by_way[way].iter().copied());
     for start in starts {
-        paths.extend(path(start, rule, ways, grid));
+        paths.extend(shortest_via_path(start, rule, ways, grid));
     }
     match paths.len() {
         0 => Err(NoEffectReason::Impossible),
@@ -155,7 +160,12 @@ fn via_ways(
 }
 
 /// Returns the shortest path from an edge, through edges of `ways`, to an edge of the rule's `to`.
-fn path(start: u32, rule: &Rule, ways: &[i64], grid: &Grid) -> Option<Sequence> {
+fn shortest_via_path(
+    start: u32,
+    rule: &Rule,
+    ways: &[i64],
+    grid: &Grid,
+) -> Option<ForbiddenSequence> {
     let mut waiting = VecDeque::from([vec![start]]);
     let mut seen = BTreeSet::from([start]);
     while let Some(path) = waiting.pop_front() {
@@ -163,12 +173,12 @@ fn path(start: u32, rule: &Rule, ways: &[i64], grid: &Grid) -> Option<Sequence> 
         if path.len() > VIA_EDGES_MAX {
             return None;
         }
-        for next in grid.out(grid.edge(last).head) {
+        for next in grid.outgoing_edges(grid.edge(last).head) {
             if grid.edge(last).twin == Some(*next) {
                 continue;
             }
-            let way = grid.way(*next);
-            let longer = || path.iter().copied().chain([*next]).collect::<Sequence>();
+            let way = grid.way_id(*next);
+            let longer = || path.iter().copied().chain([*next]).collect::<ForbiddenSequence>();
             if path.len() > 1 && rule.to.contains(&way) && !ways.contains(&way) {
                 return Some(longer());
             }
@@ -181,12 +191,12 @@ fn path(start: u32, rule: &Rule, ways: &[i64], grid: &Grid) -> Option<Sequence> 
 }
 
 /// Forbids every departure from a path.
-fn forbid_departures(path: &[u32], grid: &Grid, forbidden: &mut BTreeSet<Sequence>) {
+fn forbid_departures(path: &[u32], grid: &Grid, forbidden: &mut BTreeSet<ForbiddenSequence>) {
     for length in 1..path.len() {
         let begun = &path[..length];
         let next = path[length];
         let junction = grid.edge(begun[length - 1]).head;
-        for other in grid.out(junction).iter().filter(|other| **other != next) {
+        for other in grid.outgoing_edges(junction).iter().filter(|other| **other != next) {
             forbidden.insert(begun.iter().copied().chain([*other]).collect());
         }
     }

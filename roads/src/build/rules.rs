@@ -47,7 +47,7 @@ pub(crate) enum IgnoreReason {
 }
 
 /// Returns the restriction of a relation; `None` if the relation is not a restriction.
-pub(crate) fn rule(
+pub(crate) fn parse_restriction(
     tags: &Tags<'_>,
     members: &[Member<'_>],
     vehicle: Vehicle,
@@ -69,7 +69,7 @@ fn read(tags: &Tags<'_>, members: &[Member<'_>], vehicle: Vehicle) -> Result<Rul
             if some(":conditional") { IgnoreReason::AtTimes } else { IgnoreReason::OtherVehicles };
         return Err(if some("") { why } else { IgnoreReason::Malformed });
     };
-    if tags.first(&["day_on", "hour_on"]).is_some() {
+    if tags.get_first_of(&["day_on", "hour_on"]).is_some() {
         return Err(IgnoreReason::AtTimes);
     }
     let freed = tags.get("except").unwrap_or_default();
@@ -119,7 +119,7 @@ mod tests {
     ) -> Option<Result<Rule, IgnoreReason>> {
         let members: Vec<_> =
             roles.iter().map(|(kind, id, role)| Member { kind: *kind, id: *id, role }).collect();
-        rule(&Tags(tags.to_vec()), &members, Vehicle::Car)
+        parse_restriction(&Tags(tags.to_vec()), &members, Vehicle::Car)
     }
 
     const MEMBERS: [(MemberKind, i64, &str); 3] =
@@ -167,7 +167,7 @@ mod tests {
             ("restriction:hgv", "restriction", "", [false, false]),
         ] {
             let tags = Tags(vec![("type", kind), (key, "no_left_turn"), ("except", except)]);
-            let binds = |vehicle| rule(&tags, &members, vehicle).unwrap().is_ok();
+            let binds = |vehicle| parse_restriction(&tags, &members, vehicle).unwrap().is_ok();
             assert_eq!([Vehicle::Car, Vehicle::Taxi].map(binds), expected, "{tags:?}");
         }
     }

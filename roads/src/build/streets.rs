@@ -2,7 +2,7 @@
 //! pieces of the same kind are not joined. Joining them would save 7 % of Porto's pieces, and the
 //! hierarchy contracts these first and at no cost.)
 
-use super::survey::{Survey, Way};
+use super::survey::{SourceStreets, Way};
 use crate::geometry::{length_m, number, whole};
 use crate::network::Stopping;
 use crate::report::Read;
@@ -36,7 +36,7 @@ pub(crate) struct Street {
 }
 
 /// Returns the streets of a survey. Their ends are indexes into `survey.nodes`.
-pub(crate) fn cut(survey: &Survey, read: &mut Read) -> Vec<Street> {
+pub(crate) fn split_at_junctions(survey: &SourceStreets, read: &mut Read) -> Vec<Street> {
     let held = survey.via_nodes();
     let mut uses = vec![0_u8; survey.nodes.len()];
     for way in &survey.ways {
@@ -60,7 +60,7 @@ pub(crate) fn cut(survey: &Survey, read: &mut Read) -> Vec<Street> {
             let mut begin = 0;
             for end in 1..piece.len() {
                 if end + 1 == piece.len() || cuts(piece[end]) {
-                    streets.push(street(way, &piece[begin..=end], survey));
+                    streets.push(build_street(way, &piece[begin..=end], survey));
                     begin = end;
                 }
             }
@@ -69,7 +69,7 @@ pub(crate) fn cut(survey: &Survey, read: &mut Read) -> Vec<Street> {
     streets
 }
 
-fn street(way: &Way, nodes: &[u32], survey: &Survey) -> Street {
+fn build_street(way: &Way, nodes: &[u32], survey: &SourceStreets) -> Street {
     let line: Vec<Point> =
         nodes.iter().filter_map(|node| survey.nodes[*node as usize].at).collect();
     let within = &nodes[1..nodes.len() - 1];

@@ -1,7 +1,7 @@
 //! Reads an OpenStreetMap file: the streets that cars may use, their nodes, and the turn
 //! restrictions. It takes two passes: first ways and relations, then the nodes of the streets.
 
-use super::rules::{IgnoreReason, Rule, Via, rule};
+use super::rules::{IgnoreReason, Rule, Via, parse_restriction};
 use crate::geometry::number;
 use crate::input::SourceError;
 use crate::report::Read;
@@ -14,16 +14,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The longest name that is kept, in bytes.
-const NAME_MAX: usize = 200;
+const NAME_BYTES_MAX: usize = 200;
 
 /// A street as drawn in the source.
 #[derive(Debug)]
 pub(crate) struct Way {
     pub(crate) id: i64,
-    /// Indexes into [`Survey::nodes`], in the order of the way.
+    /// Indexes into [`SourceStreets::nodes`], in the order of the way.
     pub(crate) nodes: Vec<u32>,
     pub(crate) drive: CarAccess,
-    /// The number of its name in [`Survey::names`], from 1; 0 if it has none.
+    /// The number of its name in [`SourceStreets::names`], from 1; 0 if it has none.
     pub(crate) name: u32,
 }
 
@@ -70,13 +70,13 @@ impl<T> LatestVersions<T> {
 
 /// Returns the name of a way, or its number.
 fn name(tags: &Tags<'_>) -> Option<String> {
-    let name = tags.first(&["name", "ref"])?;
-    Some(name[..name.floor_char_boundary(NAME_MAX)].to_owned())
+    let name = tags.get_first_of(&["name", "ref"])?;
+    Some(name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned())
 }
 
 /// The streets of a file.
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub(crate) struct SourceStreets {
     pub(crate) ways: Vec<Way>,
     /// The ids of `nodes`, in ascending order.
     pub(crate) ids: Vec<i64>,
@@ -86,9 +86,9 @@ pub(crate) struct Survey {
     pub(crate) names: Vec<String>,
 }
 
-impl Survey {
+impl SourceStreets {
     /// Reads a file in two passes. The bar counts the bytes on disk in each.
-    pub(crate) fn of(
+    pub(crate) fn read(
         path: &Path,
         format: Format,
         vehicle: Vehicle,
@@ -102,12 +102,12 @@ impl Survey {
             Element::Way { id, version, refs, tags } => {
                 read.ways += 1;
                 // Overpass can also write a way without its nodes.
-                let way = access::way(&tags, vehicle).filter(|_| !refs.is_empty());
+                let way = access::way_access(&tags, vehicle).filter(|_| !refs.is_empty());
                 let way = way.map(|way| way.map(|drive| (refs.to_vec(), drive, name(&tags))));
                 ways.add(id, version, way);
             }
             Element::Relation { id, version, members, tags } => {
-                relations.add(id, version, rule(&tags, members, vehicle));
+                relations.add(id, version, parse_restriction(&tags, members, vehicle));
             }
         })?;
         let mut drawn: Vec<(i64, Vec<i64>, CarAccess, Option<String>)> = Vec::new();
@@ -143,7 +143,7 @@ impl Survey {
                     *known = Node { version, ..Node::default() };
                 }
                 if version == known.version {
-                    let NodeFlags { blocked, gated, signal } = access::node(&tags, vehicle);
+                    let NodeFlags { blocked, gated, signal } = access::node_flags(&tags, vehicle);
                     known.at = Some(at);
                     known.mark.blocked |= blocked;
                     known.mark.gated |= gated;
@@ -163,7 +163,7 @@ impl Survey {
     }
 
     /// Returns the index of a node by its id.
-    pub(crate) fn node(&self, id: i64) -> Option<u32> {
+    pub(crate) fn node_index(&self, id: i64) -> Option<u32> {
         self.ids.binary_search(&id).ok().map(number)
     }
 
@@ -172,7 +172,7 @@ impl Survey {
         let mut held = vec![false; self.nodes.len()];
         for rule in &self.rules {
             if let Via::Node(id) = rule.via
-                && let Some(node) = self.node(id)
+                && let Some(node) = self.node_index(id)
             {
                 held[node as usize] = true;
             }

@@ -1,8 +1,8 @@
 //! Reads the turn restrictions of Porto a second time, without the builder, and checks that no
 //! drive ignores them. It runs only if `HANSOM_DATA` names the directory with the data.
 
-use super::{Survey, Vehicle, from_survey, with_contraction_order};
-use crate::geometry::{between, metres};
+use super::{SourceStreets, Vehicle, from_survey, with_contraction_order};
+use crate::geometry::{interpolate, metres};
 use crate::report::Read;
 use crate::roads::{Roads, Settings};
 use crate::source::{Element, Format, MemberKind, read};
@@ -62,7 +62,7 @@ fn plain(path: &Path) -> Vec<Forbidden> {
         let junction = *nodes.get(via)?;
         let before = beside(*from, *via)?;
         let after = beside(*to, *via)?;
-        let halfway = |place| between(place, junction, 0.5);
+        let halfway = |place| interpolate(place, junction, 0.5);
         Some(Forbidden { before: halfway(before), junction, after: halfway(after) })
     });
     found.collect()
@@ -97,8 +97,8 @@ fn no_turn_that_a_sign_in_porto_forbids_is_driven() {
     assert!(forbidden.len() > 100, "{}", forbidden.len());
     let bar = ProgressBar::hidden();
     let mut survey =
-        Survey::of(&path, Format::Pbf, Vehicle::Car, &bar, &mut Read::default()).unwrap();
-    let roads = |survey: &Survey| {
+        SourceStreets::read(&path, Format::Pbf, Vehicle::Car, &bar, &mut Read::default()).unwrap();
+    let roads = |survey: &SourceStreets| {
         let (network, _) = from_survey(survey, false, Read::default()).unwrap();
         Roads::new(with_contraction_order(network), &Settings::default())
     };

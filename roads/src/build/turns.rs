@@ -12,7 +12,7 @@
 //! would avoid a forbidden left turn by a U-turn in the next street.
 
 use super::grid::Grid;
-use super::restrictions::{Sequence, angle_deg};
+use super::restrictions::{ForbiddenSequence, angle_deg};
 use super::streets::SIGNAL_MS;
 use crate::geometry::{number, whole};
 use crate::network::GATE_PENALTY_MS;
@@ -58,9 +58,9 @@ pub(crate) struct Junctions<'a> {
 }
 
 /// Returns all states and turns of a grid.
-pub(crate) fn turns(
+pub(crate) fn build_turns(
     grid: &Grid,
-    forbidden: &BTreeSet<Sequence>,
+    forbidden: &BTreeSet<ForbiddenSequence>,
     junctions: &Junctions<'_>,
     prices: TurnCostModel,
 ) -> Turns {
@@ -86,7 +86,7 @@ pub(crate) fn turns(
             let driven: Vec<u32> = history.iter().copied().chain([next]).collect();
             let longest = (0..driven.len() - 1).find_map(|from| amid.get(&driven[from..]));
             turns.head.push(longest.copied().unwrap_or(next));
-            turns.turn_ms.push(price(grid, junctions, prices, edge, next));
+            turns.turn_ms.push(turn_cost(grid, junctions, prices, edge, next));
         }
         turns.first_out.push(number(turns.head.len()));
     }
@@ -98,7 +98,7 @@ pub(crate) fn turns(
 fn allowed_next_edges(
     grid: &Grid,
     history: &[u32],
-    forbidden: &BTreeSet<Sequence>,
+    forbidden: &BTreeSet<ForbiddenSequence>,
     junctions: &Junctions<'_>,
 ) -> Vec<u32> {
     let edge = grid.edge(history[history.len() - 1]);
@@ -109,7 +109,7 @@ fn allowed_next_edges(
     let onward: Vec<u32> = if (junctions.blocked)(edge.head) {
         Vec::new()
     } else {
-        let out = grid.out(edge.head).iter().copied();
+        let out = grid.outgoing_edges(edge.head).iter().copied();
         out.filter(|next| (junctions.allows_u_turn || Some(*next) != edge.twin) && legal(*next))
             .collect()
     };
@@ -120,7 +120,13 @@ fn allowed_next_edges(
     }
 }
 
-fn price(grid: &Grid, junctions: &Junctions<'_>, prices: TurnCostModel, from: u32, to: u32) -> u32 {
+fn turn_cost(
+    grid: &Grid,
+    junctions: &Junctions<'_>,
+    prices: TurnCostModel,
+    from: u32,
+    to: u32,
+) -> u32 {
     let bias = match prices {
         TurnCostModel::Free => return 0,
         TurnCostModel::Right => TURN_BIAS,
@@ -138,8 +144,10 @@ fn price(grid: &Grid, junctions: &Junctions<'_>, prices: TurnCostModel, from: u3
 fn turn_ms(grid: &Grid, (from, to): (u32, u32), bias: f64, light_ms: u32, about: bool) -> u32 {
     let junction = grid.edge(from).head;
     // Where no other street leads away, the street only bends.
-    let bends =
-        grid.out(junction).iter().all(|out| *out == to || Some(*out) == grid.edge(from).twin);
+    let bends = grid
+        .outgoing_edges(junction)
+        .iter()
+        .all(|out| *out == to || Some(*out) == grid.edge(from).twin);
     if bends && !about {
         return light_ms;
     }
@@ -187,16 +195,16 @@ mod tests {
         let ms = || prop::option::weighted(0.8, 1_u32..50);
         let street = (0..JUNCTIONS, 0..JUNCTIONS, ms(), ms()).prop_map(street);
         prop::collection::vec(street, 1..14)
-            .prop_map(|streets| Grid::of(streets, JUNCTIONS as usize))
+            .prop_map(|streets| Grid::from_streets(streets, JUNCTIONS as usize))
     }
 
     /// Returns some walks along a grid, chosen by `draws`.
-    fn walks(grid: &Grid, draws: &[(usize, usize, usize)]) -> BTreeSet<Sequence> {
+    fn walks(grid: &Grid, draws: &[(usize, usize, usize)]) -> BTreeSet<ForbiddenSequence> {
         let mut walks = BTreeSet::new();
         for (start, length, step) in draws.iter().filter(|_| !grid.edges.is_empty()) {
             let mut walk = vec![number(start % grid.edges.len())];
             while walk.len() < 2 + length % (SEQUENCE_MAX - 1) {
-                let out = grid.out(grid.edge(walk[walk.len() - 1]).head);
+                let out = grid.outgoing_edges(grid.edge(walk[walk.len() - 1]).head);
                 let Some(next) = out.get((step + walk.len()) % out.len().max(1)) else { break };
                 walk.push(*next);
             }
@@ -245,7 +253,7 @@ mod tests {
         ) {
             let forbidden = walks(&grid, &draws);
             let junctions = Junctions { blocked: &|junction| junction == blocked, gated: &|_| false, signal: &|_| false, allows_u_turn: false };
-            let turns = turns(&grid, &forbidden, &junctions, TurnCostModel::Free);
+            let turns = build_turns(&grid, &forbidden, &junctions, TurnCostModel::Free);
             for start in 0..number(grid.edges.len()) {
                 let found = relax(start, |state| {
                     let at = *state as usize;
@@ -286,7 +294,7 @@ mod tests {
         };
         let arms =
             [arm(1, -0.001, 0.0), arm(2, 0.0, -0.001), arm(3, 0.001, 0.0), arm(4, 0.0, 0.001)];
-        let grid = Grid::of(arms.to_vec(), 5);
+        let grid = Grid::from_streets(arms.to_vec(), 5);
         let plain = Junctions {
             blocked: &|_| false,
             gated: &|_| false,
@@ -294,7 +302,7 @@ mod tests {
             allows_u_turn: false,
         };
         let light = Junctions { signal: &|junction| junction == 0, ..plain };
-        let cost = |junctions, prices, to| price(&grid, junctions, prices, 1, to);
+        let cost = |junctions, prices, to| turn_cost(&grid, junctions, prices, 1, to);
         let [about, left, straight, right] =
             [0, 2, 4, 6].map(|to| cost(&plain, TurnCostModel::Right, to));
         assert!(straight < right && right < left && left + U_TURN_MS / 2 < about);

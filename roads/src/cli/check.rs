@@ -1,8 +1,8 @@
 //! `hansom roads check`.
 
-use super::{City, Failure, bar, print_result};
+use super::{Failure, RoadFileArgs, print_result, progress_bar};
 use crate::places::Places;
-use crate::report::figures;
+use crate::report::two_column_table;
 use crate::routing::hierarchy::Direction;
 use proto::units::Clock;
 use serde::Serialize;
@@ -11,7 +11,7 @@ use serde::Serialize;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: City,
+    city: RoadFileArgs,
     /// Number of drives to compare; each is computed forwards, backwards and as a route.
     #[arg(long, default_value_t = 2_000)]
     pairs: u64,
@@ -24,7 +24,7 @@ pub struct Args {
 }
 
 #[derive(Debug, Serialize)]
-struct Checked {
+struct CheckReport {
     pairs: u64,
     equal: u64,
     /// Drives for which any of the three results differs.
@@ -35,10 +35,10 @@ struct Checked {
 
 pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
     let roads = args.city.open()?;
-    let oracle = roads.oracle();
+    let oracle = roads.dijkstra_data();
     let mut places = Places::new(&roads, args.seed);
     let began = clock.mono();
-    let bar = bar(args.pairs, "{elapsed_precise} [{bar:40}] {pos}/{len} drives compared");
+    let bar = progress_bar(args.pairs, "{elapsed_precise} [{bar:40}] {pos}/{len} drives compared");
     let mut wrong = 0;
     let mut total_ms = 0;
     for _ in 0..args.pairs {
@@ -61,7 +61,7 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         bar.inc(1);
     }
     bar.finish_and_clear();
-    let checked = Checked {
+    let checked = CheckReport {
         pairs: args.pairs,
         equal: args.pairs - wrong,
         wrong,
@@ -76,7 +76,8 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
             ("mean driving time, s", checked.mean_eta_s),
             ("took, ms", checked.took_ms),
         ];
-        figures(&rows.map(|(name, figure)| (name.to_owned(), figure.to_string()))).to_string()
+        two_column_table(&rows.map(|(name, figure)| (name.to_owned(), figure.to_string())))
+            .to_string()
     })?;
     if wrong > 0 { Err(Failure::Wrong { wrong, compared: args.pairs }) } else { Ok(()) }
 }

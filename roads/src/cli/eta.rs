@@ -1,7 +1,7 @@
 //! `hansom roads eta`.
 
-use super::{City, Failure, place, print_result};
-use crate::report::figures;
+use super::{Failure, RoadFileArgs, parse_point, print_result};
+use crate::report::two_column_table;
 use proto::Point;
 use serde::Serialize;
 
@@ -9,12 +9,12 @@ use serde::Serialize;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: City,
+    city: RoadFileArgs,
     /// Start of the drive: latitude and longitude in degrees.
-    #[arg(value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
+    #[arg(value_name = "LAT,LNG", value_parser = parse_point, allow_hyphen_values = true)]
     from: Point,
     /// End of the drive.
-    #[arg(value_name = "LAT,LNG", value_parser = place, allow_hyphen_values = true)]
+    #[arg(value_name = "LAT,LNG", value_parser = parse_point, allow_hyphen_values = true)]
     to: Point,
     /// Print the drive as JSON, with its line.
     #[arg(long)]
@@ -54,6 +54,6 @@ pub(super) fn run(args: &Args) -> Result<(), Failure> {
             ("from the road to the start, m", drive.from_off_m.to_string()),
             ("from the road to the end, m", drive.to_off_m.to_string()),
         ];
-        figures(&rows.map(|(name, figure)| (name.to_owned(), figure))).to_string()
+        two_column_table(&rows.map(|(name, figure)| (name.to_owned(), figure))).to_string()
     })
 }

@@ -1,6 +1,6 @@
 //! `hansom roads eval`: compares estimates with recorded taxi trips.
 
-use super::{City, Drive, Failure, Learner, bar, percentile, print_result};
+use super::{Drive, Failure, Learner, RoadFileArgs, percentile, print_result, progress_bar};
 use crate::geometry::metres;
 use crate::input::SourceError;
 use crate::roads::Roads;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: City,
+    city: RoadFileArgs,
     /// Table (.csv or .csv.gz) with a column POLYLINE, which has the positions of a trip as JSON
     /// `[[lng, lat], ...]`, as in the taxi data of Porto.
     #[arg(long)]
@@ -65,7 +65,7 @@ type Estimate = fn(&Trip) -> f64;
 
 /// Errors of one kind of estimate, in seconds.
 #[derive(Debug, Serialize)]
-struct Row {
+struct ErrorStats {
     estimate: String,
     trips: usize,
     median_abs_s: f64,
@@ -84,13 +84,13 @@ struct Evaluation {
     median_trip_s: f64,
     /// The value of `--time-pct` that fits these trips.
     time_pct: f64,
-    rows: Vec<Row>,
+    rows: Vec<ErrorStats>,
 }
 
 pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
     let roads = args.city.open()?;
     let mut found = Evaluation::default();
-    let mut trips = trips(args, &args.trips, &roads, &mut found).map_err(Failure::Trips)?;
+    let mut trips = read_trips(args, &args.trips, &roads, &mut found).map_err(Failure::Trips)?;
     if trips.len() < TRIPS_MIN {
         let usable = trips.len();
         return Err(Failure::Trips(TripsError::TooFew { usable, read: found.read }));
@@ -112,32 +112,32 @@ pub(super) fn run(args: &Args, learner: Learner) -> Result<(), Failure> {
         ("roads, after learning from the even trips", |trip| trip.taught_s),
     ];
     for (name, estimate) in kinds.iter().take(2) {
-        found.rows.push(row(&format!("{name}, all trips"), &trips, *estimate, 1.0));
+        found.rows.push(error_stats(&format!("{name}, all trips"), &trips, *estimate, 1.0));
     }
     for (name, estimate) in &kinds {
-        found.rows.push(row(&format!("{name}, odd trips"), &holdout, *estimate, 1.0));
+        found.rows.push(error_stats(&format!("{name}, odd trips"), &holdout, *estimate, 1.0));
     }
     for (name, estimate) in &kinds {
-        let factor = factor(&fit, *estimate);
+        let factor = correction_factor(&fit, *estimate);
         let name = format!("{name}, x {factor:.2}, odd trips");
-        found.rows.push(row(&name, &holdout, *estimate, factor));
+        found.rows.push(error_stats(&name, &holdout, *estimate, factor));
     }
-    found.time_pct = (f64::from(args.city.time_pct) * factor(&fit, kinds[1].1)).round();
-    print_result(args.json, &found, || text(&found))
+    found.time_pct = (f64::from(args.city.time_pct) * correction_factor(&fit, kinds[1].1)).round();
+    print_result(args.json, &found, || format_evaluation(&found))
 }
 
 /// Minimum number of trips that give a meaningful result.
 const TRIPS_MIN: usize = 4;
 
 /// Returns the factor that corrects an estimate: the median of real time over estimate.
-fn factor(trips: &[Trip], estimate: Estimate) -> f64 {
+fn correction_factor(trips: &[Trip], estimate: Estimate) -> f64 {
     let mut ratios: Vec<f64> = trips.iter().map(|t| t.real_s / estimate(t).max(1.0)).collect();
     ratios.sort_by(f64::total_cmp);
     percentile(&ratios, 50)
 }
 
 /// Reads the usable trips. They all count as trips of one hour.
-fn trips(
+fn read_trips(
     args: &Args,
     path: &Path,
     roads: &Roads,
@@ -147,13 +147,13 @@ fn trips(
     let polyline = rows.column("POLYLINE")?;
     let rows = rows.collect(|row| Ok(row.text(polyline).to_owned()))?;
     found.read = rows.len();
-    let bar = bar(rows.len() as u64, "{elapsed_precise} [{bar:40}] {pos}/{len} trips");
+    let bar = progress_bar(rows.len() as u64, "{elapsed_precise} [{bar:40}] {pos}/{len} trips");
     let mut trips = Vec::new();
     for (row, polyline) in rows.iter().enumerate() {
         bar.inc(1);
         let positions: Vec<(f64, f64)> = serde_json::from_str(polyline)
             .map_err(|source| TripsError::Polyline { row: row + 1, source })?;
-        let positions: Vec<Point> = positions.into_iter().filter_map(fix).collect();
+        let positions: Vec<Point> = positions.into_iter().filter_map(to_point).collect();
         let real_ms = positions.len().saturating_sub(1) as u64 * u64::from(args.every_s) * 1_000;
         if positions.len() < 2 || real_ms < u64::from(args.at_least_s) * 1_000 {
             found.too_short += 1;
@@ -183,11 +183,11 @@ fn seconds(ms: u64) -> f64 {
     ms as f64 / 1_000.0
 }
 
-fn fix((lng, lat): (f64, f64)) -> Option<Point> {
+fn to_point((lng, lat): (f64, f64)) -> Option<Point> {
     Point::from_degrees(lat, lng).ok()
 }
 
-fn row(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> Row {
+fn error_stats(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> ErrorStats {
     let off: Vec<f64> = trips.iter().map(|trip| estimate(trip) * factor - trip.real_s).collect();
     let sorted = |values: &mut dyn Iterator<Item = f64>| {
         let mut values: Vec<f64> = values.collect();
@@ -198,7 +198,7 @@ fn row(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> Row {
     let shares = sorted(&mut off.iter().zip(trips).map(|(off_s, trip)| off_s.abs() / trip.real_s));
     #[expect(clippy::cast_precision_loss, reason = "few trips")]
     let bias_s = off.iter().sum::<f64>() / off.len() as f64;
-    Row {
+    ErrorStats {
         estimate: name.to_owned(),
         trips: trips.len(),
         median_abs_s: percentile(&sizes, 50),
@@ -208,7 +208,7 @@ fn row(name: &str, trips: &[Trip], estimate: Estimate, factor: f64) -> Row {
     }
 }
 
-fn text(found: &Evaluation) -> String {
+fn format_evaluation(found: &Evaluation) -> String {
     let mut table = Table::new();
     table.load_preset(presets::UTF8_BORDERS_ONLY);
     table.set_header([

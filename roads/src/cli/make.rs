@@ -1,6 +1,6 @@
 //! `hansom roads build`.
 
-use super::{Failure, bar, print_result};
+use super::{Failure, print_result, progress_bar};
 use crate::build::{BuildInput, build};
 use proto::units::Clock;
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ pub struct Args {
 
 pub(super) fn run(args: Args, clock: &dyn Clock) -> Result<(), Failure> {
     let began = clock.mono();
-    let bar = bar(0, "{elapsed_precise} [{bar:40}] {bytes}/{total_bytes} {msg}");
+    let bar = progress_bar(0, "{elapsed_precise} [{bar:40}] {bytes}/{total_bytes} {msg}");
     let Args { sources, output, left_hand, taxi_lanes, json } = args;
     let mut report = build(&BuildInput { sources, left_hand, taxi_lanes }, &output, &bar)?;
     bar.finish_and_clear();

@@ -55,7 +55,7 @@ pub enum Command {
 
 /// The file of streets and its settings, for every command except `build`.
 #[derive(Debug, clap::Args)]
-struct City {
+struct RoadFileArgs {
     /// A file written by `hansom roads build`.
     #[arg(value_name = "CITY.roads")]
     roads: PathBuf,
@@ -68,7 +68,7 @@ struct City {
     time_pct: u32,
 }
 
-impl City {
+impl RoadFileArgs {
     fn open(&self) -> Result<Roads, Failure> {
         let Self { off_road_max_m, time_pct, .. } = *self;
         Ok(Roads::open(&self.roads, &Settings { off_road_max_m, time_pct })?)
@@ -137,7 +137,7 @@ fn print_result<T: serde::Serialize>(
 }
 
 /// Returns a progress bar on stderr. It is hidden if stderr is not a terminal.
-fn bar(length: u64, template: &str) -> ProgressBar {
+fn progress_bar(length: u64, template: &str) -> ProgressBar {
     let bar = ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr());
     // The templates are constants and valid. A bar without style would also work.
     if let Ok(style) = ProgressStyle::with_template(template) {
@@ -148,7 +148,7 @@ fn bar(length: u64, template: &str) -> ProgressBar {
 }
 
 /// Parses latitude and longitude in degrees, separated by a comma.
-fn place(text: &str) -> Result<Point, String> {
+fn parse_point(text: &str) -> Result<Point, String> {
     let (lat, lng) = text.split_once(',').ok_or("expected LAT,LNG in degrees")?;
     let degrees = |text: &str| text.trim().parse::<f64>().map_err(|error| error.to_string());
     Point::from_degrees(degrees(lat)?, degrees(lng)?).map_err(|error| error.to_string())

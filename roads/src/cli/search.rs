@@ -1,9 +1,9 @@
 //! `hansom roads search`.
 
-use super::{City, Failure, percentile, print_result};
+use super::{Failure, RoadFileArgs, percentile, print_result};
 use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer, Sample};
 use crate::geometry::metres;
-use crate::report::figures;
+use crate::report::two_column_table;
 use crate::roads::Roads;
 use crate::routing::index::{Snap, SnapError};
 use proto::units::Clock;
@@ -16,7 +16,7 @@ use serde::Serialize;
 #[derive(Debug, clap::Args)]
 pub struct Args {
     #[command(flatten)]
-    city: City,
+    city: RoadFileArgs,
     /// Number of addresses that are searched for. A map with fewer is filled up with streets.
     #[arg(long, default_value_t = 200)]
     samples: usize,
@@ -34,7 +34,7 @@ const STREET_WITHIN_M: f64 = 1_000.0;
 
 /// How callers say an address. The words in capitals are filled in. `SHOWN` is the second line of the
 /// result, `ALIAS` another name of the street, and `RESPACED` its name with a space more or less.
-const FORMS: [&str; 13] = [
+const ADDRESS_TEMPLATES: [&str; 13] = [
     "STREET NUMBER",
     "NUMBER STREET",
     "STREET NUMBER TOWN",
@@ -50,9 +50,9 @@ const FORMS: [&str; 13] = [
     "STREET NUMBER by the back door",
 ];
 
-/// The results for one of [`FORMS`].
+/// The results for one of [`ADDRESS_TEMPLATES`].
 #[derive(Debug, Serialize)]
-pub(crate) struct Form {
+pub(crate) struct TemplateResults {
     form: &'static str,
     /// The samples for which the map has all its parts.
     pub(crate) tried: usize,
@@ -62,7 +62,7 @@ pub(crate) struct Form {
 
 /// How good and how fast the search is.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Quality {
+pub(crate) struct SearchQuality {
     /// Named places and streets of the index.
     places: usize,
     index_ms: u64,
@@ -73,7 +73,7 @@ pub(crate) struct Quality {
     pub(crate) found: usize,
     /// How many were among the first three results, typed with one typo.
     pub(crate) found_with_typo: usize,
-    pub(crate) forms: Vec<Form>,
+    pub(crate) forms: Vec<TemplateResults>,
     /// How many samples are matched with a way where no car can stop.
     pub(crate) without_stop: usize,
     /// How many would be, if they were cars.
@@ -100,10 +100,10 @@ pub(super) fn run(args: &Args, clock: &dyn Clock) -> Result<(), Failure> {
         ("  slowest", quality.slowest_us.to_string()),
     ];
     let mut rows = rows.map(|(name, figure)| (name.to_owned(), figure)).to_vec();
-    for Form { form, tried, first } in &quality.forms {
+    for TemplateResults { form, tried, first } in &quality.forms {
         rows.push((format!("first as {form}"), format!("{first} of {tried}")));
     }
-    print_result(args.json, &quality, || figures(&rows).to_string())
+    print_result(args.json, &quality, || two_column_table(&rows).to_string())
 }
 
 /// Searches for random addresses, from the middle of the map.
@@ -112,7 +112,7 @@ pub(crate) fn measure(
     samples: usize,
     seed: u64,
     now_us: &dyn Fn() -> u64,
-) -> Quality {
+) -> SearchQuality {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let began = now_us();
     let index = roads.gazetteer();
@@ -131,8 +131,10 @@ pub(crate) fn measure(
         times.push((now_us() - began) as f64);
         results
     };
-    let mut quality = Quality { index_ms, places: index.places().count(), ..Quality::default() };
-    quality.forms = FORMS.map(|form| Form { form, tried: 0, first: 0 }).into();
+    let mut quality =
+        SearchQuality { index_ms, places: index.places().count(), ..SearchQuality::default() };
+    quality.forms =
+        ADDRESS_TEMPLATES.map(|form| TemplateResults { form, tried: 0, first: 0 }).into();
     let network = roads.network();
     let stops = |snap: Result<Snap, SnapError>| -> Vec<bool> {
         snap.iter()
@@ -160,7 +162,7 @@ pub(crate) fn measure(
         quality.without_stop +=
             usize::from(stops(roads.snap(wanted.at)).into_iter().max() == Some(false));
         let within_m = if is_house { HOUSE_WITHIN_M } else { STREET_WITHIN_M };
-        for Form { form, tried, first } in &mut quality.forms {
+        for TemplateResults { form, tried, first } in &mut quality.forms {
             let Some(text) = fill_form(form, sample, &mut rng) else { continue };
             let is_right = |it: &Found| {
                 is_named(it)
@@ -176,14 +178,14 @@ pub(crate) fn measure(
     }
     times.sort_by(f64::total_cmp);
     let [median_us, p95_us, slowest_us] = [50, 95, 100].map(|pct| percentile(&times, pct));
-    Quality { median_us, p95_us, slowest_us, ..quality }
+    SearchQuality { median_us, p95_us, slowest_us, ..quality }
 }
 
 fn fold_to_ascii(text: &str) -> String {
     deunicode::deunicode(text).to_ascii_lowercase()
 }
 
-/// Returns the text for one of [`FORMS`]; `None` if the map lacks a part of it.
+/// Returns the text for one of [`ADDRESS_TEMPLATES`]; `None` if the map lacks a part of it.
 fn fill_form(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
     let mut respaced = fold_to_ascii(sample.street);
     match respaced.rfind(' ') {

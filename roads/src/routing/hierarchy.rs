@@ -11,7 +11,7 @@
 //! So this module walks up the elimination tree itself, for many sources with start costs and many
 //! targets at once. Many-to-one is the same with both directions swapped.
 
-use crate::geometry::{between, number};
+use crate::geometry::{interpolate, number};
 use crate::map::Road;
 use crate::network::Network;
 use crate::routing::perfect;
@@ -22,10 +22,10 @@ use proto::Point;
 use std::fmt;
 
 /// No node. It marks the parent of a root.
-const NONE: u32 = u32::MAX;
+const NO_NODE: u32 = u32::MAX;
 /// Number of queries whose working memory is kept for reuse. More queries at once allocate their
 /// own.
-const SCRATCH_MAX: usize = 16;
+const POOLED_SCRATCH_MAX: usize = 16;
 
 /// The direction of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub(crate) struct Hierarchy {
 
 impl fmt::Debug for Hierarchy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Hierarchy").field("arcs", &self.arcs()).finish_non_exhaustive()
+        f.debug_struct("Hierarchy").field("arcs", &self.arc_count()).finish_non_exhaustive()
     }
 }
 
@@ -80,7 +80,7 @@ impl UpwardArcs {
         Self { first, arcs }
     }
 
-    fn from(&self, rank: u32) -> &[(u32, u32)] {
+    fn arcs_from(&self, rank: u32) -> &[(u32, u32)] {
         let at = rank as usize;
         &self.arcs[self.first[at] as usize..self.first[at + 1] as usize]
     }
@@ -107,7 +107,7 @@ struct Scratch {
 /// streets. (If the states themselves are dissected, Porto's hierarchy has 1.4 times the arcs, and
 /// queries take twice as long. The idea is from Buchhold, Wagner, Zeitz and Zündorf, "Customizable
 /// contraction hierarchies with turn costs", 2020.)
-pub(crate) fn order(network: &Network) -> Vec<u32> {
+pub(crate) fn contraction_order(network: &Network) -> Vec<u32> {
     let ends = network.streets() * 2;
     let mut joined: Vec<(u32, u32)> = (0..network.streets()).map(|s| (s * 2, s * 2 + 1)).collect();
     // The number of an end is twice its street, plus one for the end of the street's line.
@@ -115,7 +115,7 @@ pub(crate) fn order(network: &Network) -> Vec<u32> {
         let (street, back) = network.street_of(network.edge_of[state as usize]);
         street * 2 + u32::from(back != reached)
     };
-    for state in 0..network.states() {
+    for state in 0..network.state_count() {
         let here = end(state, true);
         for turn in network.turns_from(state) {
             let there = end(network.head[turn], false);
@@ -130,7 +130,7 @@ pub(crate) fn order(network: &Network) -> Vec<u32> {
         let first = line[0];
         let last = line[line.len() - 1];
         // The places are moved inward a little, so that the ends at a junction are apart.
-        if end % 2 == 0 { between(first, last, 0.25) } else { between(first, last, 0.75) }
+        if end % 2 == 0 { interpolate(first, last, 0.25) } else { interpolate(first, last, 0.75) }
     });
     let order = order_by_dissection(places, &tail, &head);
     // A street has the position of its later end.
@@ -138,7 +138,7 @@ pub(crate) fn order(network: &Network) -> Vec<u32> {
     for (place, end) in (0_u32..).zip(order) {
         of_street[end as usize / 2] = place;
     }
-    let mut states: Vec<u32> = (0..network.states()).collect();
+    let mut states: Vec<u32> = (0..network.state_count()).collect();
     states.sort_by_key(|state| {
         of_street[network.street_of(network.edge_of[*state as usize]).0 as usize]
     });
@@ -185,7 +185,7 @@ impl Hierarchy {
     }
 
     /// Returns the number of arcs.
-    pub(crate) fn arcs(&self) -> u64 {
+    pub(crate) fn arc_count(&self) -> u64 {
         self.cch.cch_arc_count() as u64
     }
 
@@ -193,7 +193,7 @@ impl Hierarchy {
     /// number.
     pub(crate) fn customize(&self, weights: &[u32]) -> Times {
         let metric = self.cch.customize(weights);
-        let (up, down) = perfect::shortest(&self.cch, &metric);
+        let (up, down) = perfect::shortest_arc_times(&self.cch, &metric);
         let out = UpwardArcs::of(&self.cch, &metric.forward, &up);
         let back = UpwardArcs::of(&self.cch, &metric.backward, &down);
         Times { metric, out, back }
@@ -215,7 +215,7 @@ impl Hierarchy {
         };
         let response = scratch.run(&self.cch, (out, back), sources, targets);
         let mut kept = self.scratch.lock();
-        if kept.len() < SCRATCH_MAX {
+        if kept.len() < POOLED_SCRATCH_MAX {
             kept.push(scratch);
         }
         response
@@ -249,7 +249,7 @@ impl Scratch {
         for (source, head_start_ms) in sources {
             let rank = cch.rank[*source as usize] as usize;
             ms[rank] = ms[rank].min(*head_start_ms);
-            ancestors(cch, rank, marked, walks);
+            mark_ancestors(cch, rank, marked, walks);
             ends.push(walks.len());
         }
         // Lower nodes are settled before higher ones. So the last walk comes first, and each walk
@@ -260,7 +260,7 @@ impl Scratch {
                 marked[*rank as usize] = false;
                 let here_ms = ms[*rank as usize];
                 if here_ms < INF_WEIGHT {
-                    for (to, weight) in out.from(*rank) {
+                    for (to, weight) in out.arcs_from(*rank) {
                         let there_ms = &mut ms[*to as usize];
                         *there_ms = (*there_ms).min(here_ms.saturating_add(*weight));
                     }
@@ -272,10 +272,10 @@ impl Scratch {
         // walk comes first.
         for target in targets {
             let begin = walks.len();
-            ancestors(cch, cch.rank[*target as usize] as usize, marked, walks);
+            mark_ancestors(cch, cch.rank[*target as usize] as usize, marked, walks);
             for rank in walks[begin..].iter().rev() {
                 let mut best_ms = ms[*rank as usize];
-                for (from, weight) in back.from(*rank) {
+                for (from, weight) in back.arcs_from(*rank) {
                     best_ms = best_ms.min(ms[*from as usize].saturating_add(*weight));
                 }
                 ms[*rank as usize] = best_ms;
@@ -291,9 +291,9 @@ impl Scratch {
 }
 
 /// Adds a node and the unmarked nodes above it to `found`, and marks them.
-fn ancestors(cch: &Cch, rank: usize, marked: &mut [bool], found: &mut Vec<u32>) {
+fn mark_ancestors(cch: &Cch, rank: usize, marked: &mut [bool], found: &mut Vec<u32>) {
     let mut here = number(rank);
-    while here != NONE && !std::mem::replace(&mut marked[here as usize], true) {
+    while here != NO_NODE && !std::mem::replace(&mut marked[here as usize], true) {
         found.push(here);
         here = cch.elimination_tree_parent[here as usize];
     }

@@ -19,7 +19,7 @@ const NO_STOPPING_RADIUS_M: f32 = 25.0;
 /// A car that seems to be in a tunnel may also be on a street within this distance, in metres.
 const ABOVE_TUNNEL_RADIUS_M: u32 = 50;
 /// Maximum number of streets that a place can be on.
-const STREETS_MAX: usize = 8;
+const SNAPPED_STREETS_MAX: usize = 8;
 
 /// A place is too far from any street.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -68,14 +68,14 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    pub(crate) fn of(network: &Network, limit_m: u32) -> Self {
+    pub(crate) fn new(network: &Network, limit_m: u32) -> Self {
         let middle = network.line[network.line.len() / 2];
         let plane = Plane::around(middle);
         let mut pieces = Vec::with_capacity(network.line.len());
         for street in 0..network.streets() {
             let line = network.line_of(street);
             for (piece, pair) in (0..).zip(line.windows(2)) {
-                let ends = Line::new(plane.place(pair[0]), plane.place(pair[1]));
+                let ends = Line::new(plane.project(pair[0]), plane.project(pair[1]));
                 pieces.push(GeomWithData::new(ends, (street, piece)));
             }
         }
@@ -87,7 +87,7 @@ impl Index {
             .collect();
         ends.sort_unstable();
         let mut edges = vec![[None; 2]; network.streets() as usize];
-        for edge in 0..network.edges() {
+        for edge in 0..network.edge_count() {
             let (street, back) = network.street_of(edge);
             edges[street as usize][usize::from(back)] = Some(edge);
         }
@@ -122,13 +122,13 @@ impl Index {
         is_wanted: impl Fn(u32, f32) -> bool,
     ) -> Result<Snap, SnapError> {
         let mut on = Vec::new();
-        if self.ending_at(place).any(|(street, _)| is_wanted(street, 0.0)) {
-            for (street, at) in self.ending_at(place) {
+        if self.streets_ending_at(place).any(|(street, _)| is_wanted(street, 0.0)) {
+            for (street, at) in self.streets_ending_at(place) {
                 self.add(network, street, at, &mut on);
             }
             return Ok(Snap { on, off_m: 0 });
         }
-        let here = self.plane.place(place);
+        let here = self.plane.project(place);
         let mut streets: Vec<u32> = Vec::new();
         let mut nearest_m = None;
         for (piece, square) in self.tree.nearest_neighbor_iter_with_distance_2(here) {
@@ -138,12 +138,17 @@ impl Index {
                 continue;
             }
             let first_m = *nearest_m.get_or_insert(off_m);
-            if off_m > first_m + SNAP_TIE_DISTANCE_M || streets.len() == STREETS_MAX {
+            if off_m > first_m + SNAP_TIE_DISTANCE_M || streets.len() == SNAPPED_STREETS_MAX {
                 break;
             }
             if !streets.contains(&street) {
                 streets.push(street);
-                self.add(network, street, share(network, street, at, here, piece.geom()), &mut on);
+                self.add(
+                    network,
+                    street,
+                    position_along_street(network, street, at, here, piece.geom()),
+                    &mut on,
+                );
             }
         }
         let metres = whole(f64::from(nearest_m.unwrap_or(f32::MAX)));
@@ -154,7 +159,7 @@ impl Index {
     }
 
     /// Returns the streets that have an end at a place, and the position of that end on them.
-    pub(crate) fn ending_at(&self, place: Point) -> impl Iterator<Item = (u32, u32)> {
+    pub(crate) fn streets_ending_at(&self, place: Point) -> impl Iterator<Item = (u32, u32)> {
         let from = self.ends.partition_point(|(end, ..)| *end < place);
         let here = self.ends[from..].iter().take_while(move |(end, ..)| *end == place);
         here.map(|(_, street, at)| (*street, *at))
@@ -167,7 +172,7 @@ impl Index {
         within_m: f32,
         is_wanted: impl Fn(u32) -> bool,
     ) -> Option<u32> {
-        let pieces = self.tree.nearest_neighbor_iter_with_distance_2(self.plane.place(place));
+        let pieces = self.tree.nearest_neighbor_iter_with_distance_2(self.plane.project(place));
         let near = pieces.take_while(|(_, square)| *square <= within_m * within_m);
         near.map(|(piece, _)| piece.data.0).find(|street| is_wanted(*street))
     }
@@ -182,7 +187,13 @@ impl Index {
 
 /// Returns the position along the street of the point of `piece` that is nearest to `here`, in
 /// 65,536ths of the street's length.
-fn share(network: &Network, street: u32, piece: u32, here: [f32; 2], ends: &Line<[f32; 2]>) -> u32 {
+fn position_along_street(
+    network: &Network,
+    street: u32,
+    piece: u32,
+    here: [f32; 2],
+    ends: &Line<[f32; 2]>,
+) -> u32 {
     let line = network.line_of(street);
     let piece = piece as usize;
     let total = length_m(line);

@@ -16,14 +16,14 @@ pub(crate) struct IncomingTurns {
 }
 
 impl IncomingTurns {
-    pub(crate) fn of(network: &Network) -> Self {
+    pub(crate) fn new(network: &Network) -> Self {
         let mut turns: Vec<(u32, u32, u32)> = Vec::with_capacity(network.head.len());
-        for state in 0..network.states() {
+        for state in 0..network.state_count() {
             let out = network.turns_from(state);
             turns.extend(out.map(|turn| (network.head[turn], number(turn), state)));
         }
         turns.sort_unstable();
-        let mut first = vec![0; network.states() as usize + 1];
+        let mut first = vec![0; network.state_count() as usize + 1];
         for (to, ..) in &turns {
             first[*to as usize + 1] += 1;
         }
@@ -44,7 +44,7 @@ pub(crate) fn times(
     sources: &[(u32, u32)],
     targets: &[u32],
 ) -> Vec<u32> {
-    let mut ms = vec![INF_WEIGHT; network.states() as usize];
+    let mut ms = vec![INF_WEIGHT; network.state_count() as usize];
     let mut wanted = vec![false; ms.len()];
     let mut left = 0;
     for target in targets {

@@ -7,20 +7,20 @@ use crate::geometry::number;
 use cch::{Cch, Metric};
 
 /// No arc.
-const NONE: u32 = u32::MAX;
+const NO_ARC: u32 = u32::MAX;
 
 /// Returns the shortest times between the ends of every arc, upward and downward.
 ///
 /// It works from the top down. A shortest drive between the ends of an arc is the arc itself, or
 /// its first arc leads to another neighbour above. All of these are neighbours of one another, and
 /// their times are already known.
-pub(crate) fn shortest(cch: &Cch, metric: &Metric) -> (Vec<u32>, Vec<u32>) {
+pub(crate) fn shortest_arc_times(cch: &Cch, metric: &Metric) -> (Vec<u32>, Vec<u32>) {
     let mut up = metric.forward.clone();
     let mut down = metric.backward.clone();
     let arcs_of = |node: u32| {
         cch.up_first_out[node as usize] as usize..cch.up_first_out[node as usize + 1] as usize
     };
-    let mut arc_to = vec![NONE; cch.node_count()];
+    let mut arc_to = vec![NO_ARC; cch.node_count()];
     for bottom in (0..number(cch.node_count())).rev() {
         let arcs = arcs_of(bottom);
         for arc in arcs.clone() {
@@ -33,7 +33,7 @@ pub(crate) fn shortest(cch: &Cch, metric: &Metric) -> (Vec<u32>, Vec<u32>) {
             let mut best_down = lower_down;
             for upper in arcs_of(cch.up_head[lower]) {
                 let across = arc_to[cch.up_head[upper] as usize];
-                if across == NONE {
+                if across == NO_ARC {
                     continue;
                 }
                 let across = across as usize;
@@ -46,7 +46,7 @@ pub(crate) fn shortest(cch: &Cch, metric: &Metric) -> (Vec<u32>, Vec<u32>) {
             down[lower] = down[lower].min(best_down);
         }
         for top in &cch.up_head[arcs] {
-            arc_to[*top as usize] = NONE;
+            arc_to[*top as usize] = NO_ARC;
         }
     }
     (up, down)

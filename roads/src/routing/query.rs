@@ -25,7 +25,7 @@ pub(crate) type Query<'a> = dyn Fn(&[(u32, u32)], &[u32]) -> Vec<u32> + 'a;
 
 /// A state in which a drive can begin or end, and the time between the state and the place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct Endpoint {
     pub(crate) state: u32,
     /// In milliseconds. It is negative if the state's own time includes the part of the edge behind
     /// the place.
@@ -33,7 +33,7 @@ pub(crate) struct End {
     pub(crate) on: OnEdge,
 }
 
-impl End {
+impl Endpoint {
     /// Returns this end as a source: the state and its start cost.
     pub(crate) fn head_start(&self) -> (u32, u32) {
         (self.state, u32::try_from(self.ms).unwrap_or(0))
@@ -47,14 +47,14 @@ impl End {
 
 impl Streets<'_> {
     /// Returns the states in which drives from a place begin.
-    pub(crate) fn departures(&self, place: &Snap) -> Vec<End> {
+    pub(crate) fn departures(&self, place: &Snap) -> Vec<Endpoint> {
         let mut ends = Vec::with_capacity(place.on.len() * 3);
         for on in &place.on {
             let ms = self.edge_ms[on.edge as usize];
             let rest_ms = ms - part_ms(ms, on.at);
             for turn in self.network.turns_from(on.edge) {
                 let ms = rest_ms.saturating_add(self.network.turn_ms[turn]);
-                ends.push(End { state: self.network.head[turn], ms: ms.into(), on: *on });
+                ends.push(Endpoint { state: self.network.head[turn], ms: ms.into(), on: *on });
             }
         }
         ends
@@ -64,35 +64,35 @@ impl Streets<'_> {
     /// edge's own state, where drives begin. The time from the place is then the time from that
     /// state, minus the part of the edge behind the place. This does not hold if a drive may end on
     /// the same edge. Such an edge gets the states behind its turns.
-    fn beginnings(&self, place: &Snap, goals: &[End]) -> Vec<End> {
+    fn merged_departures(&self, place: &Snap, goals: &[Endpoint]) -> Vec<Endpoint> {
         let mut ends = Vec::with_capacity(place.on.len());
         for on in &place.on {
             if goals.iter().any(|goal| goal.on.edge == on.edge) {
                 ends.extend(self.departures(&Snap { on: vec![*on], off_m: place.off_m }));
             } else {
                 let behind_ms = part_ms(self.edge_ms[on.edge as usize], on.at);
-                ends.push(End { state: on.edge, ms: -i64::from(behind_ms), on: *on });
+                ends.push(Endpoint { state: on.edge, ms: -i64::from(behind_ms), on: *on });
             }
         }
         ends
     }
 
     /// Returns the states in which drives to a place end.
-    pub(crate) fn arrivals(&self, place: &Snap) -> Vec<End> {
+    pub(crate) fn arrivals(&self, place: &Snap) -> Vec<Endpoint> {
         let mut ends = Vec::with_capacity(place.on.len());
         for on in &place.on {
             let ms = i64::from(part_ms(self.edge_ms[on.edge as usize], on.at));
-            ends.push(End { state: on.edge, ms, on: *on });
+            ends.push(Endpoint { state: on.edge, ms, on: *on });
             let from = self.extra_states.partition_point(|(edge, _)| *edge < on.edge);
             let states = self.extra_states[from..].iter().take_while(|(edge, _)| *edge == on.edge);
-            ends.extend(states.map(|(_, state)| End { state: *state, ms, on: *on }));
+            ends.extend(states.map(|(_, state)| Endpoint { state: *state, ms, on: *on }));
         }
         ends
     }
 
     /// Returns the fastest drive that stays on one edge: its two positions and its time. `None` if
     /// there is none.
-    pub(crate) fn direct(&self, from: &Snap, to: &Snap) -> Option<(OnEdge, OnEdge, u32)> {
+    pub(crate) fn same_edge_drive(&self, from: &Snap, to: &Snap) -> Option<(OnEdge, OnEdge, u32)> {
         let pairs = from.on.iter().flat_map(|a| to.on.iter().map(move |b| (*a, *b)));
         let ahead = pairs.filter(|(a, b)| a.edge == b.edge && a.at <= b.at);
         let timed = ahead.map(|(a, b)| {
@@ -116,18 +116,19 @@ impl Streets<'_> {
             }
             Direction::Into => {
                 let goals = self.arrivals(one);
-                let begins = many.iter().map(|place| self.beginnings(place, &goals)).collect();
+                let begins =
+                    many.iter().map(|place| self.merged_departures(place, &goals)).collect();
                 (goals, begins)
             }
         };
-        let sources: Vec<_> = ours.iter().map(End::head_start).collect();
+        let sources: Vec<_> = ours.iter().map(Endpoint::head_start).collect();
         let targets: Vec<_> = theirs.iter().flatten().map(|end| end.state).collect();
         let mut between = request(&sources, &targets).into_iter();
         let mut results = Vec::with_capacity(many.len());
         for (place, ends) in many.iter().zip(&theirs) {
             let direct = match direction {
-                Direction::Out => self.direct(one, place),
-                Direction::Into => self.direct(place, one),
+                Direction::Out => self.same_edge_drive(one, place),
+                Direction::Into => self.same_edge_drive(place, one),
             };
             let direct_ms = direct.map(|(.., ms)| u64::from(ms));
             let through = ends.iter().zip(&mut between);

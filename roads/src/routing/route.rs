@@ -40,13 +40,13 @@ impl Route {
     }
 
     /// Returns a drive that does not move.
-    pub(crate) fn standing(on: OnEdge, network: &Network) -> Self {
-        let here = network.part(on.edge, on.at, on.at);
+    pub(crate) fn stationary(on: OnEdge, network: &Network) -> Self {
+        let here = network.edge_polyline(on.edge, on.at, on.at);
         Self { stops: vec![(0, here[0])] }
     }
 
     /// Returns the drive along these parts.
-    pub(crate) fn of(network: &Network, legs: &[Leg]) -> Self {
+    pub(crate) fn from_legs(network: &Network, legs: &[Leg]) -> Self {
         let mut stops = Vec::new();
         let mut at_ms = 0_u64;
         for leg in legs {
@@ -54,7 +54,7 @@ impl Route {
             at_ms += u64::from(turn_ms);
             let ms = network.edge_ms[edge as usize];
             let leg_ms = u64::from(part_ms(ms, to) - part_ms(ms, from));
-            let line = network.part(edge, from, to);
+            let line = network.edge_polyline(edge, from, to);
             let total_m: f64 = line.windows(2).map(|pair| metres(pair[0], pair[1])).sum();
             let mut driven_m = 0.0;
             stops.push((at_ms, line[0]));

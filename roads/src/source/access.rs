@@ -15,7 +15,7 @@ use crate::source::Tags;
 use serde::Serialize;
 
 /// The speed on a class of street where no limit is given, in km/h.
-const CLASSES: [(&str, u16); 16] = [
+const CLASS_SPEEDS_KMH: [(&str, u16); 16] = [
     ("motorway", 90),
     ("motorway_link", 45),
     ("trunk", 85),
@@ -65,7 +65,7 @@ const METRES_PER_FOOT: f64 = 0.3048;
 const CMS_PER_KMH: f64 = 100.0 / 3.6;
 
 /// The modes of transport that a taxi belongs to, the most specific first. Each is a key for access.
-const MODES: [&str; 5] = ["taxi", "psv", "motorcar", "motor_vehicle", "vehicle"];
+const TAXI_MODES: [&str; 5] = ["taxi", "psv", "motorcar", "motor_vehicle", "vehicle"];
 /// Values of these keys that exclude a car, unless they name one of its modes.
 const NO_ACCESS_VALUES: [&str; 10] = [
     "no",
@@ -111,14 +111,17 @@ impl Vehicle {
     /// Returns its modes of transport, the most specific first.
     pub(crate) fn modes(self) -> &'static [&'static str] {
         match self {
-            Self::Car => &MODES[2..],
-            Self::Taxi => &MODES,
+            Self::Car => &TAXI_MODES[2..],
+            Self::Taxi => &TAXI_MODES,
         }
     }
 
     /// Returns the value of the most specific `key:MODE`, or else that of `key`.
     pub(crate) fn value<'a>(self, tags: &Tags<'a>, key: &str) -> Option<&'a str> {
-        self.modes().iter().find_map(|mode| tags.sub(key, mode)).or_else(|| tags.get(key))
+        self.modes()
+            .iter()
+            .find_map(|mode| tags.get_with_suffix(key, mode))
+            .or_else(|| tags.get(key))
     }
 }
 
@@ -166,13 +169,13 @@ fn permission<'a>(
     side: Option<&str>,
 ) -> Option<(&'static str, &'a str)> {
     vehicle.modes().iter().chain(&["access"]).find_map(|mode| {
-        let directed = side.and_then(|side| tags.sub(mode, side));
+        let directed = side.and_then(|side| tags.get_with_suffix(mode, side));
         Some((*mode, directed.or_else(|| tags.get(mode))?))
     })
 }
 
 /// Returns what a value allows. Of a list such as `bus;delivery`, the one that allows the most counts.
-fn access(values: &str, vehicle: Vehicle) -> Access {
+fn parse_access(values: &str, vehicle: Vehicle) -> Access {
     let access = values.split(';').map(str::trim).map(|value| match value {
         _ if NO_ACCESS_VALUES.contains(&value) && !vehicle.modes().contains(&value) => {
             Access::Denied
@@ -185,10 +188,11 @@ fn access(values: &str, vehicle: Vehicle) -> Access {
 
 /// Returns true if no car can pass, whatever it may do.
 fn is_impassable(tags: &Tags<'_>) -> bool {
-    let size = |key| match quantity(tags.get(key)?)? {
+    let size = |key| match split_number_and_unit(tags.get(key)?)? {
         (size, "" | "m" | "t") => Some(size),
         (feet, unit) => {
-            let inches = quantity(unit.strip_prefix('\'')?).map_or(0.0, |(inches, _)| inches);
+            let inches =
+                split_number_and_unit(unit.strip_prefix('\'')?).map_or(0.0, |(inches, _)| inches);
             Some((feet + inches / 12.0) * METRES_PER_FOOT)
         }
     };
@@ -198,35 +202,45 @@ fn is_impassable(tags: &Tags<'_>) -> bool {
 }
 
 /// Returns how a vehicle uses a way; `None` if it is not a street.
-pub(crate) fn way(tags: &Tags<'_>, vehicle: Vehicle) -> Option<Result<CarAccess, ClosureReason>> {
+pub(crate) fn way_access(
+    tags: &Tags<'_>,
+    vehicle: Vehicle,
+) -> Option<Result<CarAccess, ClosureReason>> {
     if tags.get("route") == Some("ferry") {
         return Some(Err(ClosureReason::Ferry));
     }
-    Some(street(tags, tags.get("highway")?, vehicle))
+    Some(street_access(tags, tags.get("highway")?, vehicle))
 }
 
-fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<CarAccess, ClosureReason> {
+fn street_access(
+    tags: &Tags<'_>,
+    highway: &str,
+    vehicle: Vehicle,
+) -> Result<CarAccess, ClosureReason> {
     let kmh_in = |classes: &[(&str, u16)]| classes.iter().find(|it| it.0 == highway).map(|it| it.1);
-    let class_kmh = kmh_in(&CLASSES).or_else(|| kmh_in(&OTHER_CLASSES));
+    let class_kmh = kmh_in(&CLASS_SPEEDS_KMH).or_else(|| kmh_in(&OTHER_CLASSES));
     let class_kmh =
         class_kmh.filter(|_| tags.get("area") != Some("yes")).ok_or(ClosureReason::NotForCars)?;
-    let is_for_cars = kmh_in(&CLASSES).is_some() && tags.get("service") != Some("emergency_access");
+    let is_for_cars =
+        kmh_in(&CLASS_SPEEDS_KMH).is_some() && tags.get("service") != Some("emergency_access");
     let direction = direction(tags, highway, vehicle).ok_or(ClosureReason::Reversible)?;
     let side = |side: &str, is_wrong_way: bool| {
         let (mode, value) = permission(tags, vehicle, Some(side)).unwrap_or(("access", "yes"));
         let is_invited = !matches!(mode, "vehicle" | "access")
             && matches!(value, "yes" | "designated" | "permissive" | "destination");
-        let is_contraflow =
-            !Vehicle::Car.modes().contains(&mode) && is_invited && tags.sub(mode, side).is_some();
-        let access = access(value, vehicle);
+        let is_contraflow = !Vehicle::Car.modes().contains(&mode)
+            && is_invited
+            && tags.get_with_suffix(mode, side).is_some();
+        let access = parse_access(value, vehicle);
         if access == Access::Denied
             || !(is_for_cars || is_invited)
             || (is_wrong_way && !is_contraflow)
         {
             return (Access::Denied, 0);
         }
-        let limit =
-            tags.sub("maxspeed", side).or_else(|| tags.first(&["maxspeed", "maxspeed:type"]));
+        let limit = tags
+            .get_with_suffix("maxspeed", side)
+            .or_else(|| tags.get_first_of(&["maxspeed", "maxspeed:type"]));
         let kmh = limit
             .and_then(limit_kmh)
             .map_or(f64::from(class_kmh), |limit| limit * AVERAGE_SPEED_PCT / 100.0);
@@ -242,13 +256,13 @@ fn street(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Result<CarAccess,
         forward_cms: ahead_cms,
         backward_cms: back_cms,
         destination_only: access == Access::DestinationOnly,
-        stopping: stopping(tags, highway),
+        stopping: stopping_rule(tags, highway),
     })
 }
 
-fn stopping(tags: &Tags<'_>, highway: &str) -> Stopping {
+fn stopping_rule(tags: &Tags<'_>, highway: &str) -> Stopping {
     let has = |key| tags.get(key).is_some_and(|value| value != "no");
-    let is_low = tags.first(&["layer", "level"]).is_some_and(|it| it.starts_with('-'));
+    let is_low = tags.get_first_of(&["layer", "level"]).is_some_and(|it| it.starts_with('-'));
     // An open street that only passes below a bridge can have a low layer too.
     let is_garage = is_low && (highway == "service" || has("covered"));
     let is_expressway = highway.starts_with("motorway")
@@ -285,7 +299,7 @@ fn direction(tags: &Tags<'_>, highway: &str, vehicle: Vehicle) -> Option<Directi
 }
 
 /// Splits a text into the number that it begins with, and its unit.
-fn quantity(text: &str) -> Option<(f64, &str)> {
+fn split_number_and_unit(text: &str) -> Option<(f64, &str)> {
     let text = text.trim();
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     Some((text[..digits].parse().ok()?, text[digits..].trim()))
@@ -297,7 +311,7 @@ fn limit_kmh(text: &str) -> Option<f64> {
     let (number, unit) = match text.trim().rsplit(':').next()? {
         "walk" | "living_street" => return Some(WALK_KMH),
         "urban" | "nsl_restricted" => return Some(URBAN_KMH),
-        limit => quantity(limit.trim_start_matches("zone"))?,
+        limit => split_number_and_unit(limit.trim_start_matches("zone"))?,
     };
     let kmh = match if text.starts_with("GB:") { "mph" } else { unit } {
         "" | "km/h" | "kmh" | "kph" => number,
@@ -319,8 +333,8 @@ pub(crate) struct NodeFlags {
 }
 
 /// Returns the barriers and signals at a node with these tags.
-pub(crate) fn node(tags: &Tags<'_>, vehicle: Vehicle) -> NodeFlags {
-    let access = permission(tags, vehicle, None).map(|(_, value)| access(value, vehicle));
+pub(crate) fn node_flags(tags: &Tags<'_>, vehicle: Vehicle) -> NodeFlags {
+    let access = permission(tags, vehicle, None).map(|(_, value)| parse_access(value, vehicle));
     let barrier = tags.get("barrier").is_some_and(|kind| !PASSABLE_BARRIERS.contains(&kind));
     let rising = tags.get("bollard") == Some("rising");
     let blocked = is_impassable(tags)
@@ -340,16 +354,16 @@ mod tests {
         Tags(text.split_whitespace().filter_map(|pair| pair.split_once('=')).collect())
     }
 
-    fn way(tags: &Tags<'_>) -> Option<Result<CarAccess, ClosureReason>> {
-        super::way(tags, Vehicle::Car)
+    fn way_access(tags: &Tags<'_>) -> Option<Result<CarAccess, ClosureReason>> {
+        super::way_access(tags, Vehicle::Car)
     }
 
-    fn node(tags: &Tags<'_>) -> NodeFlags {
-        super::node(tags, Vehicle::Car)
+    fn node_flags(tags: &Tags<'_>) -> NodeFlags {
+        super::node_flags(tags, Vehicle::Car)
     }
 
     fn kmh(text: &str) -> (u32, u32) {
-        let drive = way(&tags(text)).unwrap().unwrap();
+        let drive = way_access(&tags(text)).unwrap().unwrap();
         let kmh = |cms: u32| whole(f64::from(cms) / CMS_PER_KMH);
         (kmh(drive.forward_cms), kmh(drive.backward_cms))
     }
@@ -403,17 +417,17 @@ mod tests {
             ("highway=residential access=psv;bus", ClosureReason::NoAccess),
             ("highway=primary oneway=reversible", ClosureReason::Reversible),
         ] {
-            assert_eq!(way(&tags(text)), Some(Err(why)), "{text}");
+            assert_eq!(way_access(&tags(text)), Some(Err(why)), "{text}");
         }
-        assert!(way(&tags("building=yes")).is_none());
-        assert!(way(&tags("highway=service access=no motorcar=yes")).unwrap().is_ok());
+        assert!(way_access(&tags("building=yes")).is_none());
+        assert!(way_access(&tags("highway=service access=no motorcar=yes")).unwrap().is_ok());
         for value in DESTINATION_ONLY_VALUES
             .into_iter()
             .chain(["destination;delivery", "agricultural;private"])
         {
-            let drive = way(&tags(&format!("highway=service access={value}"))).unwrap();
+            let drive = way_access(&tags(&format!("highway=service access={value}"))).unwrap();
             assert!(drive.is_ok_and(|drive| drive.destination_only), "{value}");
-            assert!(node(&tags(&format!("barrier=gate access={value}"))).gated, "{value}");
+            assert!(node_flags(&tags(&format!("barrier=gate access={value}"))).gated, "{value}");
         }
     }
 
@@ -432,8 +446,8 @@ mod tests {
             ("barrier=bollard motor_vehicle=yes", false),
             ("highway=crossing", false),
         ] {
-            assert_eq!(node(&tags(text)).blocked, blocked, "{text}");
+            assert_eq!(node_flags(&tags(text)).blocked, blocked, "{text}");
         }
-        assert!(node(&tags("highway=traffic_signals")).signal);
+        assert!(node_flags(&tags("highway=traffic_signals")).signal);
     }
 }

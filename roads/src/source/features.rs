@@ -1,18 +1,18 @@
 //! Interprets OpenStreetMap's tags for the map: what an element looks like, and by which names people
 //! search for it.
 
-use crate::feature::{Feature, Form, Kind};
+use crate::feature::{Feature, Geometry, Kind};
 use crate::source::Tags;
 
 /// The longest text that is kept, in bytes.
-const TEXT_MAX: usize = 200;
+const TEXT_BYTES_MAX: usize = 200;
 /// Maximum number of aliases of a feature, in bytes. A capital has names in 200 languages.
-const ALIASES_MAX: usize = 4_000;
+const ALIASES_BYTES_MAX: usize = 4_000;
 
 /// A key, its values and their kind. An empty list stands for any value. The first row that fits counts.
 type Rule = (&'static str, &'static [&'static str], Kind);
 
-const SHAPES: &[Rule] = &[
+const SHAPE_RULES: &[Rule] = &[
     ("natural", &["coastline"], Kind::Coast),
     ("natural", &["water"], Kind::Water),
     ("waterway", &["riverbank", "dock"], Kind::Water),
@@ -31,7 +31,7 @@ const SHAPES: &[Rule] = &[
     ("highway", &["footway", "path", "cycleway", "steps", "track"], Kind::Path),
 ];
 
-const PLACES: &[Rule] = &[
+const PLACE_RULES: &[Rule] = &[
     ("place", &["city", "town"], Kind::Town),
     ("place", &["village", "hamlet"], Kind::Village),
     ("place", &["borough", "suburb", "quarter", "neighbourhood"], Kind::District),
@@ -62,7 +62,7 @@ const PLACES: &[Rule] = &[
 ];
 
 /// The keys of names. Each may be followed by a language or a side, as in `name:sv` and `name:left`.
-const NAMES: [&str; 11] = [
+const NAME_KEYS: [&str; 11] = [
     "name",
     "alt_name",
     "short_name",
@@ -77,7 +77,7 @@ const NAMES: [&str; 11] = [
 ];
 
 /// Returns the kind by the first rule that fits, and the value that it fits.
-fn kind<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
+fn classify<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
     rules.iter().find_map(|(key, values, kind)| {
         let value = tags.get(key).filter(|value| *value != "no")?;
         (values.is_empty() || values.contains(&value)).then_some((*kind, value))
@@ -85,24 +85,24 @@ fn kind<'a>(rules: &[Rule], tags: &Tags<'a>) -> Option<(Kind, &'a str)> {
 }
 
 fn text(text: &str) -> String {
-    text[..text.floor_char_boundary(TEXT_MAX)].to_owned()
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()
 }
 
 fn names<'a>(tags: &Tags<'a>) -> impl Iterator<Item = &'a str> {
     let is_name = |key: &str| {
         let (key, suffix) = key.split_once(':').unwrap_or((key, ""));
         let is_language = suffix.find(['-', '_']).unwrap_or(suffix.len()) <= 3;
-        NAMES.contains(&key) && (is_language || matches!(suffix, "left" | "right"))
+        NAME_KEYS.contains(&key) && (is_language || matches!(suffix, "left" | "right"))
     };
     tags.0.iter().filter(move |(key, _)| is_name(key)).map(|(_, name)| *name)
 }
 
 /// Merges lists of names that are separated by semicolons, and leaves out `name`.
-pub(crate) fn aliases<'a>(name: &str, lists: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn merge_aliases<'a>(name: &str, lists: impl IntoIterator<Item = &'a str>) -> String {
     let mut all = Vec::new();
     let mut bytes = 0;
     for alias in lists.into_iter().flat_map(|list| list.split(';')) {
-        if bytes + alias.len() < ALIASES_MAX
+        if bytes + alias.len() < ALIASES_BYTES_MAX
             && !["", name].contains(&alias)
             && !all.contains(&alias)
         {
@@ -118,7 +118,7 @@ pub(crate) fn set_street(features: &mut [Feature], street: &str) {
     let [others @ .., house] = features else { return };
     if house.kind == Kind::Address && house.street.is_empty() {
         house.street = text(street);
-        for place in others.iter_mut().filter(|it| it.kind.form() == Form::Point) {
+        for place in others.iter_mut().filter(|it| it.kind.form() == Geometry::Point) {
             place.street = text(&format!("{street} {}", house.name));
         }
     }
@@ -139,9 +139,9 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
             ..Feature::nameless(kind, Vec::new())
         }
     };
-    let street = tags.first(&["addr:street", "addr:place"]);
+    let street = tags.get_first_of(&["addr:street", "addr:place"]);
     let house = tags.get("addr:housenumber").map(|number| point(Kind::Address, number));
-    let place = kind(PLACES, tags).and_then(|(kind, value)| {
+    let place = classify(PLACE_RULES, tags).and_then(|(kind, value)| {
         let name =
             tags.get("name").or_else(|| names(tags).next()).or_else(|| tags.get("addr:housename"));
         // A terminal without a name is still the entrance of its airport.
@@ -150,7 +150,7 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
         let sort = if matches!(kind, Kind::Airport | Kind::Terminal) { "airport" } else { value };
         let sort = Some(sort).filter(|sort| *sort != "yes");
         Some(Feature {
-            aliases: aliases(name, sort.into_iter().chain(names(tags))),
+            aliases: merge_aliases(name, sort.into_iter().chain(names(tags))),
             street: street.map(text).unwrap_or_default(),
             ..point(kind, name)
         })
@@ -163,7 +163,7 @@ pub(crate) fn features(tags: &Tags<'_>) -> Vec<Feature> {
 }
 
 fn shape(tags: &Tags<'_>) -> Option<Feature> {
-    let (kind, _) = kind(SHAPES, tags)?;
+    let (kind, _) = classify(SHAPE_RULES, tags)?;
     let is = |key, value| tags.get(key) == Some(value);
     let is_minor =
         matches!(kind, Kind::Lane | Kind::Path | Kind::Rail | Kind::River | Kind::Building);
@@ -176,9 +176,9 @@ fn shape(tags: &Tags<'_>) -> Option<Feature> {
     let kind = if is_square { Kind::Square } else { kind };
     let mut shape = Feature::nameless(kind, Vec::new());
     if kind.is_way() {
-        let all = || names(tags).chain(tags.get("ref").filter(|_| kind.form() == Form::Street));
+        let all = || names(tags).chain(tags.get("ref").filter(|_| kind.form() == Geometry::Street));
         shape.name = tags.get("name").or_else(|| all().next()).map(text).unwrap_or_default();
-        shape.aliases = aliases(&shape.name, all());
+        shape.aliases = merge_aliases(&shape.name, all());
     }
     Some(shape)
 }

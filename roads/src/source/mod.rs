@@ -28,7 +28,7 @@ pub(crate) enum Format {
 
 impl Format {
     /// Detects the format from the first bytes. Gzipped files are unpacked first.
-    pub(crate) fn of(path: &Path) -> Result<Self, SourceError> {
+    pub(crate) fn detect(path: &Path) -> Result<Self, SourceError> {
         let failed = |source| SourceError::Read { path: path.into(), source };
         let mut start = Vec::new();
         let quiet = ProgressBar::hidden();
@@ -61,12 +61,12 @@ impl<'a> Tags<'a> {
     }
 
     /// Returns the value of `key:suffix`.
-    pub(crate) fn sub(&self, key: &str, suffix: &str) -> Option<&'a str> {
+    pub(crate) fn get_with_suffix(&self, key: &str, suffix: &str) -> Option<&'a str> {
         self.0.iter().find(|it| it.0.split_once(':') == Some((key, suffix))).map(|it| it.1)
     }
 
     /// Returns the value of the first of these keys that exists.
-    pub(crate) fn first(&self, keys: &[&str]) -> Option<&'a str> {
+    pub(crate) fn get_first_of(&self, keys: &[&str]) -> Option<&'a str> {
         keys.iter().find_map(|key| self.get(key))
     }
 }

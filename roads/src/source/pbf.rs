@@ -21,7 +21,7 @@ const HEADER_BYTES_MAX: u32 = 64 << 10;
 /// The longest blob, packed or unpacked, in bytes, as defined by the format.
 const BLOB_BYTES_MAX: u64 = 32 << 20;
 /// Features that a file may require of its reader.
-const FEATURES: &[&str] = &["OsmSchema-V0.6", "DenseNodes"];
+const SUPPORTED_FEATURES: &[&str] = &["OsmSchema-V0.6", "DenseNodes"];
 /// Nanodegrees in the unit of [`Point`], which is 1e-7 degrees.
 const NANO_PER_E7: i64 = 100;
 
@@ -95,7 +95,7 @@ fn read_bytes(file: &mut impl Read, length: u64) -> Result<Vec<u8>, PbfError> {
 }
 
 fn check_features(header: HeaderBlock) -> Result<(), PbfError> {
-    let unknown = |feature: &String| !FEATURES.contains(&feature.as_str());
+    let unknown = |feature: &String| !SUPPORTED_FEATURES.contains(&feature.as_str());
     header
         .required_features
         .into_iter()
@@ -122,7 +122,7 @@ fn visit_block(block: &PrimitiveBlock, each: &mut dyn FnMut(Element<'_>)) -> Res
             each(Element::Way { id: way.id, version, refs: &refs, tags });
         }
         for relation in &group.relations {
-            let members = members(block, relation)?;
+            let members = decode_members(block, relation)?;
             let version = version(relation.info.as_ref());
             let tags = block.tags(&relation.keys, &relation.vals)?;
             each(Element::Relation { id: relation.id, version, members: &members, tags });
@@ -165,7 +165,7 @@ fn visit_dense_nodes(
     Ok(())
 }
 
-fn members<'a>(
+fn decode_members<'a>(
     block: &'a PrimitiveBlock,
     relation: &Relation,
 ) -> Result<Vec<Member<'a>>, PbfError> {

@@ -32,7 +32,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn of(name: &str) -> Self {
+    fn from_name(name: &str) -> Self {
         match name {
             "node" => Self::Node,
             "way" => Self::Way,
@@ -58,12 +58,12 @@ pub(crate) fn read(
             Ok(Event::Eof) => return Ok(()),
             Ok(Event::Start(start)) => open.enter(&start),
             Ok(Event::Empty(start)) => open.enter(&start).map(|()| {
-                if Kind::of(start.name().0) != Kind::None {
+                if Kind::from_name(start.name().0) != Kind::None {
                     open.leave(each);
                 }
             }),
             Ok(Event::End(end)) => {
-                if Kind::of(end.name().0) != Kind::None {
+                if Kind::from_name(end.name().0) != Kind::None {
                     open.leave(each);
                 }
                 Ok(())
@@ -110,7 +110,7 @@ impl OpenElement {
                 };
                 let version = attribute("version")?.and_then(|text| text.parse().ok());
                 *self = Self {
-                    kind: Kind::of(name.0),
+                    kind: Kind::from_name(name.0),
                     id: id("id")?,
                     version: version.unwrap_or_default(),
                     deleted: attribute("action")?.as_deref() == Some("delete")

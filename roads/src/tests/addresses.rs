@@ -2,7 +2,7 @@
 
 use super::map::{at, outline, square};
 use super::{drawn, drawn_with, node, way};
-use crate::{Found, FoundKind, Gazetteer, Roads, metres, unmatched};
+use crate::{Found, FoundKind, Gazetteer, Roads, metres, unmatched_words};
 
 /// Returns the XML of tags such as `highway=service, tunnel=yes`.
 fn tags(text: &str) -> String {
@@ -182,7 +182,7 @@ fn true_words_choose_the_place_and_others_are_reported() {
         }
     }
     let facts = ["Mill Road".to_owned(), "12".to_owned()];
-    assert_eq!(unmatched("mill ro 1, Wick", &facts), ["1", "wick"]);
+    assert_eq!(unmatched_words("mill ro 1, Wick", &facts), ["1", "wick"]);
 }
 
 #[test]

@@ -24,10 +24,10 @@ pub struct Files {
 pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareError> {
     let map = Map::read(&files.nodes, &files.edges, &ProgressBar::hidden())?;
     let network = Matrix::new(&map, step)?;
-    let stands = demand::stands(&files.fleet)?;
+    let stands = demand::read_stands(&files.fleet)?;
     let all_stands = stands.len();
     let stands: Vec<u32> = stands.into_iter().filter_map(|place| network.near(place)).collect();
-    let rides = demand::rides(&files.demand)?;
+    let rides = demand::read_rides(&files.demand)?;
     let all_rides = rides.len();
     let requests =
         rides.into_iter().filter_map(|demand::Ride { at_ms, pickup, dropoff, passengers }| {

@@ -85,7 +85,7 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
                 .map_err(|error| BenchError::Ledger(error.to_string()))
         };
         let mut log = open("log")?;
-        let member = set.record_of(disk).map(|record| ("bench".to_owned(), record));
+        let member = set.member_record_for(disk).map(|record| ("bench".to_owned(), record));
         let saved = Origin { disk, stored: None, member }.save(&mut log).await;
         saved.map_err(|error| BenchError::Ledger(error.to_string()))?;
         let sync_delay = Duration::from_millis(args.sync_delay_ms);
@@ -107,7 +107,7 @@ pub(super) async fn start(args: &LedgerArgs, dir: &Path) -> Result<Vec<Replicate
     let list: Vec<Replicated> = ledgers.values().cloned().collect();
     let _ = all.set(ledgers);
     for _ in 0..1_200 {
-        let known = list.first().map(|ledger| ledger.known().borrow().clone());
+        let known = list.first().map(|ledger| ledger.watch_cluster_info().borrow().clone());
         let settled = known.is_some_and(|known| {
             !known.plan.is_empty()
                 && known.plan.iter().all(|(group, nodes)| {

@@ -273,7 +273,7 @@ impl Repository {
         keys: &StorageKeys,
     ) -> Result<Vec<u8>, BackupError> {
         let sealed = self.get(name).await?;
-        let key = StorageKeys::key_of(&sealed)
+        let key = StorageKeys::key_id_of(&sealed)
             .map_or_else(|| PLAINTEXT_SUFFIX.to_owned(), |id| id.to_string());
         let opened = keys.open(name.as_bytes(), &sealed).ok().filter(|_| name.ends_with(&key));
         opened.ok_or_else(|| self.damaged(name, "was changed"))

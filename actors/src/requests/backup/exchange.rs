@@ -25,7 +25,7 @@ pub(super) struct PhoneCopy {
 
 impl PhoneCopy {
     /// Returns the keys of the values. `None` if the region did not request them from the phone.
-    fn sent(&self) -> Option<Vec<BackupKey>> {
+    fn uploaded_keys(&self) -> Option<Vec<BackupKey>> {
         let keys = self.values.as_ref()?.iter().map(|(key, _)| key.clone());
         Some(keys.collect())
     }
@@ -61,20 +61,24 @@ impl<'a> BackupExchange<'a> {
     }
 
     /// Returns the trips that this region has for the driver.
-    pub(super) fn current(&self) -> Vec<TripId> {
+    pub(super) fn current_trips(&self) -> Vec<TripId> {
         self.record.iter().flat_map(Driver::trips).collect()
     }
 
     /// Compares one trip on the phone with the same trip in this region.
-    pub(super) async fn compare(&mut self, trip: TripId, held: PhoneCopy) -> Result<(), Refusal> {
-        let copy = self.copy(trip).await?;
+    pub(super) async fn compare_trip(
+        &mut self,
+        trip: TripId,
+        held: PhoneCopy,
+    ) -> Result<(), Refusal> {
+        let copy = self.read_ride_copy(trip).await?;
         let mut known = read_known_trip(copy.as_ref());
         let revives = self.backups.env.seeded_bugs.has(SeededBug::RestoreRevives);
         if revives && matches!(known, RegionTrip::Over(_)) {
             // Every copy on the phone has steps that this version lacks.
             known = RegionTrip::UnderWay(Version::default());
         }
-        let sent = held.sent();
+        let sent = held.uploaded_keys();
         let phone = OnPhone { keys: &held.keys, values: sent.as_deref() };
         let now = self.backups.env.clock.wall();
         match decide(trip, phone, &known, now) {
@@ -94,13 +98,13 @@ impl<'a> BackupExchange<'a> {
             }
             Step::GiveUp { delete } => {
                 self.orders.delete.extend(delete);
-                return self.free(trip).await;
+                return self.release_driver(trip).await;
             }
             Step::Restore { from } => self.restore(&known, &from, &held).await?,
             Step::Settle { from } => self.settle(&known, &from, &held).await?,
         }
         // The phone gets the result.
-        let copy = self.copy(trip).await?;
+        let copy = self.read_ride_copy(trip).await?;
         let keys = held.under_way();
         let phone = OnPhone { keys: &keys, values: Some(&[]) };
         match decide(trip, phone, &self::read_known_trip(copy.as_ref()), now) {
@@ -115,7 +119,7 @@ impl<'a> BackupExchange<'a> {
     }
 
     /// Returns the region's records of a trip. `None` if it does not know the trip.
-    async fn copy(&self, trip: TripId) -> Result<Option<RideCopy>, Refusal> {
+    async fn read_ride_copy(&self, trip: TripId) -> Result<Option<RideCopy>, Refusal> {
         match self.backups.peers.request(GetRideCopy { trip }).await {
             Ok(copy) if copy.trip.driver == self.driver => Ok(Some(copy)),
             Ok(_) => Err(Code::UnauthorizedDriver.into()),
@@ -157,7 +161,7 @@ impl<'a> BackupExchange<'a> {
         opened.ok_or_else(|| {
             vault.count_check(self.driver, self.app, BackupStatus::Unreadable);
             vault.count_restoration(Restoration::Unreadable);
-            unreadable(key)
+            unreadable_copy_error(key)
         })
     }
 
@@ -169,14 +173,14 @@ impl<'a> BackupExchange<'a> {
         held: &PhoneCopy,
     ) -> Result<(), Refusal> {
         let Backup::UnderWay { driver, ride } = self.open(from, held)? else {
-            return Err(unreadable(from));
+            return Err(unreadable_copy_error(from));
         };
         self.report_conflict(known, from);
         let is_new = *known == RegionTrip::Unknown;
         if is_new {
             let mut offers = ride.booking.offers.iter().map(|(offer, _)| offer);
             let offer = offers.find(|offer| offer.id == ride.trip.offer);
-            let offer = offer.cloned().ok_or_else(|| unreadable(from))?;
+            let offer = offer.cloned().ok_or_else(|| unreadable_copy_error(from))?;
             self.readmit(driver, offer, (from.trip, ride.trip.after)).await?;
         }
         let restored = self.backups.peers.request(RestoreTrip { copy: ride }).await?;
@@ -184,7 +188,7 @@ impl<'a> BackupExchange<'a> {
         if restored.state.is_over() {
             vault.count_restoration(Restoration::Refused);
             if is_new && !restored.release_due {
-                self.free(from.trip).await?; // nobody else does it
+                self.release_driver(from.trip).await?; // nobody else does it
             }
         } else {
             vault.count_restoration(Restoration::Restored);
@@ -225,9 +229,11 @@ impl<'a> BackupExchange<'a> {
         from: &BackupKey,
         held: &PhoneCopy,
     ) -> Result<(), Refusal> {
-        let Backup::Over(ended) = self.open(from, held)? else { return Err(unreadable(from)) };
+        let Backup::Over(ended) = self.open(from, held)? else {
+            return Err(unreadable_copy_error(from));
+        };
         self.report_conflict(known, from);
-        let (_, region) = from.version.last().ok_or_else(|| unreadable(from))?;
+        let (_, region) = from.version.last().ok_or_else(|| unreadable_copy_error(from))?;
         let trip = self.backups.peers.request(SettleTrip { ended, region }).await?;
         // The trip's actor frees the driver too, but may do it later. The phone can bring back the
         // next trip in the same exchange.
@@ -252,7 +258,7 @@ impl<'a> BackupExchange<'a> {
     }
 
     /// Frees the driver from a trip that is not under way here, without an effect on their record.
-    async fn free(&self, trip: TripId) -> Result<(), Refusal> {
+    async fn release_driver(&self, trip: TripId) -> Result<(), Refusal> {
         let mut jobs = self.record.iter().flat_map(|driver| &driver.jobs);
         let Some(offer) = jobs.find(|job| job.trip() == Some(trip)).map(|job| job.offer.id) else {
             return Ok(());
@@ -262,7 +268,7 @@ impl<'a> BackupExchange<'a> {
     }
 }
 
-fn unreadable(key: &BackupKey) -> Refusal {
+fn unreadable_copy_error(key: &BackupKey) -> Refusal {
     let detail = format!(
         "values: this region cannot open the value of {key}; nothing was changed; keep the value, \
          and send it again later"

@@ -2,20 +2,22 @@
 
 use crate::IN_FLIGHT_MAX;
 use crate::deps::BackupStatus;
+use domain::quota::{FairPool, Holder, Permit, Shares};
 use parking_lot::Mutex;
 use proto::DriverId;
 use proto::code::{Code, Refusal};
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
-use std::collections::{BTreeMap, BTreeSet};
+use proto::record::people::party::Party;
+use std::collections::BTreeMap;
 
 /// Maximum number of exchanges at once: a quarter of the requests in progress. Requests about trips
 /// can use the rest.
-const EXCHANGES_MAX: usize = IN_FLIGHT_MAX / 4;
+const CONCURRENT_EXCHANGES_MAX: usize = IN_FLIGHT_MAX / 4;
 /// When a refused phone should try again, in milliseconds. An exchange takes some 50 ms.
 const RETRY_AFTER_MS: u32 = 1_000;
 /// After this many phones, those that said nothing since are forgotten: 300 bytes each, and twice
 /// as many phones at most.
-const PHONES_MAX: usize = 16_384;
+const TRACKED_PHONES_MAX: usize = 16_384;
 
 /// A phone, as its last exchange left it.
 #[derive(Debug, Clone)]
@@ -37,7 +39,7 @@ impl Phones {
     }
 
     fn set(&mut self, driver: DriverId, phone: Phone) {
-        if self.recent.len() >= PHONES_MAX && !self.recent.contains_key(&driver) {
+        if self.recent.len() >= TRACKED_PHONES_MAX && !self.recent.contains_key(&driver) {
             self.older = std::mem::take(&mut self.recent);
         }
         self.recent.insert(driver, phone);
@@ -45,39 +47,27 @@ impl Phones {
 }
 
 /// The exchanges with phones on this node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct PhoneRegistry {
-    /// The drivers whose exchange is in progress.
-    busy: Mutex<BTreeSet<DriverId>>,
+    exchanges: FairPool,
     phones: Mutex<Phones>,
 }
 
-/// The permit for an exchange. Dropping it ends the exchange.
-#[derive(Debug)]
-pub(super) struct Permit<'a> {
-    of: &'a PhoneRegistry,
-    driver: DriverId,
-}
-
-impl Drop for Permit<'_> {
-    fn drop(&mut self) {
-        self.of.busy.lock().remove(&self.driver);
+impl Default for PhoneRegistry {
+    fn default() -> Self {
+        let exchanges = Shares::new(CONCURRENT_EXCHANGES_MAX).per_person_max(1).into();
+        Self { exchanges, phones: Mutex::default() }
     }
 }
 
 impl PhoneRegistry {
     /// Begins an exchange. Refuses it if the driver has another one, or if there are too many.
-    pub(super) fn begin(&self, driver: DriverId) -> Result<Permit<'_>, Refusal> {
-        let mut busy = self.busy.lock();
-        let detail = if busy.len() >= EXCHANGES_MAX {
-            "too many phones back up at once; nothing was changed; try again"
-        } else if busy.insert(driver) {
-            return Ok(Permit { of: self, driver });
-        } else {
-            "another exchange of this driver is in progress; nothing was changed; try again"
-        };
-        let retry_after_ms = Some(RETRY_AFTER_MS);
-        Err(Refusal { retry_after_ms, ..Refusal::new(Code::Overloaded, detail) })
+    pub(super) fn begin(&self, driver: DriverId) -> Result<Permit, Refusal> {
+        self.exchanges.try_acquire(Holder::person(Party::Driver(driver))).ok_or_else(|| {
+            let detail = "another exchange of this driver is in progress, or too many phones back up \
+                          at once; nothing was changed; try again";
+            Refusal { retry_after_ms: Some(RETRY_AFTER_MS), ..Refusal::new(Code::Overloaded, detail) }
+        })
     }
 
     /// Compares the keys of a phone with those that it should have after its last exchange. Returns
@@ -139,13 +129,9 @@ mod tests {
         let permit = backups.begin(dee).unwrap();
         let again = refused(dee);
         assert_eq!((again.code, again.retry_after_ms), (Code::Overloaded, Some(RETRY_AFTER_MS)));
-        let others = (1..EXCHANGES_MAX as u64).map(DriverId::from_raw);
-        let mut permits: Vec<_> = others.map(|driver| backups.begin(driver).unwrap()).collect();
-        let late = DriverId::from_raw(u64::MAX);
-        assert!(refused(late).detail.contains("too many phones"));
-        drop(permit);
-        permits.push(backups.begin(late).unwrap());
-        drop(permits);
+        let permits: Vec<_> = (1..).map_while(|n| backups.begin(DriverId::from_raw(n)).ok()).collect();
+        assert!((CONCURRENT_EXCHANGES_MAX * 98 / 100..CONCURRENT_EXCHANGES_MAX).contains(&permits.len()));
+        drop((permit, permits));
         assert!(backups.begin(dee).is_ok());
     }
 
@@ -172,15 +158,15 @@ mod tests {
         let mut phones = Phones::default();
         let phone = Phone { state: said(&[]), ordered: Vec::new() };
         let driver = |n: usize| DriverId::from_raw(n as u64);
-        for n in 0..=PHONES_MAX {
+        for n in 0..=TRACKED_PHONES_MAX {
             phones.set(driver(n), phone.clone());
         }
         assert!(phones.get(driver(0)).is_some(), "there is room for twice as many");
-        for n in 1..=PHONES_MAX + 1 {
+        for n in 1..=TRACKED_PHONES_MAX + 1 {
             phones.set(driver(n), phone.clone());
         }
         assert!(phones.get(driver(0)).is_none());
-        assert!(phones.get(driver(PHONES_MAX)).is_some());
-        assert!(phones.recent.len() + phones.older.len() <= 2 * PHONES_MAX);
+        assert!(phones.get(driver(TRACKED_PHONES_MAX)).is_some());
+        assert!(phones.recent.len() + phones.older.len() <= 2 * TRACKED_PHONES_MAX);
     }
 }

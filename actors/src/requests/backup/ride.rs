@@ -62,7 +62,8 @@ impl PhoneBackups {
         let trip = self.store.propose::<Trip>(None, Command::Restore { copy, region }).await?;
         if let Some(before) = before.filter(|before| *before != trip.booking) {
             let dispatcher = Arc::clone(&self.dispatcher);
-            tokio::spawn(async move { dispatcher.clean_up_cancelled(before).await });
+            let clean_up = async move { dispatcher.clean_up_cancelled(before).await };
+            self.env.spawn("clean up cancelled booking", clean_up);
         }
         self.dispatcher.trip_assigned(&trip);
         self.trips.actors.send(id, trip::Message::Recover);

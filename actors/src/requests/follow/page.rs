@@ -2,7 +2,7 @@
 //!
 //! Each replica has one page with its newest events, the *tail*. So an event is decoded once, however
 //! many streams follow the partition. A follower who lags behind the tail is served from pages that its
-//! request reads, at most [`READ_MAX`] events. Followers lag far behind when this node was overloaded,
+//! request reads, at most [`EVENTS_PER_REQUEST_MAX`] events. Followers lag far behind when this node was overloaded,
 //! and their requests must not make that worse.
 
 use ledger::{Cursor, LoggedEvent, Refused};
@@ -18,12 +18,12 @@ use std::ops::Bound::{Excluded, Included};
 const EVENTS_PER_PAGE_MAX: usize = 1_024;
 /// Maximum number of events that one request reads, of all partitions. It takes some milliseconds.
 /// Queries that get no response are sent again, and those before them then have less to read.
-const READ_MAX: usize = 4_096;
+const EVENTS_PER_REQUEST_MAX: usize = 4_096;
 /// The tail keeps events for this long, in milliseconds. An idle stream asks every two seconds, but much
 /// later on an overloaded node. With 5 s, such a node spent 5 % of its CPU on reading events again.
 const TAIL_RETENTION_MS: u64 = 20_000;
 /// Maximum number of events in a tail, at about 300 bytes each.
-pub(super) const TAIL_MAX: usize = 8_192;
+pub(super) const TAIL_EVENTS_MAX: usize = 8_192;
 /// Maximum number of events in one response. The next response contains the rest.
 const RESPONSE_EVENTS_MAX: usize = 64;
 
@@ -56,7 +56,7 @@ impl FollowedEvents {
     }
 
     /// Returns the log position that this page reaches.
-    pub(super) const fn upto(&self) -> Cursor {
+    pub(super) const fn end_position(&self) -> Cursor {
         cursor(self.upto)
     }
 
@@ -67,7 +67,7 @@ impl FollowedEvents {
 
     /// Appends the events that follow this page in the log, and skips those that it has.
     pub(super) fn extend(&mut self, logged: &[LoggedEvent]) {
-        let known = self.upto();
+        let known = self.end_position();
         for logged in logged.iter().filter(|logged| logged.cursor > known) {
             self.upto = mark(logged.cursor);
             // An event that a newer build wrote is skipped.
@@ -84,9 +84,9 @@ impl FollowedEvents {
     pub(super) fn evict_oldest(&mut self) {
         let time = |page: &Self, key: Option<&(Key, Mark)>| Some(page.events.get(key?)?.0);
         let Some(newest) = time(self, self.order.back()) else { return };
-        while time(self, self.order.front())
-            .is_some_and(|at| newest.since(at) > TAIL_RETENTION_MS || self.order.len() > TAIL_MAX)
-            && let Some(oldest) = self.order.pop_front()
+        while time(self, self.order.front()).is_some_and(|at| {
+            newest.since(at) > TAIL_RETENTION_MS || self.order.len() > TAIL_EVENTS_MAX
+        }) && let Some(oldest) = self.order.pop_front()
         {
             self.events.remove(&oldest);
             self.after = cursor(oldest.1);
@@ -189,7 +189,7 @@ pub(super) struct PageCache {
 
 impl Default for PageCache {
     fn default() -> Self {
-        Self { page: None, left: READ_MAX }
+        Self { page: None, left: EVENTS_PER_REQUEST_MAX }
     }
 }
 
@@ -201,7 +201,7 @@ impl PageCache {
     }
 
     /// Returns how many events the next page may have, or `None` if the request has read enough.
-    pub(super) fn room(&self) -> Option<usize> {
+    pub(super) fn next_page_size(&self) -> Option<usize> {
         Some(self.left.min(EVENTS_PER_PAGE_MAX)).filter(|room| *room > 0)
     }
 
@@ -329,7 +329,7 @@ mod tests {
         assert!([START, at(1), at(99)].iter().all(|after| cache.at(here, *after).is_some()));
         assert!(cache.at(here, at(100)).is_none(), "the log may have newer events");
         assert!(cache.at(elsewhere, at(1)).is_none());
-        while let Some(room) = cache.room() {
+        while let Some(room) = cache.next_page_size() {
             assert!(room <= EVENTS_PER_PAGE_MAX);
             cache.replace(here, page(events(room)));
         }

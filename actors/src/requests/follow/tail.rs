@@ -1,7 +1,7 @@
 //! Follows the event log of each replica on this node, and says whose events are new.
 
 use super::Followers;
-use super::page::{FollowedEvents, TAIL_MAX};
+use super::page::{FollowedEvents, TAIL_EVENTS_MAX};
 use ledger::Cursor;
 use parking_lot::Mutex;
 use proto::GroupId;
@@ -53,20 +53,20 @@ impl Followers {
             };
             let tail = tails.entry(group).or_insert(Tail::at(end));
             // The replica was replaced, or has caught up with a long log.
-            if end < tail.read || end.index - tail.read.index > TAIL_MAX as u64 {
+            if end < tail.read || end.index - tail.read.index > TAIL_EVENTS_MAX as u64 {
                 *tail = Tail::at(end);
             }
             if tail.read == end {
                 return Some(end);
             }
-            (end, tail.page.upto())
+            (end, tail.page.end_position())
         };
         loop {
-            let logged = ledger.events(group, from, TAIL_MAX).await.ok()?;
+            let logged = ledger.events(group, from, TAIL_EVENTS_MAX).await.ok()?;
             let mut tails = tails.lock();
-            let tail = tails.get_mut(&group).filter(|tail| from <= tail.page.upto())?;
+            let tail = tails.get_mut(&group).filter(|tail| from <= tail.page.end_position())?;
             tail.page.extend(&logged);
-            from = tail.page.upto();
+            from = tail.page.end_position();
             if logged.is_empty() {
                 tail.read = tail.read.max(end);
                 tail.page.evict_oldest();
@@ -83,7 +83,7 @@ impl Followers {
             self.extend_tail(group).await;
             if let Some(Tail { page, announced, .. }) = self.tails.0.lock().get_mut(&group) {
                 subjects.extend(page.subjects_after(*announced));
-                *announced = page.upto();
+                *announced = page.end_position();
             }
         }
         subjects

@@ -64,10 +64,9 @@ impl<A: Actor> Context<A> {
         let task = AssertUnwindSafe(task).catch_unwind().map(move |result| match result {
             Ok(output) => then(&ctx, output),
             Err(panic) => {
-                let message = panic_message(&*panic);
-                if ctx.actor.cast(Envelope::TaskPanicked(panic)).is_err() {
-                    ctx.mailboxes.report_failure(ctx.key, &message);
-                }
+                // Reported here, because the actor may stop before it reads the message.
+                ctx.mailboxes.report_failure(ctx.key, &panic_message(&*panic));
+                let _stopped = ctx.actor.cast(Envelope::TaskPanicked(panic));
             }
         });
         tokio::spawn(task.instrument(self.span.clone()));
@@ -111,10 +110,17 @@ impl<A: Actor> Adapter<A> {
         debug_span!("actor", kind = %A::KIND, key = %self.key, booking = booking())
     }
 
-    fn failure(&self, id: ActorId, panic: &(dyn Any + Send)) -> ActorProcessingErr {
+    fn failure(
+        &self,
+        id: ActorId,
+        panic: &(dyn Any + Send),
+        is_reported: bool,
+    ) -> ActorProcessingErr {
         let (key, mailboxes) = (self.key, Arc::clone(&self.mailboxes));
         let restart = Box::new(move |error: &str| {
-            mailboxes.report_failure(key, error);
+            if !is_reported {
+                mailboxes.report_failure(key, error);
+            }
             mailboxes.schedule_restart(key, id);
         });
         Box::new(Failure { message: panic_message(panic), restart })
@@ -143,6 +149,7 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         envelope: Self::Msg,
         (actor, ctx): &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
+        let is_reported = matches!(envelope, Envelope::TaskPanicked(_));
         let handling = async {
             let message = match envelope {
                 Envelope::Message(message) => message,
@@ -156,7 +163,7 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         AssertUnwindSafe(Box::pin(handling)).catch_unwind().await.map_err(|panic| {
             // ractor skips `post_stop` after a failure.
             let _second_panic = catch_unwind(AssertUnwindSafe(|| actor.stopped()));
-            self.failure(myself.get_id(), &*panic)
+            self.failure(myself.get_id(), &*panic, is_reported)
         })
     }
 
@@ -166,7 +173,7 @@ impl<A: Actor> ractor::Actor for Adapter<A> {
         (actor, _): &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         catch_unwind(AssertUnwindSafe(|| actor.stopped()))
-            .map_err(|panic| self.failure(myself.get_id(), &*panic))
+            .map_err(|panic| self.failure(myself.get_id(), &*panic, false))
     }
 }
 

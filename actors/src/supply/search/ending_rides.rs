@@ -15,9 +15,9 @@ const FREE_CARS_MAX: u16 = 200;
 
 impl Searcher {
     /// Returns the drivers whose rides end within `wanted`'s circle and the next `within_ms`,
-    /// shortest way to its centre first. There are at most [`domain::positions::index::ENDING_MAX`].
+    /// shortest way to its centre first. There are at most [`domain::positions::index::ENDING_RIDES_MAX`].
     /// Also returns true if an owner did not respond.
-    pub(crate) async fn expected(
+    pub(crate) async fn soon_free_drivers(
         &self,
         wanted: NearbyQuery,
         within_ms: u32,
@@ -44,8 +44,8 @@ impl Searcher {
         };
         let owners = self.topology.placement().sources_within(center, widened_m, prefer);
         let responses = self.query_owners(request, owners).await;
-        let found =
-            self.merged(responses.into_iter().map(|(.., response)| response), FREE_CARS_MAX);
+        let found = self
+            .merge_responses(responses.into_iter().map(|(.., response)| response), FREE_CARS_MAX);
         let mut soon =
             self.ending_prospects(&policy, need.map(|need| need.city), found.ending, center);
         soon.retain(|it| it.free_in_ms <= within_ms.into() && it.candidate.distance_m <= radius_m);

@@ -9,11 +9,27 @@ use proto::rpc::{Found, Search};
 use std::collections::BTreeSet;
 
 impl Searcher {
+    /// Serves a search. The caller can't know that this node has just lost a cell in a panic, so this
+    /// node adds the cars that another replica has there.
+    pub(crate) async fn serve_search(&self, request: Search) -> Result<Found, Refusal> {
+        let placement = self.topology.placement();
+        let is_lost = |key: &u64| !request.copies && placement.lost_at(*key).is_some();
+        let lost: Vec<u64> = request.ring_keys.iter().copied().filter(is_lost).collect();
+        let Some(backups) =
+            placement.fallback_replicas(self.env.node, &lost).filter(|it| !it.is_empty())
+        else {
+            return self.search_local(request);
+        };
+        let own = self.search_local(request.clone())?;
+        let copies = Box::pin(self.query_backups(&request, backups)).await;
+        Ok(merge(copies.into_iter().chain([Some(Ok(own))]), request.max).into())
+    }
+
     /// Searches this node's cells within the circle, and those that the caller names. A demand is
     /// posted to every cell that the ring assigns to this node, even to one without any pings. Other
     /// waiting bookings are counted in the nearest of these cells. Its board contains every booking
     /// that searches this far. A far search also gets the cars of this node's other cells.
-    pub(crate) fn search_local(&self, request: Search) -> Result<Found, Refusal> {
+    fn search_local(&self, request: Search) -> Result<Found, Refusal> {
         let now = self.env.clock.mono();
         let Search { center, radius_m, need, seek, max, fresh_ms, ending_m, post, copies, .. } =
             request;
@@ -55,7 +71,9 @@ impl Searcher {
         let found = ring_keys.into_iter().filter_map(|ring_key| {
             let cell = cell_of(ring_key)?;
             let Hits { candidates, ending, dropped } = cell.search(&query, post, now);
-            let crowd = post.map(|demand| cell.crowd(&demand, within_ms, now)).unwrap_or_default();
+            let crowd = post
+                .map(|demand| cell.count_other_bookings(&demand, within_ms, now))
+                .unwrap_or_default();
             Some(Ok(Found { candidates, ending, waiting, dropped, crowd }))
         });
         let NearbyResult { candidates, ending, dropped, crowd, .. } =

@@ -4,7 +4,7 @@
 use super::Searcher;
 use crate::env::Env;
 use crate::supply::replicas::ReadPreference;
-use domain::geo::SEARCH_RADIUS_MAX_M;
+use domain::geo::{BLUR_MAX_M, SEARCH_RADIUS_MAX_M};
 use domain::matching::dispatch::{Prospect, cost};
 use domain::matching::insertion;
 use domain::matching::insertion::Limits;
@@ -20,6 +20,15 @@ use proto::{NodeId, Point};
 /// While an operator has this feature off, no rider joins another.
 const SHARING_SWITCH: &str = "sharing";
 
+/// What a search is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SearchPurpose {
+    /// It reads exact positions at the owners of the cells.
+    Booking,
+    /// It reads blurred positions, from this node's copies if it has them.
+    Quote,
+}
+
 impl Searcher {
     /// Returns the cars into whose itineraries a ride fits, with a pickup within `wait_max_ms`.
     pub(crate) async fn cars_to_share(
@@ -28,7 +37,7 @@ impl Searcher {
         need: Need,
         (pickup, dropoff): (Point, Point),
         wait_max_ms: u64,
-        prefer: ReadPreference,
+        purpose: SearchPurpose,
     ) -> Vec<Prospect> {
         let Env { clock, eta, off, .. } = &*self.env;
         let is_off = need.company == Company::Riders && off.load().contains(SHARING_SWITCH);
@@ -37,9 +46,17 @@ impl Searcher {
         }
         let reach_m = cost::drives_m(policy, wait_max_ms.try_into().unwrap_or(u32::MAX));
         let radius_m = reach_m.min(SEARCH_RADIUS_MAX_M);
-        let query = SharingQuery { pickup, dropoff, radius_m, need, fresh_ms: policy.fresh_ms };
-        let sources =
-            self.topology.placement().sources_within(pickup, radius_m, prefer).into_iter();
+        let (prefer, blurred, margin_m) = match purpose {
+            SearchPurpose::Booking => (ReadPreference::Owner, None, 0),
+            SearchPurpose::Quote => (ReadPreference::Local, Some(true), BLUR_MAX_M),
+        };
+        let query =
+            SharingQuery { pickup, dropoff, radius_m, need, fresh_ms: policy.fresh_ms, blurred };
+        let sources = self
+            .topology
+            .placement()
+            .sources_within(pickup, radius_m + margin_m, prefer)
+            .into_iter();
         let requests = sources.map(|(node, ring_keys)| self.query_sharing(query, node, ring_keys));
         let mut cars: Vec<Sharing> = join_all(requests).await.into_iter().flatten().collect();
         if cars.is_empty() {
@@ -71,7 +88,8 @@ impl Searcher {
         if let Ok(cars) = search((node, ring_keys.clone())).await {
             return cars;
         }
-        let backups = self.topology.placement().backups(node, &ring_keys).unwrap_or_default();
+        let backups =
+            self.topology.placement().fallback_replicas(node, &ring_keys).unwrap_or_default();
         join_all(backups.into_iter().map(search)).await.into_iter().flatten().flatten().collect()
     }
 
@@ -79,7 +97,7 @@ impl Searcher {
     pub(crate) fn search_sharing(&self, query: &SharingQuery, ring_keys: &[u64]) -> Vec<Sharing> {
         let clock = &self.env.clock;
         let cells = ring_keys.iter().filter_map(|key| self.cells.table.get(*key));
-        let mut cars = cells.flat_map(|cell| cell.sharing(query, clock.mono())).collect();
+        let mut cars = cells.flat_map(|cell| cell.shareable_cars(query, clock.mono())).collect();
         best_first(&mut cars);
         cars
     }

@@ -193,7 +193,7 @@ pub fn priority_ms(policy: &Policy, factors: BookingFactors, arrival_ms: u64) ->
         true => policy.crowded_age_weight_pct,
         false => policy.age_weight_pct,
     };
-    share(factors.age_ms.into(), weight) - share(factors.ride_ms, policy.ride_weight_pct)
+    percent_of(factors.age_ms.into(), weight) - percent_of(factors.ride_ms, policy.ride_weight_pct)
         + last_chance_ms(policy, factors, arrival_ms)
         + stranded_ms(policy, factors)
 }
@@ -229,10 +229,10 @@ fn last_chance_ms(policy: &Policy, factors: BookingFactors, arrival_ms: u64) -> 
     };
     let last_ms = u64::from(time_ms) * u64::from(policy.last_chance_pct) / 100;
     let left_ms = u64::from(time_ms).saturating_sub(over_ms);
-    share(last_ms.saturating_sub(left_ms), policy.last_chance_weight_pct)
+    percent_of(last_ms.saturating_sub(left_ms), policy.last_chance_weight_pct)
 }
 
-fn share(ms: u64, pct: u16) -> i64 {
+fn percent_of(ms: u64, pct: u16) -> i64 {
     i64::try_from(ms.saturating_mul(pct.into()) / 100).unwrap_or(i64::MAX)
 }
 

@@ -51,12 +51,12 @@ impl InFlight {
         self.claiming.contains_key(&driver) || self.starting.contains(&driver)
     }
 
-    pub(super) fn claim(&mut self, candidate: RankedCandidate) {
+    pub(super) fn add_claim(&mut self, candidate: RankedCandidate) {
         self.claiming.insert(candidate.driver, candidate);
     }
 
     /// Removes a claim that has its response, and returns its candidate.
-    pub(super) fn claimed(&mut self, driver: DriverId) -> Option<RankedCandidate> {
+    pub(super) fn complete_claim(&mut self, driver: DriverId) -> Option<RankedCandidate> {
         self.claiming.remove(&driver)
     }
 
@@ -65,7 +65,7 @@ impl InFlight {
     }
 
     /// Removes the record of an offer after its response. Returns false if none was under way.
-    pub(super) fn started(&mut self, driver: DriverId) -> bool {
+    pub(super) fn complete_recording(&mut self, driver: DriverId) -> bool {
         self.starting.remove(&driver)
     }
 
@@ -76,12 +76,12 @@ impl InFlight {
     }
 
     /// Adds a hold that the driver has not responded to.
-    pub(super) fn hold(&mut self, offer: OfferId) {
+    pub(super) fn add_hold(&mut self, offer: OfferId) {
         self.holding.insert(offer);
     }
 
     /// Removes a hold that has its response.
-    pub(super) fn held(&mut self, offer: OfferId) {
+    pub(super) fn complete_hold(&mut self, offer: OfferId) {
         self.holding.remove(&offer);
     }
 
@@ -93,7 +93,7 @@ impl InFlight {
     }
 
     /// Removes an ended offer, and returns its driver. `None` if it was not pending.
-    pub(super) fn end(&mut self, offer: OfferId) -> Option<DriverId> {
+    pub(super) fn remove_offer(&mut self, offer: OfferId) -> Option<DriverId> {
         self.pending_offers.remove(&offer).map(|out| out.driver)
     }
 

@@ -67,17 +67,17 @@ impl Steps {
     }
 
     /// Returns the step under way.
-    pub(super) fn now(&self) -> &Step {
+    pub(super) fn current(&self) -> &Step {
         self.steps.last().expect("a step is under way from the start")
     }
 
     /// Returns true if the step under way has the widest radius.
     pub(super) fn is_widest(&self) -> bool {
-        usize::from(self.now().number) >= ATTEMPTS
+        usize::from(self.current().number) >= ATTEMPTS
     }
 
     /// Stores the number of candidates of a search.
-    pub(super) fn found(&mut self, candidates: usize) {
+    pub(super) fn set_candidate_count(&mut self, candidates: usize) {
         let found = u16::try_from(candidates).unwrap_or(u16::MAX);
         if let Some(step) = self.steps.last_mut() {
             step.candidates_found = step.candidates_found.max(found);
@@ -89,7 +89,7 @@ impl Steps {
         if self.is_widest() {
             return false;
         }
-        let number = self.now().number;
+        let number = self.current().number;
         if let Some(step) = self.steps.last_mut() {
             step.ended_at = Some(now);
         }
@@ -99,7 +99,7 @@ impl Steps {
 
     /// Starts the next step if the current one has lasted its time.
     pub(super) fn widen_if_due(&mut self, now: MonoMs) {
-        if now >= self.now().began_at.plus_ms(self.step_duration_ms) {
+        if now >= self.current().began_at.plus_ms(self.step_duration_ms) {
             self.widen(now);
         }
     }

@@ -16,7 +16,12 @@ use proto::{BookingId, DriverId, MonoMs, OfferId};
 use std::cmp::Reverse;
 
 impl Dispatch {
-    pub(super) fn found(&mut self, now: MonoMs, mut findings: Findings, out: &mut Vec<Effect>) {
+    pub(super) fn on_search_result(
+        &mut self,
+        now: MonoMs,
+        mut findings: Findings,
+        out: &mut Vec<Effect>,
+    ) {
         let Phase::Searching { radius_m } = self.phase else { return };
         self.phase = Phase::Idle;
         self.found_at = now;
@@ -31,9 +36,9 @@ impl Dispatch {
         let (ranked, unfit) = self.rank(now, &findings.candidates);
         let nobody_free = !self.queued && ranked.iter().all(|candidate| candidate.soon);
         self.stranded = nobody_free && self.steps.is_widest();
-        self.steps.found(findings.candidates.len());
-        let search = (self.steps.now().number, radius_m, self.age_ms(now));
-        self.trace.searched(search, &mut findings, &ranked, unfit);
+        self.steps.set_candidate_count(findings.candidates.len());
+        let search = (self.steps.current().number, radius_m, self.age_ms(now));
+        self.trace.record_search(search, &mut findings, &ranked, unfit);
         self.candidates = ranked;
         self.found_some = !self.candidates.is_empty();
         if self.candidates.is_empty() {
@@ -138,7 +143,7 @@ impl Dispatch {
 
     /// Requests that another booking yield its driver, if no free driver can come.
     fn request_yield(&mut self, now: MonoMs, out: &mut Vec<Effect>) {
-        let within_ms = cost::yield_pickup_max_ms(&self.policy, self.factors(now));
+        let within_ms = cost::yield_pickup_max_ms(&self.policy, self.booking_factors(now));
         if let Some(within_ms) =
             within_ms.filter(|_| !self.is_yield_pending && self.in_flight.has_no_offers())
         {
@@ -169,10 +174,10 @@ impl Dispatch {
             return Err(Filter::Silent);
         }
         if !self.queued {
-            cost::fits(&self.policy, prospect, self.factors(now))?;
+            cost::fits(&self.policy, prospect, self.booking_factors(now))?;
         }
         let awaited = self.awaited.get(&driver);
-        let binds = cost::is_next_ride(&self.policy, prospect, self.factors(now));
+        let binds = cost::is_next_ride(&self.policy, prospect, self.booking_factors(now));
         let awaited = awaited.filter(|_| !binds);
         if prospect.free_in_ms > 0 && awaited.is_some_and(|since| self.was_due(now, *since)) {
             return Err(Filter::Busy);
@@ -201,14 +206,14 @@ impl Dispatch {
         now.since(since) > u64::from(soon_ms) + u64::from(soon_margin_ms)
     }
 
-    pub(super) fn claimed(
+    pub(super) fn on_claim_response(
         &mut self,
         now: MonoMs,
         driver: DriverId,
         response: Option<ClaimResponse>,
         out: &mut Vec<Effect>,
     ) {
-        let Some(candidate) = self.in_flight.claimed(driver) else { return };
+        let Some(candidate) = self.in_flight.complete_claim(driver) else { return };
         let fate = match response {
             Some(ClaimResponse::Granted) => CandidateOutcome::Granted,
             Some(ClaimResponse::Lost(to)) => CandidateOutcome::Lost(to),
@@ -229,7 +234,7 @@ impl Dispatch {
         }
         if fate == CandidateOutcome::Granted {
             self.in_flight.start(&candidate);
-            out.push(Effect::Start { candidate, attempt: self.steps.now().number });
+            out.push(Effect::Start { candidate, attempt: self.steps.current().number });
             return;
         }
         if fate == CandidateOutcome::Silent {
@@ -249,19 +254,19 @@ impl Dispatch {
 
     /// Skips a driver. It is no lost round, because no driver was asked.
     pub(super) fn on_taken(&mut self, driver: DriverId, with: Option<BookingId>) {
-        if self.in_flight.claimed(driver).is_some() {
+        if self.in_flight.complete_claim(driver).is_some() {
             self.trace.set_outcome(driver, CandidateOutcome::Busy(with));
         }
     }
 
-    pub(super) fn started(
+    pub(super) fn on_record_response(
         &mut self,
         now: MonoMs,
         driver: DriverId,
         offer: Option<Offer>,
         out: &mut Vec<Effect>,
     ) {
-        if !self.in_flight.started(driver) {
+        if !self.in_flight.complete_recording(driver) {
             return;
         }
         // A refusal means that the booking was settled. That event follows.
@@ -270,7 +275,7 @@ impl Dispatch {
             return;
         };
         self.failed_searches = 0;
-        self.in_flight.hold(offer.id);
+        self.in_flight.add_hold(offer.id);
         self.on_offer_recorded(now, &offer);
         out.push(Effect::Hold(Box::new(offer)));
     }
@@ -288,18 +293,18 @@ impl Dispatch {
             return;
         }
         self.candidates.retain(|candidate| candidate.driver != offer.driver);
-        self.trace.offered(offer.driver, offer.id);
+        self.trace.record_offer(offer.driver, offer.id);
         self.await_response(now, offer);
     }
 
-    pub(super) fn held(
+    pub(super) fn on_hold_response(
         &mut self,
         now: MonoMs,
         offer: OfferId,
         response: Option<HoldResponse>,
         out: &mut Vec<Effect>,
     ) {
-        self.in_flight.held(offer);
+        self.in_flight.complete_hold(offer);
         match response {
             Some(HoldResponse::Held) => {
                 let wait_ms = u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS;
@@ -314,7 +319,7 @@ impl Dispatch {
         }
     }
 
-    pub(super) fn woken(&mut self, now: MonoMs, prospect: &Prospect) {
+    pub(super) fn on_driver_freed(&mut self, now: MonoMs, prospect: &Prospect) {
         if self.queued {
             return; // the queue decides which driver is next
         }
@@ -333,7 +338,7 @@ impl Dispatch {
             let place = self.candidates.partition_point(|known| known.cost_ms <= ranked.cost_ms);
             self.candidates.insert(place, ranked);
             self.candidates.truncate(CANDIDATES_MAX.into());
-            self.trace.woken(&ranked);
+            self.trace.record_freed_driver(&ranked);
         }
     }
 }

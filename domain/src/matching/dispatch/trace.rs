@@ -22,7 +22,7 @@ impl Trace {
     }
 
     /// Adds a search: the drivers that can be offered the booking, and the ones that cannot.
-    pub(super) fn searched(
+    pub(super) fn record_search(
         &mut self,
         (attempt, radius_m, age_ms): (u16, u32, u32),
         findings: &mut Findings,
@@ -58,7 +58,7 @@ impl Trace {
     }
 
     /// Adds a driver that became free after the last search.
-    pub(super) fn woken(&mut self, candidate: &RankedCandidate) {
+    pub(super) fn record_freed_driver(&mut self, candidate: &RankedCandidate) {
         if let Some(search) = self.searches.back_mut()
             && search.considered.len() < CONSIDERED_MAX
         {
@@ -74,7 +74,7 @@ impl Trace {
     }
 
     /// Stores the offer made to a driver.
-    pub(super) fn offered(&mut self, driver: DriverId, offer: OfferId) {
+    pub(super) fn record_offer(&mut self, driver: DriverId, offer: OfferId) {
         if let Some(considered) = self.find(driver) {
             considered.offer = Some(offer);
         }

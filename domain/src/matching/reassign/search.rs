@@ -129,7 +129,7 @@ impl ReassignSearch {
         let mut watch =
             Self { policy, changes, attempt, passed_over, deadline, phase: Phase::Done };
         match pending {
-            Some(offer) => watch.request(now, offer, out),
+            Some(offer) => watch.send_offer(now, offer, out),
             None if yields => watch.start_check(yields, out),
             None if changes < watch.policy.reassign_max => {
                 watch.idle_until(now.plus_ms(rest_ms.into()), out);
@@ -168,7 +168,7 @@ impl ReassignSearch {
                 if expected == driver =>
             {
                 match offer {
-                    Some(offer) => self.request(now, offer, out),
+                    Some(offer) => self.send_offer(now, offer, out),
                     None => self.schedule_check(now, out),
                 }
             }
@@ -177,14 +177,14 @@ impl ReassignSearch {
             {
                 match response {
                     Some(HoldResponse::Held) => {
-                        let until = self.timeout(now);
+                        let until = self.offer_deadline(now);
                         self.phase = Phase::AwaitingResponse(driver, offer, until);
                         out.push(Effect::WakeAt(until));
                     }
                     Some(HoldResponse::Busy | HoldResponse::Gone) => {
-                        self.end(now, offer, OfferEndCause::NotHeld, out);
+                        self.end_offer(now, offer, OfferEndCause::NotHeld, out);
                     }
-                    None => self.end(now, offer, OfferEndCause::Expired, out),
+                    None => self.end_offer(now, offer, OfferEndCause::Expired, out),
                 }
             }
             (Phase::AwaitingResponse(_, out_now, _), Event::News(offer, news))
@@ -194,10 +194,10 @@ impl ReassignSearch {
                     OfferNews::Declined => OfferEndCause::Declined,
                     OfferNews::Expired => OfferEndCause::Expired,
                 };
-                self.end(now, offer, fate, out);
+                self.end_offer(now, offer, fate, out);
             }
             (Phase::AwaitingResponse(_, offer, until), Event::Tick) if now >= until => {
-                self.end(now, offer, OfferEndCause::Expired, out);
+                self.end_offer(now, offer, OfferEndCause::Expired, out);
             }
             (_, _) => {}
         }
@@ -249,8 +249,8 @@ impl ReassignSearch {
         }
     }
 
-    fn request(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
-        let until = self.timeout(now);
+    fn send_offer(&mut self, now: MonoMs, offer: Offer, out: &mut Vec<Effect>) {
+        let until = self.offer_deadline(now);
         self.passed_over.insert(offer.driver);
         self.attempt = self.attempt.max(offer.attempt);
         self.phase = Phase::AwaitingResponse(offer.driver, offer.id, until);
@@ -259,11 +259,17 @@ impl ReassignSearch {
 
     /// Returns when to stop waiting for an offer's response. The driver's own timer ends earlier,
     /// so that their response normally arrives first, even a late one.
-    fn timeout(&self, now: MonoMs) -> MonoMs {
+    fn offer_deadline(&self, now: MonoMs) -> MonoMs {
         now.plus_ms(u64::from(self.policy.offer_ttl_ms) + OFFER_GRACE_MS)
     }
 
-    fn end(&mut self, now: MonoMs, offer: OfferId, fate: OfferEndCause, out: &mut Vec<Effect>) {
+    fn end_offer(
+        &mut self,
+        now: MonoMs,
+        offer: OfferId,
+        fate: OfferEndCause,
+        out: &mut Vec<Effect>,
+    ) {
         out.push(Effect::EndOffer(offer, fate));
         self.schedule_check(now, out);
     }

@@ -72,7 +72,7 @@ fn the_nearest_and_the_longest_waiting_are_woken_first() {
     board.post(demand(2, 900, 60_000), MonoMs(0)); // 90 s away, waited 60 s: 30 s
     board.post(demand(3, 100, 0), MonoMs(0)); // 10 s away
     board.post(demand(4, 500, 0), MonoMs(0)); // like 1, with a higher id
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [3, 2, 1, 4]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [3, 2, 1, 4]);
     assert_eq!(woken(&board, &availability(), 2, 0), [3, 2]);
     board.check_invariants();
 }
@@ -82,16 +82,16 @@ fn what_speaks_for_a_booking_is_what_its_last_post_says() {
     let mut board = Board::new();
     board.post(demand(1, 510, 0), MonoMs(0)); // 51 s
     board.post(demand(2, 500, 0), MonoMs(0)); // 50 s
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [2, 1]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [2, 1]);
     board.post(demand(1, 510, 2_000), MonoMs(2_000));
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, 2_000), [1, 2]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 2_000), [1, 2]);
 }
 
 #[test]
 fn the_car_is_told_as_it_looks_from_each_pickup() {
     let mut board = Board::new();
     board.post(demand(1, 500, 0), MonoMs(0));
-    let woken = board.wake(&car(), &availability(), u64::from, WAKE_MAX, MonoMs(0));
+    let woken = board.wake(&car(), &availability(), u64::from, WOKEN_BOOKINGS_MAX, MonoMs(0));
     let distance_m = distance_m(east_m(500), east_m(0));
     assert_eq!(woken, [(booking(1), Candidate { distance_m, ..car() })]);
 }
@@ -101,7 +101,7 @@ fn only_a_circle_that_covers_the_car_is_woken() {
     let mut board = Board::new();
     board.post(demand(1, 998, 0), MonoMs(0));
     board.post(demand(2, 1_003, 0), MonoMs(0));
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [1]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [1]);
 }
 
 #[test]
@@ -116,11 +116,11 @@ fn only_a_car_that_can_serve_the_need_wakes_it() {
     board.post(Demand { need: child, ..demand(3, 100, 0) }, MonoMs(0));
     let many = need(VehicleType::SEDAN, Capabilities(0), 5);
     board.post(Demand { need: many, ..demand(4, 100, 0) }, MonoMs(0));
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, 0), [1]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0), [1]);
     let seated = DriverAvailability { capabilities: CHILD_SEAT, ..availability() };
-    assert_eq!(woken(&board, &seated, WAKE_MAX, 0), [1, 3]);
+    assert_eq!(woken(&board, &seated, WOKEN_BOOKINGS_MAX, 0), [1, 3]);
     let wide = DriverAvailability { seats_free: 5, ..availability() };
-    assert_eq!(woken(&board, &wide, WAKE_MAX, 0), [1, 4]);
+    assert_eq!(woken(&board, &wide, WOKEN_BOOKINGS_MAX, 0), [1, 4]);
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn a_driver_who_cannot_be_matched_wakes_nobody() {
     board.post(demand(1, 100, 0), MonoMs(0));
     for status in [DriverStatus::Offline, DriverStatus::Offered, DriverStatus::Accepted] {
         let busy = DriverAvailability { status, ..availability() };
-        assert!(woken(&board, &busy, WAKE_MAX, 0).is_empty(), "{status:?}");
+        assert!(woken(&board, &busy, WOKEN_BOOKINGS_MAX, 0).is_empty(), "{status:?}");
     }
 }
 
@@ -139,8 +139,8 @@ fn a_post_dies_unless_it_is_renewed() {
     board.post(demand(1, 100, 0), MonoMs(0));
     board.post(demand(2, 100, 0), MonoMs(0));
     board.post(demand(1, 100, 1_000), MonoMs(1_000));
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, POST_TTL_MS - 1), [1, 2]);
-    assert_eq!(woken(&board, &availability(), WAKE_MAX, POST_TTL_MS), [1]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, POST_TTL_MS - 1), [1, 2]);
+    assert_eq!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, POST_TTL_MS), [1]);
     board.expire(MonoMs(POST_TTL_MS));
     assert_eq!(board.len(), 1);
     board.expire(MonoMs(POST_TTL_MS + 1_000));
@@ -154,7 +154,7 @@ fn a_withdrawn_booking_is_gone_at_once() {
     board.post(demand(1, 100, 0), MonoMs(0));
     assert!(board.withdraw(booking(1)));
     assert!(!board.withdraw(booking(1)));
-    assert!(woken(&board, &availability(), WAKE_MAX, 0).is_empty());
+    assert!(woken(&board, &availability(), WOKEN_BOOKINGS_MAX, 0).is_empty());
     board.check_invariants();
 }
 
@@ -176,13 +176,13 @@ fn others_waiting_are_counted_without_oneself_and_without_the_dead() {
 #[test]
 fn a_full_board_drops_the_one_that_would_die_first() {
     let mut board = Board::new();
-    for id in 0..POSTS_MAX as u128 {
+    for id in 0..BOOKINGS_PER_BOARD_MAX as u128 {
         board.post(demand(id, 100, 0), MonoMs(0));
     }
     board.post(demand(0, 100, 0), MonoMs(1)); // renewed, so 1 is the oldest
-    assert_eq!((board.len(), board.evicted()), (POSTS_MAX, 0));
+    assert_eq!((board.len(), board.evicted_count()), (BOOKINGS_PER_BOARD_MAX, 0));
     board.post(demand(1 << 64, 100, 0), MonoMs(2));
-    assert_eq!((board.len(), board.evicted()), (POSTS_MAX, 1));
+    assert_eq!((board.len(), board.evicted_count()), (BOOKINGS_PER_BOARD_MAX, 1));
     assert!(!board.withdraw(booking(1)));
     assert!(board.withdraw(booking(0)));
     board.check_invariants();

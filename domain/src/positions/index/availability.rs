@@ -14,9 +14,9 @@ use proto::{DriverId, MonoMs, WallMs};
 /// request may take, and short compared with the time that a rider waits.
 pub const RETRY_AFTER_MS: u64 = 1_000;
 
-/// Maximum number of entries that one call of [`Supply::unverified`] checks: 256 KB of memory, a
+/// Maximum number of entries that one call of [`Supply::drivers_to_verify`] checks: 256 KB of memory, a
 /// few microseconds.
-pub const SCAN_MAX: usize = 4_096;
+pub const SCANNED_ENTRIES_MAX: usize = 4_096;
 
 /// The result of storing an availability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,7 +61,11 @@ impl Supply {
         availability: &DriverAvailability,
         now: MonoMs,
     ) -> AvailabilityChange {
-        self.note(availability, now, now.plus_ms(self.availability_ttl_ms(availability.driver)))
+        self.store_availability(
+            availability,
+            now,
+            now.plus_ms(self.availability_ttl_ms(availability.driver)),
+        )
     }
 
     /// Returns how long a confirmed availability is valid: half of `verify_ms` to all of it,
@@ -86,7 +90,7 @@ impl Supply {
         if known.is_some_and(|known| u64::from(known.version) >= availability.version) {
             return AvailabilityChange::Ignored;
         }
-        self.note(availability, now, now.plus_ms(RETRY_AFTER_MS))
+        self.store_availability(availability, now, now.plus_ms(RETRY_AFTER_MS))
     }
 
     /// Returns the place of a vehicle type in [`Self::kinds`], and adds a new one. `None` if there are
@@ -103,7 +107,7 @@ impl Supply {
         &self.kinds
     }
 
-    fn note(
+    fn store_availability(
         &mut self,
         availability: &DriverAvailability,
         now: MonoMs,
@@ -204,9 +208,9 @@ impl Supply {
     ///
     /// The calls go round all drivers, so that each gets a turn. A returned driver is not returned
     /// again for [`RETRY_AFTER_MS`]. Each comes with the phone time of their last ping.
-    pub fn unverified(&mut self, now: MonoMs, max: usize) -> Vec<(DriverId, WallMs)> {
+    pub fn drivers_to_verify(&mut self, now: MonoMs, max: usize) -> Vec<(DriverId, WallMs)> {
         let mut drivers = Vec::new();
-        for _ in 0..self.entries.len().min(SCAN_MAX) {
+        for _ in 0..self.entries.len().min(SCANNED_ENTRIES_MAX) {
             if drivers.len() == max {
                 break;
             }

@@ -35,7 +35,7 @@ impl Supply {
                 // Pings never reassign a slot. A driver without one may have got it from an earlier
                 // ping of this batch.
                 let slot = slot.or_else(|| self.slot_of.get(&ping.driver).copied());
-                became(*item, self.ping_at(slot, ping, now));
+                became(*item, self.apply_ping_to_slot(slot, ping, now));
             }
         }
     }

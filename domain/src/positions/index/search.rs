@@ -5,8 +5,8 @@
 
 use super::availability::at_second;
 use super::{Entry, IndexedAvailability, SEARCH_LOAD, Supply};
-use crate::geo::{FlatProjection, distance_within};
-use crate::positions::{spare_capabilities, unmet};
+use crate::geo::{BLUR_MAX_M, FlatProjection, blur_position, distance_within};
+use crate::positions::{spare_capabilities, unmet_requirement};
 use h3o::CellIndex;
 use proto::record::VehicleType;
 use proto::record::matching::explain::{DROPPED_MAX, Dropped, Filter};
@@ -38,16 +38,28 @@ pub struct Query {
     pub scope: Scope,
 }
 
+impl Query {
+    /// Returns how far outside the circle the exact position of a result can be, in metres.
+    pub const fn margin_m(&self) -> u32 {
+        if matches!(self.seek, StatusFilter::FreeBlurred) { BLUR_MAX_M } else { 0 }
+    }
+
+    /// Returns the point to which the distance of a car is measured.
+    fn measured_point(&self, exact: Point) -> Point {
+        if self.seek == StatusFilter::FreeBlurred { blur_position(exact) } else { exact }
+    }
+}
+
 /// Maximum number of drivers with a ride that ends soon in one response. More are not worth
 /// comparing with the free drivers.
-pub const ENDING_MAX: usize = 8;
+pub const ENDING_RIDES_MAX: usize = 8;
 
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hits {
     /// The drivers, nearest first, then by id.
     pub candidates: Vec<Candidate>,
-    /// Drivers whose rides end soon, at most [`ENDING_MAX`]. They are ordered by the straight way
+    /// Drivers whose rides end soon, at most [`ENDING_RIDES_MAX`]. They are ordered by the straight way
     /// to the end of the ride and from there to the centre.
     pub ending: Vec<Ending>,
     /// Checked drivers that were left out, if requested. At most [`DROPPED_MAX`].
@@ -73,6 +85,7 @@ impl Supply {
         self.counts.searches += 1;
         let max = usize::from(query.max);
         let radius_m = query.radius_m;
+        let margin_m = query.margin_m();
         if max == 0 {
             return Hits::default();
         }
@@ -82,7 +95,9 @@ impl Supply {
             .iter()
             .enumerate()
             .filter(|(_, bucket)| !bucket.slots.is_empty())
-            .map(|(at, bucket)| (bucket.shape.nearest_on(&flat), bucket.cell, at))
+            .map(|(at, bucket)| {
+                (bucket.shape.nearest_on(&flat).saturating_sub(margin_m), bucket.cell, at)
+            })
             .filter(|(nearest_m, ..)| *nearest_m <= radius_m)
             .collect();
         order.sort_unstable();
@@ -103,7 +118,7 @@ impl Supply {
             bucket.load += SEARCH_LOAD;
             for slot in &bucket.slots {
                 let entry = &self.entries[*slot as usize];
-                if full && flat.surely_beyond(entry.point, within_m) {
+                if full && flat.surely_beyond(entry.point, within_m.saturating_add(margin_m)) {
                     continue;
                 }
                 // The first test spares a cluster without tenants the hash of each driver's id.
@@ -131,11 +146,11 @@ impl Supply {
                 if filter == Filter::Busy
                     && query.ending_m > 0
                     && let Some(NextStop::Dropoff { at: ends, counts: true }) = self.stops.get(slot)
-                    && !flat.surely_beyond(*ends, ending_within_m)
-                    && let Some(soon) = entry.ending(query, &self.kinds, *ends, &flat, now)
+                    && !flat.surely_beyond(*ends, ending_within_m.saturating_add(margin_m))
+                    && let Some(soon) = entry.ending_ride(query, &self.kinds, *ends, &flat, now)
                 {
                     ending.push(soon);
-                    if ending.len() > ENDING_MAX {
+                    if ending.len() > ENDING_RIDES_MAX {
                         keep_nearest_ending(&mut ending);
                         let worst_m = ending.last().map_or(0, Ending::way_m);
                         ending_within_m = ending_within_m.min(worst_m);
@@ -162,16 +177,16 @@ const fn nearest_first(candidate: &Candidate) -> (u32, DriverId) {
     (candidate.distance_m, candidate.driver)
 }
 
-/// Sorts the drivers by their way to the centre, and keeps the first [`ENDING_MAX`].
+/// Sorts the drivers by their way to the centre, and keeps the first [`ENDING_RIDES_MAX`].
 fn keep_nearest_ending(ending: &mut Vec<Ending>) {
     ending.sort_unstable_by_key(|it| (it.way_m(), it.car.driver));
-    ending.truncate(ENDING_MAX);
+    ending.truncate(ENDING_RIDES_MAX);
 }
 
 impl Entry {
     /// Returns a driver with a rider aboard as a result of the search. `None` if the end of the
     /// ride is too far, or the driver does not meet the need.
-    fn ending(
+    fn ending_ride(
         &self,
         query: &Query,
         kinds: &[VehicleType],
@@ -182,7 +197,7 @@ impl Entry {
         let left_m = distance_within(self.point, ends, query.ending_m)?;
         let seek = StatusFilter::All;
         // Checks the driver as if they were at the end of the ride.
-        let there = Self { point: ends, ..*self };
+        let there = Self { point: query.measured_point(ends), ..*self };
         let car = there.candidate(&Query { seek, ..*query }, kinds, flat, now).ok()?;
         Some(Ending { car: Candidate { point: self.point, ..car }, ends, left_m })
     }
@@ -210,7 +225,9 @@ impl Entry {
         let version = version.into();
         let Self { driver, point, at, seen, .. } = *self;
         let sought = match query.seek {
-            StatusFilter::Free | StatusFilter::Rested(_) => status == DriverStatus::Free,
+            StatusFilter::Free | StatusFilter::FreeBlurred | StatusFilter::Rested(_) => {
+                status == DriverStatus::Free
+            }
             StatusFilter::Fetching => status == DriverStatus::Accepted,
             StatusFilter::All => true,
         };
@@ -244,10 +261,12 @@ impl Entry {
                 itinerary: None,
                 advised_at: None,
             };
-            unmet(&availability, &need).map_or(Ok(()), Err)?;
+            unmet_requirement(&availability, &need).map_or(Ok(()), Err)?;
             spare = spare_capabilities(&availability, &need);
         }
-        let distance_m = flat.distance_within(point, query.radius_m).ok_or(Filter::TooFar)?;
+        let distance_m = flat
+            .distance_within(query.measured_point(point), query.radius_m)
+            .ok_or(Filter::TooFar)?;
         Ok(Candidate {
             driver,
             point,

@@ -7,24 +7,25 @@
 //! ones only. In the Manhattan hour, the best 16 served as many riders as all cars, and the nearest 16
 //! served 2 points fewer.
 
-use super::{Query, SEARCH_LOAD, Supply};
-use crate::geo::{FlatProjection, SEARCH_RADIUS_MAX_M};
+use super::{Entry, Query, SEARCH_LOAD, Supply};
+use crate::geo::{BLUR_MAX_M, FlatProjection, SEARCH_RADIUS_MAX_M, blur_position};
 use proto::record::positions::cell::{Sharing, SharingQuery, StatusFilter};
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::{Itinerary, Stop};
 use proto::{MonoMs, Point, Scope};
+use std::borrow::Cow;
 
 /// Maximum number of cars in one response.
-pub const SHARING_MAX: usize = 16;
+pub const SHAREABLE_CARS_MAX: usize = 16;
 
-/// Sorts the cars of several responses, and keeps the first [`SHARING_MAX`].
+/// Sorts the cars of several responses, and keeps the first [`SHAREABLE_CARS_MAX`].
 pub fn best_first(cars: &mut Vec<Sharing>) {
     cars.sort_unstable_by_key(|it| (it.way_m, it.car.driver));
-    cars.truncate(SHARING_MAX);
+    cars.truncate(SHAREABLE_CARS_MAX);
 }
 
 impl Supply {
-    /// Returns the best cars with room for a booking, at most [`SHARING_MAX`], the best first.
+    /// Returns the best cars with room for a booking, at most [`SHAREABLE_CARS_MAX`], the best first.
     pub fn sharing(&mut self, query: &SharingQuery, now: MonoMs) -> Vec<Sharing> {
         let SharingQuery { pickup, dropoff, need, fresh_ms, .. } = *query;
         let radius_m = query.radius_m.min(SEARCH_RADIUS_MAX_M);
@@ -43,9 +44,11 @@ impl Supply {
             ending_m: 0,
             scope,
         };
+        let is_blurred = query.blurred == Some(true);
+        let reach_m = if is_blurred { radius_m + BLUR_MAX_M } else { radius_m };
         let mut found = Vec::new();
         for bucket in &mut self.buckets {
-            if self.itineraries.is_empty() || bucket.shape.nearest_on(&flat) > radius_m {
+            if self.itineraries.is_empty() || bucket.shape.nearest_on(&flat) > reach_m {
                 continue;
             }
             bucket.load += SEARCH_LOAD;
@@ -54,17 +57,29 @@ impl Supply {
                 if let Some(Itinerary { stops, company, room }) = self.itineraries.get(slot)
                     && *company == need.company
                     && *room >= need.seats
-                    && let Some(way_m) = way_m(&flat, entry.point, stops, dropoff, radius_m)
-                    && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now)
                 {
-                    found.push((way_m, car, stops));
+                    let (entry, stops) = match is_blurred {
+                        true => blur_itinerary(entry, stops),
+                        false => (*entry, Cow::from(stops)),
+                    };
+                    if let Some(way_m) = way_m(&flat, entry.point, &stops, dropoff, radius_m)
+                        && let Ok(car) = entry.candidate(&near, &self.kinds, &flat, now)
+                    {
+                        found.push((way_m, car, stops));
+                    }
                 }
             }
         }
         found.sort_unstable_by_key(|(way_m, car, _)| (*way_m, car.driver));
-        let best = found.into_iter().take(SHARING_MAX);
-        best.map(|(way_m, car, stops)| Sharing { car, stops: stops.clone(), way_m }).collect()
+        let best = found.into_iter().take(SHAREABLE_CARS_MAX);
+        best.map(|(way_m, car, stops)| Sharing { car, stops: stops.into_owned(), way_m }).collect()
     }
+}
+
+/// Blurs a car's position and its stops, which are the addresses of other riders.
+fn blur_itinerary(car: &Entry, stops: &[Stop]) -> (Entry, Cow<'static, [Stop]>) {
+    let stops = stops.iter().map(|stop| Stop { point: blur_position(stop.point), ..*stop });
+    (Entry { point: blur_position(car.point), ..*car }, stops.collect())
 }
 
 /// Returns the least sum of a car's way to the pickup and the way that both new stops add, in straight

@@ -207,10 +207,10 @@ fn a_phone_whose_clock_is_put_back_moves_its_car_again_after_a_moment() {
 #[test]
 fn drivers_of_a_new_leader_are_queried_at_once() {
     let mut supply = free_at(&[around(0, 0), around(10, 0)]);
-    assert!(supply.unverified(MonoMs(1), 9).is_empty());
+    assert!(supply.drivers_to_verify(MonoMs(1), 9).is_empty());
     supply.mark_for_refresh(MonoMs(1), |it| it == driver(2));
     let requested: Vec<DriverId> =
-        supply.unverified(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
+        supply.drivers_to_verify(MonoMs(1), 9).into_iter().map(|it| it.0).collect();
     assert_eq!(requested, [driver(2)]);
 }
 
@@ -236,7 +236,7 @@ fn what_a_replica_says_counts_until_the_leader_speaks() {
     let all = Query { seek: StatusFilter::All, ..query() };
     assert_eq!(ids(&supply.search(&all, MonoMs(0))), [1], "a replica's availability is enough");
     let soon = MonoMs(RETRY_AFTER_MS);
-    assert_eq!(supply.unverified(soon, 9).len(), 1, "the availability is requested soon");
+    assert_eq!(supply.drivers_to_verify(soon, 9).len(), 1, "the availability is requested soon");
     assert_eq!(
         supply.update_availability(&availability(1, Accepted, 4), soon),
         AvailabilityChange::Noted
@@ -246,7 +246,7 @@ fn what_a_replica_says_counts_until_the_leader_speaks() {
         assert_eq!(late, AvailabilityChange::Ignored, "an old version changes nothing");
     }
     let later = MonoMs(RETRY_AFTER_MS + VERIFY_MS / 2 - 1);
-    assert_eq!(supply.unverified(later, 9), [], "a leader's availability is valid longer");
+    assert_eq!(supply.drivers_to_verify(later, 9), [], "a leader's availability is valid longer");
     supply.apply_stale(&availability(1, Free, 5), later);
     assert_eq!(ids(&supply.search(&Query { fresh_ms: u32::MAX, ..query() }, later)), [1]);
 }
@@ -426,15 +426,19 @@ fn every_driver_is_queried_in_turn() {
         |requested: Vec<(DriverId, WallMs)>| requested.into_iter().map(|(driver, _)| driver);
     let mut requested: Vec<DriverId> = Vec::new();
     for _ in 0..4 {
-        requested.extend(named(supply.unverified(MonoMs(RETRY_AFTER_MS), 3)));
+        requested.extend(named(supply.drivers_to_verify(MonoMs(RETRY_AFTER_MS), 3)));
     }
     requested.sort_unstable();
     assert_eq!(requested, (1..=10).map(driver).collect::<Vec<_>>(), "each driver once");
-    assert!(supply.unverified(MonoMs(2 * RETRY_AFTER_MS - 1), 99).is_empty());
+    assert!(supply.drivers_to_verify(MonoMs(2 * RETRY_AFTER_MS - 1), 99).is_empty());
     supply.update_availability(&availability(4, DriverStatus::Free, 1), MonoMs(2 * RETRY_AFTER_MS));
-    assert_eq!(supply.unverified(MonoMs(2 * RETRY_AFTER_MS), 99).len(), 9, "driver 4 is confirmed");
+    assert_eq!(
+        supply.drivers_to_verify(MonoMs(2 * RETRY_AFTER_MS), 99).len(),
+        9,
+        "driver 4 is confirmed"
+    );
     supply.forget(driver(5), None);
-    let later = supply.unverified(MonoMs(2 * RETRY_AFTER_MS + VERIFY_MS), 99);
+    let later = supply.drivers_to_verify(MonoMs(2 * RETRY_AFTER_MS + VERIFY_MS), 99);
     let later: Vec<DriverId> = named(later).collect();
     assert!(later.contains(&driver(4)) && !later.contains(&driver(5)), "{later:?}");
 }
@@ -448,7 +452,7 @@ fn those_who_came_at_once_are_not_queried_at_once() {
         supply.update_availability(&availability(id, DriverStatus::Free, 1), MonoMs(0));
     }
     let mut requested_in = |now: MonoMs| {
-        let requested = supply.unverified(now, usize::MAX);
+        let requested = supply.drivers_to_verify(now, usize::MAX);
         for (driver, _) in &requested {
             supply.update_availability(&availability(driver.to_raw(), DriverStatus::Free, 1), now);
         }

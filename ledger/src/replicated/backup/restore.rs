@@ -10,7 +10,7 @@ use crate::replicated::cluster::{CLUSTER_GROUP, CLUSTER_KEY, Change, Cluster, Re
 use crate::replicated::offline::recovery_entry;
 use crate::replicated::raft::log::StoredLog;
 use crate::replicated::settings::{TooOld, check_level};
-use crate::replicated::state::segment_files::{Address, segment_key};
+use crate::replicated::state::segment_files::{SegmentAddress, segment_key};
 use crate::replicated::state::snapshot::{SnapshotAssembler, SnapshotError, StateSnapshot};
 use crate::replicated::state::values::Segment;
 use crate::replicated::state::{StampedCommand, snapshot_files};
@@ -53,7 +53,7 @@ impl From<SnapshotError> for RestoreError {
     }
 }
 
-fn damaged(why: &str) -> RestoreError {
+fn damaged_error(why: &str) -> RestoreError {
     RestoreError::Damaged(why.to_owned())
 }
 
@@ -74,13 +74,13 @@ impl Image {
     pub fn assemble(chunks: Vec<Vec<u8>>) -> Result<Self, RestoreError> {
         let mut chunks = chunks.into_iter().map(|bytes| codec::decode::<Content>(&bytes));
         let Some(Content::Chunk(group, Some(header), pieces)) = chunks.next().transpose()? else {
-            return Err(damaged("the first chunk of a partition is missing"));
+            return Err(damaged_error("the first chunk of a partition is missing"));
         };
         let mut assembly = SnapshotAssembler::new(*header)?;
         assembly.add(pieces);
         for chunk in chunks {
             let Content::Chunk(_, None, pieces) = chunk? else {
-                return Err(damaged("an object is in the wrong place"));
+                return Err(damaged_error("an object is in the wrong place"));
             };
             assembly.add(pieces);
         }
@@ -105,7 +105,7 @@ pub struct Restore<S> {
     /// The rows of the log. They are written last, because a node starts only from a directory with them.
     log: Batch,
     missing_groups: BTreeSet<GroupId>,
-    missing_segments: BTreeMap<Address, Segment>,
+    missing_segments: BTreeMap<SegmentAddress, Segment>,
 }
 
 impl<S: Store> Restore<S> {
@@ -121,9 +121,12 @@ impl<S: Store> Restore<S> {
         let stored =
             first.snapshot.values.get(CLUSTER_KEY).filter(|_| first.group == CLUSTER_GROUP);
         let mut cluster: Cluster =
-            codec::decode(stored.ok_or_else(|| damaged("it lists no nodes"))?)?;
+            codec::decode(stored.ok_or_else(|| damaged_error("it lists no nodes"))?)?;
         // With a new id, a cluster that had one node would have a dead one too.
-        let node = cluster.active().next().ok_or_else(|| damaged("it lists no active node"))?;
+        let node = cluster
+            .active_node_ids()
+            .next()
+            .ok_or_else(|| damaged_error("it lists no active node"))?;
         let _always_allowed = cluster.change(Change::Recover(node, disk, recovery));
         let Cluster { partitions, replicas, tenancy, .. } = cluster;
         let layout = Layout { partitions, replicas, tenancy };
@@ -153,7 +156,7 @@ impl<S: Store> Restore<S> {
         let (node, at, level) = (self.member.node, self.recovery.at, self.member.cluster.level);
         let index = snapshot.progress.index.max(1);
         let (log, meta) = StoredLog::of_snapshot(index, node);
-        for (key, value) in snapshot_files::rows((group, 1), index, meta, snapshot) {
+        for (key, value) in snapshot_files::snapshot_rows((group, 1), index, meta, snapshot) {
             self.put(key, value)?;
         }
         let first = recovery_entry(group, &Change::Recover(node, self.disk, self.recovery), at);
@@ -176,11 +179,13 @@ impl<S: Store> Restore<S> {
     /// Writes a segment, from its object.
     pub fn add_segment(&mut self, object: &[u8]) -> Result<(), RestoreError> {
         let Content::Segment(group, id, bytes) = codec::decode(object)? else {
-            return Err(damaged("an object is in the wrong place"));
+            return Err(damaged_error("an object is in the wrong place"));
         };
         let segment = self.missing_segments.remove(&(group, id));
-        if !segment.is_some_and(|segment| segment.is(&bytes)) {
-            return Err(damaged(&format!("the segment {id} of {group} belongs to another backup")));
+        if !segment.is_some_and(|segment| segment.matches_content(&bytes)) {
+            return Err(damaged_error(&format!(
+                "the segment {id} of {group} belongs to another backup"
+            )));
         }
         Ok(self.put(segment_key((group, id)), bytes.into())?)
     }
@@ -195,14 +200,14 @@ impl<S: Store> Restore<S> {
     /// cluster among its nodes.
     pub fn finish(mut self, log: &mut S, name: String) -> Result<MemberRecord, RestoreError> {
         if let Some(group) = self.missing_groups.first() {
-            return Err(damaged(&format!("{group} is missing")));
+            return Err(damaged_error(&format!("{group} is missing")));
         }
         if let Some(((group, id), _)) = self.missing_segments.first_key_value() {
-            return Err(damaged(&format!("the segment {id} of {group} is missing")));
+            return Err(damaged_error(&format!("the segment {id} of {group} is missing")));
         }
         self.snapshots.sync()?;
         let member = Some((name, self.member.clone()));
-        self.log.append(Origin { disk: self.disk, stored: None, member }.batch());
+        self.log.append(Origin { disk: self.disk, stored: None, member }.to_batch());
         log.write(self.log)?;
         log.sync()?;
         Ok(self.member)

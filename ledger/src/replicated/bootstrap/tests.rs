@@ -81,19 +81,19 @@ fn each_reason_to_wait_names_its_seed() {
 
 #[test]
 fn a_disk_of_the_set_finishes_and_another_disk_joins() {
-    let first = set([1, 2, 3]).record_of(DiskId(1)).unwrap();
+    let first = set([1, 2, 3]).member_record_for(DiskId(1)).unwrap();
     let seeds = || [Ok(member(&first)), Err(String::new()), Err(String::new())];
-    let third = set([1, 2, 3]).record_of(DiskId(3)).unwrap();
+    let third = set([1, 2, 3]).member_record_for(DiskId(3)).unwrap();
     assert_eq!(step_among(&holding(3, [1, 2, 3]), seeds()), Step::Start(third));
     assert_eq!(step_among(&empty(9), seeds()), Step::Join(first.cluster_id, LAYOUT));
-    let foreign = set([4, 5, 6]).record_of(DiskId(4)).unwrap();
+    let foreign = set([4, 5, 6]).member_record_for(DiskId(4)).unwrap();
     let mixed = [Ok(member(&first)), Ok(member(&foreign)), Err(String::new())];
     assert_waits(step_among(&empty(9), mixed), "b:7101 belongs to another cluster");
 }
 
 #[test]
 fn a_copied_disk_and_one_that_was_given_up_do_not_start() {
-    let first = set([1, 2, 3]).record_of(DiskId(1)).unwrap();
+    let first = set([1, 2, 3]).member_record_for(DiskId(1)).unwrap();
     let among = |record| [Ok(member(record)), Err(String::new()), Err(String::new())];
     assert_waits(step_among(&empty(3), among(&first)), "is a copy of that of n3");
     let recovered = MemberRecord { cluster_id: ClusterId(7), ..first.clone() };

@@ -138,7 +138,7 @@ fn the_id_of_a_removed_node_is_never_given_again() {
     assert_eq!(tell(Change::Remove(NodeId(2))).unwrap().nodes.len(), 1);
     assert_eq!(tell(Change::Remove(NodeId(2))), Err(ChangeRejected::Unknown));
     assert_eq!(tell(Change::Remove(NodeId(1))), Err(ChangeRejected::TooFew));
-    assert_eq!(tell(join(77, 1)).unwrap().node_of(DiskId(77)), Some(NodeId(3)));
+    assert_eq!(tell(join(77, 1)).unwrap().node_with_disk(DiskId(77)), Some(NodeId(3)));
     let refused = (100..).find_map(|disk| tell(join(disk, 1)).err());
     assert_eq!((refused, machine.cluster.nodes.len()), (Some(ChangeRejected::TooManyNodes), 256));
 }

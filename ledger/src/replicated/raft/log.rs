@@ -34,17 +34,17 @@ use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
-const ENTRY: &[u8] = b"l";
-const VOTE: &[u8] = b"v";
-const PURGED: &[u8] = b"p";
-const REMOVED: &[u8] = b"g";
+const ENTRY_PREFIX: &[u8] = b"l";
+const VOTE_PREFIX: &[u8] = b"v";
+const PURGED_PREFIX: &[u8] = b"p";
+const REMOVED_PREFIX: &[u8] = b"g";
 
 fn key(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
 }
 
 fn entry_key(group: GroupId, index: u64) -> Vec<u8> {
-    [&key(ENTRY, group)[..], &index.to_be_bytes()].concat()
+    [&key(ENTRY_PREFIX, group)[..], &index.to_be_bytes()].concat()
 }
 
 /// A group's log as read from disk.
@@ -61,7 +61,7 @@ pub(crate) struct StoredLog {
 /// Reads the logs of all groups. A gap means damage, and is an error.
 pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, StoreError> {
     let mut tails: BTreeMap<GroupId, StoredLog> = BTreeMap::new();
-    for kind in [ENTRY, VOTE, PURGED, REMOVED] {
+    for kind in [ENTRY_PREFIX, VOTE_PREFIX, PURGED_PREFIX, REMOVED_PREFIX] {
         let mut after = kind.to_vec();
         loop {
             let page = store.scan(kind, &after, 1_024)?;
@@ -73,7 +73,7 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                 let (group, rest) = key[1..].split_first_chunk().ok_or_else(corrupt)?;
                 let tail = tails.entry(GroupId(u16::from_be_bytes(*group))).or_default();
                 match kind {
-                    ENTRY => {
+                    ENTRY_PREFIX => {
                         let entry: Entry = format::decode(&value).map_err(undecoded)?;
                         let index = entry.log_id().index;
                         if rest != index.to_be_bytes() {
@@ -81,8 +81,8 @@ pub(crate) fn load<S: Store>(store: &S) -> Result<BTreeMap<GroupId, StoredLog>, 
                         }
                         tail.entries.insert(index, entry);
                     }
-                    VOTE => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
-                    REMOVED => {
+                    VOTE_PREFIX => tail.vote = Some(format::decode(&value).map_err(undecoded)?),
+                    REMOVED_PREFIX => {
                         tail.last_before_removal = Some(format::decode(&value).map_err(undecoded)?)
                     }
                     _ => tail.purged = Some(format::decode(&value).map_err(undecoded)?),
@@ -180,7 +180,7 @@ impl StoredLog {
     }
 
     /// Returns the time of the last entry that was not in doubt.
-    pub(crate) fn time(&self) -> Option<WallMs> {
+    pub(crate) fn trusted_time(&self) -> Option<WallMs> {
         self.commands().filter(|stamped| !stamped.is_in_doubt).last().map(|stamped| stamped.at)
     }
 
@@ -215,8 +215,8 @@ impl StoredLog {
         for entry in entries {
             batch.put(entry_key(group, entry.log_id().index), format::encode(&entry));
         }
-        batch.put(key(VOTE, group), format::encode(&Vote::new(term, me.0)));
-        self.purged.iter().for_each(|id| batch.put(key(PURGED, group), format::encode(id)));
+        batch.put(key(VOTE_PREFIX, group), format::encode(&Vote::new(term, me.0)));
+        self.purged.iter().for_each(|id| batch.put(key(PURGED_PREFIX, group), format::encode(id)));
         batch
     }
 }
@@ -287,7 +287,7 @@ impl GroupLog {
     /// that returns in the same term must not vote again. The id of the last entry stays too. This
     /// must be durable before the snapshots are deleted, because a log without its snapshot lacks
     /// its beginning.
-    pub(crate) async fn forget(&self) -> io::Result<StoredLog> {
+    pub(crate) async fn delete_from_disk(&self) -> io::Result<StoredLog> {
         let mut batch = Batch::default();
         let left = {
             let mut tail = self.tail.lock();
@@ -298,9 +298,9 @@ impl GroupLog {
             }
             StoredLog { vote: tail.vote, last_before_removal: gone, ..StoredLog::default() }
         };
-        batch.delete(key(PURGED, self.group));
+        batch.delete(key(PURGED_PREFIX, self.group));
         if let Some(gone) = &left.last_before_removal {
-            batch.put(key(REMOVED, self.group), format::encode(gone));
+            batch.put(key(REMOVED_PREFIX, self.group), format::encode(gone));
         }
         self.journal.write_through(batch).await.map_err(failed)?;
         Ok(left)
@@ -337,7 +337,7 @@ impl RaftLogStorage<Types> for GroupLog {
         if self.seeded_bugs.has(SeededBug::VoteNotWritten) {
             return Ok(());
         }
-        self.journal.put(key(VOTE, self.group), format::encode(vote)).await.map_err(failed)
+        self.journal.put(key(VOTE_PREFIX, self.group), format::encode(vote)).await.map_err(failed)
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> Result<(), io::Error>
@@ -379,7 +379,7 @@ impl RaftLogStorage<Types> for GroupLog {
             }
             let purged = tail.purged.map_or(upto, |known| known.max(upto));
             tail.purged = Some(purged);
-            batch.put(key(PURGED, self.group), format::encode(&purged));
+            batch.put(key(PURGED_PREFIX, self.group), format::encode(&purged));
         }
         self.journal.write_lazily(batch).await.map_err(failed)
     }

@@ -1,7 +1,7 @@
 //! The Raft library's network. Messages of many groups to one peer share a frame. A snapshot is
 //! sent in parts on a separate connection.
 
-use crate::peers::{FRAME_MAX, Lane, Peers};
+use crate::peers::{FRAME_BYTES_MAX, Lane, Peers};
 use crate::replicated::messages::{Body, Frame, Kind, Part, RaftRequest, Reply};
 use crate::replicated::raft::format::{self, Format};
 use crate::replicated::raft::types::{Entry, Snapshot, Types, Vote};
@@ -32,17 +32,17 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 /// Messages that wait for a frame to one peer: a few per group.
-const QUEUE_MAX: usize = 1_024;
+const QUEUED_MESSAGES_MAX: usize = 1_024;
 /// Frames in flight to one peer, for each of the two priorities. With few frames in flight, later
 /// messages share the next frame. With only one, a lost frame would block all messages until its
 /// time limit.
 const FRAMES_IN_FLIGHT_MAX: usize = 4;
-/// Bytes of messages in a frame. The rest of [`FRAME_MAX`] is for headers.
-const MESSAGES_BYTES: usize = FRAME_MAX / 2;
+/// Bytes of messages in a frame. The rest of [`FRAME_BYTES_MAX`] is for headers.
+const MESSAGES_BYTES: usize = FRAME_BYTES_MAX / 2;
 /// Maximum number of encoded entries in one append, in bytes, unless a single entry is larger.
 const APPEND_BYTES: usize = MESSAGES_BYTES / 2;
 /// The largest command, in bytes. An entry must fit in a frame.
-pub(crate) const COMMAND_MAX: usize = APPEND_BYTES;
+pub(crate) const COMMAND_BYTES_MAX: usize = APPEND_BYTES;
 /// Time limit for the reply to a frame.
 const FRAME_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Time limit for a part of a snapshot. The last part is installed and synced before the reply.
@@ -60,7 +60,7 @@ pub(crate) struct PeerSender {
     disk: DiskId,
     pub(crate) rollback: RollbackDetector,
     peers: Arc<dyn Peers>,
-    queues: Mutex<BTreeMap<(NodeId, bool), mpsc::Sender<Outgoing>>>,
+    queues: Mutex<BTreeMap<(NodeId, bool), mpsc::Sender<OutgoingMessage>>>,
     snapshots: Semaphore,
     transfers: AtomicU64,
     frames: AtomicU64,
@@ -68,7 +68,7 @@ pub(crate) struct PeerSender {
 }
 
 /// A Raft message and the channel for its reply.
-struct Outgoing {
+struct OutgoingMessage {
     request: RaftRequest,
     response: oneshot::Sender<Result<Bytes, String>>,
 }
@@ -95,14 +95,14 @@ impl PeerSender {
     }
 
     /// Returns the number of frames sent.
-    pub(crate) fn frames(&self) -> u64 {
+    pub(crate) fn frames_sent(&self) -> u64 {
         self.frames.load(Ordering::Relaxed)
     }
 
-    fn queue(self: &Arc<Self>, to: NodeId, urgent: bool) -> mpsc::Sender<Outgoing> {
+    fn queue_for(self: &Arc<Self>, to: NodeId, urgent: bool) -> mpsc::Sender<OutgoingMessage> {
         let mut queues = self.queues.lock();
         let queue = queues.entry((to, urgent)).or_insert_with(|| {
-            let (queue, queued) = mpsc::channel(QUEUE_MAX);
+            let (queue, queued) = mpsc::channel(QUEUED_MESSAGES_MAX);
             let sending = Arc::clone(self).send_frames(to, queued);
             tokio::spawn(self.monitor.must_not_panic("messages to replicas", sending));
             queue
@@ -118,13 +118,15 @@ impl PeerSender {
         request: RaftRequest,
     ) -> Result<Bytes, String> {
         let (response, responded) = oneshot::channel();
-        let queued = Outgoing { request, response };
-        self.queue(to, urgent).try_send(queued).map_err(|_| "the send queue is full".to_owned())?;
+        let queued = OutgoingMessage { request, response };
+        self.queue_for(to, urgent)
+            .try_send(queued)
+            .map_err(|_| "the send queue is full".to_owned())?;
         responded.await.unwrap_or_else(|_| Err("the request was dropped".to_owned()))
     }
 
     /// Packs queued messages into frames until all senders are gone.
-    async fn send_frames(self: Arc<Self>, to: NodeId, mut queue: mpsc::Receiver<Outgoing>) {
+    async fn send_frames(self: Arc<Self>, to: NodeId, mut queue: mpsc::Receiver<OutgoingMessage>) {
         let out = Arc::new(Semaphore::new(FRAMES_IN_FLIGHT_MAX));
         while let Some(first) = queue.recv().await {
             let Ok(room) = Arc::clone(&out).acquire_owned().await else { return };
@@ -135,7 +137,7 @@ impl PeerSender {
             let mut waiting = Vec::new();
             let mut bytes = 0;
             let mut next = Some(first);
-            while let Some(Outgoing { request: one, response }) = next {
+            while let Some(OutgoingMessage { request: one, response }) = next {
                 bytes += one.bytes.len();
                 requests.push(one);
                 waiting.push(response);
@@ -254,7 +256,7 @@ impl Client {
             Ok(other) => Err(format!("unexpected reply {other:?}")),
             Err(why) => Err(why),
         };
-        response.map_err(unreachable)
+        response.map_err(unreachable_error)
     }
 
     async fn send_snapshot(
@@ -274,7 +276,7 @@ impl Client {
             self.send_segments(transfer, segments, &missing).await?;
         }
         let response = self.send_part(Part::End { transfer }).await?;
-        format::decode(&response).map_err(|error| unreachable(error.to_string()))
+        format::decode(&response).map_err(|error| unreachable_error(error.to_string()))
     }
 
     /// Sends the segments that are missing, by the reply to the part that refers to them. The peer
@@ -286,10 +288,11 @@ impl Client {
         missing: &[u8],
     ) -> Result<(), StreamingError<Types>> {
         let missing = codec::decode::<Vec<SegmentId>>(missing);
-        for id in missing.map_err(|error| unreachable(error.to_string()))? {
-            let segment = segments.get(&id).ok_or_else(|| unreachable(format!("no {id:?}")))?;
+        for id in missing.map_err(|error| unreachable_error(error.to_string()))? {
+            let segment =
+                segments.get(&id).ok_or_else(|| unreachable_error(format!("no {id:?}")))?;
             let bytes = self.segments.load((self.group, id), *segment).await;
-            let bytes = bytes.map_err(|error| unreachable(error.to_string()))?.into();
+            let bytes = bytes.map_err(|error| unreachable_error(error.to_string()))?.into();
             self.send_part(Part::Segment { transfer, id, bytes }).await?;
         }
         Ok(())
@@ -377,7 +380,7 @@ impl RaftNetworkV2<Types> for Client {
 }
 
 /// Returns the error of a transfer that the Raft library repeats after a pause.
-fn unreachable(why: String) -> StreamingError<Types> {
+fn unreachable_error(why: String) -> StreamingError<Types> {
     StreamingError::Unreachable(Unreachable::from_string(why))
 }
 

@@ -25,10 +25,12 @@ pub(crate) async fn respond(
     first_commit: &OnceLock<u64>,
     request: &RaftRequest,
 ) -> Result<(Bytes, bool), String> {
-    fn encoded<T: Format, E: std::fmt::Display>(response: Result<T, E>) -> Result<Bytes, String> {
+    fn encode_response<T: Format, E: std::fmt::Display>(
+        response: Result<T, E>,
+    ) -> Result<Bytes, String> {
         response.map(|response| format::encode(&response).into()).map_err(|error| error.to_string())
     }
-    fn decoded<T: Format>(request: &RaftRequest) -> Result<T, String> {
+    fn decode_request<T: Format>(request: &RaftRequest) -> Result<T, String> {
         format::decode(&request.bytes).map_err(|error| error.to_string())
     }
     let raft = &replica.raft;
@@ -36,9 +38,11 @@ pub(crate) async fn respond(
     // group waits until its log has that entry.
     let leads_from = match request.kind {
         Kind::Append => None,
-        Kind::Vote | Kind::PreVote => Some(decoded::<VoteRequest<Types>>(request)?.last_log_id),
+        Kind::Vote | Kind::PreVote => {
+            Some(decode_request::<VoteRequest<Types>>(request)?.last_log_id)
+        }
         Kind::HandOver => {
-            Some(decoded::<TransferLeaderRequest<Types>>(request)?.last_log_id().copied())
+            Some(decode_request::<TransferLeaderRequest<Types>>(request)?.last_log_id().copied())
         }
     };
     if leads_from.is_some_and(|last| log.removed_log_was_longer(last.as_ref())) {
@@ -46,23 +50,26 @@ pub(crate) async fn respond(
     }
     match request.kind {
         Kind::Append => {
-            let append: AppendEntriesRequest<Types> = decoded(request)?;
+            let append: AppendEntriesRequest<Types> = decode_request(request)?;
             if let Some(commit) = append.leader_commit {
                 first_commit.get_or_init(|| commit.index);
             }
             let response = raft.append_entries(append).await;
             let heard = !matches!(response, Ok(Err(AppendError::HigherVote(_))) | Err(_));
-            Ok((encoded(response)?, heard))
+            Ok((encode_response(response)?, heard))
         }
         Kind::Vote => {
-            let response = raft.vote(decoded(request)?).await;
+            let response = raft.vote(decode_request(request)?).await;
             let given = matches!(&response, Ok(response) if response.vote_granted);
-            Ok((encoded(response)?, given))
+            Ok((encode_response(response)?, given))
         }
-        Kind::PreVote => Ok((encoded(raft.pre_vote(decoded(request)?).await)?, false)),
-        Kind::HandOver => {
-            Ok((encoded(raft.handle_transfer_leader(decoded(request)?).await)?, false))
+        Kind::PreVote => {
+            Ok((encode_response(raft.pre_vote(decode_request(request)?).await)?, false))
         }
+        Kind::HandOver => Ok((
+            encode_response(raft.handle_transfer_leader(decode_request(request)?).await)?,
+            false,
+        )),
     }
 }
 
@@ -77,7 +84,7 @@ impl IncomingSnapshots {
     }
 
     /// Stores a part of a snapshot. The last part installs the snapshot before this returns.
-    pub(crate) async fn take(
+    pub(crate) async fn receive_part(
         &self,
         from: NodeId,
         replica: &Replica,
@@ -117,8 +124,11 @@ impl IncomingSnapshots {
                 return saved.map(|()| Bytes::new()).map_err(|error| text(&error));
             }
             Part::Pieces { transfer, number, pieces } => {
-                let missing =
-                    replica.store().segments().files.missing(group, &segment_references(&pieces));
+                let missing = replica
+                    .store()
+                    .segments()
+                    .files
+                    .missing_segments(group, &segment_references(&pieces));
                 let mut arrivals = self.0.lock();
                 let known = arrivals.get_mut(&group).filter(|known| {
                     (known.from, known.transfer, known.next) == (from, transfer, number)

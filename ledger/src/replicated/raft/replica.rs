@@ -72,7 +72,7 @@ impl Replica {
 
     /// Returns once a quorum, queried after this call, has confirmed that this replica leads, and
     /// everything committed before is applied here.
-    pub(crate) async fn barrier(&self) -> Result<(), Refused> {
+    pub(crate) async fn read_barrier(&self) -> Result<(), Refused> {
         match self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(to))) => {
@@ -96,8 +96,8 @@ impl Replica {
     }
 
     /// Returns a watch on the role and the members.
-    pub(crate) fn changes(&self) -> Changes {
-        Changes(self.raft.server_metrics())
+    pub(crate) fn watch_role(&self) -> RoleWatch {
+        RoleWatch(self.raft.server_metrics())
     }
 
     /// Returns for how long no quorum has responded to this leader, or `None` if it does not lead.
@@ -117,7 +117,7 @@ impl Replica {
         others.all(|(_, sent)| sent.is_some_and(|sent| sent.elapsed() < time))
     }
 
-    pub(crate) async fn heartbeat(&self) {
+    pub(crate) async fn send_heartbeat(&self) {
         // An error means that the replica has stopped. The same holds for the calls below.
         let _ = self.raft.trigger().heartbeat().await;
     }
@@ -132,7 +132,7 @@ impl Replica {
         let _ = self.raft.trigger().snapshot().await;
     }
 
-    pub(crate) async fn purge(&self, upto: u64) {
+    pub(crate) async fn purge_log(&self, upto: u64) {
         let _ = self.raft.trigger().purge_log(upto).await;
     }
 
@@ -170,7 +170,7 @@ impl Replica {
 
     /// Returns how many entries each follower lacks, by its last reply to this leader. `None` for a
     /// follower that has not replied yet.
-    pub(crate) fn lags(&self) -> BTreeMap<NodeId, Option<u64>> {
+    pub(crate) fn follower_lags(&self) -> BTreeMap<NodeId, Option<u64>> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let last = metrics.last_log_index.unwrap_or(0);
@@ -215,11 +215,11 @@ pub(crate) struct Role {
 }
 
 /// Waits for changes of a replica's role and members.
-pub(crate) struct Changes(
+pub(crate) struct RoleWatch(
     openraft::alias::WatchReceiverOf<Types, openraft::metrics::RaftServerMetrics<Types>>,
 );
 
-impl Changes {
+impl RoleWatch {
     /// Returns true at the next change, and false once the replica has stopped.
     pub(crate) async fn next(&mut self) -> bool {
         self.0.changed().await.is_ok()

@@ -101,7 +101,7 @@ impl StateMachineStore {
         // Records are in the index before they leave the memory.
         let (at_hand, class) = {
             let state = &self.lock().state;
-            (state.read(key), state.class(key))
+            (state.read(key), state.retention_class(key))
         };
         let found = match at_hand {
             Some(found) => Some(found),
@@ -207,13 +207,13 @@ impl StateMachineStore {
     }
 
     /// Returns the index of the last applied entry, and the number of values at the last write-back.
-    pub(crate) fn size(&self) -> (u64, usize) {
+    pub(crate) fn applied_index_and_len(&self) -> (u64, usize) {
         let held = self.lock();
         (held.applied.map_or(0, |id| id.index), held.state.without_write_back().len())
     }
 
     /// Returns the index of the last applied entry, as the positions of events count.
-    pub(crate) fn position(&self) -> u64 {
+    pub(crate) fn applied_index(&self) -> u64 {
         let held = self.lock();
         held.applied
             .map_or(0, |id| id.index)
@@ -231,14 +231,14 @@ impl StateMachineStore {
     }
 
     /// Returns the number of segments in the archive.
-    pub(crate) fn archived(&self) -> usize {
+    pub(crate) fn archived_segment_count(&self) -> usize {
         self.lock().state.without_write_back().archive().len()
     }
 
     /// Returns the number of segments that are still in memory, because no snapshot refers to them
     /// yet.
-    pub(crate) fn unsaved(&self) -> usize {
-        self.lock().state.without_write_back().archive().unsaved().count()
+    pub(crate) fn unsaved_segment_count(&self) -> usize {
+        self.lock().state.without_write_back().archive().unsaved_segments().count()
     }
 
     /// Returns the feature level at which the last command was applied.
@@ -267,7 +267,8 @@ impl StateMachineStore {
         snapshot: StateSnapshot,
     ) -> io::Result<()> {
         self.check_level(snapshot.level()).map_err(io::Error::other)?;
-        let missing = self.deps.segments.files.missing(self.group, snapshot.archive().segments());
+        let missing =
+            self.deps.segments.files.missing_segments(self.group, snapshot.archive().segments());
         if !missing.is_empty() {
             return Err(io::Error::other(format!("segments are missing: {missing:?}")));
         }
@@ -309,7 +310,7 @@ impl StateMachineStore {
             self.lock().snapshot = Some((meta, snapshot));
             return Ok(());
         }
-        let unsaved: Vec<_> = snapshot.archive().unsaved().collect();
+        let unsaved: Vec<_> = snapshot.archive().unsaved_segments().collect();
         for (id, segment, sealed) in &unsaved {
             if !seeded_bugs.has(SeededBug::SegmentNotWritten) {
                 let saved = segments.save((self.group, *id), *segment, sealed.bytes.clone()).await;
@@ -321,8 +322,8 @@ impl StateMachineStore {
         {
             let mut held = self.lock();
             for (id, ..) in unsaved {
-                held.state.saved(id);
-                snapshot.archive.saved(id);
+                held.state.mark_saved(id);
+                snapshot.archive.mark_saved(id);
             }
             held.snapshot = Some((meta, snapshot.clone()));
         }

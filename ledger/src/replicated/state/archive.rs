@@ -71,7 +71,7 @@ pub(crate) struct Archive {
 
 impl Archive {
     /// Archives a record.
-    pub(crate) fn keep(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>, at: WallMs) {
+    pub(crate) fn add_record(&mut self, class: Class, key: Vec<u8>, value: Vec<u8>, at: WallMs) {
         self.digest = self.digest.wrapping_add(digest(&key, &value));
         self.recent
             .entry(class)
@@ -166,7 +166,7 @@ impl Archive {
         is_over: impl Fn(&Segment, u64) -> bool,
     ) -> Option<EventPosition> {
         let mut lost = None;
-        while let Some((id, segment)) = self.oldest(track)
+        while let Some((id, segment)) = self.oldest_segment(track)
             && let Some(at) = self.first_date_until(track, now)
             && let Some(bytes) = self.bytes.get_mut(&track)
             && is_over(&Segment { at, ..segment }, *bytes)
@@ -180,7 +180,7 @@ impl Archive {
     }
 
     fn first_date_until(&self, track: Track, now: WallMs) -> Option<WallMs> {
-        self.track(track).map(|(_, segment)| segment.at).find(|at| *at <= now)
+        self.segments_of(track).map(|(_, segment)| segment.at).find(|at| *at <= now)
     }
 
     /// Returns true if a segment with this id has been sealed, whether or not it has expired since.
@@ -190,12 +190,12 @@ impl Archive {
 
     /// Returns the size and age of a track.
     pub(crate) fn extent(&self, track: Track) -> Extent {
-        let oldest = self.oldest(track).map(|(_, segment)| segment.at);
+        let oldest = self.oldest_segment(track).map(|(_, segment)| segment.at);
         Extent { bytes: self.bytes.get(&track).copied().unwrap_or(0), oldest }
     }
 
     /// Returns the segments of a track, oldest first.
-    fn track(&self, track: Track) -> impl Iterator<Item = (&SegmentId, &Segment)> {
+    fn segments_of(&self, track: Track) -> impl Iterator<Item = (&SegmentId, &Segment)> {
         let first = SegmentId { track, number: 0 };
         let last = SegmentId { track, number: u64::MAX };
         self.segments.range(first..=last)
@@ -203,7 +203,7 @@ impl Archive {
 
     /// Returns the segments whose last event is older than `at`.
     pub(crate) fn events_before(&self, at: WallMs) -> impl Iterator<Item = &Segment> {
-        let events = self.track(Track::Events);
+        let events = self.segments_of(Track::Events);
         events.map(|(_, segment)| segment).take_while(move |segment| segment.at < at)
     }
 
@@ -217,11 +217,11 @@ impl Archive {
     /// Returns the maps of records that the index does not have yet, oldest first.
     pub(crate) fn records(&self) -> impl Iterator<Item = &Values> {
         let unsaved = self.unsaved.values().map(|sealed| &sealed.records);
-        unsaved.chain(self.recent().map(|(_, records)| records))
+        unsaved.chain(self.unsealed_records().map(|(_, records)| records))
     }
 
     /// Returns the records that are in no segment yet.
-    pub(crate) fn recent(&self) -> impl Iterator<Item = (Class, &Values)> {
+    pub(crate) fn unsealed_records(&self) -> impl Iterator<Item = (Class, &Values)> {
         self.recent.iter().map(|(class, recent)| (*class, &recent.records))
     }
 
@@ -235,17 +235,19 @@ impl Archive {
         let is_later =
             |number| find(number).is_none_or(|(_, segment)| segment.upto > (after.index, after.n));
         // Their numbers have no gaps, because only the oldest segment is ever deleted.
-        let (oldest, _) = self.oldest(Track::Events)?;
+        let (oldest, _) = self.oldest_segment(Track::Events)?;
         find(partition_point(oldest.number, self.last.1, is_later))
     }
 
     /// Returns the oldest segment of a track.
-    fn oldest(&self, track: Track) -> Option<(SegmentId, Segment)> {
-        self.track(track).next().map(|(id, segment)| (*id, *segment))
+    fn oldest_segment(&self, track: Track) -> Option<(SegmentId, Segment)> {
+        self.segments_of(track).next().map(|(id, segment)| (*id, *segment))
     }
 
     /// Returns the segments that may not be on disk yet.
-    pub(crate) fn unsaved(&self) -> impl Iterator<Item = (SegmentId, Segment, Arc<SealedSegment>)> {
+    pub(crate) fn unsaved_segments(
+        &self,
+    ) -> impl Iterator<Item = (SegmentId, Segment, Arc<SealedSegment>)> {
         self.unsaved.iter().filter_map(|(id, sealed)| {
             self.segments.get(id).map(|segment| (*id, *segment, Arc::clone(sealed)))
         })
@@ -257,7 +259,7 @@ impl Archive {
     }
 
     /// Marks a segment as written to disk.
-    pub(crate) fn saved(&mut self, id: SegmentId) {
+    pub(crate) fn mark_saved(&mut self, id: SegmentId) {
         self.unsaved.remove_mut(&id);
     }
 
@@ -307,7 +309,7 @@ fn partition_point(first: u64, last: u64, is_later: impl Fn(u64) -> bool) -> u64
 }
 
 /// Decodes the content of a segment.
-pub(crate) fn pieces(bytes: &[u8]) -> Result<Vec<Piece>, codec::CodecError> {
+pub(crate) fn decode_pieces(bytes: &[u8]) -> Result<Vec<Piece>, codec::CodecError> {
     codec::decode(bytes)
 }
 
@@ -320,7 +322,7 @@ pub(crate) fn events(bytes: &[u8], after: Cursor) -> Result<Vec<LoggedEvent>, co
         }
         Piece::Value(..) | Piece::Record(..) | Piece::Segment(..) => None,
     };
-    Ok(pieces(bytes)?.into_iter().filter_map(later).collect())
+    Ok(decode_pieces(bytes)?.into_iter().filter_map(later).collect())
 }
 
 #[cfg(test)]

@@ -29,34 +29,34 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 const SEGMENT_KEY_PREFIX: &[u8] = b"h";
-const INDEXED: &[u8] = b"i";
-const RECORD: &[u8] = b"r";
+const INDEXED_KEY_PREFIX: &[u8] = b"i";
+const RECORD_KEY_PREFIX: &[u8] = b"r";
 /// Rows of the index that are deleted in one batch when a group has moved away.
 const DELETE_BATCH_ROWS: usize = 1_024;
 /// Decoded segments in memory, at most some 5 MiB. A ride is read as several records in a row.
-const CACHED_MAX: usize = 16;
+const CACHED_SEGMENTS_MAX: usize = 16;
 
 /// Names a segment on this node.
-pub(crate) type Address = (GroupId, SegmentId);
+pub(crate) type SegmentAddress = (GroupId, SegmentId);
 
-fn of(kind: &[u8], group: GroupId) -> Vec<u8> {
+fn group_prefix(kind: &[u8], group: GroupId) -> Vec<u8> {
     [kind, &group.0.to_be_bytes()].concat()
 }
 
-pub(crate) fn segment_key((group, id): Address) -> Vec<u8> {
+pub(crate) fn segment_key((group, id): SegmentAddress) -> Vec<u8> {
     let track = match id.track {
         Track::Events => 0,
         Track::Records(class) => 1 + class as u8,
     };
-    [&of(SEGMENT_KEY_PREFIX, group)[..], &[track], &id.number.to_be_bytes()].concat()
+    [&group_prefix(SEGMENT_KEY_PREFIX, group)[..], &[track], &id.number.to_be_bytes()].concat()
 }
 
-fn indexed_key((group, id): Address) -> Vec<u8> {
-    [&of(INDEXED, group)[..], &id.number.to_be_bytes()].concat()
+fn indexed_key((group, id): SegmentAddress) -> Vec<u8> {
+    [&group_prefix(INDEXED_KEY_PREFIX, group)[..], &id.number.to_be_bytes()].concat()
 }
 
 fn record_key(group: GroupId, key: &[u8]) -> Vec<u8> {
-    [&of(RECORD, group)[..], key].concat()
+    [&group_prefix(RECORD_KEY_PREFIX, group)[..], key].concat()
 }
 
 /// Why a segment could not be read or written.
@@ -67,17 +67,17 @@ pub(crate) enum SegmentError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("the segment {} of {} is missing or damaged", .0.1, .0.0)]
-    Damaged(Address),
+    Damaged(SegmentAddress),
 }
 
 /// Reads a segment and checks that it is unchanged.
 pub(crate) fn read(
     reader: &StoreReader,
-    address: Address,
+    address: SegmentAddress,
     segment: &Segment,
 ) -> Result<Vec<u8>, SegmentError> {
     match reader(&segment_key(address)) {
-        Ok(Some(bytes)) if segment.is(&bytes) => Ok(bytes),
+        Ok(Some(bytes)) if segment.matches_content(&bytes) => Ok(bytes),
         Err(error @ (StoreError::Closed | StoreError::Crashed)) => Err(error.into()),
         // A sector that cannot be read is replaced like one that has changed.
         Ok(_) | Err(_) => Err(SegmentError::Damaged(address)),
@@ -85,8 +85,8 @@ pub(crate) fn read(
 }
 
 /// Returns the keys of the records in a segment's bytes.
-fn keys(address: Address, bytes: &[u8]) -> Result<Vec<Vec<u8>>, SegmentError> {
-    let pieces = archive::pieces(bytes).map_err(|_| SegmentError::Damaged(address))?;
+fn keys(address: SegmentAddress, bytes: &[u8]) -> Result<Vec<Vec<u8>>, SegmentError> {
+    let pieces = archive::decode_pieces(bytes).map_err(|_| SegmentError::Damaged(address))?;
     let key = |piece| if let Piece::Record(_, key, _) = piece { Some(key) } else { None };
     Ok(pieces.into_iter().filter_map(key).collect())
 }
@@ -95,11 +95,11 @@ fn keys(address: Address, bytes: &[u8]) -> Result<Vec<Vec<u8>>, SegmentError> {
 pub(crate) struct SegmentFiles {
     reader: StoreReader,
     pages: Arc<dyn Pages>,
-    on_disk: Mutex<BTreeMap<Address, Segment>>,
+    on_disk: Mutex<BTreeMap<SegmentAddress, Segment>>,
     /// The segments that have failed a check, each with true if the index has its records.
-    damaged: Mutex<BTreeMap<Address, bool>>,
+    damaged: Mutex<BTreeMap<SegmentAddress, bool>>,
     /// The segments that were read last, newest first.
-    cached: Mutex<VecDeque<(Address, Arc<Vec<Piece>>)>>,
+    cached: Mutex<VecDeque<(SegmentAddress, Arc<Vec<Piece>>)>>,
     has_index_failed: watch::Sender<bool>,
 }
 
@@ -109,7 +109,7 @@ impl SegmentFiles {
     pub(crate) fn open(
         reader: StoreReader,
         pages: Arc<dyn Pages>,
-        on_disk: BTreeMap<Address, Segment>,
+        on_disk: BTreeMap<SegmentAddress, Segment>,
     ) -> Result<Self, SegmentError> {
         let (damaged, cached, has_index_failed) = Default::default();
         let on_disk = Mutex::new(on_disk);
@@ -118,7 +118,7 @@ impl SegmentFiles {
         let mut last = None;
         while let Some((address, segment)) = files.next(last) {
             last = Some(address);
-            let is_indexed = || files.index(|pages| pages.get(&indexed_key(address)));
+            let is_indexed = || files.with_index(|pages| pages.get(&indexed_key(address)));
             if address.1.track == Track::Events || is_indexed()?.is_some() {
                 continue;
             }
@@ -135,14 +135,14 @@ impl SegmentFiles {
     }
 
     /// Returns the first segment after another one, in the order of groups, tracks and numbers.
-    pub(crate) fn next(&self, after: Option<Address>) -> Option<(Address, Segment)> {
+    pub(crate) fn next(&self, after: Option<SegmentAddress>) -> Option<(SegmentAddress, Segment)> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let on_disk = self.on_disk.lock();
         on_disk.range((from, Bound::Unbounded)).next().map(|(at, segment)| (*at, *segment))
     }
 
     /// Reads a segment and checks that it is unchanged.
-    fn read(&self, address: Address, segment: &Segment) -> Result<Vec<u8>, SegmentError> {
+    fn read(&self, address: SegmentAddress, segment: &Segment) -> Result<Vec<u8>, SegmentError> {
         read(&self.reader, address, segment).inspect_err(|error| {
             // A segment that is not listed has expired meanwhile, or was never here.
             if matches!(error, SegmentError::Damaged(_))
@@ -157,7 +157,7 @@ impl SegmentFiles {
     }
 
     /// Uses the index, and gives it up if it fails.
-    fn index<T>(
+    fn with_index<T>(
         &self,
         call: impl FnOnce(&dyn Pages) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
@@ -171,12 +171,14 @@ impl SegmentFiles {
 
     /// Fails the index, because it has a wrong row.
     fn wrong_row<T>(&self, key: &[u8]) -> Result<T, StoreError> {
-        self.index(|_| Err(StoreError::Corrupt { what: "a row of the index", key: key.to_vec() }))
+        self.with_index(|_| {
+            Err(StoreError::Corrupt { what: "a row of the index", key: key.to_vec() })
+        })
     }
 
     /// Returns the segment that has the record of a key, by the index.
     fn find(&self, group: GroupId, key: &[u8]) -> Result<Option<SegmentId>, StoreError> {
-        let row = self.index(|pages| pages.get(&record_key(group, key)))?;
+        let row = self.with_index(|pages| pages.get(&record_key(group, key)))?;
         row.map(|row| codec::decode(&row).or_else(|_| self.wrong_row(key))).transpose()
     }
 
@@ -184,7 +186,7 @@ impl SegmentFiles {
     /// and may have newer records with the same keys.
     fn add_to_index(
         &self,
-        address: Address,
+        address: SegmentAddress,
         bytes: &[u8],
         is_late: bool,
     ) -> Result<(), SegmentError> {
@@ -196,12 +198,12 @@ impl SegmentFiles {
             }
         }
         batch.put(indexed_key(address), Vec::new());
-        Ok(self.index(|pages| pages.write(batch))?)
+        Ok(self.with_index(|pages| pages.write(batch))?)
     }
 
     /// Deletes the records of a segment from the index, except those that a later segment has
     /// replaced. If the segment is damaged, its rows stay, and lead to no record.
-    fn remove_from_index(&self, address: Address) -> Result<(), StoreError> {
+    fn remove_from_index(&self, address: SegmentAddress) -> Result<(), StoreError> {
         let (group, id) = address;
         let bytes = (self.reader)(&segment_key(address)).ok().flatten().unwrap_or_default();
         let mut batch = Batch::default();
@@ -211,11 +213,11 @@ impl SegmentFiles {
             }
         }
         batch.delete(indexed_key(address));
-        self.index(|pages| pages.write(batch))
+        self.with_index(|pages| pages.write(batch))
     }
 
     /// Checks a segment, and that the index finds each of its records.
-    fn scrub(&self, address: Address, segment: &Segment) -> Result<(), SegmentError> {
+    fn scrub(&self, address: SegmentAddress, segment: &Segment) -> Result<(), SegmentError> {
         let bytes = self.read(address, segment)?;
         let is_due = || {
             self.on_disk.lock().contains_key(&address)
@@ -264,8 +266,8 @@ impl SegmentFiles {
     ) -> Result<Vec<(Vec<u8>, SegmentId)>, SegmentError> {
         self.is_complete(group, |_| true)?;
         let (prefix, before) = (record_key(group, prefix), before.map(|it| record_key(group, it)));
-        let rows = self.index(|pages| pages.scan_back(&prefix, before.as_deref(), max))?;
-        let begins = RECORD.len() + 2;
+        let rows = self.with_index(|pages| pages.scan_back(&prefix, before.as_deref(), max))?;
+        let begins = RECORD_KEY_PREFIX.len() + 2;
         let row = |(key, id): (Vec<u8>, Vec<u8>)| {
             Ok((key[begins..].to_vec(), codec::decode(&id).or_else(|_| self.wrong_row(&key))?))
         };
@@ -275,7 +277,7 @@ impl SegmentFiles {
     /// Returns a record from the segment that the index names for it.
     pub(crate) fn record(
         &self,
-        address: Address,
+        address: SegmentAddress,
         segment: &Segment,
         key: &[u8],
     ) -> Result<Vec<u8>, SegmentError> {
@@ -283,11 +285,11 @@ impl SegmentFiles {
         let pieces = match cached {
             Some((_, pieces)) => pieces,
             None => {
-                let pieces = archive::pieces(&self.read(address, segment)?);
+                let pieces = archive::decode_pieces(&self.read(address, segment)?);
                 let pieces = Arc::new(pieces.map_err(|_| SegmentError::Damaged(address))?);
                 let mut cached = self.cached.lock();
                 cached.push_front((address, Arc::clone(&pieces)));
-                cached.truncate(CACHED_MAX);
+                cached.truncate(CACHED_SEGMENTS_MAX);
                 pieces
             }
         };
@@ -300,14 +302,18 @@ impl SegmentFiles {
     }
 
     /// Returns the segments that wait for a replacement.
-    pub(crate) fn damaged(&self) -> Vec<(Address, Segment)> {
-        let addresses: Vec<Address> = self.damaged.lock().keys().copied().collect();
+    pub(crate) fn damaged_segments(&self) -> Vec<(SegmentAddress, Segment)> {
+        let addresses: Vec<SegmentAddress> = self.damaged.lock().keys().copied().collect();
         let on_disk = self.on_disk.lock();
         addresses.into_iter().filter_map(|at| Some((at, *on_disk.get(&at)?))).collect()
     }
 
     /// Returns those segments of a group that are not on this disk.
-    pub(crate) fn missing(&self, group: GroupId, segments: &SegmentList) -> Vec<SegmentId> {
+    pub(crate) fn missing_segments(
+        &self,
+        group: GroupId,
+        segments: &SegmentList,
+    ) -> Vec<SegmentId> {
         let on_disk = self.on_disk.lock();
         let missing = segments.iter().filter(|(id, it)| on_disk.get(&(group, **id)) != Some(it));
         missing.map(|(id, _)| *id).collect()
@@ -320,11 +326,15 @@ impl SegmentFiles {
     }
 
     /// Stops listing the segments of a group for which `is_gone` is true, and returns them.
-    fn unlist(&self, group: GroupId, is_gone: impl Fn(SegmentId) -> bool) -> BTreeSet<Address> {
+    fn unlist(
+        &self,
+        group: GroupId,
+        is_gone: impl Fn(SegmentId) -> bool,
+    ) -> BTreeSet<SegmentAddress> {
         let first = (group, SegmentId { track: Track::Events, number: 0 });
         let mut on_disk = self.on_disk.lock();
         let own = on_disk.range(first..).map(|(at, _)| *at).take_while(|at| at.0 == group);
-        let gone: BTreeSet<Address> = own.filter(|(_, id)| is_gone(*id)).collect();
+        let gone: BTreeSet<SegmentAddress> = own.filter(|(_, id)| is_gone(*id)).collect();
         gone.iter().for_each(|address| _ = on_disk.remove(address));
         drop(on_disk);
         self.damaged.lock().retain(|address, _| !gone.contains(address));
@@ -358,11 +368,11 @@ impl Segments {
     /// Writes a segment and indexes its records, unless it is here already and undamaged.
     pub(crate) async fn save(
         &self,
-        address: Address,
+        address: SegmentAddress,
         segment: Segment,
         bytes: Vec<u8>,
     ) -> Result<(), SegmentError> {
-        if !segment.is(&bytes) {
+        if !segment.matches_content(&bytes) {
             return Err(SegmentError::Damaged(address));
         }
         let is_late = self.files.damaged.lock().contains_key(&address);
@@ -384,14 +394,18 @@ impl Segments {
     /// Reads a segment and checks that it is unchanged.
     pub(crate) async fn load(
         &self,
-        at: Address,
+        at: SegmentAddress,
         segment: Segment,
     ) -> Result<Vec<u8>, SegmentError> {
         self.on_journal(move |files| files.read(at, &segment)).await
     }
 
     /// Checks a segment, and that the index finds each of its records.
-    pub(crate) async fn scrub(&self, at: Address, segment: Segment) -> Result<(), SegmentError> {
+    pub(crate) async fn scrub(
+        &self,
+        at: SegmentAddress,
+        segment: Segment,
+    ) -> Result<(), SegmentError> {
         self.on_journal(move |files| files.scrub(at, &segment)).await
     }
 
@@ -417,20 +431,23 @@ impl Segments {
 
     /// Deletes the segments of a group that this node no longer holds, and their index. After an
     /// interruption, another call deletes the rest of the index.
-    pub(crate) async fn forget(&self, group: GroupId) -> Result<(), SegmentError> {
+    pub(crate) async fn delete_group(&self, group: GroupId) -> Result<(), SegmentError> {
         let mut batch = Batch::default();
         self.files.unlist(group, |_| true).into_iter().for_each(|at| batch.delete(segment_key(at)));
         self.journal.write_through(batch).await?;
-        for rows in [of(INDEXED, group), of(RECORD, group)] {
+        for rows in
+            [group_prefix(INDEXED_KEY_PREFIX, group), group_prefix(RECORD_KEY_PREFIX, group)]
+        {
             loop {
-                let some =
-                    self.files.index(|pages| pages.scan_back(&rows, None, DELETE_BATCH_ROWS))?;
+                let some = self
+                    .files
+                    .with_index(|pages| pages.scan_back(&rows, None, DELETE_BATCH_ROWS))?;
                 let mut batch = Batch::default();
                 if some.is_empty() {
                     break;
                 }
                 some.into_iter().for_each(|(key, _)| batch.delete(key));
-                self.files.index(|pages| pages.write(batch))?;
+                self.files.with_index(|pages| pages.write(batch))?;
                 tokio::task::yield_now().await;
             }
         }
@@ -465,10 +482,10 @@ pub(crate) mod tests {
     async fn filled() -> (Segments, Archive) {
         let (segments, mut archive) = (blank(), Archive::default());
         for (at, (key, value)) in (1..).zip([("a", "1"), ("b", "1"), ("a", "2")]) {
-            archive.keep(Class::Day, key.into(), value.into(), WallMs(at));
+            archive.add_record(Class::Day, key.into(), value.into(), WallMs(at));
             archive.seal_if_full(1, (1, 0), WallMs(at));
         }
-        for (id, segment, content) in archive.unsaved() {
+        for (id, segment, content) in archive.unsaved_segments() {
             segments.save((GROUP, id), segment, content.bytes.clone()).await.unwrap();
         }
         (segments, archive)
@@ -491,7 +508,7 @@ pub(crate) mod tests {
             for (id, segment) in &all {
                 readable += usize::from(segments.load((GROUP, *id), *segment).await.is_ok());
             }
-            assert_eq!((readable, segments.files.damaged().len()), (left, 0));
+            assert_eq!((readable, segments.files.damaged_segments().len()), (left, 0));
         }
     }
 

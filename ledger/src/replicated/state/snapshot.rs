@@ -100,7 +100,7 @@ impl StateSnapshot {
 
     /// Returns the number of records that are in no segment yet.
     fn records(&self) -> usize {
-        self.archive.recent().map(|(_, records)| records.size()).sum()
+        self.archive.unsealed_records().map(|(_, records)| records.size()).sum()
     }
 
     pub(crate) fn header(&self) -> Header {
@@ -122,14 +122,14 @@ impl StateSnapshot {
             Position::Segment(id) => Some(Bound::Excluded(*id)),
             Position::Value(_) | Position::Record(..) | Position::Event(_) => None,
         };
-        let segments = rest(self.archive.segments(), from);
+        let segments = entries_from(self.archive.segments(), from);
         let from = match after {
             Position::Start | Position::Segment(_) => Some(Bound::Unbounded),
             Position::Value(key) => Some(Bound::Excluded(key.clone())),
             Position::Record(..) | Position::Event(_) => None,
         };
-        let values = rest(&self.values, from);
-        let records = self.archive.recent().flat_map(move |(class, records)| {
+        let values = entries_from(&self.values, from);
+        let records = self.archive.unsealed_records().flat_map(move |(class, records)| {
             let from = if let Position::Record(last, key) = after
                 && *last == class
             {
@@ -137,14 +137,14 @@ impl StateSnapshot {
             } else {
                 (*after < Position::Record(class, Vec::new())).then_some(Bound::Unbounded)
             };
-            rest(records, from).map(move |record| Piece::record(class, record))
+            entries_from(records, from).map(move |record| Piece::record(class, record))
         });
         let from = if let Position::Event(place) = after {
             Bound::Excluded(*place)
         } else {
             Bound::Unbounded
         };
-        let events = rest(&self.events, Some(from));
+        let events = entries_from(&self.events, Some(from));
         (segments.map(|(id, segment)| Piece::Segment(*id, *segment)))
             .chain(values.map(|(key, value)| Piece::Value(key.clone(), value.clone())))
             .chain(records)
@@ -180,7 +180,7 @@ impl StateSnapshot {
 }
 
 /// Returns the entries of a map from a bound on, or none without one.
-fn rest<K: Ord, V>(
+fn entries_from<K: Ord, V>(
     map: &RedBlackTreeMapSync<K, V>,
     from: Option<Bound<K>>,
 ) -> impl Iterator<Item = (&K, &V)> {

@@ -25,8 +25,8 @@ use std::sync::Arc;
 const CHUNK_BYTES: usize = 256 << 10;
 /// Snapshots kept of each group.
 const RETAINED_SNAPSHOTS: usize = 2;
-const MANIFEST: &[u8] = b"m";
-const PIECES: &[u8] = b"p";
+const MANIFEST_PREFIX: &[u8] = b"m";
+const CHUNK_PREFIX: &[u8] = b"p";
 
 /// The description of a snapshot, without its content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,12 +95,12 @@ fn key(kind: &[u8], group: GroupId, number: u64) -> Vec<u8> {
 }
 
 fn chunk_key(group: GroupId, number: u64, chunk: u32) -> Vec<u8> {
-    [&key(PIECES, group, number)[..], &chunk.to_be_bytes()].concat()
+    [&key(CHUNK_PREFIX, group, number)[..], &chunk.to_be_bytes()].concat()
 }
 
 /// Returns the group and number in a manifest's key.
 fn parse(key: &[u8]) -> Option<(GroupId, u64)> {
-    let (group, number) = key.strip_prefix(MANIFEST)?.split_first_chunk()?;
+    let (group, number) = key.strip_prefix(MANIFEST_PREFIX)?.split_first_chunk()?;
     Some((GroupId(u16::from_be_bytes(*group)), u64::from_be_bytes(number.try_into().ok()?)))
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn load<S: Store>(
     let mut after = Vec::new();
     let mut manifests: BTreeMap<GroupId, Vec<(u64, Manifest)>> = BTreeMap::new();
     loop {
-        let page = store.scan(MANIFEST, &after, 256)?;
+        let page = store.scan(MANIFEST_PREFIX, &after, 256)?;
         let Some((last, _)) = page.last() else { break };
         after.clone_from(last);
         for (key, value) in page {
@@ -160,12 +160,12 @@ fn read<S: Store>(
     let snapshot = |error| UnreadableError::StateSnapshot(group, error);
     let mut assembly = SnapshotAssembler::new(manifest.header.clone()).map_err(snapshot)?;
     for chunk in 0..manifest.chunks {
-        assembly.add(pieces(store, group, number, chunk)?);
+        assembly.add(read_pieces(store, group, number, chunk)?);
     }
     assembly.finish().map_err(snapshot)
 }
 
-fn pieces<S: Store>(
+fn read_pieces<S: Store>(
     store: &S,
     group: GroupId,
     number: u64,
@@ -184,7 +184,7 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
         if segments.size() >= manifest.header.segments {
             break;
         }
-        let pieces = pieces(store, group, number, chunk).unwrap_or_default();
+        let pieces = read_pieces(store, group, number, chunk).unwrap_or_default();
         segment_references(&pieces)
             .iter()
             .for_each(|(id, segment)| segments.insert_mut(*id, *segment));
@@ -194,7 +194,7 @@ fn segments<S: Store>(store: &S, group: GroupId, number: u64, manifest: &Manifes
 
 /// Returns the rows of a snapshot, in the order in which they must become durable: its chunks, and last
 /// its manifest.
-pub(crate) fn rows(
+pub(crate) fn snapshot_rows(
     (group, number): (GroupId, u64),
     index: u64,
     meta: Vec<u8>,
@@ -204,7 +204,7 @@ pub(crate) fn rows(
     let mut manifest = Some(Manifest { meta, index, header: snapshot.header(), chunks: 0 });
     std::iter::from_fn(move || {
         let Some(pieces) = pieces.next() else {
-            return Some((key(MANIFEST, group, number), codec::encode(&manifest.take()?)));
+            return Some((key(MANIFEST_PREFIX, group, number), codec::encode(&manifest.take()?)));
         };
         let chunks = &mut manifest.as_mut()?.chunks;
         *chunks += 1;
@@ -233,7 +233,7 @@ impl Snapshots {
             .and_then(|all| all.last())
             .map_or(1, |last| last.number + 1);
         let mut written = 0;
-        for (key, value) in rows((group, number), index, meta, snapshot) {
+        for (key, value) in snapshot_rows((group, number), index, meta, snapshot) {
             self.journal.put(key, value).await?;
             written += 1;
         }
@@ -286,7 +286,7 @@ impl Snapshots {
     /// Deletes all snapshots of a group that this node no longer holds. The deletion is durable: a
     /// snapshot that reappeared after a power cut would start a replica without entries that it had
     /// acknowledged.
-    pub(crate) async fn forget(&self, group: GroupId) -> Result<(), JournalFailed> {
+    pub(crate) async fn delete_group(&self, group: GroupId) -> Result<(), JournalFailed> {
         let all = self.by_group.lock().remove(&group).unwrap_or_default();
         let mut batch = Batch::default();
         all.iter().for_each(|one| delete_snapshot(group, one, &mut batch));
@@ -297,7 +297,7 @@ impl Snapshots {
 /// Adds the deletion of a snapshot to a batch. The manifest goes first, because chunks without one
 /// are ignored.
 fn delete_snapshot(group: GroupId, one: &SnapshotEntry, batch: &mut Batch) {
-    batch.delete(key(MANIFEST, group, one.number));
+    batch.delete(key(MANIFEST_PREFIX, group, one.number));
     for chunk in 0..one.chunks {
         batch.delete(chunk_key(group, one.number, chunk));
     }
@@ -306,7 +306,7 @@ fn delete_snapshot(group: GroupId, one: &SnapshotEntry, batch: &mut Batch) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peers::FRAME_MAX;
+    use crate::peers::FRAME_BYTES_MAX;
     use crate::replicated::seeded_bugs::SeededBugs;
     use crate::replicated::state::values::{Segment, SegmentId, Track};
     use crate::store::MemoryDisk;
@@ -337,7 +337,10 @@ mod tests {
         let counts = [1, 5_000, 100_000];
         for (index, count) in (1..).zip(counts) {
             let snapshot = snapshot(count);
-            assert!(codec::encode(&snapshot.header()).len() < FRAME_MAX / 2, "{count} segments");
+            assert!(
+                codec::encode(&snapshot.header()).len() < FRAME_BYTES_MAX / 2,
+                "{count} segments"
+            );
             snapshots.save(group, index, Vec::new(), &snapshot).await.unwrap();
         }
         journal.stop().await;

@@ -46,18 +46,18 @@ impl SweepState {
     }
 
     /// Returns the latest value to which a time may advance in one sweep.
-    fn step(&self, from: WallMs, keep: HistoryRetention, retention: Retention) -> WallMs {
+    fn advance_limit(&self, from: WallMs, keep: HistoryRetention, retention: Retention) -> WallMs {
         self.created_at.max(from).plus_ms(2 * retention.sweep_ms).max(keep.confirmed)
     }
 
     /// Advances the time for the sweep of the state machine, and returns it. `now` is the leader's clock.
-    pub(super) fn trust(
+    pub(super) fn advance_trusted_time(
         &mut self,
         now: WallMs,
         keep: HistoryRetention,
         retention: Retention,
     ) -> WallMs {
-        self.trusted = self.step(self.trusted, keep, retention).min(now).max(self.trusted);
+        self.trusted = self.advance_limit(self.trusted, keep, retention).min(now).max(self.trusted);
         self.trusted.min(now)
     }
 
@@ -75,7 +75,7 @@ impl SweepState {
         archive.seal_if_old(Class::Day, at, upto, at);
         for (n, (class, ms)) in keep.classes().into_iter().enumerate() {
             archive.seal_if_old(class, WallMs(at.0.saturating_sub(retention.ms)), upto, at);
-            let limit = self.step(self.limits[n], keep, retention);
+            let limit = self.advance_limit(self.limits[n], keep, retention);
             self.limits[n] = limit.min(WallMs(now.0.saturating_sub(ms)));
             archive.expire(Track::Records(class), at, |segment, _| segment.at < self.limits[n]);
         }

@@ -12,7 +12,7 @@ const SKEW_MAX_MS: u64 = 2 * CLOCK_SKEW_TOLERANCE_MS;
 const IDLE_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
 
 /// Returns true if an entry with this time can be from the period that a step of the leader's clock has ended.
-pub(crate) fn precedes(at: WallMs, step: &Correction) -> bool {
+pub(crate) fn may_precede_correction(at: WallMs, step: &Correction) -> bool {
     (step.since..=step.from.plus_ms(SKEW_MAX_MS)).contains(&at)
 }
 
@@ -45,7 +45,7 @@ impl Timeline {
 
     /// Every step back is a correction. A step ahead looks like a downtime, unless it ends a doubt or undoes a step back.
     fn correction(&self, last: WallMs, entry: &StampedCommand) -> Option<Correction> {
-        let step = entry.step.as_deref().filter(|step| precedes(last, step));
+        let step = entry.step.as_deref().filter(|step| may_precede_correction(last, step));
         let ends_doubt = |step: &&Correction| {
             self.trusted != last && step.to.since(step.from) > SKEW_MAX_MS && entry.at >= step.to
         };

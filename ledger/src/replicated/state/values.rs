@@ -62,7 +62,7 @@ pub(crate) struct Segment {
 
 impl Segment {
     /// Returns true if `bytes` are the content of this segment.
-    pub(crate) fn is(&self, bytes: &[u8]) -> bool {
+    pub(crate) fn matches_content(&self, bytes: &[u8]) -> bool {
         bytes.len() as u64 == self.bytes && frozen_hash(bytes) == self.digest
     }
 }

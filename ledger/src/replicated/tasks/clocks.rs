@@ -52,7 +52,7 @@ impl Replicated {
 
     async fn compare_once(&self, clock: &dyn Agreement) {
         let me = self.0.me();
-        let known = self.0.known();
+        let known = self.0.cluster_info();
         let nodes = known.cluster.nodes.iter();
         let counts = nodes.filter(|(_, node)| node.status != NodeStatus::Dead);
         let mut members: BTreeSet<NodeId> = counts.map(|(id, _)| *id).chain([me]).collect();
@@ -62,7 +62,7 @@ impl Replicated {
             members.extend(&living);
         }
         let others = members.intersection(&living).copied().filter(|node| *node != me);
-        let requests: Vec<_> = others.map(|node| self.reading_of(node)).collect();
+        let requests: Vec<_> = others.map(|node| self.request_clock_reading(node)).collect();
         let replies = futures_util::future::join_all(requests).await;
         clock.compare(&replies.into_iter().flatten().collect::<Vec<_>>(), members.len());
         if members.len() == 1 || clock.reading().agreed.is_some() {
@@ -71,7 +71,7 @@ impl Replicated {
     }
 
     /// Requests a member's time. Assumes that it replied in the middle of the round trip.
-    async fn reading_of(&self, node: NodeId) -> Option<(MonoMs, Reading)> {
+    async fn request_clock_reading(&self, node: NodeId) -> Option<(MonoMs, Reading)> {
         let sent_at = self.0.clock.mono();
         let reply = self.0.sender.call(node, Lane::Consensus, REPLY_TIMEOUT, Body::GetTime).await;
         let Ok(Reply::Time(reading)) = reply else { return None };

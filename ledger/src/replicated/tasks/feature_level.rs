@@ -37,7 +37,7 @@ impl Replicated {
     pub(in crate::replicated) async fn run_level_reporter(self) {
         let me = self.0.me();
         let knows = self.0.settings.level;
-        let mut news = self.known();
+        let mut news = self.watch_cluster_info();
         let mut may_be_removed = false;
         loop {
             let now = news.borrow_and_update().clone();
@@ -120,7 +120,7 @@ impl Replicated {
     ) -> Result<bool, LedgerFailure> {
         match response {
             Ok(cluster) => {
-                self.0.learn(cluster, true);
+                self.0.update_cluster(cluster, true);
                 Ok(true)
             }
             Err(ChangeRejected::TooOld { agreed }) => Err(TooOld { agreed, knows }.into()),

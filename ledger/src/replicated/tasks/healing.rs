@@ -4,7 +4,7 @@
 use crate::contract::Ledger;
 use crate::peers::Lane;
 use crate::replicated::messages::{Body, Reply};
-use crate::replicated::state::segment_files::Address;
+use crate::replicated::state::segment_files::SegmentAddress;
 use crate::replicated::state::values::Segment;
 use crate::replicated::{Replicated, origin};
 use futures_util::future::join3;
@@ -20,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Replicated {
     pub(in crate::replicated) async fn heal(self) {
-        join3(self.scrub(), self.replace_damaged(), self.store_witnessed()).await;
+        join3(self.scrub(), self.replace_damaged(), self.store_peer_sync_counts()).await;
     }
 
     async fn scrub(&self) {
@@ -39,13 +39,13 @@ impl Replicated {
     async fn replace_damaged(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
-            for (address, segment) in self.0.deps.segments.files.damaged() {
-                self.replace(address, segment).await;
+            for (address, segment) in self.0.deps.segments.files.damaged_segments() {
+                self.replace_segment(address, segment).await;
             }
         }
     }
 
-    async fn replace(&self, address: Address, segment: Segment) {
+    async fn replace_segment(&self, address: SegmentAddress, segment: Segment) {
         let (group, id) = address;
         // While the group moves, a node that is not in the plan may have the only good copy.
         let mut unasked = (self.0.live_nodes)();
@@ -63,15 +63,15 @@ impl Replicated {
         }
     }
 
-    async fn store_witnessed(&self) {
+    async fn store_peer_sync_counts(&self) {
         let mut stored = Default::default();
         loop {
             sleep(POLL_INTERVAL).await;
-            let known = self.0.known();
+            let known = self.0.cluster_info();
             let is_listed = |node: NodeId| {
                 node.0 > known.cluster.last_id || known.cluster.nodes.contains_key(&node)
             };
-            let witnessed = self.0.sender.rollback.witnessed(is_listed);
+            let witnessed = self.0.sender.rollback.peer_sync_counts(is_listed);
             if witnessed != stored {
                 let _reported = origin::save_peer_sync_counts(&self.0.journal, &witnessed).await;
                 stored = witnessed;

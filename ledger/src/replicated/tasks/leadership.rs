@@ -14,7 +14,7 @@ impl Replicated {
     /// it ends. Returns when the replica has stopped.
     pub(in crate::replicated) async fn watch_role(self, here: Arc<LocalReplica>) {
         let group = here.replica.group;
-        let mut changes = here.replica.changes();
+        let mut changes = here.replica.watch_role();
         loop {
             let role = here.replica.role();
             {
@@ -27,7 +27,7 @@ impl Replicated {
             if let Some(leader) = role.leader {
                 self.on_new_leader(group, leader);
                 if leader != self.0.me() {
-                    here.old_leader.is(leader);
+                    here.old_leader.set_leader(leader);
                 }
             }
             let published = self.0.leadership.borrow().get(&group).copied();
@@ -36,7 +36,7 @@ impl Replicated {
                 (true, _) => {
                     self.first_comparison().await;
                     let within = Duration::from_millis(self.0.settings.timers.quorum_timeout_ms());
-                    let confirmed = tokio::time::timeout(within, here.replica.barrier()).await;
+                    let confirmed = tokio::time::timeout(within, here.replica.read_barrier()).await;
                     if !matches!(confirmed, Ok(Ok(()))) {
                         // Not confirmed yet: try again soon, even without a change of role. If the
                         // replica stopped while it led, it will never be confirmed.
@@ -47,11 +47,11 @@ impl Replicated {
                     }
                     if here.replica.role() == role {
                         self.record_takeover(group, &here.old_leader);
-                        self.0.lead(group, Some(role.term));
+                        self.0.set_leader_term(group, Some(role.term));
                     }
                     continue;
                 }
-                (false, Some(_)) => self.0.lead(group, None),
+                (false, Some(_)) => self.0.set_leader_term(group, None),
                 (false, None) => {}
             }
             let goes_on = tokio::select! {
@@ -72,7 +72,7 @@ impl Replicated {
         }
         // Without updates the last known leader would stay for ever.
         self.0.leader_hints().remove(&group);
-        self.0.lead(group, None);
+        self.0.set_leader_term(group, None);
     }
 
     pub(in crate::replicated) async fn watch_failures(self) {
@@ -81,7 +81,7 @@ impl Replicated {
             () = self.0.journal.failed() => LedgerFailure::Journal,
             () = self.0.snapshot_journal.failed() => LedgerFailure::Journal,
             () = self.0.deps.segments.files.index_failed() => LedgerFailure::Index,
-            witness = self.0.sender.rollback.detected() => {
+            witness = self.0.sender.rollback.wait_for_rollback() => {
                 // At the next start, the witness may be down.
                 let mark = self.0.journal.put(ROLLED_BACK_KEY.to_vec(), codec::encode(&witness));
                 mark.await.map_or(LedgerFailure::Journal, |()| LedgerFailure::RolledBack(RolledBack(witness)))
@@ -99,7 +99,7 @@ impl Replicated {
     }
 
     /// Waits until the ledger can no longer serve requests, and returns the reason.
-    pub async fn broken(&self) -> LedgerFailure {
+    pub async fn wait_for_failure(&self) -> LedgerFailure {
         let mut broken = self.0.broken.subscribe();
         loop {
             if let Some(why) = broken.borrow_and_update().clone() {

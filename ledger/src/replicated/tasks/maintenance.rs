@@ -30,7 +30,7 @@ const SWEEPS_PER_SNAPSHOT: u64 = 6;
 const VALUES_PER_ENTRY: u64 = 4;
 /// A replica that lacks more entries than this can neither become a voter nor be handed the
 /// leadership.
-const LAG_MAX: u64 = 128;
+const LAG_ENTRIES_MAX: u64 = 128;
 /// A preferred leader must be fit for this many passes before it gets its group back: 3 s.
 const STABLE_PASSES: u32 = 10;
 /// A better connected voter gets a group after this many passes. By then all nodes have reported the fault.
@@ -101,7 +101,7 @@ impl Replicated {
                 }
                 here.record_leading(self.0.clock.mono(), has_lost_quorum);
                 if self.needs_heartbeat(here, beat, &mut memory) {
-                    here.replica.heartbeat().await;
+                    here.replica.send_heartbeat().await;
                 }
             }
             memory
@@ -151,7 +151,7 @@ impl Replicated {
         memory: &mut MaintenanceState,
     ) -> bool {
         let Settings { timers, pace, .. } = &self.0.settings;
-        let (applied, _) = here.replica.store().size();
+        let (applied, _) = here.replica.store().applied_index_and_len();
         let has_news = memory.announced.insert(here.replica.group, applied) != Some(applied);
         beat.is_multiple_of(2)
             || has_news && pace.interval().is_zero()
@@ -161,9 +161,10 @@ impl Replicated {
     /// Adapts the node's pace to the entries since the last heartbeat.
     fn set_pace(&self, all: &[Arc<LocalReplica>], memory: &mut MaintenanceState) {
         let now = self.0.clock.mono();
-        let applied: u64 = all.iter().map(|here| here.replica.store().size().0).sum();
+        let applied: u64 =
+            all.iter().map(|here| here.replica.store().applied_index_and_len().0).sum();
         if let Some((then, before)) = memory.counted.replace((now, applied)) {
-            self.0.settings.pace.count(applied.saturating_sub(before), now.since(then));
+            self.0.settings.pace.record_applied(applied.saturating_sub(before), now.since(then));
         }
     }
 
@@ -218,7 +219,7 @@ impl Replicated {
             return;
         }
         let group = here.replica.group;
-        let known = self.0.known();
+        let known = self.0.cluster_info();
         let nodes = known.plan.get(&group).map_or(&[][..], Vec::as_slice);
         let places = nodes.len().max(1) as u64;
         let place = nodes.iter().position(|node| *node == self.0.me());
@@ -237,16 +238,16 @@ impl Replicated {
     /// Takes snapshots and purges the log, so that neither log nor memory grows without limit.
     async fn compact_log(&self, here: &LocalReplica, memory: &mut MaintenanceState) {
         let group = here.replica.group;
-        let (applied, values) = here.replica.store().size();
+        let (applied, values) = here.replica.store().applied_index_and_len();
         let covered = self.0.deps.snapshots.newest(group).unwrap_or(0);
         let least = self.0.settings.retention.snapshot_entries;
-        let written = values + here.replica.store().archived();
+        let written = values + here.replica.store().archived_segment_count();
         let enough = least.max(written as u64 / VALUES_PER_ENTRY);
         // Logs grow evenly. Without jitter, all replicas of all groups would write at the same moment.
         let jitter = frozen_hash(&codec::encode(&(self.0.settings.seed, group, covered)));
         let enough = enough - jitter % (enough / 2).max(1);
         let requested = memory.snapshot_requested_at.entry(group).or_default();
-        let is_full = here.replica.store().unsaved() > UNSAVED_SEGMENTS_MAX;
+        let is_full = here.replica.store().unsaved_segment_count() > UNSAVED_SEGMENTS_MAX;
         let age_max_ms = SWEEPS_PER_SNAPSHOT * self.0.settings.retention.sweep_ms;
         let is_old = here.replica.store().snapshot_age_ms() >= age_max_ms;
         if (is_full || is_old) && applied > *requested
@@ -259,7 +260,7 @@ impl Replicated {
         if let Some(needed) = self.0.deps.snapshots.needed_from(group)
             && memory.purged.insert(group, needed) != Some(needed)
         {
-            here.replica.purge(needed).await;
+            here.replica.purge_log(needed).await;
         }
     }
 
@@ -278,7 +279,7 @@ impl Replicated {
     fn publish(&self, here: &LocalReplica, without_quorum: bool) {
         let group = here.replica.group;
         if without_quorum {
-            self.0.lead(group, None);
+            self.0.set_leader_term(group, None);
         } else if !self.0.leadership.borrow().contains_key(&group) {
             here.role_check.notify_one();
         }
@@ -288,7 +289,7 @@ impl Replicated {
     /// plan from the time of its join is no reason to move replicas, because it may be long out of
     /// date.
     pub(in crate::replicated) fn agreed(&self) -> Option<Arc<ClusterInfo>> {
-        Some(self.0.known()).filter(|known| known.agreed)
+        Some(self.0.cluster_info()).filter(|known| known.agreed)
     }
 
     /// Returns the next change from the current members of a group to the planned ones.
@@ -315,7 +316,7 @@ impl Replicated {
             }
             _ => BTreeSet::new(),
         };
-        let mut lags = here.replica.lags();
+        let mut lags = here.replica.follower_lags();
         // A learner that had caught up and is unreachable now must not replace a voter that works.
         lags.retain(|node, _| living.contains(node) || !wanted.contains(node));
         // Dead and removed nodes need not catch up. Dead ones get the change when they return.
@@ -360,7 +361,7 @@ impl Replicated {
                 (false, true) => BROKEN_LINK_PASSES,
                 (false, false) => STABLE_PASSES,
             };
-            match self.successor(known.as_deref(), here, living, must_go) {
+            match self.preferred_successor(known.as_deref(), here, living, must_go) {
                 None => *looks = 0,
                 Some(node) => {
                     *looks += 1;
@@ -379,7 +380,7 @@ impl Replicated {
     /// is fit. If this node must go, any fit voter will do. The plan cannot decide then, because
     /// group 0, which stores it, may be the group that waits. A node that loses its vote or stops
     /// accepts a successor that is worse connected than itself.
-    fn successor(
+    fn preferred_successor(
         &self,
         known: Option<&ClusterInfo>,
         here: &LocalReplica,
@@ -390,13 +391,13 @@ impl Replicated {
         let is_leaving = !members.voters.contains(&self.0.me()) || self.has_resigned();
         let mut rivals = members.voters.clone();
         rivals.retain(|voter| !is_leaving || *voter != self.0.me());
-        let lags = here.replica.lags();
+        let lags = here.replica.follower_lags();
         let fit = |node: &NodeId| {
             *node != self.0.me()
                 && members.voters.contains(node)
                 && living.contains(node)
                 && self.is_best_connected(*node, &rivals)
-                && matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_MAX)
+                && matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_ENTRIES_MAX)
         };
         let planned = known.and_then(|known| known.plan.get(&here.replica.group));
         let planned = planned.map_or(&[][..], Vec::as_slice);
@@ -414,7 +415,7 @@ impl Replicated {
         memory: &mut MaintenanceState,
     ) {
         let now = self.0.clock.mono();
-        let known = self.0.known();
+        let known = self.0.cluster_info();
         // Every node keeps these times, so that the next leader of group 0 has them too.
         let silent = |node: &NodeId| !living.contains(node) && *node != self.0.me();
         let listed: BTreeSet<NodeId> = known.cluster.nodes.keys().copied().filter(silent).collect();
@@ -444,7 +445,7 @@ impl Replicated {
             if gone
                 && now.since(leads_since) >= NEW_LEADER_GRACE_MS
                 && listed.status != NodeStatus::Dead
-                && replaceable(&known.cluster, living)
+                && has_enough_live_nodes(&known.cluster, living)
             {
                 tracing::info!(
                     %node,
@@ -457,7 +458,7 @@ impl Replicated {
 
     pub(in crate::replicated) async fn request_change(&self, change: Change) {
         match self.change(change.clone()).await {
-            Ok(Ok(cluster)) => self.0.learn(cluster, true),
+            Ok(Ok(cluster)) => self.0.update_cluster(cluster, true),
             Ok(Err(objection)) => {
                 tracing::debug!(?change, error = %objection, "cluster metadata change rejected")
             }
@@ -470,14 +471,16 @@ impl Replicated {
 }
 
 /// Returns true if enough active nodes are alive to hold every replica.
-fn replaceable(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
-    cluster.active().filter(|node| living.contains(node)).count() >= usize::from(cluster.replicas)
+fn has_enough_live_nodes(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
+    cluster.active_node_ids().filter(|node| living.contains(node)).count()
+        >= usize::from(cluster.replicas)
 }
 
 /// Returns true if the plan is about to change. An active node is unreachable, and the others
 /// replace it unless it returns within the grace period.
 fn plan_changes_soon(cluster: &Cluster, living: &BTreeSet<NodeId>) -> bool {
-    cluster.active().any(|node| !living.contains(&node)) && replaceable(cluster, living)
+    cluster.active_node_ids().any(|node| !living.contains(&node))
+        && has_enough_live_nodes(cluster, living)
 }
 
 /// Returns the nodes whose vote a group needs: all that are active and alive, while one of its
@@ -491,7 +494,7 @@ fn required_voters(
     if voters.is_subset(living) {
         return BTreeSet::new();
     }
-    cluster.active().filter(|node| living.contains(node)).collect()
+    cluster.active_node_ids().filter(|node| living.contains(node)).collect()
 }
 
 /// Carries out one change of members, then frees its permit.
@@ -546,7 +549,8 @@ fn next_step(
     if *joint || wanted.is_empty() || voters.is_empty() {
         return None;
     }
-    let caught_up = |node: &NodeId| matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_MAX);
+    let caught_up =
+        |node: &NodeId| matches!(lags.get(node), Some(Some(lag)) if *lag <= LAG_ENTRIES_MAX);
     let missing: BTreeSet<NodeId> = wanted.difference(voters).copied().collect();
     let surplus: BTreeSet<NodeId> = voters.difference(wanted).copied().collect();
     let leaver = surplus.difference(needed).next();
@@ -626,7 +630,7 @@ mod tests {
         let voters = nodes([1, 2, 3]);
         let learners = nodes([4]);
         let members = Membership { voters, learners, ..Membership::default() };
-        for lag in [None, Some(LAG_MAX + 1)] {
+        for lag in [None, Some(LAG_ENTRIES_MAX + 1)] {
             let lags = BTreeMap::from([(NodeId(4), lag)]);
             let none = BTreeSet::new();
             assert_eq!(next_step(&members, &lags, &nodes([2, 3, 4]), &none, &none), None);

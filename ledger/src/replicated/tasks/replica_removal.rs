@@ -70,7 +70,7 @@ impl Replicated {
     /// Queries the group's leader whether this node is still a member, the probable leader first.
     /// Returns true only if a confirmed leader replies that it is not.
     async fn is_removal_confirmed(&self, group: GroupId) -> bool {
-        let planned = self.0.known().plan.get(&group).cloned().unwrap_or_default();
+        let planned = self.0.cluster_info().plan.get(&group).cloned().unwrap_or_default();
         let mut unasked = (self.0.live_nodes)();
         unasked.remove(&self.0.me());
         for node in self.probable_leader(group).into_iter().chain(planned) {
@@ -115,10 +115,11 @@ impl Replicated {
         here.replica.stop().await;
         here.replica.store().retire().await;
         core.incoming_snapshots.forget(group);
-        let left = here.log.forget().await.map(|left| core.removed_logs().insert(group, left));
+        let left =
+            here.log.delete_from_disk().await.map(|left| core.removed_logs().insert(group, left));
         let forgotten = left.is_ok();
-        let forgotten = forgotten && core.deps.snapshots.forget(group).await.is_ok();
-        let forgotten = forgotten && core.deps.segments.forget(group).await.is_ok();
+        let forgotten = forgotten && core.deps.snapshots.delete_group(group).await.is_ok();
+        let forgotten = forgotten && core.deps.segments.delete_group(group).await.is_ok();
         tracing::info!(%group, forgotten, "removed local replica: its Raft group moved to other nodes");
     }
 
@@ -131,7 +132,7 @@ impl Replicated {
             if self.find_replica(group).is_some() {
                 continue;
             }
-            if let Err(error) = self.0.deps.segments.forget(group).await {
+            if let Err(error) = self.0.deps.segments.delete_group(group).await {
                 tracing::warn!(%group, %error, "failed to delete the archive of a removed replica");
             }
         }

@@ -14,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Replicated {
     /// Sets how long history is kept. This node proposes no sweep before the first call.
-    pub fn keep(&self, keep: HistoryRetention) {
+    pub fn set_history_retention(&self, keep: HistoryRetention) {
         *self.0.keep.lock() = Some(keep);
     }
 

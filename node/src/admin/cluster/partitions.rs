@@ -20,7 +20,7 @@ const fn status(status: NodeStatus) -> api::NodeStatus {
 impl ClusterInfo {
     /// Returns the actual and planned replicas of all partitions.
     pub fn partitions(&self) -> Partitions {
-        let known = self.ledger.known().borrow().clone();
+        let known = self.ledger.watch_cluster_info().borrow().clone();
         let here: BTreeMap<_, _> =
             self.ledger.replicas().into_iter().map(|replica| (replica.group, replica)).collect();
         let partition = |(group, wanted): (&proto::GroupId, &Vec<NodeId>)| {

@@ -57,7 +57,7 @@ impl ClusterInfo {
     pub fn state(&self, mut figures: BTreeMap<NodeId, NodeStats>) -> ClusterState {
         let view = self.membership.view();
         let shares = view.ring().shares();
-        let known = self.ledger.known().borrow().clone();
+        let known = self.ledger.watch_cluster_info().borrow().clone();
         let listed = known.cluster.nodes.keys().copied();
         let all: BTreeSet<NodeId> =
             listed.chain(view.members().iter().map(|member| member.id)).collect();

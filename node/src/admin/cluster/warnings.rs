@@ -388,7 +388,7 @@ mod tests {
                 NODES.map(|id| membership::Member::at(id, ([127, 0, 0, 1], 1).into()));
             members[0].unreachable.extend(lost);
             ClusterState {
-                broken_links: membership::links::BrokenLinks::among(&members),
+                broken_links: membership::links::BrokenLinks::from_reports(&members),
                 ..healthy()
             }
         };

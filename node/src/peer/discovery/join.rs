@@ -53,7 +53,7 @@ impl Discovery {
                     self.state.lock().wait_reasons.clear();
                     return at;
                 }
-                Err(reason) => self.report(vec![reason], &mut warned),
+                Err(reason) => self.report_wait_reasons(vec![reason], &mut warned),
             }
             sleep(BACKOFF.1).await;
         }
@@ -106,7 +106,7 @@ impl Discovery {
                     tracing::info!(node = %record.node, cluster_id = %record.cluster_id, "{how} a cluster");
                     return Ok((record, round.responded.into_iter().map(|(at, _)| at).collect()));
                 }
-                Err(reasons) => self.report(reasons, &mut warned),
+                Err(reasons) => self.report_wait_reasons(reasons, &mut warned),
             }
             sleep(pause).await;
             pause = (pause * 2).min(BACKOFF.1);
@@ -179,7 +179,7 @@ impl Discovery {
     }
 
     /// Shows the reasons to wait in `/readyz`. Logs them when they change, and every 30 s.
-    fn report(&self, reasons: Vec<String>, warned: &mut MonoMs) {
+    fn report_wait_reasons(&self, reasons: Vec<String>, warned: &mut MonoMs) {
         let now = self.clock.mono();
         let mut state = self.state.lock();
         if now.since(*warned) >= WARN_INTERVAL_MS {

@@ -84,7 +84,7 @@ impl SeedMonitor {
     ) {
         loop {
             let view = self.membership.view();
-            let known = ledger.known().borrow().clone();
+            let known = ledger.watch_cluster_info().borrow().clone();
             let mut last = stored.clone();
             last.retain(|id, _| {
                 known.cluster.nodes.contains_key(id) || id.0 > known.cluster.last_id

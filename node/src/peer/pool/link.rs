@@ -249,7 +249,7 @@ impl Outage {
 }
 
 /// Keeps a link connected until it is no longer used.
-pub(super) async fn maintain(
+pub(super) async fn keep_connected(
     dialler: Arc<Connector>,
     address: LinkKey,
     end: LinkTask,

@@ -2,7 +2,7 @@
 
 use crate::App;
 use crate::auth::Identity;
-use crate::http::{self, Caller};
+use crate::http::{self, Principal, gate};
 use crate::positions::edge::frames::FrameHandler;
 use crate::positions::edge::limits::{ConnectionLimits, EdgePermit};
 use crate::positions::frames::refusal;
@@ -24,7 +24,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many frames a client should have outstanding. With 64 pings each, half a million pings per
 /// second fill this many in 30 ms. A client that exceeds it is read more slowly, without other
 /// consequences.
-const PENDING_MAX: u32 = 256;
+const FRAMES_IN_FLIGHT_MAX: u32 = 256;
 /// The shortest interval between checks that the token is still valid and that this node still
 /// serves.
 const TOKEN_CHECK_INTERVAL_MS: u64 = 1_000;
@@ -34,7 +34,7 @@ const FLUSH_THRESHOLD_BYTES: usize = 64 << 10;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused client may take to read the refusal. If the connection was closed at once,
 /// the operating system could discard the refusal because of data that the client still sends.
-const LINGER: Duration = Duration::from_secs(1);
+const CLOSE_LINGER: Duration = Duration::from_secs(1);
 
 /// Why a connection ends.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ struct Connection {
 /// An authenticated client.
 pub(super) struct ClientConnection {
     connection: Connection,
-    caller: Caller,
+    caller: Principal,
     _permit: EdgePermit,
 }
 
@@ -106,19 +106,19 @@ impl Connection {
         &mut self,
         app: &App,
         limits: &Arc<ConnectionLimits>,
-    ) -> Result<(Caller, EdgePermit), CloseReason> {
+    ) -> Result<(Principal, EdgePermit), CloseReason> {
         let late =
             || Refusal::new(Code::BadRequest, format!("no HELLO within {HELLO_TIMEOUT:?}")).into();
         let (number, caller) =
             timeout(HELLO_TIMEOUT, self.hello(app)).await.unwrap_or_else(|_| Err(late()))?;
-        let permit = limits.try_acquire(caller.identity)?;
+        let permit = limits.try_acquire(caller.identity(), caller.holder())?;
         let mut response = Vec::new();
-        welcome(app.node, caller.identity).put(number, &mut response);
+        welcome(app.node, caller.identity()).put(number, &mut response);
         self.write(&mut response).await?;
         Ok((caller, permit))
     }
 
-    async fn hello(&mut self, app: &App) -> Result<(u32, Caller), CloseReason> {
+    async fn hello(&mut self, app: &App) -> Result<(u32, Principal), CloseReason> {
         loop {
             if let Some(frame) = self.intake.take()? {
                 return Ok((frame.number, admit(app, &frame).await?));
@@ -213,7 +213,7 @@ impl Connection {
         tracing::debug!(from = %self.from, %code, detail, "rejected edge gateway connection");
         let mut last = Vec::new();
         Refused::of(refusal).put(CONNECTION_FRAME_NUMBER, &mut last);
-        let _ = timeout(LINGER, async {
+        let _ = timeout(CLOSE_LINGER, async {
             if self.write(&mut last).await.is_ok() && self.stream.shutdown().await.is_ok() {
                 let mut ignored = [0; 4_096];
                 while matches!(self.stream.read(&mut ignored).await, Ok(1..)) {}
@@ -228,11 +228,11 @@ fn welcome(node: NodeId, identity: Identity) -> Welcome {
         true => u32::try_from(edge::PINGS_MAX).unwrap_or(u32::MAX),
         false => http::PINGS_MAX,
     };
-    Welcome { node, pings_max, pending_max: PENDING_MAX }
+    Welcome { node, pings_max, pending_max: FRAMES_IN_FLIGHT_MAX }
 }
 
 /// Authenticates the client that sent HELLO.
-async fn admit(app: &App, frame: &Frame<'_>) -> Result<Caller, Refusal> {
+async fn admit(app: &App, frame: &Frame<'_>) -> Result<Principal, Refusal> {
     if frame.kind().map_err(refusal)? != Kind::Hello {
         return Err(Refusal::new(Code::BadRequest, "the first frame must be HELLO"));
     }
@@ -242,5 +242,5 @@ async fn admit(app: &App, frame: &Frame<'_>) -> Result<Caller, Refusal> {
     }
     app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))?;
     let token = (!token.is_empty()).then_some(token);
-    http::caller(app, token).await.map_err(|problem| problem.refusal)
+    gate::authenticate(app, token).await.map_err(|problem| problem.refusal)
 }

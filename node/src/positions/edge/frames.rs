@@ -2,7 +2,8 @@
 
 use crate::App;
 use crate::auth::Identity;
-use crate::http::Caller;
+use crate::http::access::GATEWAY;
+use crate::http::Principal;
 pub(crate) use crate::positions::frames::{check_sender, decode, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::BatchWriter;
@@ -19,7 +20,7 @@ use tokio::time::timeout;
 
 /// Maximum number of pings that are applied at once. A frame that does not fit begins the next
 /// batch.
-const BATCH_MAX: usize = 4_096;
+const PINGS_PER_BATCH_MAX: usize = 4_096;
 /// How long a search may take. Each owner of cells has much less time.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -35,7 +36,7 @@ struct QueuedFrame {
 /// The frames of one gateway, and the responses to them.
 pub(super) struct FrameHandler {
     pub(super) app: App,
-    caller: Caller,
+    caller: Principal,
     lane: BatchWriter,
     pings: Vec<Ping>,
     frames: Vec<QueuedFrame>,
@@ -45,7 +46,7 @@ pub(super) struct FrameHandler {
 }
 
 impl FrameHandler {
-    pub(super) fn new(app: &App, caller: Caller) -> Self {
+    pub(super) fn new(app: &App, caller: Principal) -> Self {
         let frame_counters = ["pings", "near", "refused"]
             .map(|kind| app.metrics.edge_frames.get_or_create(&KindLabels { kind }).clone());
         Self {
@@ -61,7 +62,7 @@ impl FrameHandler {
 
     /// Checks that the gateway's token is still valid and that this node serves requests.
     pub(super) fn check(&self) -> Result<(), Refusal> {
-        self.caller.check(&self.app)?;
+        self.caller.revalidate(self.app.verifier.as_deref())?;
         self.app.cluster_info.check_serving().map_err(|why| Refusal::new(Code::NotReady, why))
     }
 
@@ -89,10 +90,7 @@ impl FrameHandler {
         match frame.kind().map_err(refusal)? {
             Kind::Pings => Ok(FrameRequest::Pings),
             Kind::Near => {
-                self.caller
-                    .identity
-                    .require_gateway_or_staff()
-                    .map_err(|problem| problem.refusal)?;
+                self.caller.require_role(GATEWAY, "search for nearby drivers")?;
                 Ok(FrameRequest::Near(Near::get(frame.body).map_err(refusal)?))
             }
             Kind::Hello | Kind::Welcome | Kind::Pinged | Kind::Found | Kind::Refused => {
@@ -104,11 +102,11 @@ impl FrameHandler {
     /// Adds the pings of a frame to the batch.
     async fn add_to_batch(&mut self, frame: &Frame<'_>, now: WallMs) -> Result<(), Refusal> {
         let more = frame.pings().map_err(refusal)?.len();
-        check_sender(self.caller.identity, self.caller.scope, frame)?;
-        if let Identity::Driver(driver) = self.caller.identity {
+        check_sender(self.caller.identity(), self.caller.scope(), frame)?;
+        if let Identity::Driver(driver) = self.caller.identity() {
             self.app.rate_limits.admit_pings(driver, more)?;
         }
-        if self.pings.len() + more > BATCH_MAX {
+        if self.pings.len() + more > PINGS_PER_BATCH_MAX {
             self.flush_batch().await;
         }
         let invalid_pings = decode(frame, now, &mut self.pings)?;
@@ -144,7 +142,7 @@ impl FrameHandler {
         let Near { center, radius_m, max, free_only, kind, seats, capabilities, fresh_ms } = near;
         nearby::check_search_limits(radius_m, max).map_err(|problem| problem.refusal)?;
         let need = kind.map(|kind| Need { capabilities, seats, ..Need::seat(kind) });
-        let scope = self.caller.scope;
+        let scope = self.caller.scope();
         let need = need.map(|need| nearby::with_city_at(&self.app, scope, center, need));
         let fresh_ms = (fresh_ms > 0).then_some(fresh_ms);
         let seek = StatusFilter::free_only(free_only);

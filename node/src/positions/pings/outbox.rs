@@ -29,7 +29,7 @@ const PINGS_PER_CALL_MAX: usize = 4_096;
 const CALLS_IN_FLIGHT_MAX: usize = 4;
 /// Maximum number of drivers whose pings may wait: a quarter of the fleet of a large city, and 4
 /// MB. Further ones are refused.
-const QUEUE_MAX: usize = 65_536;
+const QUEUED_DRIVERS_MAX: usize = 65_536;
 /// How long a call may take, in milliseconds.
 const CALL_TIMEOUT_MS: u32 = 1_000;
 
@@ -91,7 +91,7 @@ impl PendingBatch {
     }
 
     /// Waits until every forwarded ping has a result. Must be called after all of them were added.
-    pub(crate) async fn settled(&self) {
+    pub(crate) async fn wait_for_results(&self) {
         while !self.is_settled() {
             self.settled.notified().await;
         }
@@ -235,7 +235,7 @@ impl PingQueue {
                 if new.ping.at > known.ping.at { std::mem::replace(known, new) } else { new };
             return Some((older, PingResult::Stale));
         }
-        if self.queue.len() >= QUEUE_MAX {
+        if self.queue.len() >= QUEUED_DRIVERS_MAX {
             return Some((new, PingResult::Refused));
         }
         self.index_by_driver.insert(new.ping.driver, self.dequeued + self.queue.len());
@@ -299,7 +299,7 @@ mod tests {
     #[test]
     fn a_driver_too_many_is_refused_but_not_a_newer_ping_of_a_known_one() {
         let mut waiting = PingQueue::default();
-        for driver in 0..QUEUE_MAX as u64 {
+        for driver in 0..QUEUED_DRIVERS_MAX as u64 {
             assert_eq!(add(&mut waiting, ping(driver, 1)), None);
         }
         assert_eq!(add(&mut waiting, ping(u64::MAX, 1)), Some(PingResult::Refused));
@@ -309,7 +309,7 @@ mod tests {
             assert!(batch.len() <= PINGS_PER_CALL_MAX);
             all.extend(batch.into_iter().map(|waiter| waiter.ping));
         }
-        assert_eq!(all.len(), QUEUE_MAX);
+        assert_eq!(all.len(), QUEUED_DRIVERS_MAX);
         assert!(all.contains(&ping(2, 2)) && waiting.index_by_driver.is_empty());
     }
 
@@ -330,7 +330,7 @@ mod tests {
             let Some(ResultSlot(awaited, item)) = ticket else { panic!("it was awaited") };
             awaited.settle(item, PingResult::Applied);
         }
-        tokio::time::timeout(Duration::from_secs(1), awaited.settled()).await.expect("all known");
+        tokio::time::timeout(Duration::from_secs(1), awaited.wait_for_results()).await.expect("all known");
         assert_eq!([1, 2].map(|item| awaited.result(item)), [PingResult::Applied; 2]);
     }
 }

@@ -74,7 +74,7 @@ impl StorageMetrics {
         self.differing.set(gauge(differing.len()));
         self.set_aside.set(gauge(set_aside));
         self.old_keys.set(gauge(keys.in_use().iter().filter(|id| **id != keys.first()).count()));
-        self.last_backup.set(seconds(ledger.known().borrow().cluster.backed_up_at));
+        self.last_backup.set(seconds(ledger.watch_cluster_info().borrow().cluster.backed_up_at));
     }
 
     pub(super) fn set_history(&self, kind: &'static str, bytes: u64, oldest: Option<WallMs>) {

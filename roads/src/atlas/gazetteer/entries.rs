@@ -4,8 +4,8 @@
 use super::localities::{Area, Localities};
 use super::words::words;
 use super::{Found, FoundKind, SAME_STREET_RADIUS_M};
-use crate::feature::{Feature, Form, Kind};
-use crate::geometry::{between, length_m, metres, whole};
+use crate::feature::{Feature, Geometry, Kind};
+use crate::geometry::{interpolate, length_m, metres, whole};
 use proto::Point;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -68,7 +68,7 @@ impl Entry {
     }
 
     /// Returns the result for a number of this street.
-    pub(super) fn numbered(&self, kind: FoundKind, number: &str, at: Point) -> Found {
+    pub(super) fn result_for_number(&self, kind: FoundKind, number: &str, at: Point) -> Found {
         Found::new(kind, format!("{} {number}", self.found.name), self.found.detail.clone(), at)
     }
 }
@@ -123,14 +123,14 @@ impl Streets {
 }
 
 /// Cuts a street where it enters another locality.
-fn parts(street: &Feature, localities: &Localities) -> Vec<Entry> {
+fn split_by_locality(street: &Feature, localities: &Localities) -> Vec<Entry> {
     let Feature { name, aliases, line, .. } = street;
-    let areas: Vec<Area> = line.iter().map(|at| localities.area(*at, "")).collect();
+    let areas: Vec<Area> = line.iter().map(|at| localities.area_at(*at, "")).collect();
     let mut rest = line.as_slice();
     let part = |same: &[Area]| {
         let line;
         (line, rest) = rest.split_at(same.len());
-        let middle = between(line[(line.len() - 1) / 2], line[line.len() / 2], 0.5);
+        let middle = interpolate(line[(line.len() - 1) / 2], line[line.len() / 2], 0.5);
         Entry { reach_m: length_m(line) / 2.0, ..Entry::street(name, aliases, middle, same[0]) }
     };
     areas.chunk_by(|a, b| a == b).map(part).collect()
@@ -139,10 +139,12 @@ fn parts(street: &Feature, localities: &Localities) -> Vec<Entry> {
 pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry> {
     let mut drawn = Vec::new();
     for way in features.iter().filter(|it| it.kind.is_way() && !it.name.is_empty()) {
-        drawn.extend(parts(way, localities).into_iter().map(|part| (way.kind.form(), part)));
+        drawn.extend(
+            split_by_locality(way, localities).into_iter().map(|part| (way.kind.form(), part)),
+        );
     }
     // A street is where its longest part for cars is.
-    drawn.sort_by_key(|(form, part)| (*form != Form::Street, Reverse(whole(part.reach_m))));
+    drawn.sort_by_key(|(form, part)| (*form != Geometry::Street, Reverse(whole(part.reach_m))));
     let mut streets = Streets::default();
     for (_, part) in drawn {
         streets.add(part);
@@ -150,7 +152,7 @@ pub(super) fn of_map(features: &[Feature], localities: &Localities) -> Vec<Entry
     let mut entries = Vec::new();
     for feature in features {
         let Some(found) = Found::of(feature) else { continue };
-        let area = localities.area(found.at, &feature.town);
+        let area = localities.area_at(found.at, &feature.town);
         if feature.kind == Kind::Address {
             streets.add_house(feature, found.at, area);
         } else {

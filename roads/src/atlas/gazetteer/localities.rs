@@ -43,7 +43,7 @@ pub(super) struct Localities {
 }
 
 impl Localities {
-    pub(super) fn of(features: &[Feature]) -> Self {
+    pub(super) fn from_features(features: &[Feature]) -> Self {
         let locality = |Feature { kind, name, aliases, line, .. }: &Feature| {
             let mut all: Vec<String> =
                 aliases.split(';').chain([name.as_str()]).flat_map(words).collect();
@@ -63,14 +63,15 @@ impl Localities {
         let centres = all
             .iter()
             .enumerate()
-            .filter_map(|(number, it)| Some(GeomWithData::new(plane?.place(it.at), number)));
+            .filter_map(|(number, it)| Some(GeomWithData::new(plane?.project(it.at), number)));
         Self { centres: RTree::bulk_load(centres.collect()), plane, all }
     }
 
     /// Returns the area of a place. `postal` is the town of its address, or empty.
-    pub(super) fn area(&self, at: Point, postal: &str) -> Area {
+    pub(super) fn area_at(&self, at: Point, postal: &str) -> Area {
         let nearest = |within_m: f32, is_wanted: &dyn Fn(&Locality) -> bool| {
-            let centres = self.centres.nearest_neighbor_iter_with_distance_2(self.plane?.place(at));
+            let centres =
+                self.centres.nearest_neighbor_iter_with_distance_2(self.plane?.project(at));
             let near = centres.take_while(|(_, square)| *square <= within_m * within_m);
             near.map(|(centre, _)| centre.data).find(|it| is_wanted(&self.all[*it]))
         };

@@ -3,7 +3,7 @@
 
 use super::entries::{Entry, House};
 use super::localities::{Area, Localities};
-use super::words::{LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, is_number, positions};
+use super::words::{LONG_WORD_LEN_MIN, QueryText, WordMatches, WordSet, is_number, word_positions};
 use super::{Found, FoundKind};
 use crate::geometry::{metres, whole};
 use proto::Point;
@@ -45,7 +45,7 @@ pub(super) struct Rank {
 
 /// What a street has for a typed house number.
 #[derive(Clone, Copy, Default)]
-struct Number<'a> {
+struct HouseNumberMatch<'a> {
     fit: WordMatches,
     house: Option<&'a House>,
     /// If the street lacks the number, how far that of `house` is from it.
@@ -59,7 +59,7 @@ pub(super) struct Match<'a> {
     pub(super) entry: &'a Entry,
     pub(super) at: Point,
     typed: &'a [String],
-    number: Number<'a>,
+    number: HouseNumberMatch<'a>,
     unmatched: WordSet,
 }
 
@@ -73,16 +73,16 @@ impl Match<'_> {
         self.number.fit.whole & other.number.fit.whole != 0
     }
 
-    pub(super) fn found(&self) -> Found {
-        let Self { entry, at, number, .. } = *self;
-        let words = |set| positions(set).map(|at| self.typed[at].clone()).collect::<Vec<_>>();
+    pub(super) fn to_result(self) -> Found {
+        let Self { entry, at, number, .. } = self;
+        let words = |set| word_positions(set).map(|at| self.typed[at].clone()).collect::<Vec<_>>();
         let found = match (number.gap, number.house) {
-            (Some(_), _) => entry.numbered(
+            (Some(_), _) => entry.result_for_number(
                 FoundKind::Street,
                 &words(number.fit.whole).join(" ").to_ascii_uppercase(),
                 at,
             ),
-            (None, Some(house)) => entry.numbered(FoundKind::Address, &house.number, at),
+            (None, Some(house)) => entry.result_for_number(FoundKind::Address, &house.number, at),
             (None, None) => entry.found.clone(),
         };
         let approximate = number.gap.is_some() || self.unmatched != 0;
@@ -157,9 +157,10 @@ impl<'a> Query<'a> {
     }
 
     /// Adds the matches of an entry: one for each name and house that fits.
-    pub(super) fn compare(&mut self, entry: &'a Entry, matches: &mut Vec<Match<'a>>) {
+    pub(super) fn add_matches(&mut self, entry: &'a Entry, matches: &mut Vec<Match<'a>>) {
         let Found { kind, at, .. } = entry.found;
-        let area = if kind == FoundKind::Firm { self.localities.area(at, "") } else { entry.area };
+        let area =
+            if kind == FoundKind::Firm { self.localities.area_at(at, "") } else { entry.area };
         let address = self.fit_address(entry, area);
         // `10 bis mill road` does not mean the bistro in that house.
         let is_by_number = kind != FoundKind::Street && address.whole & self.numbers != 0;
@@ -185,7 +186,7 @@ impl<'a> Query<'a> {
             if own.all() == 0 || (is_incomplete && rest != 0 && distinct & !self.numbers == 0) {
                 continue;
             }
-            for number in self.numbers(entry, own.all(), address.whole) {
+            for number in self.match_house_numbers(entry, own.all(), address.whole) {
                 let fit = own.or(number.fit).or(mixed);
                 let left = self.typed.all() & !fit.all();
                 let is_weak = left != 0 && (is_incomplete || own.whole == 0);
@@ -228,7 +229,12 @@ impl<'a> Query<'a> {
 
     /// Returns the houses that fit the typed number, and the nearest one if none has it. Without a number,
     /// the only result has no house. `name` and `address` are the words that these fit.
-    fn numbers(&self, entry: &'a Entry, name: WordSet, address: WordSet) -> Vec<Number<'a>> {
+    fn match_house_numbers(
+        &self,
+        entry: &'a Entry,
+        name: WordSet,
+        address: WordSet,
+    ) -> Vec<HouseNumberMatch<'a>> {
         let typed = self.typed.words;
         let common = |house: &House, from: usize| {
             house.words.iter().zip(&typed[from..]).take_while(|(a, b)| a == b).count()
@@ -236,13 +242,14 @@ impl<'a> Query<'a> {
         let postcodes = address & self.typed.words_where(is_postcode);
         let free = self.numbers & !name & !postcodes & !((postcodes << 1) & address);
         // In `flat 2, 10 mill road`, the number beside the name counts, unless there is a house 2-10.
-        let first =
-            positions(free).filter(|_| entry.found.kind == FoundKind::Street).min_by_key(|at| {
+        let first = word_positions(free)
+            .filter(|_| entry.found.kind == FoundKind::Street)
+            .min_by_key(|at| {
                 let longest =
                     entry.houses.iter().map(|house| common(house, *at)).fold(1, usize::max);
-                (Reverse(longest), positions(name).map(|word| word.abs_diff(*at)).min())
+                (Reverse(longest), word_positions(name).map(|word| word.abs_diff(*at)).min())
             });
-        let Some(first) = first else { return vec![Number::default()] };
+        let Some(first) = first else { return vec![HouseNumberMatch::default()] };
         let least = 1 + usize::from(self.letters & !name & (2 << first) != 0);
         let run = |count: usize| WordMatches {
             whole: ((1 << count) - 1) << first,
@@ -255,14 +262,14 @@ impl<'a> Query<'a> {
                 _ if is_begun => WordMatches { prefix: 1 << first, ..WordMatches::default() },
                 _ => return None,
             };
-            Some(Number { fit, house: Some(house), gap: None })
+            Some(HouseNumberMatch { fit, house: Some(house), gap: None })
         });
-        let mut numbers: Vec<Number<'a>> = fitting.collect();
+        let mut numbers: Vec<HouseNumberMatch<'a>> = fitting.collect();
         if numbers.iter().all(|it| it.fit.whole == 0) {
             let gaps =
                 entry.houses.iter().filter_map(|house| Some((gap(house, &typed[first])?, house)));
             let (gap, house) = gaps.min_by_key(|(gap, house)| (*gap, house.words.len())).unzip();
-            numbers.push(Number { fit: run(least), house, gap: gap.or(Some(u32::MAX)) });
+            numbers.push(HouseNumberMatch { fit: run(least), house, gap: gap.or(Some(u32::MAX)) });
         }
         numbers
     }

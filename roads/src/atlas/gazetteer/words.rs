@@ -5,7 +5,7 @@
 /// for each.
 pub(super) const WORDS_MAX: usize = 24;
 /// Maximum number of characters of a text that are read.
-const CHARS_MAX: usize = 200;
+const TEXT_CHARS_MAX: usize = 200;
 /// Shorter words must have no typo, because nearly every word would fit.
 const TYPO_LEN_MIN: usize = 3;
 /// Shorter words fit many others by chance, as a beginning or with a typo.
@@ -14,13 +14,13 @@ pub(super) const LONG_WORD_LEN_MIN: usize = 5;
 /// Some words of a text, as a bit for each position.
 pub(super) type WordSet = u32;
 
-pub(super) fn positions(set: WordSet) -> impl Iterator<Item = usize> {
+pub(super) fn word_positions(set: WordSet) -> impl Iterator<Item = usize> {
     (0..(WordSet::BITS - set.leading_zeros()) as usize).filter(move |at| set & (1 << at) != 0)
 }
 
 /// Returns the folded words of a text. Digits are words of their own, so `12a` equals `12 A`.
 pub(super) fn words(text: &str) -> Vec<String> {
-    let text: String = text.chars().take(CHARS_MAX).collect();
+    let text: String = text.chars().take(TEXT_CHARS_MAX).collect();
     let folded = deunicode::deunicode(&text).to_ascii_lowercase().replace('\'', "");
     let class = |byte: &u8| (byte.is_ascii_digit(), byte.is_ascii_alphabetic());
     let runs = folded.as_bytes().chunk_by(|a, b| class(a) == class(b));
@@ -55,7 +55,7 @@ pub(super) fn is_typo(word: &str, typed: &str) -> bool {
 }
 
 /// Returns the words of a text that begin no word of `facts`. It checks a result of another geocoder.
-pub fn unmatched(text: &str, facts: &[String]) -> Vec<String> {
+pub fn unmatched_words(text: &str, facts: &[String]) -> Vec<String> {
     let known: Vec<String> = facts.iter().flat_map(|fact| words(fact)).collect();
     let mut typed = words(text);
     typed.retain(|typed| {
@@ -100,7 +100,7 @@ impl QueryText<'_> {
     }
 
     pub(super) fn words_where(&self, test: impl Fn(&str) -> bool) -> WordSet {
-        positions(self.all()).filter(|at| test(&self.words[*at])).map(|at| 1 << at).sum()
+        word_positions(self.all()).filter(|at| test(&self.words[*at])).map(|at| 1 << at).sum()
     }
 
     /// Gives typed words a word of the name each, the best fits first. A number fits only as a whole.
@@ -109,8 +109,10 @@ impl QueryText<'_> {
         let mut left = self.all();
         let mut assign = |test: fn(&str, &str) -> bool| {
             let before = left;
-            for at in positions(before) {
-                if let Some(own) = positions(free).find(|own| test(&name[*own], &self.words[at])) {
+            for at in word_positions(before) {
+                if let Some(own) =
+                    word_positions(free).find(|own| test(&name[*own], &self.words[at]))
+                {
                     free &= !(1 << own);
                     left &= !(1 << at);
                 }

@@ -372,7 +372,7 @@ impl Cluster {
     /// Whether a machine's log is in the state that a crash waits for.
     pub fn is_at(&self, index: usize, disk_state: DiskState) -> bool {
         let log = self.machine(index).disks.borrow().log.clone();
-        let loses = log.unsynced() > 0;
+        let loses = log.unsynced_writes() > 0;
         match disk_state {
             DiskState::Any => true,
             DiskState::MidSync => loses,
@@ -388,7 +388,7 @@ impl Cluster {
         machine.on.set(false);
         machine.ledger.borrow_mut().take();
         let disks = machine.disks.borrow();
-        let unsynced: usize = disks.all().iter().map(|disk| disk.unsynced()).sum();
+        let unsynced: usize = disks.all().iter().map(|disk| disk.unsynced_writes()).sum();
         disks.all().iter().for_each(|disk| disk.crash(kept));
         unsynced.saturating_sub(kept)
     }
@@ -482,7 +482,7 @@ impl Cluster {
         let machines = self.machines.borrow();
         let known = machines.iter().filter_map(|machine| {
             let ledger = machine.ledger.borrow();
-            Some(ledger.as_ref().filter(|_| self.is_observed(machine))?.known().borrow().clone())
+            Some(ledger.as_ref().filter(|_| self.is_observed(machine))?.watch_cluster_info().borrow().clone())
         });
         let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
         let plan = newest.map(|known| known.plan.clone()).unwrap_or_default();

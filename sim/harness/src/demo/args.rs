@@ -529,9 +529,9 @@ impl Args {
             return Err(DemoError::Usage("the demand is missing: set --demand or --data".into()));
         };
         let mut requests: Vec<Request> =
-            demand::rides(&demand_file)?.into_iter().map(Request::from).collect();
+            demand::read_rides(&demand_file)?.into_iter().map(Request::from).collect();
         let mut fleet = match self.fleet.clone().or_else(|| in_data("taxis_full_hour")) {
-            Some(file) => demand::stands(&file)?,
+            Some(file) => demand::read_stands(&file)?,
             None => self.cars_at_pickups(&requests)?,
         };
         let network = self.network.clone().or_else(|| in_data("edges_16h_17h"));
@@ -556,7 +556,7 @@ impl Args {
             print_status(&format!("ignored, too far from the streets: {rides} rides, {cars} cars"));
         }
         let references = in_data("our_python_baselines").filter(|file| file.is_file());
-        let references = references.map_or(Ok(Vec::new()), |file| demand::published(&file))?;
+        let references = references.map_or(Ok(Vec::new()), |file| demand::read_published_results(&file))?;
         let name = demand_file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         Ok(City { name, requests, fleet, roads, references })
     }

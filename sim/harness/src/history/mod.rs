@@ -419,7 +419,7 @@ impl History {
             return;
         }
         if !matches!(operation, Operation::Shown(_) | Operation::Dispatch(_)) {
-            tracing::info!(?operation, "observed");
+            tracing::info!(?operation, "client observed an operation");
         }
         let mut seen = self.seen.lock();
         // Read under the lock, so that times never fall.

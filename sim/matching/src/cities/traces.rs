@@ -9,7 +9,7 @@ use crate::city::Request;
 use proto::Point;
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
-use roads::demand::{TRACE_STEP_S, traces};
+use roads::demand::{TRACE_STEP_S, read_traces};
 use roads::{Matrix, metres};
 use std::path::Path;
 
@@ -58,7 +58,7 @@ pub fn town(
     half: CitySplit,
     step: &(dyn Fn() + Sync),
 ) -> Result<Town, CompareError> {
-    let lines = traces(&directory.join(FILE))?;
+    let lines = read_traces(&directory.join(FILE))?;
     let grid = grid(&lines);
     let mut driven = vec![SpeedSamples::default(); grid.junctions() as usize];
     let mut mean = SpeedSamples::default();

@@ -3,9 +3,9 @@
 
 use domain::geo::{self, FlatProjection};
 use domain::policy::Policy;
-use domain::positions::board::{Board, WAKE_MAX};
+use domain::positions::board::{Board, WOKEN_BOOKINGS_MAX};
 use domain::positions::crowd::CrowdCounter;
-use domain::positions::index::{self, AvailabilityChange, ENDING_MAX, Query, Supply};
+use domain::positions::index::{self, AvailabilityChange, ENDING_RIDES_MAX, Query, Supply};
 use domain::positions::recent::RecentRiders;
 use h3o::{CellIndex, Resolution};
 use proto::record::people::vehicle::Capabilities;
@@ -100,7 +100,7 @@ impl Cells {
         let (restood, availability) = self.place_free(driver, point, rest, now);
         let AvailabilityChange::Freed(car) = restood else { return Vec::new() };
         let eta_ms = |metres| geo::eta_ms(metres, policy.speed_cms, policy.detour_pct);
-        self.board.wake(&car, &availability, eta_ms, WAKE_MAX, now)
+        self.board.wake(&car, &availability, eta_ms, WOKEN_BOOKINGS_MAX, now)
     }
 
     /// Puts a free driver at a place, and wakes no booking.
@@ -208,7 +208,7 @@ impl Cells {
         found.sort_by_key(|candidate| (candidate.distance_m, candidate.driver));
         found.truncate(query.max.into());
         ending.sort_by_key(|it: &Ending| (it.way_m(), it.car.driver));
-        ending.truncate(ENDING_MAX);
+        ending.truncate(ENDING_RIDES_MAX);
         (found, ending, partial)
     }
 
@@ -256,12 +256,12 @@ impl Cells {
             && let Some(area) = self.areas.get_mut(&key)
         {
             area.riders.expire(now);
-            area.riders.requested(&demand, geo::cell_of(pickup), now);
+            area.riders.record_booking(&demand, geo::cell_of(pickup), now);
         }
         let board = &self.board;
         let near = self.areas.values_mut().filter(|area| area.is_near(pickup, radius_m));
         let crowds =
-            near.map(|area| area.crowd.others(&demand, within_ms, &area.riders, board, now));
+            near.map(|area| area.crowd.count_other_bookings(&demand, within_ms, &area.riders, board, now));
         (waiting, crowds.fold(Crowd::default(), Crowd::plus))
     }
 
@@ -270,7 +270,7 @@ impl Cells {
         self.board.withdraw(booking);
         let key = self.key(pickup);
         if let Some(area) = self.areas.get_mut(&key) {
-            area.riders.found(booking);
+            area.riders.mark_assigned(booking);
         }
     }
 

@@ -119,7 +119,7 @@ impl Oracle {
             });
             let fresh = now.since(seen) <= u64::from(query.fresh_ms);
             let free = match query.seek {
-                StatusFilter::Free => status == DriverStatus::Free,
+                StatusFilter::Free | StatusFilter::FreeBlurred => status == DriverStatus::Free,
                 StatusFilter::Fetching => {
                     let aboard = matches!(availability.next_stop, Some(NextStop::Dropoff { .. }));
                     status == DriverStatus::Accepted && !aboard
@@ -175,7 +175,7 @@ impl Oracle {
             }
         }
         found.sort_unstable();
-        found.truncate(ENDING_MAX);
+        found.truncate(ENDING_RIDES_MAX);
         found.into_iter().map(|(_, driver, ends)| (driver, ends)).collect()
     }
 }

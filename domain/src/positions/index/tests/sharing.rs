@@ -18,7 +18,7 @@ fn riding(supply: &mut Supply, id: u64, at: Point, stops: &[Point], room: u8) {
 fn northwards() -> SharingQuery {
     let need = Need { seats: 2, company: Company::Riders, ..Need::seat(VehicleType::SEDAN) };
     let (pickup, dropoff) = (around(0, 0), around(2_000, 0));
-    SharingQuery { pickup, dropoff, radius_m: 1_500, need, fresh_ms: 10_000 }
+    SharingQuery { pickup, dropoff, radius_m: 1_500, need, fresh_ms: 10_000, blurred: None }
 }
 
 #[test]
@@ -39,6 +39,34 @@ fn a_car_that_goes_the_same_way_comes_before_a_nearer_one() {
     supply.update_availability(&availability(3, DriverStatus::Offered, 2), MonoMs(0));
     supply.forget(driver(2), None);
     assert_eq!(found(&mut supply, 0), []);
+}
+
+#[test]
+fn no_search_for_a_stranger_reveals_where_in_its_cell_a_car_or_a_stop_is() {
+    let cars =
+        || (-5..5).flat_map(|row| (-3..3).map(move |column| around(row * 170, column * 230)));
+    let stop = around(3_000, 0);
+    // The same town twice: as it is, and with everything in the middle of its cell.
+    let placements: [fn(Point) -> Point; 2] = [|exact| exact, crate::geo::blur_position];
+    let mut towns = placements.map(|place| {
+        let mut supply = free_at(&cars().map(place).collect::<Vec<_>>());
+        (100..)
+            .zip(cars())
+            .for_each(|(id, at)| riding(&mut supply, id, place(at), &[place(stop)], 3));
+        supply
+    });
+    let mut counts = Vec::new();
+    for center in (0..300).map(|step| around(0, step * 10)) {
+        let near =
+            Query { center, radius_m: 1_500, max: 8, seek: StatusFilter::FreeBlurred, ..query() };
+        let shared = SharingQuery { pickup: center, blurred: Some(true), ..northwards() };
+        let [exact, centred] = towns
+            .each_mut()
+            .map(|town| (ids(&town.search(&near, MonoMs(0))), town.sharing(&shared, MonoMs(0))));
+        assert_eq!(exact, centred, "around {center:?}");
+        counts.push((exact.0.len(), exact.1.len()));
+    }
+    assert_eq!([counts[0], counts[299]], [(8, 16), (0, 0)], "the edge has passed all cars");
 }
 
 proptest! {

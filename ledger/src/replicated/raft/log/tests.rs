@@ -119,9 +119,9 @@ async fn a_replica_that_was_removed_and_comes_back_in_the_same_term_has_its_vote
     log.append((0..9).map(|index| Entry::new_blank(id(index))), IOFlushed::noop()).await.unwrap();
     log.save_vote(&Vote::new(4, 2)).await.unwrap();
     log.purge(id(4)).await.unwrap();
-    log.forget().await.unwrap();
+    log.delete_from_disk().await.unwrap();
     // A second call must not lower the stored last index.
-    let left = log.forget().await.unwrap();
+    let left = log.delete_from_disk().await.unwrap();
     journal.stop().await;
 
     // Both at once and after a restart.
