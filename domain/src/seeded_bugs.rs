@@ -70,6 +70,10 @@ pub enum SeededBug {
     RingTrustsGossip,
     /// A trip's actor panics after the trip has ended. Supervision hides this from clients.
     TripActorPanics,
+    /// A step of a trip counts from its arrival, however long ago the driver took it.
+    StepAgeIgnored,
+    /// Each bill is charged at once, whatever its total.
+    BillNotChecked,
 }
 
 /// The seeded bugs.
@@ -110,6 +114,8 @@ impl SeededBugs {
         ("short-pickup-cap", SeededBug::ShortPickupCap),
         ("ring-trusts-gossip", SeededBug::RingTrustsGossip),
         ("trip-actor-panics", SeededBug::TripActorPanics),
+        ("step-age-ignored", SeededBug::StepAgeIgnored),
+        ("bill-not-checked", SeededBug::BillNotChecked),
     ];
 
     /// Returns the fault of that name. `None` if there is none, or if the feature `seeded-bugs` is

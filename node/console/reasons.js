@@ -2,7 +2,7 @@
 
 /** @import { Booking, BookingOffer, ConsideredDriver, Explanation, Hold, Payment, Search } from './dev/types' */
 
-import { distance, duration, sentence, some, words } from './format.js';
+import { distance, duration, money, sentence, some, words } from './format.js';
 
 /** Why no offer was possible. @type {Record<string, string>} */
 const DROPPED = {
@@ -64,20 +64,42 @@ const DOUBTS = {
     TOO_FAST: 'No car drives this way in this time.',
     STARTED_AWAY: 'The car was not at the pickup when the ride began.',
     CONTRADICTED: 'The uploaded way is much longer than the live positions show.',
+    BACKDATED: 'The phone reported the start late, and the ride costs more than its quote.',
     UNMEASURED: 'The phone sent too few positions.',
     TOO_SHORT: 'The way is much shorter than expected.',
     TOO_LONG: 'The way is much longer than expected.',
     TOO_SLOW: 'The ride took much longer than expected.',
     NO_SHOW: 'The driver says that the rider did not come.',
     RETURNED: 'The driver says that nobody took the goods.',
+    TAXIMETER: 'The reading of the taximeter does not fit the driven way.',
+    EXTRAS: 'The extras cost more than the ride.',
+    EXCESS: 'The rider has not accepted this amount, and the driven way does not justify it.',
 };
 
 /** @param {string} doubt */
 export const doubtText = (doubt) => DOUBTS[doubt] ?? sentence(words(doubt));
 
-/** Returns why earnings are held. @param {Pick<Hold, 'doubt' | 'collected'>} hold */
-export const holdText = ({ doubt, collected }) =>
-    [doubt && doubtText(doubt), !collected && 'The rider has not paid.'].filter(Boolean).join(' ');
+/** Returns why a ride waits for staff. @param {Hold} hold */
+export function holdText({
+    doubt,
+    collected,
+    blocks_charge,
+    cash_paid,
+    total_minor,
+    approved_minor,
+    currency,
+}) {
+    const total = money(total_minor ?? 0, currency);
+    return [
+        doubt && doubtText(doubt),
+        typeof approved_minor === 'number' &&
+            `The bill is ${total}, above the limit of ${money(approved_minor, currency)}.`,
+        cash_paid && `The driver has got ${total} in cash.`,
+        !collected && (blocks_charge ? 'Nothing is charged until you decide.' : 'The rider has not paid.'),
+    ]
+        .filter(Boolean)
+        .join(' ');
+}
 
 /** Why a payment failed. @type {Record<string, string>} */
 const FAILURES = {
@@ -211,7 +233,7 @@ export function summary(booking, explanation, nameOf) {
         return goesOn ? `The search goes on. So far, ${why.charAt(0).toLowerCase()}${why.slice(1)}` : why;
     }
     const name = nameOf(offer.driver_id) || 'The driver';
-    const way = `${distance(offer.distance_m)} away, ${duration(offer.eta_sec)} to the pickup`;
+    const way = `${distance(offer.distance_m ?? 0)} away, ${duration(offer.eta_sec ?? 0)} to the pickup`;
     if (offer.rank === 0) return `An operator chose ${nameOf(offer.driver_id) || 'the driver'}: ${way}.`;
     const search = all.find((search) => decided(search, offer));
     const free = search?.considered.length ?? 0;

@@ -104,6 +104,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/payments/{id}/look-up", "RrGOSA"),
     ("POST /v1/payments/{id}/pay", "RrGO"),
     ("POST /v1/payments/{id}/refunds", "OS"),
+    ("POST /v1/payments/{id}/cash", "OSA"),
     ("POST /v1/payments/{id}/write-off", "OSA"),
     ("POST /v1/drivers/{id}/adjustments", "OA"),
     ("GET /v1/drivers/{id}/adjustments", "DGOSA"),
@@ -152,12 +153,12 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /v1/drivers/{id}/kyc", "GO"),
     ("GET /v1/riders/{id}/contact", "RGOS"),
     ("PUT /v1/riders/{id}/contact", "RGO"),
-    ("DELETE /v1/riders/{id}/contact", "RGO"),
+    ("DELETE /v1/riders/{id}/contact", "RGOS"),
     ("PUT /v1/riders/{id}/devices/{device}", "RGO"),
     ("DELETE /v1/riders/{id}/devices/{device}", "RGO"),
     ("GET /v1/drivers/{id}/contact", "DGOS"),
     ("PUT /v1/drivers/{id}/contact", "DGO"),
-    ("DELETE /v1/drivers/{id}/contact", "DGO"),
+    ("DELETE /v1/drivers/{id}/contact", "DGOS"),
     ("PUT /v1/drivers/{id}/devices/{device}", "DGO"),
     ("DELETE /v1/drivers/{id}/devices/{device}", "DGO"),
     ("PUT /v1/riders/{id}/ban", "OS"),
@@ -200,17 +201,6 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /v1/sos/anonymous/close", "OPS"),
     // This comes last, because it revokes the token of the rider.
     ("DELETE /v1/logins/{person}", "OS"),
-];
-
-/// What gateways and operators see of all riders and drivers. A request that names a party is
-/// refused, as with the party's own token.
-const SHOWS_OTHERS: [&str; 6] = [
-    "GET /v1/nearby",
-    "GET /v1/supply",
-    "GET /v1/zones/{id}/queue",
-    "GET /v1/cities/{id}/market",
-    "GET /v1/cities/{id}/travel-times",
-    "GET /v1/bookings/{id}/explain",
 ];
 
 /// Returns the request of an operation, with its body. `names` are the external ids of the rider and
@@ -336,27 +326,17 @@ async fn every_operation_is_for_the_roles_of_its_row() {
             missing.insert(format!("{} {path}", method.to_uppercase()));
         }
     }
-    let of_riders = ["riders", "bookings", "launch", "payments", "safety", "stops"];
     let mut wrong = BTreeMap::new();
     for (operation, expected) in MATRIX {
         assert!(missing.remove(*operation), "{operation} is not in the document, or twice here");
         let (what, body) = example(&ride, names, operation);
+        let is_for_rider = expected.contains('R') && !expected.contains('D');
         let mut admitted = String::new();
         for (role, token) in &roles {
             let with_party = |request: Request| match role {
-                // Drivers may not verify themselves, also not through a gateway.
-                'G' | 'O' if operation.ends_with("kyc") => request,
-                'G' | 'O' if operation.contains("logins") || operation.contains("invit") => request,
-                'G' | 'O' if operation.contains("revocations") => request,
-                'G' | 'O' if operation.ends_with("wallet") => request,
-                'G' | 'O' if operation.contains("split") => request.rider(&ada),
-                'G' | 'O' if SHOWS_OTHERS.contains(operation) => request,
-                // Roles that act for many parties name the party.
-                'G' | 'O' if operation.contains("drivers") => request.driver(&dee),
-                'G' | 'O' if of_riders.iter().any(|it| operation.contains(it)) => {
-                    request.rider(&ada)
-                }
-                'G' | 'O' => request.driver(&dee),
+                // Roles that act for many parties name one that may use the operation.
+                'G' | 'O' if is_for_rider => request.rider(&ada),
+                'G' | 'O' if expected.contains('D') => request.driver(&dee),
                 'P' if ["POST /v1/bookings", "POST /v1/quotes"].contains(operation) => {
                     request.rider(&ada)
                 }
@@ -401,12 +381,16 @@ async fn every_operation_is_for_the_roles_of_its_row() {
     }
     assert_eq!(wrong, BTreeMap::new(), "operation: (admitted, expected)");
     assert_eq!(missing, BTreeSet::new(), "operations without a row");
-    for operation in SHOWS_OTHERS {
+
+    // A forwarded request may do no more than its party. Operations without a role take no token.
+    for (operation, expected) in MATRIX.iter().filter(|(_, roles)| !roles.is_empty()) {
         let (what, _) = example(&ride, names, operation);
-        for (role, token) in roles.iter().filter(|(role, _)| ['G', 'O'].contains(role)) {
+        for (role, token) in roles.iter().filter(|(role, _)| ['G', 'O', 'P'].contains(role)) {
             let request = || cluster.request(1, &what).token(token);
-            for named in [request().rider(&ada), request().driver(&dee)] {
-                assert_eq!(named.status().await, 403, "{role} names a party: {what}");
+            for (party, named) in [('R', request().rider(&ada)), ('D', request().driver(&dee))] {
+                if !expected.contains(party) {
+                    assert_eq!(named.status().await, 403, "{role} names {party}: {what}");
+                }
             }
         }
     }

@@ -1,6 +1,7 @@
 //! A call: the request, its party and its idempotency key. A call is a value, so it can be repeated
 //! unchanged.
 
+use crate::UrlPath;
 use super::Client;
 use crate::client::error::Failure;
 use crate::client::key::Key;
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use http::Method;
 pub use proto::record::people::party::Party;
 use proto::slot::Slot;
+use proto::units::MonoMs;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::marker::PhantomData;
@@ -32,7 +34,7 @@ pub(super) enum RequestKind {
 pub(super) struct Request {
     pub(super) verb: RequestKind,
     pub(super) method: Method,
-    pub(super) path: String,
+    pub(super) path: UrlPath,
     pub(super) party: Option<Party>,
     /// The slot of the record that the request is about. `None` if no single partition serves it.
     pub(super) slot: Option<Slot>,
@@ -40,10 +42,19 @@ pub(super) struct Request {
     pub(super) key: Key,
     /// How long the request is tried. `None` for the client's own timeout.
     pub(super) within_ms: Option<u64>,
+    /// Only the steps of a trip have an age.
+    pub(super) age: Option<StepAge>,
+}
+
+/// How long ago the driver took a step, as of some time.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct StepAge {
+    pub(super) ms: u64,
+    pub(super) as_of: MonoMs,
 }
 
 impl Request {
-    pub(super) fn read(path: impl Into<String>) -> Self {
+    pub(super) fn read(path: impl Into<UrlPath>) -> Self {
         let verb = RequestKind::Read;
         let path = path.into();
         Self {
@@ -55,14 +66,15 @@ impl Request {
             body: None,
             key: Key(0),
             within_ms: None,
+            age: None,
         }
     }
 
-    pub(super) fn follow(path: impl Into<String>) -> Self {
+    pub(super) fn follow(path: impl Into<UrlPath>) -> Self {
         Self { verb: RequestKind::Follow, ..Self::read(path) }
     }
 
-    pub(super) fn change(path: impl Into<String>, body: &impl Serialize) -> Self {
+    pub(super) fn change(path: impl Into<UrlPath>, body: &impl Serialize) -> Self {
         let body = serde_json::to_vec(body).expect("request types have only strings as map keys");
         Self {
             verb: RequestKind::Change,
@@ -72,7 +84,7 @@ impl Request {
         }
     }
 
-    pub(super) fn report(path: impl Into<String>, body: &impl Serialize) -> Self {
+    pub(super) fn report(path: impl Into<UrlPath>, body: &impl Serialize) -> Self {
         Self { verb: RequestKind::Report, method: Method::PUT, ..Self::change(path, body) }
     }
 
@@ -84,10 +96,17 @@ impl Request {
         Self { party: Some(party), ..self }
     }
 
+    /// Returns the request with the age that it has at `now`. `None` if it has no age.
+    pub(super) fn aged(&self, now: MonoMs) -> Option<Self> {
+        let StepAge { ms, as_of } = self.age?;
+        let age = Some(StepAge { ms: ms.saturating_add(now.since(as_of)), as_of: now });
+        Some(Self { age, ..self.clone() })
+    }
+
     /// Returns true if the path names a booking, an offer, a trip or a payment. Another region may
     /// have this record, although it does not serve the caller.
     pub(super) fn names_record(&self) -> bool {
-        ["/bkg_", "/off_", "/trp_", "/pay_"].iter().any(|id| self.path.contains(id))
+        ["/bkg_", "/off_", "/trp_", "/pay_"].iter().any(|id| self.path.as_str().contains(id))
     }
 }
 
@@ -124,6 +143,14 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
         Self { request: Request { key, ..self.request }, ..self }
     }
 
+    /// Says that the driver took this step of a trip so many milliseconds before the call was created, for
+    /// example before a restart of the app. Each try adds the time since, so the bill does not depend on when
+    /// the step arrives. Other calls ignore it.
+    pub fn with_age_ms(self, ms: u64) -> Self {
+        let age = self.request.age.map(|age| StepAge { ms, ..age });
+        Self { request: Request { age, ..self.request }, ..self }
+    }
+
     /// Sets how long the call is tried, in milliseconds. The default is the client's
     /// [`RetryPolicy`](super::RetryPolicy). The call should end when its purpose ends. An accept is
     /// useless after its offer has expired, and a booking after the rider has put the phone away.
@@ -135,9 +162,7 @@ impl<'a, T: DeserializeOwned + Send> Call<'a, T> {
     /// may be outdated, but no other node is involved. This affects records only: riders, drivers,
     /// bookings and trips.
     pub fn stale_ok(self) -> Self {
-        let Request { path, .. } = self.request;
-        let joint = if path.contains('?') { '&' } else { '?' };
-        let path = format!("{path}{joint}stale_ok=true");
+        let path = self.request.path.query("stale_ok", Some(true));
         Self { request: Request { path, slot: None, ..self.request }, ..self }
     }
 

@@ -1,14 +1,14 @@
 //! The endpoints of the cluster, one method each.
 
 use super::Client;
-use super::call::{Call, Party, Request};
+use super::call::{Call, Party, Request, StepAge};
 use crate::client::nearby_query::NearbyQuery;
 use crate::{
     Acceptance, Booking, BookingCancellation, BookingsPage, Cluster, Contacts, Driver, DriverFix,
     DriverMeta, Empty, Fix, FixCounts, Itinerary, Lookup, Nearby, NewBooking, NewDevice, NewDriver,
     NewOffer, NewQuote, NewRating, NewRider, NewRoute, Offers, Partitions, Quotes, Receipt,
     RecordedPosition, Rider, TrailReceived, TrailUpload, Trip, TripCancellation, TripCash, TripEnd,
-    TripPause, TripRating, TripStart, TripsPage,
+    TripPause, TripRating, TripStart, TripsPage, UrlPath, url_path,
 };
 use http::Method;
 use proto::ids::{BookingId, DriverId, NodeId, OfferId, RiderId, TripId};
@@ -20,13 +20,13 @@ impl Client {
     /// Registers a rider whose name is their external id too. So the same name returns the same
     /// rider.
     pub fn register_rider(&self, name: &str) -> Call<'_, Rider> {
-        let external_id = Some(name.to_owned());
-        let rider = NewRider { name: name.to_owned(), external_id, ..NewRider::default() };
+        let external_id = Some(name.into());
+        let rider = NewRider { name: name.into(), external_id, ..NewRider::default() };
         self.register_rider_with(&rider)
     }
     /// Registers a rider with all details. The same external id returns the same rider.
     pub fn register_rider_with(&self, rider: &NewRider) -> Call<'_, Rider> {
-        let slot = RiderId::of_name(rider.external_id.as_ref().unwrap_or(&rider.name)).slot();
+        let slot = RiderId::of_name(rider.external_id.as_ref().map_or(&rider.name.0, |id| &id.0)).slot();
         self.call(Request::change("/v1/riders", rider).of(slot))
     }
     /// Returns the prices of a ride with each vehicle type.
@@ -35,7 +35,7 @@ impl Client {
     }
     /// Reads a rider.
     pub fn rider(&self, rider: RiderId) -> Call<'_, Rider> {
-        self.call(Request::read(format!("/v1/riders/{rider}")).of(rider.slot()))
+        self.call(Request::read(url_path!("/v1/riders/{}", rider)).of(rider.slot()))
     }
     /// Books a ride.
     pub fn book(&self, rider: RiderId, new_booking: &NewBooking) -> Call<'_, Booking> {
@@ -44,12 +44,12 @@ impl Client {
     }
     /// Reads a booking.
     pub fn booking(&self, booking: BookingId) -> Call<'_, Booking> {
-        self.call(Request::read(format!("/v1/bookings/{booking}")).of(booking.slot()))
+        self.call(Request::read(url_path!("/v1/bookings/{}", booking)).of(booking.slot()))
     }
     /// Returns a rider's bookings, newest first: the first page, or the page of a cursor.
     pub fn bookings(&self, rider: RiderId, cursor: Option<&str>) -> Call<'_, BookingsPage> {
-        let path = format!("/v1/riders/{rider}/bookings");
-        self.call(Request::read(paged(path, cursor)).of(rider.slot()))
+        let path = url_path!("/v1/riders/{}/bookings", rider);
+        self.call(Request::read(path.query("cursor", cursor)).of(rider.slot()))
     }
     /// Cancels a booking that has no driver yet. If it has one, cancel the trip instead. Operators
     /// name no rider.
@@ -59,14 +59,14 @@ impl Client {
         booking: BookingId,
         reason: &str,
     ) -> Call<'_, Booking> {
-        let path = format!("/v1/bookings/{booking}/cancel");
-        let body = BookingCancellation { reason: Some(reason.to_owned()) };
+        let path = url_path!("/v1/bookings/{}/cancel", booking);
+        let body = BookingCancellation { reason: Some(reason.into()) };
         let party = rider.into().map(Party::Rider);
         self.call(Request { party, ..Request::change(path, &body) }.of(booking.slot()))
     }
     /// Returns drivers around a point.
     pub fn nearby(&self, around: &NearbyQuery) -> Call<'_, Nearby> {
-        self.call(Request::read(format!("/v1/nearby?{}", around.query())))
+        self.call(Request::read(around.path()))
     }
 }
 
@@ -74,17 +74,17 @@ impl Client {
 impl Client {
     /// Registers a driver. The same external id returns the same driver.
     pub fn register_driver(&self, driver: &NewDriver) -> Call<'_, Driver> {
-        let slot = DriverId::of_name(driver.external_id.as_ref().unwrap_or(&driver.name)).slot();
+        let slot = DriverId::of_name(driver.external_id.as_ref().map_or(&driver.name.0, |id| &id.0)).slot();
         self.call(Request::change("/v1/drivers", driver).of(slot))
     }
     /// Reads a driver.
     pub fn driver(&self, driver: DriverId) -> Call<'_, Driver> {
-        self.call(Request::read(format!("/v1/drivers/{driver}")).of(driver.slot()))
+        self.call(Request::read(url_path!("/v1/drivers/{}", driver)).of(driver.slot()))
     }
     /// Returns the state and the last position of a driver. Refused with
     /// [`DriverNotSeen`](proto::Code::DriverNotSeen) if no position came within the last minute.
     pub fn driver_meta(&self, driver: DriverId) -> Call<'_, DriverMeta> {
-        self.call(Request::read(format!("/v1/drivers/{driver}/meta")).of(driver.slot()))
+        self.call(Request::read(url_path!("/v1/drivers/{}/meta", driver)).of(driver.slot()))
     }
     /// Sets a driver on duty.
     pub fn go_online(&self, driver: DriverId) -> Call<'_, Driver> {
@@ -95,7 +95,7 @@ impl Client {
         self.duty(driver, "offline")
     }
     fn duty(&self, driver: DriverId, duty: &str) -> Call<'_, Driver> {
-        let request = Request::change(format!("/v1/drivers/{driver}/{duty}"), &Empty {});
+        let request = Request::change(url_path!("/v1/drivers/{}/{}", driver, duty), &Empty {});
         self.call(request.of(driver.slot()).by(Party::Driver(driver)))
     }
     /// Reports the position of a driver.
@@ -108,16 +108,16 @@ impl Client {
     }
     /// Returns the past trips of a driver, newest first: the first page, or the page of a cursor.
     pub fn past_trips(&self, driver: DriverId, cursor: Option<&str>) -> Call<'_, TripsPage> {
-        let path = format!("/v1/drivers/{driver}/bookings");
-        self.call(Request::read(paged(path, cursor)).of(driver.slot()))
+        let path = url_path!("/v1/drivers/{}/bookings", driver);
+        self.call(Request::read(path.query("cursor", cursor)).of(driver.slot()))
     }
     /// Returns the pending offers of a driver.
     pub fn offers(&self, driver: DriverId) -> Call<'_, Offers> {
-        self.call(Request::read(format!("/v1/drivers/{driver}/offers")).of(driver.slot()))
+        self.call(Request::read(url_path!("/v1/drivers/{}/offers", driver)).of(driver.slot()))
     }
     /// Returns the remaining stops of all trips of a driver.
     pub fn itinerary(&self, driver: DriverId) -> Call<'_, Itinerary> {
-        self.call(Request::read(format!("/v1/drivers/{driver}/itinerary")).of(driver.slot()))
+        self.call(Request::read(url_path!("/v1/drivers/{}/itinerary", driver)).of(driver.slot()))
     }
 
     /// Accepts an offer. Returns the trip.
@@ -127,7 +127,7 @@ impl Client {
     }
     /// Declines an offer.
     pub fn decline(&self, driver: DriverId, offer: OfferId) -> Call<'_, Driver> {
-        let request = Request::change(format!("/v1/offers/{offer}/decline"), &Empty {});
+        let request = Request::change(url_path!("/v1/offers/{}/decline", offer), &Empty {});
         self.call(request.of(driver.slot()).by(Party::Driver(driver)))
     }
 }
@@ -141,7 +141,7 @@ impl Client {
             Party::Rider(_) => "riders",
             Party::Driver(_) => "drivers",
         };
-        let path = format!("/v1/{parties}/{of}/devices/{}", escaped(name));
+        let path = url_path!("/v1/{}/{}/devices/{}", parties, of, name);
         self.call(Request::report(path, device).of(of.slot()).by(of))
     }
 }
@@ -150,7 +150,7 @@ impl Client {
 impl Client {
     /// Reads a trip.
     pub fn trip(&self, trip: TripId) -> Call<'_, Trip> {
-        self.call(Request::read(format!("/v1/trips/{trip}")).of(trip.slot()))
+        self.call(Request::read(url_path!("/v1/trips/{}", trip)).of(trip.slot()))
     }
     /// Returns the active trip of a party. Two partitions serve this request, so no single node is
     /// the best.
@@ -163,7 +163,7 @@ impl Client {
     }
     /// Reads a trip as its rider, who also sees the code that starts it.
     pub fn trip_of(&self, rider: RiderId, trip: TripId) -> Call<'_, Trip> {
-        let request = Request::read(format!("/v1/trips/{trip}"));
+        let request = Request::read(url_path!("/v1/trips/{}", trip));
         self.call(request.of(trip.slot()).by(Party::Rider(rider)))
     }
     /// Reports where a driver was during the trip: at most a thousand positions, in any order.
@@ -174,24 +174,28 @@ impl Client {
         trip: TripId,
         locations: Vec<RecordedPosition>,
     ) -> Call<'_, TrailReceived> {
-        let path = format!("/v1/trips/{trip}/location");
+        let path = url_path!("/v1/trips/{}/location", trip);
         let request = Request::change(path, &TrailUpload { locations, sent_at_ms: None });
         self.call(request.of(trip.slot()).by(Party::Driver(driver)))
     }
     /// Returns the price of a trip that is over.
     pub fn receipt(&self, by: Party, trip: TripId) -> Call<'_, Receipt> {
-        let request = Request::read(format!("/v1/trips/{trip}/receipt"));
+        let request = Request::read(url_path!("/v1/trips/{}/receipt", trip));
         self.call(request.of(trip.slot()).by(by))
     }
     /// Rates the other party of a trip that is over, with 1 to 5 stars.
     pub fn rate(&self, by: Party, trip: TripId, stars: u8) -> Call<'_, TripRating> {
-        let request = Request::change(format!("/v1/trips/{trip}/rating"), &NewRating { stars });
+        let request = Request::change(url_path!("/v1/trips/{}/rating", trip), &NewRating { stars });
         self.call(request.of(trip.slot()).by(by))
     }
     /// Starts a trip after the rider got in. `otp` is the rider's code, if the trip requires one.
     pub fn start(&self, driver: DriverId, trip: TripId, otp: Option<&str>) -> Call<'_, Trip> {
-        let body = TripStart { otp: otp.map(str::to_owned), location: None };
-        self.step(driver, trip, "start", &body)
+        let body = TripStart { otp: otp.map(Into::into), location: None };
+        self.start_with(driver, trip, &body)
+    }
+    /// Starts a trip with all details. Without `location`, the way before the first position is not billed.
+    pub fn start_with(&self, driver: DriverId, trip: TripId, start: &TripStart) -> Call<'_, Trip> {
+        self.step(driver, trip, "start", start)
     }
     /// Pauses a trip.
     pub fn pause(&self, driver: DriverId, trip: TripId) -> Call<'_, Trip> {
@@ -204,7 +208,7 @@ impl Client {
 
     /// Replaces the remaining stops and the destination of a private ride.
     pub fn reroute(&self, rider: RiderId, trip: TripId, route: &NewRoute) -> Call<'_, Trip> {
-        let request = Request::change(format!("/v1/trips/{trip}/stops"), route);
+        let request = Request::change(url_path!("/v1/trips/{}/stops", trip), route);
         self.call(
             Request { method: Method::PUT, ..request }.of(trip.slot()).by(Party::Rider(rider)),
         )
@@ -246,8 +250,8 @@ impl Client {
         trip: TripId,
         reason: &str,
     ) -> Call<'_, Trip> {
-        let path = format!("/v1/trips/{trip}/cancel");
-        let reason = Some(reason.to_owned());
+        let path = url_path!("/v1/trips/{}/cancel", trip);
+        let reason = Some(reason.into());
         let body = TripCancellation { reason, ..TripCancellation::default() };
         self.call(Request { party: by.into(), ..Request::change(path, &body) }.of(trip.slot()))
     }
@@ -258,7 +262,8 @@ impl Client {
         step: &str,
         body: &impl Serialize,
     ) -> Call<'_, Trip> {
-        let request = Request::change(format!("/v1/trips/{trip}/{step}"), body);
+        let request = Request::change(url_path!("/v1/trips/{}/{}", trip, step), body);
+        let request = Request { age: Some(StepAge { ms: 0, as_of: self.0.clock.mono() }), ..request };
         self.call(request.of(trip.slot()).by(Party::Driver(driver)))
     }
 }
@@ -271,19 +276,19 @@ impl Client {
     }
     /// Returns the owner of an id, or of a coordinate given as `lat,lng`.
     pub fn lookup(&self, key: &str) -> Call<'_, Lookup> {
-        self.call(Request::read(format!("/v1/cluster/lookup?key={}", escaped(key))))
+        self.call(Request::read(UrlPath::from("/v1/cluster/lookup").query("key", Some(key))))
     }
     /// Moves all work off a node, so that it can be stopped.
     pub fn drain(&self, node: NodeId) -> Call<'_, Partitions> {
-        self.call(Request::change(format!("/v1/cluster/nodes/{node}/drain"), &Empty {}))
+        self.call(Request::change(url_path!("/v1/cluster/nodes/{}/drain", node), &Empty {}))
     }
     /// Lets a drained node hold replicas again.
     pub fn activate(&self, node: NodeId) -> Call<'_, Partitions> {
-        self.call(Request::change(format!("/v1/cluster/nodes/{node}/activate"), &Empty {}))
+        self.call(Request::change(url_path!("/v1/cluster/nodes/{}/activate", node), &Empty {}))
     }
     /// Offers a waiting booking to a driver of your choice.
     pub fn offer_to(&self, booking: BookingId, driver: DriverId) -> Call<'_, Booking> {
-        let path = format!("/v1/bookings/{booking}/offers");
+        let path = url_path!("/v1/bookings/{}/offers", booking);
         let request = Request::change(path, &NewOffer { driver_id: driver });
         self.call(request.of(booking.slot()))
     }
@@ -298,35 +303,6 @@ impl Client {
         body: &Value,
     ) -> Call<'_, Value> {
         let change = json!({ "version": version, "why": why, "body": body });
-        self.call(Request::report(format!("/v1/documents/{}", escaped(name)), &change))
-    }
-}
-
-fn paged(path: String, cursor: Option<&str>) -> String {
-    cursor.map_or(path.clone(), |cursor| format!("{path}?cursor={}", escaped(cursor)))
-}
-
-/// Escapes a text for a query string. Bytes with a possible special meaning are written in hex.
-fn escaped(text: &str) -> String {
-    use std::fmt::Write as _;
-    text.bytes().fold(String::new(), |mut escaped, byte| {
-        if byte.is_ascii_alphanumeric() || b"-._".contains(&byte) {
-            escaped.push(char::from(byte));
-        } else {
-            // Writing to a string cannot fail.
-            let _infallible = write!(escaped, "%{byte:02X}");
-        }
-        escaped
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_coordinate_is_one_parameter() {
-        assert_eq!(escaped("40.75,-73.98"), "40.75%2C-73.98");
-        assert_eq!(escaped("a&b=ü"), "a%26b%3D%C3%BC");
+        self.call(Request::report(url_path!("/v1/documents/{}", name), &change))
     }
 }

@@ -180,6 +180,9 @@ impl HttpTransport {
         if request.verb == RequestKind::Change {
             sent = sent.header("idempotency-key", request.key.to_string());
         }
+        if let Some(age) = request.age {
+            sent = sent.header("x-step-age-ms", age.ms);
+        }
         if request.body.is_some() {
             sent = sent.header(CONTENT_TYPE, "application/json");
         }

@@ -41,7 +41,7 @@
 //!     let seeds = vec!["10.0.0.1:8001".to_owned(), "10.0.0.2:8001".to_owned()];
 //!     let client = Client::new(Config::new(seeds, chance), Arc::clone(&clock))?;
 //!
-//!     let plate = Some("H 1".to_owned());
+//!     let plate = Some("H 1".into());
 //!     let vehicle = NewVehicle { plate, ..NewVehicle::new(VehicleType::SEDAN) };
 //!     let grace = NewDriver::new("grace", vehicle);
 //!     let grace = client.register_driver(&grace).await?.driver_id;
@@ -122,14 +122,13 @@ pub use regions::RegionPolicy;
 pub use sos::support::IncidentWatch;
 pub use sos::{SosLog, SosRequest, SosSender};
 
-use crate::Problem;
+use crate::{Problem, UrlPath};
 use call::Request;
 use error::Effect;
 use http_transport::{HttpResponse, HttpTransport};
 use node_selector::{Node, NodeSelector};
 use parking_lot::Mutex;
 use proto::code::Code;
-use proto::slot::frozen_hash;
 use proto::units::{Clock, MonoMs};
 use regions::{FailoverState, NextAttempt, RegionSelector, RegionSignal};
 use retry_budget::RetryBudget;
@@ -241,7 +240,7 @@ impl Client {
 
     /// Reads a path of this node, such as `/metrics` or `/readyz`. Returns status and text. Tries
     /// only once.
-    pub async fn text_of(&self, node: &str, path: &str) -> Result<(u16, String), NoResponse> {
+    pub async fn text_of(&self, node: &str, path: impl Into<UrlPath>) -> Result<(u16, String), NoResponse> {
         let request = Request::read(path);
         let within = Duration::from_millis(self.0.retry_policy.attempt_timeout_ms);
         let sent = tokio::time::timeout(within, self.0.transport.send(node, &request)).await;
@@ -252,7 +251,7 @@ impl Client {
 
     /// Calls any endpoint, for those that have no method here. `path` includes the query. Each
     /// method but `GET` gets an idempotency key.
-    pub fn request(&self, method: Method, path: &str, body: Option<&Value>) -> Call<'_, Value> {
+    pub fn request(&self, method: Method, path: impl Into<UrlPath>, body: Option<&Value>) -> Call<'_, Value> {
         let request = match method {
             Method::GET => Request::read(path),
             method => Request { method, ..Request::change(path, body.unwrap_or(&json!({}))) },
@@ -266,11 +265,7 @@ impl Client {
 
     fn new_key(&self) -> Key {
         let n = self.0.calls.fetch_add(1, Ordering::Relaxed);
-        let half = |which: u8| {
-            let parts = [&self.0.rng_seed.to_be_bytes()[..], &n.to_be_bytes(), &[which]];
-            u128::from(frozen_hash(&parts.concat()))
-        };
-        Key(half(0) << 64 | half(1))
+        Key::derive(self.0.rng_seed, n)
     }
 
     /// Tries until the response is definite or the timeout of the client has passed.
@@ -421,6 +416,8 @@ impl Client {
         let left_ms = left_ms.saturating_sub(clock.mono().since(began));
         let within = Duration::from_millis(left_ms.min(retry_policy.attempt_timeout_ms));
         watch.on_send(&node.address);
+        let aged = request.aged(clock.mono());
+        let request = aged.as_ref().unwrap_or(request);
         let sent = tokio::time::timeout(within, carrier.send(&node.address, request)).await;
         sent.unwrap_or(Err(NoResponse::Timeout)).inspect(|_| node.responded())
     }

@@ -1,10 +1,11 @@
 //! The endpoints of cards, wallets, payments and accounts, one method each.
 
+use crate::url_path;
 use super::Client;
 use super::call::{Call, Party, Request};
 use crate::{
     Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSplit, Payment,
-    Refund, Rider, SavedCard, Split, Wallet, WalletChange,
+    Refund, Rider, RiderBalances, SavedCard, Split, Wallet, WalletChange,
 };
 use proto::ids::{DriverId, PaymentId, RiderId, TripId};
 
@@ -13,19 +14,19 @@ impl Client {
     /// Starts to save a rider's card. The app gives the card to the provider with the response, and
     /// then calls [`Self::use_card`].
     pub fn set_up_card(&self, rider: RiderId) -> Call<'_, CardSetup> {
-        let request = Request::change(format!("/v1/riders/{rider}/card"), &Empty {});
+        let request = Request::change(url_path!("/v1/riders/{}/card", rider), &Empty {});
         self.call(request.of(rider.slot()).by(Party::Rider(rider)))
     }
     /// Lets a rider pay with the card that the provider has saved. `setup` comes from
     /// [`Self::set_up_card`].
     pub fn use_card(&self, rider: RiderId, setup: &str) -> Call<'_, Rider> {
         let saved = SavedCard { setup: setup.to_owned() };
-        let request = Request::report(format!("/v1/riders/{rider}/card"), &saved);
+        let request = Request::report(url_path!("/v1/riders/{}/card", rider), &saved);
         self.call(request.of(rider.slot()).by(Party::Rider(rider)))
     }
     /// Reads a payment.
     pub fn payment(&self, payment: PaymentId) -> Call<'_, Payment> {
-        self.call(Request::read(format!("/v1/payments/{payment}")).of(payment.slot()))
+        self.call(Request::read(url_path!("/v1/payments/{}", payment)).of(payment.slot()))
     }
     /// Charges the rider's card again after a failure. If the response has a `client_secret`, the
     /// rider must confirm the payment in the app.
@@ -37,31 +38,36 @@ impl Client {
         self.of_payer(rider, payment, "look-up")
     }
     fn of_payer(&self, rider: RiderId, payment: PaymentId, what: &str) -> Call<'_, Payment> {
-        let request = Request::change(format!("/v1/payments/{payment}/{what}"), &Empty {});
+        let request = Request::change(url_path!("/v1/payments/{}/{}", payment, what), &Empty {});
         self.call(request.of(payment.slot()).by(Party::Rider(rider)))
     }
     /// Refunds a payment or a part of it, for an operator.
     pub fn refund(&self, payment: PaymentId, refund: &NewRefund) -> Call<'_, Refund> {
-        let request = Request::change(format!("/v1/payments/{payment}/refunds"), refund);
+        let request = Request::change(url_path!("/v1/payments/{}/refunds", payment), refund);
         self.call(request.of(payment.slot()))
     }
     /// Gives up the amount of an unpaid payment, for an operator.
     pub fn write_off(&self, payment: PaymentId) -> Call<'_, Payment> {
-        let request = Request::change(format!("/v1/payments/{payment}/write-off"), &Empty {});
+        let request = Request::change(url_path!("/v1/payments/{}/write-off", payment), &Empty {});
+        self.call(request.of(payment.slot()))
+    }
+    /// Records that the office has received an unpaid amount in cash, for staff.
+    pub fn record_cash(&self, payment: PaymentId) -> Call<'_, Payment> {
+        let request = Request::change(url_path!("/v1/payments/{}/cash", payment), &Empty {});
         self.call(request.of(payment.slot()))
     }
     /// Changes what a driver is owed, for an operator.
     pub fn adjust(&self, driver: DriverId, change: &NewAdjustment) -> Call<'_, DriverBalances> {
-        let request = Request::change(format!("/v1/drivers/{driver}/adjustments"), change);
+        let request = Request::change(url_path!("/v1/drivers/{}/adjustments", driver), change);
         self.call(request.of(driver.slot()))
     }
     /// Reads a rider's balances, and the newest entries of their wallet.
     pub fn wallet(&self, rider: RiderId) -> Call<'_, Wallet> {
-        self.call(Request::read(format!("/v1/riders/{rider}/wallet")).of(rider.slot()))
+        self.call(Request::read(url_path!("/v1/riders/{}/wallet", rider)).of(rider.slot()))
     }
     /// Credits or debits a rider's wallet, for an operator or a gateway.
-    pub fn change_wallet(&self, rider: RiderId, change: &WalletChange) -> Call<'_, Rider> {
-        self.call(Request::change(format!("/v1/riders/{rider}/wallet"), change).of(rider.slot()))
+    pub fn change_wallet(&self, rider: RiderId, change: &WalletChange) -> Call<'_, RiderBalances> {
+        self.call(Request::change(url_path!("/v1/riders/{}/wallet", rider), change).of(rider.slot()))
     }
     /// Splits the paid fare of a trip between its booker and up to three friends.
     pub fn split_fare(
@@ -71,17 +77,17 @@ impl Client {
         friends: &[RiderId],
     ) -> Call<'_, Split> {
         let new = NewSplit { rider_ids: friends.to_vec() };
-        let request = Request::change(format!("/v1/trips/{trip}/split"), &new);
+        let request = Request::change(url_path!("/v1/trips/{}/split", trip), &new);
         self.call(request.of(trip.slot()).by(Party::Rider(booker)))
     }
     /// Reads a split, as its booker or one of the friends sees it.
     pub fn split(&self, rider: RiderId, trip: TripId) -> Call<'_, Split> {
-        let request = Request::read(format!("/v1/trips/{trip}/split"));
+        let request = Request::read(url_path!("/v1/trips/{}/split", trip));
         self.call(request.of(trip.slot()).by(Party::Rider(rider)))
     }
     /// Pays a friend's share from their wallet. A second call moves no money.
     pub fn pay_share(&self, friend: RiderId, trip: TripId) -> Call<'_, Rider> {
-        let request = Request::change(format!("/v1/trips/{trip}/split/pay"), &Empty {});
+        let request = Request::change(url_path!("/v1/trips/{}/split/pay", trip), &Empty {});
         self.call(request.of(friend.slot()).by(Party::Rider(friend)))
     }
     /// Returns the accounts of all partitions, for an operator.

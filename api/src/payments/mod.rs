@@ -4,6 +4,7 @@ pub(crate) mod reports;
 pub(crate) mod totals;
 pub(crate) mod wallet;
 
+use crate::input::Line;
 use super::schema::api_enum;
 use super::text;
 use proto::ids::{DriverId, PaymentId, TripId};
@@ -26,6 +27,9 @@ api_enum! {
         Failed,
         /// The platform no longer asks for the amount.
         WrittenOff,
+        /// The bill is higher than expected. Nothing is charged until staff have checked it, and the rider can
+        /// book meanwhile.
+        InReview,
         /// A status that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -82,7 +86,7 @@ api_enum! {
         AuthenticationRequired,
         /// The provider refused the request. Operators find the reason in the node's log.
         ProviderRefused,
-        /// The rider did not pay the driver in cash, and can pay by card now.
+        /// The rider did not pay the driver in cash, and can now pay by card or at the office.
         CashNotPaid,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
@@ -145,7 +149,7 @@ pub struct NewRefund {
     pub amount_minor: Option<u64>,
     /// Why, for the log.
     #[serde(default)]
-    pub reason: String,
+    pub reason: Line,
 }
 
 /// A refund.
@@ -190,7 +194,7 @@ pub struct Balance {
     pub held_minor: u64,
 }
 
-/// The earnings of one trip, while its driver can't be paid them.
+/// A trip that waits for its rider's payment, or for a decision by staff.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Hold {
     /// The driver.
@@ -201,7 +205,7 @@ pub struct Hold {
     /// The trip.
     #[serde(with = "text")]
     pub trip_id: TripId,
-    /// The driver's part of the fare, in minor units.
+    /// The driver's part of the fare, in minor units. It is 0 if they got cash, because nothing is held then.
     pub amount_minor: u64,
     /// The currency (ISO 4217).
     pub currency: String,
@@ -212,6 +216,18 @@ pub struct Hold {
     pub doubt: Option<Doubt>,
     /// When the trip ended, in milliseconds since 1970.
     pub since_ms: u64,
+    /// The total of the bill, in minor units. Present if there is a doubt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total_minor: Option<u64>,
+    /// What the payer accepted or the driven way justifies, in minor units. Present if the total is more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approved_minor: Option<u64>,
+    /// True if the rider's payment is `IN_REVIEW`. `RELEASE` then also charges the total, and `WITHHOLD` writes it off.
+    #[serde(default)]
+    pub blocks_charge: bool,
+    /// True if the driver got cash. Either decision then only removes the trip from the list.
+    #[serde(default)]
+    pub cash_paid: bool,
 }
 
 /// A page of a list of held earnings.
@@ -262,6 +278,10 @@ api_enum! {
         Taximeter,
         /// The extras cost more than the ride itself.
         Extras,
+        /// The start arrived late, and the ride costs more than its quote.
+        Backdated,
+        /// The total is more than the payer accepted, and more than the driven way justifies.
+        Excess,
         /// A reason that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -288,7 +308,7 @@ pub struct NewAdjustment {
     pub force: bool,
     /// The reason. The list of adjustments shows it, also to the driver.
     #[serde(default)]
-    pub reason: String,
+    pub reason: Line,
 }
 
 api_enum! {
@@ -303,9 +323,10 @@ api_enum! {
         Payout,
         /// The driver has paid you, such as your share of rides in cash: the balance rises.
         Deposit,
-        /// The driver gets the held earnings of a trip: the balance rises.
+        /// The driver gets the held earnings of a trip: the balance rises. A payment that is `IN_REVIEW` is charged.
         Release,
-        /// The driver does not get the held earnings of a trip: the balance stays.
+        /// The driver does not get the held earnings of a trip: the balance stays. A payment that is `IN_REVIEW` is
+        /// written off.
         Withhold,
     }
 }

@@ -1,5 +1,6 @@
 //! Trips, their steps and their prices.
 
+use crate::input::{Line, PinCode, ProofReference};
 use super::itinerary::Itinerary;
 use crate::delivery::Delivery;
 use crate::payments::PaymentStatus;
@@ -46,9 +47,8 @@ impl TripStatus {
 #[serde(deny_unknown_fields)]
 pub struct TripStart {
     /// The four digits that the rider told the driver. Required if the trip has `otp_required`.
-    #[schema(pattern = "^[0-9]{4}$")]
-    pub otp: Option<String>,
-    /// Where the rider got in. It is checked, but not stored. 0,0 means unknown.
+    pub otp: Option<PinCode>,
+    /// Where the rider got in. The measured way begins there, if it is within 500 m of the pickup. 0,0 means unknown.
     pub location: Option<LatLng>,
 }
 
@@ -59,18 +59,16 @@ pub struct TripEnd {
     /// The length of the trip by the driver's odometer.
     #[schema(minimum = 0, maximum = 4_000_000)]
     pub odometer_km: Option<f64>,
-    /// Where the rider got out. 0,0 means unknown.
+    /// Where the rider got out. The measured way ends there. 0,0 means unknown.
     pub dropoff: Option<LatLng>,
     /// The duration of the trip by the driver's clock, in seconds.
     pub actual_duration_sec: Option<u32>,
     /// The four digits that the recipient told the driver. Required for a delivery with the proof `CODE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^[0-9]{4}$")]
-    pub otp: Option<String>,
+    pub otp: Option<PinCode>,
     /// A text such as the address of a photo. Required for a delivery with the proof `REFERENCE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 200)]
-    pub reference: Option<String>,
+    pub reference: Option<ProofReference>,
     /// The reading of the taximeter, tax included, in minor units. It is the price if the trip has
     /// `taximeter`, and is ignored otherwise. Above twice the estimated fare, only staff can end the trip.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,8 +118,7 @@ pub struct TripCash {
 #[serde(deny_unknown_fields)]
 pub struct TripCancellation {
     /// The reason.
-    #[schema(max_length = 256)]
-    pub reason: Option<String>,
+    pub reason: Option<Line>,
     /// The party that cancels. It must agree with the headers.
     pub cancelled_by: Option<Initiator>,
     /// Where the party is. It is checked, but not stored. 0,0 means unknown.
@@ -142,8 +139,11 @@ pub struct Transition {
     pub by: Initiator,
     /// The reason that was given; may be empty.
     pub reason: String,
-    /// When the step was made, in milliseconds since 1970.
+    /// When the cluster stored the step, in milliseconds since 1970.
     pub at_ms: u64,
+    /// How long before `at_ms` the step counts for the bill, in milliseconds. Absent unless it arrived late.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub age_ms: Option<u32>,
     /// The region that made the step.
     #[serde(default = "first_region")]
     pub region: u16,
@@ -233,7 +233,7 @@ pub struct Trip {
     /// The currency.
     pub currency: String,
     /// The driver's last position. Only responses to `GET` have it, until the trip has ended, and
-    /// if there is a position from the last minute.
+    /// if there is a position from the last minute. A waiting rider does not get it while the car serves other riders.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub current_location: Option<LastPosition>,
     /// Estimated time from there to the next place of this trip, in seconds: the pickup, a stop on the way, or the
@@ -325,6 +325,32 @@ pub struct Trip {
     /// The extras on the bill.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extras: Vec<Extra>,
+    /// The prices of a private ride, until it has ended. With them, a phone without a network can calculate
+    /// the amount to collect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rates: Option<Box<Rates>>,
+}
+
+/// The prices that were fixed when a ride was booked, in minor units. Add base, distance, time and pauses, apply
+/// the surge, raise the sum to the minimum, and then add waiting and tax.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Rates {
+    /// The fixed amount for every ride.
+    pub base_minor: u32,
+    /// The price of a kilometre.
+    pub per_km_minor: u32,
+    /// The price of a minute on the way.
+    pub per_minute_minor: u32,
+    /// The price of a minute in a pause, or of waiting at the pickup.
+    pub per_paused_minute_minor: u32,
+    /// The surge multiplier in basis points: 10,000 is none.
+    pub surge_bp: u32,
+    /// The lowest price of a ride.
+    pub minimum_minor: u32,
+    /// The wait at the pickup that the rider pays for, in milliseconds. It is 0 until the start.
+    pub waited_ms: u32,
+    /// The tax to add, in basis points. It is 0 if the prices include the tax.
+    pub added_tax_bp: u32,
 }
 
 /// The lines of a fare, in minor units of its currency.

@@ -11,6 +11,9 @@ type Caller<M extends Method> = <P extends Path<M>>(
     ...options: Arguments<M, P>
 ) => Promise<Result<M, P>>;
 
+/** The paths of the steps that count from their press. */
+const TIMED_STEP = /^\/v1\/trips\/\{id\}\/(arrive|start|pause|resume|end)$/;
+
 type AnyOptions = CallOptions & { path?: Values; query?: Values; body?: unknown };
 
 /**
@@ -70,6 +73,7 @@ export class Hansom {
                 target: urlOf(template, path, query),
                 body: JSON.stringify(body),
                 key: method === 'get' ? undefined : (key ?? newKey()),
+                pressedAt: TIMED_STEP.test(template) ? (rest.pressedAt ?? Date.now()) : undefined,
             };
             return this.#transport.send(call, async (response) =>
                 response.status === 204 ? undefined : response.json(),

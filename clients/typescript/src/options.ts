@@ -32,6 +32,11 @@ export interface CallOptions {
      * after `OutcomeUnknown`, or after a restart of the app.
      */
     key?: string;
+    /**
+     * For a driver's step of a trip: when they pressed the button, as from `Date.now()`. The bill then does
+     * not depend on when the step arrives. Default: the time of the call. Store it with the `key`.
+     */
+    pressedAt?: number;
     /** Further headers of this call. */
     headers?: Record<string, string>;
     /** Replaces the client's `timeoutMs` for this call. */

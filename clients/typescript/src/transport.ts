@@ -93,12 +93,14 @@ export class Transport {
 
     async #try<T>(call: Call, node: string, token: string | undefined, leftMs: number, read: Read<T>) {
         const { fetch = globalThis.fetch, tryTimeoutMs = TRY_TIMEOUT_MS } = this.#config;
-        const { method, target, body, key } = call;
+        const { method, target, body, key, pressedAt } = call;
         const headers = new Headers(this.#config.headers);
         for (const [name, value] of Object.entries(call.headers ?? {})) headers.set(name, value);
         if (token) headers.set('authorization', `Bearer ${token}`);
         if (body !== undefined) headers.set('content-type', 'application/json');
         if (key !== undefined) headers.set('idempotency-key', key);
+        if (pressedAt !== undefined)
+            headers.set('x-step-age-ms', String(Math.max(0, Math.round(Date.now() - pressedAt))));
 
         const exchange = async (signal: AbortSignal): Promise<{ value: T } | Failure> => {
             const response = await fetch(node + target, { method, headers, body, signal });

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type CallOptions, Hansom, OutcomeUnknown, Refused, Unavailable } from '../src/index.js';
 import { pauseMs } from '../src/retry-rules.js';
+import { urlOf } from '../src/url.js';
 import { fake, lost, ok, page, problem, silent, type Step, TICK_MS } from './fake.js';
 
 const body = { pickup: { lat: 40.75, lng: -73.98 }, destination: { lat: 40.78, lng: -73.96 } };
@@ -12,6 +13,13 @@ const read = (hansom: Hansom, options?: CallOptions) =>
 const retry = problem(503, 'RETRY');
 const overloaded = problem(429, 'OVERLOADED');
 const unauthenticated = problem(401, 'UNAUTHENTICATED');
+
+test('no parameter changes the meaning of a path', () => {
+    for (const id of ['a#', 'a?', 'a/b', '', '.', '..', '%2E%2E']) {
+        const { pathname } = new URL(urlOf('/v1/riders/{id}/ban', { id }), 'http://node');
+        assert.match(pathname, /^\/v1\/riders\/[^/]+\/ban$/);
+    }
+});
 
 test('a request has its parameters and headers, and a read has no key', async (t) => {
     const { hansom, sent } = fake(t, [ok], { token: () => 't1', headers: { 'X-App-Version': 'rider/4.2' } });
@@ -184,3 +192,12 @@ export async function mistakes(hansom: Hansom) {
     // @ts-expect-error: no such field in the response
     (await book(hansom)).colour;
 }
+
+test('each try of a step says how long ago it was pressed', async (t) => {
+    const { hansom, sent } = fake(t, [lost, ok]);
+    t.mock.method(Date, 'now', () => 60_000 + 5_000 * sent.length);
+    await hansom.post('/v1/trips/{id}/end', { path: { id: 'trp_1' }, body: {}, pressedAt: 20_000 });
+    await book(hansom);
+    const ages = sent.map(({ headers }) => headers.get('x-step-age-ms'));
+    assert.deepEqual(ages, ['40000', '45000', null]);
+});

@@ -135,16 +135,16 @@ impl Machine {
                 rider.ban = ban;
                 Ok(())
             }),
-            Command::ChangeRider { rider, changes } => self.change_rider(rider, changes, effects),
+            Command::ChangeRider { rider, changes } => self.change_rider(at, rider, changes, effects),
             Command::ChangeDriver { driver, changes, by } => {
                 let phone = changes.phone.as_ref();
                 let known = self.drivers.get(&driver);
-                let moves = known.is_some_and(|it| profile::has_other_phone(phone, &it.profile));
+                let loses_phone = known.is_some_and(|it| profile::replaces_phone(phone, &it.profile));
                 let changed = self.update_driver(at, driver, effects, |driver, events| {
                     profile::change_driver(driver, changes, by, at, events)
                 })?;
-                if moves {
-                    self.end_invitation(Party::Driver(driver), effects);
+                if loses_phone {
+                    self.revoke_old_phone(at, Party::Driver(driver), effects)?;
                 }
                 Ok(changed)
             }
@@ -225,6 +225,17 @@ impl Machine {
                     payment::write_off(payment, intent.as_deref(), at)
                 })
             }
+            Command::ReviewPayment { payment, is_released } => {
+                self.update_payment(payment, effects, |payment, _| {
+                    payment::review(payment, is_released, at);
+                    Ok(())
+                })
+            }
+            Command::RecordCash { payment, intent } => {
+                self.update_payment(payment, effects, |payment, _| {
+                    payment::record_cash(payment, intent.as_deref(), at)
+                })
+            }
             Command::StartRefund { payment, minor } => {
                 self.start_refund(at, &payment, minor, effects)
             }
@@ -262,8 +273,8 @@ impl Machine {
             Command::ChangeContacts { party, change } => {
                 self.change_contacts(party, *change, effects)
             }
-            Command::ChangeLogins { person, change } => {
-                self.change_logins(at, person, change, effects)
+            Command::ChangeLogins { person, change, min_generation } => {
+                self.change_logins(at, person, change, min_generation, effects)
             }
             Command::RevokeLinks { booking } => self.revoke_links(booking, effects),
             Command::MoveCursors { slot, moves } => self.move_cursors(slot, moves, effects),

@@ -25,7 +25,7 @@ use proto::{Code, DriverId, PaymentId, Slot, TripId, WallMs, codec};
 
 impl Machine {
     /// Opens the payment of a trip that has just ended, or whose cash was just reported. A payment
-    /// in cash, on account or from a wallet goes to the archive at once.
+    /// in cash, on account or from a wallet goes to the archive at once, unless it is in review.
     pub(super) fn open_payment(&mut self, at: WallMs, trip: &Trip, effects: &mut Effects) {
         let Some(booking) = self.bookings.get(&trip.booking) else { return };
         let card = booking.card.as_ref().or_else(|| self.riders.get(&trip.rider)?.card.as_ref());
@@ -40,10 +40,8 @@ impl Machine {
             | Method::CashNotPaid
             | Method::Wallet => Account::Receivable,
         };
-        if trip.method == Method::Wallet {
-            let Some(rider) = self.riders.get_mut(&trip.rider) else { return };
-            let movement = wallet::bill(&mut rider.wallet, &payment);
-            self.move_money(at, movement, effects);
+        if trip.method == Method::Wallet && is_paid {
+            self.debit_wallet(at, &payment, effects);
         } else if payer != Account::Transfers {
             self.note_debt(&payment, effects);
         }
@@ -58,6 +56,12 @@ impl Machine {
             return;
         }
         self.payments.insert(payment.id, payment);
+    }
+
+    fn debit_wallet(&mut self, at: WallMs, payment: &Payment, effects: &mut Effects) {
+        let Some(rider) = self.riders.get_mut(&payment.payer) else { return };
+        let movement = wallet::bill(&mut rider.wallet, payment);
+        self.move_money(at, movement, effects);
     }
 
     /// Changes an unpaid payment. A payment that is settled by that moves to the archive.
@@ -78,24 +82,22 @@ impl Machine {
         if state != before {
             self.note_debt(&payment, effects);
         }
-        if state == PaymentState::Paid {
-            self.mark_paid(id.trip(), effects);
-        }
-        if let Some(at) = payment.settled_at.filter(|_| state == PaymentState::WrittenOff) {
-            let lost_minor = -accounts::signed(payment.total_minor);
-            effects.append_daybook_row(
-                at,
-                &daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor),
-            );
-        }
-        let paid_from = match state {
-            PaymentState::Paid => Some(Account::Provider),
-            PaymentState::WrittenOff => Some(Account::Losses),
-            PaymentState::Processing | PaymentState::Failed(_) => None,
-        };
-        if let Some(account) = paid_from {
-            let posting = Posting::new(account, Account::Receivable, payment.total_minor);
-            self.post(id.slot(), payment.currency, posting, effects);
+        if let Some(at) = payment.settled_at {
+            let paid_from = |account| Posting::new(account, Account::Receivable, payment.total_minor);
+            if state == PaymentState::WrittenOff {
+                let lost_minor = -accounts::signed(payment.total_minor);
+                let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);
+                effects.append_daybook_row(at, &row);
+                self.post(id.slot(), payment.currency, paid_from(Account::Losses), effects);
+            } else {
+                self.mark_paid(id.trip(), effects);
+                let is_cash = payment.method == Method::CashPaid;
+                let collector = if is_cash { Account::Payouts } else { Account::Provider };
+                match payment.method == Method::Wallet {
+                    true => self.debit_wallet(at, &payment, effects),
+                    false => self.post(id.slot(), payment.currency, paid_from(collector), effects),
+                }
+            }
             self.payments.remove(&id);
             effects.archived.push(to_archived_payment(&payment));
         }
@@ -224,7 +226,7 @@ impl Machine {
     ) {
         let Some(driver) = self.drivers.get_mut(&id) else { return };
         let Some(posting) = earnings::earn(driver, trip, earned, at) else { return };
-        if driver.holds.len() >= HOLDS_MAX {
+        if driver.holds.iter().filter(|hold| !hold.is_cash()).count() >= HOLDS_MAX {
             let ban = Ban {
                 until: at.plus_ms(Kyc::DEFAULT_VALIDITY_MS),
                 reason: earnings::BAN_REASON.into(),

@@ -172,8 +172,12 @@ impl Machine {
         };
         let trip = self.trips.get_mut(&id).ok_or(Code::TripNotFound)?;
         let mut events = Vec::new();
+        let is_rerouted = matches!(step, TripStep::Reroute(_));
+        // A new way has a new price, which staff can't accept in the rider's name.
+        let by = if is_rerouted && staff.is_some() { Initiator::System } else { by };
         let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
-        let mover = trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, ..car } };
+        let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
+        let mover = trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
         let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try
@@ -187,13 +191,18 @@ impl Machine {
         if booking.is_some_and(|booking| fare::was_driver_late(trip, booking)) {
             trip.bill = None; // no fee for a driver who does not come
         }
+        if ended {
+            fare::approval::approve(trip);
+            if self.seeded_bugs.has(SeededBug::BillNotChecked) {
+                trip.approved_minor = Some(u64::MAX);
+            }
+        }
         effects.changed(Key::Trip(id), events);
         let trip = trip.clone();
         if ended || matches!(step, TripStep::Cash { .. }) {
             self.open_payment(at, &trip, effects);
         }
         let has_pending = |booking: &Booking| booking::pending(booking).next().is_some();
-        let is_rerouted = matches!(step, TripStep::Reroute(_));
         if !ended && !is_rerouted && !self.bookings.get(&trip.booking).is_some_and(has_pending) {
             return Ok(Entity::Trip(Box::new(trip)));
         }
@@ -223,6 +232,7 @@ impl Machine {
     /// and learn whether the rider now wants a quiet ride.
     pub(super) fn change_rider(
         &mut self,
+        at: WallMs,
         id: RiderId,
         changes: RiderChanges,
         effects: &mut Effects,
@@ -230,9 +240,9 @@ impl Machine {
         if self
             .riders
             .get(&id)
-            .is_some_and(|it| profile::has_other_phone(changes.phone.as_ref(), &it.profile))
+            .is_some_and(|it| profile::replaces_phone(changes.phone.as_ref(), &it.profile))
         {
-            self.end_invitation(Party::Rider(id), effects);
+            self.revoke_old_phone(at, Party::Rider(id), effects)?;
         }
         let changed = self.update_rider(id, effects, |rider| {
             profile::change_rider(rider, changes);

@@ -416,7 +416,7 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         }
         (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
-            bill(trip, payment.card.as_ref()).into_iter().collect()
+            bill(trip, payment.card.as_ref(), payment.method == Method::CashPaid).into_iter().collect()
         }
         (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
@@ -518,7 +518,7 @@ fn on_trip_transition(trip: &Trip, to: TripState, by: Initiator) -> Vec<Draft> {
         return Vec::new(); // The region that ended the trip has informed both parties.
     }
     // A payment comes first. The rider then gets a receipt.
-    let mail = || bill(trip, None).filter(|_| trip.method == Method::External);
+    let mail = || bill(trip, None, false).filter(|_| trip.method == Method::External);
     match to {
         TripState::Assigned | TripState::Paused => Vec::new(),
         TripState::Arrived => {
@@ -594,7 +594,7 @@ fn payment_due_push(trip: &Trip, payment: &Payment) -> Option<Draft> {
 }
 
 /// Returns the mail with the charge for a trip. `None` if the trip cost nothing.
-fn bill(trip: &Trip, card: Option<&Card>) -> Option<Draft> {
+fn bill(trip: &Trip, card: Option<&Card>, is_paid_in_cash: bool) -> Option<Draft> {
     let currency = trip.quote.tariff.currency;
     let bill = trip.bill.as_ref().filter(|bill| bill.total_minor() > 0)?;
     let mail = |message| {
@@ -612,7 +612,7 @@ fn bill(trip: &Trip, card: Option<&Card>) -> Option<Draft> {
         Some(card) => {
             mail(Message::Receipt).with([("card", format!("{} {}", card.brand, card.last4))])
         }
-        None if trip.method == Method::CashPaid => mail(Message::CashReceipt),
+        None if is_paid_in_cash => mail(Message::CashReceipt),
         None => mail(Message::Bill),
     };
     let mut mail = mail.with([

@@ -11,6 +11,7 @@
 //! | the driver has got cash | transfers | revenue, tax |
 //! | that driver is released | drivers | transfers |
 //! | the card is charged | provider | receivable |
+//! | the rider pays a debt in cash at the office | payouts | receivable |
 //! | the payment is written off | losses | receivable |
 //! | a refund is confirmed | corrections | provider |
 //! | cash, or a ride on account, is refunded | corrections | payouts, or invoiced |
@@ -189,7 +190,7 @@ mod tests {
         let change = |method| {
             let currency = "EUR".parse().unwrap();
             let earned =
-                Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None };
+                Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None, approved_minor: None };
             release_posting(&earned).map(|(_, change)| change)
         };
         assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));

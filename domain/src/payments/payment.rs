@@ -5,6 +5,9 @@
 //! |---|---|---|---|---|
 //! | processing | paid | failed | next attempt | written off |
 //! | failed | paid | unchanged | processing, next attempt | written off |
+//! | in review | unchanged | unchanged | unchanged | written off |
+//!
+//! The payment of a bill above its [approved amount](approval) begins in review. Only staff can start it.
 //!
 //! A charge counts for every attempt, because the payment intent succeeds only once. A payment that
 //! is paid or written off leaves the state, and the archive keeps it as it is.
@@ -13,7 +16,7 @@
 //! released after the report, so the release can move what they owe.
 
 use crate::payments::wallet;
-use crate::pricing::fare::rounding_step;
+use crate::pricing::fare::{approval, rounding_step};
 use proto::record::payments::{
     Card, Charge, Failure, Method, Payment, PaymentState, RefundState, Refunds, Returned,
     UNPAID_MAX, Unpaid,
@@ -33,6 +36,11 @@ fn total_minor(trip: &Trip) -> u64 {
 /// Returns true if the trip has a payment.
 pub fn is_charged(trip: &Trip) -> bool {
     !matches!(trip.method, Method::External | Method::Cash) && total_minor(trip) > 0
+}
+
+/// Returns true if the payment of a trip begins in review.
+pub fn needs_review(trip: &Trip) -> bool {
+    trip.method.is_collected_by_cluster() && approval::exceeded_limit(trip).is_some()
 }
 
 /// Returns true if the driver must still report whether the rider has paid in cash.
@@ -57,14 +65,7 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
     }
     // Nobody charges a card on the word of a driver. The rider starts that payment.
     let card = card.filter(|_| trip.method == Method::Card);
-    let state = match (trip.method, card) {
-        (Method::CashPaid | Method::Account | Method::Wallet, _) => PaymentState::Paid,
-        (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
-        (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
-        (Method::External | Method::Card | Method::Cash, None) => {
-            PaymentState::Failed(Failure::CardMissing)
-        }
-    };
+    let state = if needs_review(trip) { PaymentState::InReview } else { initial_state(trip.method, card) };
     Some(Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
@@ -83,6 +84,29 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
         class: booking.need.kind,
         method: trip.method,
     })
+}
+
+/// Returns the state in which the payment of an approved or released bill begins.
+const fn initial_state(method: Method, card: Option<&Card>) -> PaymentState {
+    match (method, card) {
+        (Method::CashPaid | Method::Account | Method::Wallet, _) => PaymentState::Paid,
+        (Method::CashNotPaid, _) => PaymentState::Failed(Failure::CashNotPaid),
+        (Method::External | Method::Card | Method::Cash, Some(_)) => PaymentState::Processing,
+        (Method::External | Method::Card | Method::Cash, None) => {
+            PaymentState::Failed(Failure::CardMissing)
+        }
+    }
+}
+
+/// Starts a payment that is in review, or writes it off. The first decision is final.
+pub fn review(payment: &mut Payment, is_released: bool, at: WallMs) {
+    if payment.state == PaymentState::InReview {
+        payment.state = match is_released {
+            true => initial_state(payment.method, payment.card.as_ref()),
+            false => PaymentState::WrittenOff,
+        };
+        (payment.tried_at, payment.settled_at) = (at, payment.state.is_settled().then_some(at));
+    }
 }
 
 /// Stores the payment intent. The first one stays, unless `replaces` names it.
@@ -122,6 +146,9 @@ pub fn pay_again(
     cancelled: Option<&str>,
     at: WallMs,
 ) -> Result<(), Code> {
+    if payment.state == PaymentState::InReview {
+        return Ok(());
+    }
     let card = card.ok_or(Code::CardMissing)?;
     let lives = payment.intent.as_deref().is_some_and(|intent| cancelled != Some(intent));
     let moves = payment.card.as_ref().is_some_and(|old| !share_intents(old, card));
@@ -148,17 +175,29 @@ pub fn write_off(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Res
     Ok(())
 }
 
+/// Marks a payment as paid in cash at the office. `intent` is as for [`write_off`]. The payment forgets
+/// its card, so that a refund is in cash too.
+pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> Result<(), Code> {
+    if payment.intent.as_deref() != intent {
+        return Err(Code::Retry);
+    }
+    (payment.method, payment.card, payment.intent) = (Method::CashPaid, None, None);
+    (payment.state, payment.settled_at) = (PaymentState::Paid, Some(at));
+    Ok(())
+}
+
 /// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
 /// do not let the rider book until one succeeds. A payment that is paid enters the rider's outbox
-/// for its driver.
+/// for its driver. A wallet does that by itself, once its balance covers the bill.
 pub fn note_debt(rider: &mut Rider, payment: &Payment) {
     rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
-    if payment.state == PaymentState::Paid {
+    if payment.state == PaymentState::Paid && payment.method != Method::Wallet {
         rider.collected.push((payment.id.trip(), payment.payee));
     }
     if !payment.state.is_settled() {
         let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
-        let unpaid = Unpaid { payment: payment.id, opened_at: payment.opened_at, failed };
+        let in_review = (payment.state == PaymentState::InReview).then_some(true);
+        let unpaid = Unpaid { payment: payment.id, opened_at: payment.opened_at, failed, in_review };
         let place = rider.unpaid.partition_point(|other| other.opened_at <= unpaid.opened_at);
         rider.unpaid.insert(place, unpaid);
     }
@@ -166,11 +205,11 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment) {
 
 /// Returns true if the rider must pay for an earlier ride before the next booking. A payment whose
 /// result is unknown counts only after `grace_ms`, so that riders can book while the provider is
-/// down.
+/// down. One that is in review is not due.
 pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
     rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX
-        || rider.unpaid.iter().any(counts)
+        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).any(counts)
         || wallet::has_debt(&rider.wallet)
 }
 

@@ -155,6 +155,7 @@ mod tests {
     #[test]
     fn a_driver_whose_rider_does_not_come_may_cancel_without_a_strike() {
         let step = |to, by, at| Transition {
+            age_ms: None,
             staff: None,
             sequence: 1,
             from: None,

@@ -22,9 +22,9 @@
 //! # What a driver can't make up
 //!
 //! Steps and positions come from the driver's phone, and a phone can lie. Only the times of the
-//! steps are the cluster's own. So a bill has bounds that follow from these times and from the
-//! quote, and a ride that looks wrong gets a [`Doubt`]. The rider is charged the bounded amount,
-//! and the driver's earnings are held until staff decide.
+//! steps are bounded by the cluster's clock. So a bill has bounds that follow from these times and from the
+//! quote, and a ride that looks wrong gets a [`Doubt`]. The driver's earnings are then held until staff
+//! decide. [`approval`] decides whether the rider is charged before that.
 //!
 //! | | billed at most | doubted above |
 //! |---|---|---|
@@ -32,12 +32,14 @@
 //! | distance | 3 times the quote, and 5 km | 1.5 times the quote, and 1 km |
 //! | time | 3 times the quote, and 2 hours | 2 times the quote, and 30 minutes |
 
+pub mod approval;
 pub mod charges;
+pub(crate) mod coverage;
 
 use crate::pricing::meter;
+use charges::Extent;
 use proto::record::pricing::fare::{Bill, Currency, Doubt, Fare, Measure, ONE_BP, Quote, Tariff};
 use proto::record::rides::itinerary::Company;
-use proto::record::rides::trail::Meter;
 use proto::record::rides::trip::{CODE_ATTEMPTS_MAX, Transition, Trip};
 use proto::record::{Booking, Initiator, TripState};
 use proto::{Point, WallMs};
@@ -51,10 +53,9 @@ const KM_MM: u64 = 1_000_000;
 const MINUTE_MS: u64 = 60_000;
 /// Tolerance between odometer and trail in metres, on top of a fifth of the trail.
 const ODOMETER_SLACK_M: u64 = 500;
-/// A trail with fewer points does not measure the distance.
-const TRAIL_POINTS_MIN: u32 = 2;
-/// A trail measures the distance only if it covers this share of the trip's time, in percent.
-const TRAIL_COVERAGE_MIN_PCT: u64 = 50;
+/// A start that counts from at most so long before its arrival needs no review, in milliseconds. Retries
+/// during the election of a leader take less.
+const BACKDATED_FREELY_MS: u32 = 10_000;
 /// An upload above this share of the quote, in percent, is not used if the live positions
 /// contradict it. The value is a first guess.
 const UPLOAD_MAX_PCT: u64 = 130;
@@ -210,6 +211,7 @@ pub fn quote(tariff: Tariff, surge_bp: u32, distance_m: u32, duration_s: u32) ->
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
+        accepted_minor: None,
     })
 }
 
@@ -223,7 +225,7 @@ pub fn with_total(quote: Quote) -> Quote {
 pub fn bill(trip: &Trip) -> Option<Bill> {
     let ended = trip.transitions.last()?;
     match trip.state {
-        TripState::Completed => Some(ride(trip, ended.at)),
+        TripState::Completed => Some(ride(trip, ended.taken_at())),
         TripState::Cancelled if ended.reason == NO_SHOW => {
             let fee_minor = trip.quote.tariff.cancel_fee_minor.into();
             (fee_minor > 0 && !is_locked(trip)).then_some(Bill::NoShow { fee_minor })
@@ -262,27 +264,31 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     // the last position, time counts only up to the quoted time, in a pause as well.
     let mut until = started_at.plus_ms(TIME_MAX.over(quoted_ms));
     if is_silent {
-        let (_, paused_ms) = times(trip, seen_at);
+        let (_, paused_ms) = moving_and_paused_ms(trip, seen_at);
         until = until.min(seen_at.max(started_at.plus_ms(quoted_ms + paused_ms)));
     }
-    let (moving_ms, paused_ms) = times(trip, until);
+    let (moving_ms, paused_ms) = moving_and_paused_ms(trip, until);
 
-    let known = |meter| covers(meter, trip, ended_at).then_some(meter.settled_mm);
     // A driver who ends a forgotten ride is no longer where the rider got out.
     let dropoff = trip.ending.as_ref().and_then(|ending| ending.dropoff).filter(|_| !is_silent);
     let reach_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(started_at));
+    let estimated_mm = dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff));
+    let (upload_mm, live_mm) =
+        coverage::EndedRide { trip, started_at, ended_at, dropoff, estimated_mm }.distances_mm();
     let BilledDistance { distance_mm, measure, doubt } = billed_distance(DistanceEvidence {
         quoted_mm,
-        estimated_mm: dropoff.map_or(quoted_mm, |dropoff| part_of_quote(trip, quoted_mm, dropoff)),
+        estimated_mm,
         reach_mm,
-        upload_mm: known(&trip.meter),
-        live_mm: if has_changed_region(trip) { None } else { known(&trip.live) },
+        upload_mm,
+        live_mm: live_mm.filter(|_| !has_changed_region(trip)),
     });
 
     let is_checked = trip.top_speed_kmh > 0;
     let is_private = trip.spec.company == Company::Alone;
     let is_metered = is_private && trip.quote.set_price_minor().is_none();
-    let is_short = distance_mm < quoted_mm / 100 * TOO_SHORT_PCT;
+    // A destination that is moved far away does not make the driven way too short.
+    let shortest_m = trip.route.shortest_m.unwrap_or(u32::MAX).min(trip.quote.distance_m);
+    let is_short = distance_mm < u64::from(shortest_m) * 1_000 / 100 * TOO_SHORT_PCT;
     let signs = [
         (trip.was_away, Doubt::StartedAway),
         (is_short, Doubt::TooShort),
@@ -294,15 +300,15 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     ];
     let sign = signs.into_iter().find_map(|(holds, doubt)| (holds && is_checked).then_some(doubt));
     let odometer_m = trip.ending.as_ref().and_then(|ending| ending.odometer_m);
-    let legs = 1 + u64::from(trip.is_returned());
     let metered = |paused_ms| {
         fare_with_discount(tariff, (*surge_bp, *discount_bp), distance_mm, moving_ms, paused_ms)
     };
-    // A fixed price is not earned in a time in which no car gets that far, or far from the destination.
-    let unearned = (quoted_mm * legs > reach_mm)
-        .then_some(Doubt::TooFast)
-        .or((is_checked && has_ended_away(trip, ended_at)).then_some(Doubt::TooShort));
-    let has_happened = !(is_checked && (is_short || doubt == Some(Doubt::TooFast)));
+    let unearned = missed_destination(trip, ended_at);
+    let extent = match (is_checked, doubt == Some(Doubt::TooFast), is_short) {
+        (false, ..) | (true, false, false) => Extent::Whole,
+        (true, false, true) if distance_mm >= KM_MM => Extent::Part,
+        (true, ..) => Extent::Nothing,
+    };
     let (fare, doubt) = if is_metered {
         let (fare, misread) = charges::by_taximeter(trip, metered(paused_ms), moving_ms);
         (fare, doubt.or(misread))
@@ -317,7 +323,7 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     } else {
         (quoted_fare(&trip.quote), None)
     };
-    let fare = charges::with_additions(trip, fare, has_happened, moving_ms);
+    let fare = charges::with_additions(trip, fare, extent, moving_ms);
     Bill::Ride {
         fare,
         distance_m: metres(distance_mm),
@@ -333,13 +339,24 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
     }
 }
 
+/// Returns why a car has not earned the price of its quoted way: no car gets that far in the time of the ride, or
+/// it ended far from the destination.
+fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
+    let ride_ms = ended_at.since(started_at(trip).unwrap_or(ended_at));
+    let legs = 1 + u64::from(trip.is_returned());
+    if u64::from(trip.quote.distance_m) * 1_000 * legs > meter::reach_mm(trip.top_speed_kmh, ride_ms) {
+        return Some(Doubt::TooFast);
+    }
+    (trip.top_speed_kmh > 0 && has_ended_away(trip, ended_at)).then_some(Doubt::TooShort)
+}
+
 /// Returns true if the car was not at the drop-off at the end: by its driver's report, or because it cannot have got
 /// there since its last position.
 pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
     let goal = trip.dropoff().point;
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
-    let last = known.into_iter().flatten().max_by_key(|seen| seen.recorded_at);
+    let last = known.into_iter().flatten().filter(|seen| !coverage::is_after_late_end(trip, seen.recorded_at)).max_by_key(|seen| seen.recorded_at);
     let is_too_far = last.is_some_and(|seen| {
         let since_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(seen.recorded_at));
         meter::distance_mm(seen.point, goal) > ARRIVAL_RADIUS_MM.saturating_add(since_mm)
@@ -483,14 +500,11 @@ fn billed_distance(evidence: DistanceEvidence) -> BilledDistance {
     }
 }
 
-/// Returns true if a meter covers enough of a trip to measure its distance. It reaches up to the last
-/// position that it believed: those that it rejected as jumps have measured nothing.
-fn covers(meter: &Meter, trip: &Trip, ended_at: WallMs) -> bool {
-    let Some(started_at) = started_at(trip) else { return false };
-    let whole_ms = ended_at.since(started_at);
-    let known_ms = meter.anchor.map_or(0, |last| last.recorded_at.since(started_at));
-    meter.taken >= TRAIL_POINTS_MIN
-        && u128::from(known_ms) * 100 >= u128::from(whole_ms) * u128::from(TRAIL_COVERAGE_MIN_PCT)
+/// Returns true if a ride counts from well before its start arrived. That rests on the driver's word, so the
+/// ride may cost more than its quote only after a review.
+pub fn is_start_backdated(trip: &Trip) -> bool {
+    let start = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
+    trip.top_speed_kmh > 0 && start.and_then(|step| step.age_ms).is_some_and(|ms| ms > BACKDATED_FREELY_MS)
 }
 
 /// Returns true if another region has started the ride than the one that ends it. The latter has no
@@ -501,12 +515,18 @@ fn has_changed_region(trip: &Trip) -> bool {
     both.is_some_and(|(started, ended)| started.region != ended.region)
 }
 
+/// Returns the transitions without the changes of the stops. A rider may make those while the driver's earlier
+/// step is still on its way.
+pub(crate) fn state_changes(trip: &Trip) -> impl DoubleEndedIterator<Item = &Transition> {
+    trip.transitions.iter().filter(|step| step.from != Some(step.to))
+}
+
 /// Returns how long a trip was moving and how long it was paused before `until`, in milliseconds.
-fn times(trip: &Trip, until: WallMs) -> (u64, u64) {
+fn moving_and_paused_ms(trip: &Trip, until: WallMs) -> (u64, u64) {
     let mut moving_ms = 0;
     let mut paused_ms = 0;
-    for (from, to) in trip.transitions.iter().zip(trip.transitions.iter().skip(1)) {
-        let lasted_ms = to.at.min(until).since(from.at);
+    for (from, to) in state_changes(trip).zip(state_changes(trip).skip(1)) {
+        let lasted_ms = to.taken_at().min(until).since(from.taken_at());
         match from.to {
             TripState::InProgress => moving_ms += lasted_ms,
             TripState::Paused => paused_ms += lasted_ms,
@@ -522,13 +542,13 @@ fn times(trip: &Trip, until: WallMs) -> (u64, u64) {
 /// Returns how long a trip under way has been moving, in milliseconds.
 pub(crate) fn moving_ms(trip: &Trip, now: WallMs) -> u64 {
     let moves = |last: &&Transition| last.to == TripState::InProgress;
-    let last_ms = trip.transitions.last().filter(moves).map_or(0, |last| now.since(last.at));
-    times(trip, WallMs(u64::MAX)).0 + last_ms
+    let last_ms = state_changes(trip).next_back().filter(moves).map_or(0, |last| now.since(last.taken_at()));
+    moving_and_paused_ms(trip, WallMs(u64::MAX)).0 + last_ms
 }
 
 /// Returns when a trip was started.
 pub fn started_at(trip: &Trip) -> Option<WallMs> {
-    trip.transitions.iter().find(|step| step.to == TripState::InProgress).map(|step| step.at)
+    trip.transitions.iter().find(|step| step.to == TripState::InProgress).map(Transition::taken_at)
 }
 
 /// Converts millimetres into metres, rounded.

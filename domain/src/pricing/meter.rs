@@ -29,6 +29,11 @@ const POINTS_MAX: u32 = 43_200;
 /// The shortest step that counts, in millimetres, because the position of a parked car drifts. A
 /// step also does not count if the accuracies of both positions explain it.
 const STEP_MIN_MM: u64 = 10_000;
+/// A longer time between two points is a gap in the trail, in milliseconds.
+pub(crate) const GAP_MS: u64 = 30_000;
+/// A straight line across a gap counts as measured up to this length, in millimetres. Some phones record
+/// by distance, and so send little from a traffic jam.
+const SHORT_STEP_MM: u64 = 100_000;
 /// The length of 1e-7 degrees of latitude, in micrometres, on H3's sphere.
 const E7_UM: i128 = 11_119;
 /// The fraction of that length, in billionths of a micrometre.
@@ -75,6 +80,12 @@ pub fn add_live(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) -> boo
     true
 }
 
+/// Lets the way begin at a point that is no part of the trail: the place where the driver pressed "start".
+pub(crate) fn begin_at(meter: &mut Meter, point: TrailPoint) {
+    meter.anchor = Some(point);
+    meter.settled_at = WallMs(point.recorded_at.0.saturating_sub(1));
+}
+
 /// Settles the waiting points and returns the whole distance, in millimetres.
 pub fn finish(meter: &mut Meter, top_speed_kmh: u32) -> u64 {
     for point in std::mem::take(&mut meter.waiting) {
@@ -105,7 +116,8 @@ fn is_jump(from: &TrailPoint, to: &TrailPoint, top_speed_kmh: u32) -> bool {
     distance_mm(from.point, to.point) > reach_mm(top_speed_kmh, peak_ms) / 100
 }
 
-fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
+/// Extends the way to a point, unless no car can have got there.
+pub(super) fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
     meter.settled_at = point.recorded_at;
     let Some(anchor) = meter.anchor else {
         meter.anchor = Some(point);
@@ -117,8 +129,16 @@ fn settle(meter: &mut Meter, point: TrailPoint, top_speed_kmh: u32) {
     }
     let step_mm = distance_mm(anchor.point, point.point);
     meter.outliers.clear();
+    let step_ms = point.recorded_at.since(anchor.recorded_at);
+    let coverage = meter.coverage.get_or_insert_default();
+    if step_ms <= GAP_MS {
+        coverage.covered_ms = coverage.covered_ms.saturating_add(step_ms);
+    }
     let explained_mm = 1_000 * (u64::from(anchor.accuracy_m) + u64::from(point.accuracy_m));
     if step_mm >= explained_mm.max(STEP_MIN_MM) {
+        if step_ms > GAP_MS && step_mm > SHORT_STEP_MM {
+            coverage.bridged_mm = coverage.bridged_mm.saturating_add(step_mm);
+        }
         meter.settled_mm = meter.settled_mm.saturating_add(step_mm);
         meter.anchor = Some(point);
     } else {

@@ -22,12 +22,14 @@
 //! | hand over | end | the proof is right |
 //! | replace | cancel, before the arrival | the cluster takes it |
 
+pub mod backdating;
 pub mod route;
 pub mod waiting;
 
 pub use crate::pricing::fare::{NO_SHOW, is_no_show};
 
 use crate::payments::payment;
+use crate::pricing::fare::approval;
 use crate::pricing::fare::charges::{self, Limit};
 use crate::pricing::{fare, meter};
 use proto::record::Initiator;
@@ -147,6 +149,7 @@ pub fn create(
         pickup_at: booking.pickup_at(),
         no_show_ms: parties.rules.no_show_ms,
         waited_ms: None,
+        approved_minor: None,
         handover: booking.delivery.clone().map(|delivery| {
             Box::new(Handover {
                 delivery: *delivery,
@@ -248,12 +251,16 @@ pub fn step(
     if to == TripState::Paused && to != from && !has_room(trip) {
         return Err(Code::TripAlreadyPaused);
     }
-    let reason = apply_step(trip, step, mover, stamp.at)?;
+    let age_ms = backdating::accepted_age_ms(trip, step, mover.car, stamp);
+    let reason = apply_step(trip, step, mover, stamp.at, age_ms)?;
     trip.state = to;
     trip.release_due = to.is_over();
     note(trip, Some(from), mover.by, reason, stamp, events);
+    if let Some(made) = trip.transitions.last_mut() {
+        made.age_ms = age_ms;
+    }
     if to.is_over() {
-        meter::finish(&mut trip.meter, trip.top_speed_kmh);
+        backdating::finish_meter(trip);
         trip.bill = fare::bill(trip);
     }
     if to == TripState::Cancelled && trip.method == Method::Cash {
@@ -287,13 +294,16 @@ fn apply_step<'a>(
     step: &'a TripStep,
     mover: StepInitiator,
     at: WallMs,
+    age_ms: Option<u32>,
 ) -> Result<&'a str, Code> {
     match step {
         TripStep::Start { pin } => {
             if mover.by == Initiator::Driver {
                 check_start_code(trip, *pin)?;
             }
-            trip.waited_ms = waiting::charged_ms(trip, mover, at);
+            let taken_at = WallMs(at.0.saturating_sub(age_ms.map_or(0, u64::from)));
+            trip.waited_ms = waiting::charged_ms(trip, mover, taken_at);
+            backdating::begin_meters(trip, mover.car.report.unwrap_or_default(), at);
         }
         TripStep::Cancel { reason } => {
             let is_there = mover.car.at.is_some_and(|car| fare::is_at_pickup(trip, car, 0));
@@ -310,7 +320,7 @@ fn apply_step<'a>(
             hand_over(trip, Some(proof), mover.by)?;
             trip.ending = Some(ending.clone());
         }
-        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover)?,
+        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover, age_ms.is_some())?,
         TripStep::Reroute(new) => {
             return route::change(trip, new, mover.by).map(|()| STOPS_CHANGED);
         }
@@ -450,7 +460,7 @@ pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
     let total_minor = bill.total_minor();
     let driver_minor = bill.driver_minor();
     let currency = trip.quote.tariff.currency;
-    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: bill.doubt() })
+    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: approval::doubt(trip), approved_minor: approval::exceeded_limit(trip) })
 }
 
 fn note(
@@ -464,6 +474,6 @@ fn note(
     let to = trip.state;
     let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
     let reason = reason.into();
-    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None });
+    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None, age_ms: None });
     events.push(EventKind::TripMoved { from, to, by });
 }

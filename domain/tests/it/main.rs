@@ -2,12 +2,14 @@
 #![expect(clippy::unwrap_used, reason = "an unreadable record or script must fail its test")]
 
 mod backup;
+mod bills;
 mod daybook;
 mod golden;
 mod history;
 mod incidents;
 mod lists;
 mod matching;
+mod offline_rides;
 mod payments;
 mod regions;
 mod schedule;

@@ -145,8 +145,19 @@ test('a spreadsheet gets no formula from a name, and negative amounts stay numbe
     const { csv } = await import('../csv.js');
     const texts = ['=1+1', '+358', '-x', '@a', ' =b', 'a;=b', 'say "hi", Ada', 'Åsa'];
     const lines = csv({ cell: (cell) => cell }, [...texts, { number: '-2.50' }, null]).split('\r\n');
-    const safe = ["'=1+1", "'+358", "'-x", "'@a", "' =b", '"a;=b"', '"say ""hi"", Ada"', 'Åsa'];
+    const safe = ["'=1+1", "'+358", "'-x", "'@a", "' =b", `"a;'=b"`, '"say ""hi"", Ada"', 'Åsa'];
     assert.deepEqual(lines, ['cell', ...safe, '-2.50', '', '']);
+});
+
+test('a spreadsheet gets no formula, at whichever separator it splits', async () => {
+    const { csv } = await import('../csv.js');
+    const file = (text) => csv({ day: () => 1, address: () => text }, [null]);
+    for (const separator of ';,\t\r\n')
+        for (const pattern of ['a|=6*7|b', '|=6*7', 'a|| +6*7|@b', 'a|"=6*7"', 'a|-6*7']) {
+            const cells = file(pattern.replaceAll('|', separator)).split(separator);
+            assert.ok(!cells.some((cell) => /^[\s"]*[=+\-@]/.test(cell)), JSON.stringify(cells));
+        }
+    assert.ok(file('41.15, -8.61').includes('"41.15, -8.61"'));
 });
 
 test('a change without a response keeps its key, so that a second click makes it once', async () => {
@@ -213,7 +224,7 @@ test('an ended ride can be refunded, written off, or reported as paid in cash', 
     assert.deepEqual(buttons({}, PAYMENT), ['Refund']);
     assert.deepEqual(buttons({}, { ...PAYMENT, refunded_minor: 1_234 }), []);
     assert.deepEqual(buttons({}, { ...PAYMENT, card: null }), ['Refund']);
-    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), ['Write off']);
+    assert.deepEqual(buttons({}, { ...PAYMENT, status: 'FAILED' }), ['Paid in cash', 'Write off']);
     assert.deepEqual(buttons({}, { ...PAYMENT, status: 'WRITTEN_OFF' }), []);
     const cash = { trip_id: 'trp_1', driver: { name: 'Dee' }, payment_method: 'CASH', currency: 'EUR' };
     assert.deepEqual(buttons({ ...cash, payment_status: 'PENDING' }), ['Report the cash']);

@@ -26,6 +26,7 @@ import {
 import { here } from '../phone/position.js';
 import { EMERGENCY, emergencyButton } from '../phone/safety.js';
 import { closePanel, complain, mount, openPanel, panelTitle, render } from '../phone/shell.js';
+import { url } from '../url.js';
 import { currentAdvice } from './advice.js';
 import { canRing, duty, startDuty } from './duty.js';
 import { jobScreen } from './job.js';
@@ -54,7 +55,7 @@ const ANSWER_MS = 60_000;
 let announced = '';
 
 /** @param {'online' | 'offline'} state */
-const go = (state) => send('duty', 'POST', `${me.path}/${state}`, {}, ANSWER_MS);
+const go = (state) => send('duty', 'POST', url`${me.path}/${state}`, {}, ANSWER_MS);
 
 function carOf() {
     const { make, model, plate } = shift.driver?.vehicle ?? {};
@@ -118,8 +119,8 @@ function offerScreen(offer) {
     const pins = pinsOf({ pickup, destination, stops: stops.map((stop) => ({ ...stop, address: '' })) });
     const kind = boxes ? `Parcel, ${some(boxes, 'box', 'boxes')}` : offer.share ? 'Shared ride' : 'New ride';
     const left = Math.max(0, offer.until_ms - Date.now());
-    const accept = () => send('accept', 'POST', '/v1/trips/accept', { offer_id }, ANSWER_MS);
-    const decline = () => send('decline', 'POST', `/v1/offers/${offer_id}/decline`, {}, ANSWER_MS);
+    const accept = () => send('accept', 'POST', url`/v1/trips/accept`, { offer_id }, ANSWER_MS);
+    const decline = () => send('decline', 'POST', url`/v1/offers/${offer_id}/decline`, {}, ANSWER_MS);
     const waits = { disabled: isPending('accept', 'decline') };
     const ride = dotted(
         !!ride_duration_sec && `${minutes(ride_duration_sec)} ride`,

@@ -3,10 +3,13 @@
 
 import { token } from '../api.js';
 import { me } from '../phone/account.js';
+import { pendingSteps } from '../phone/commands.js';
 import { background, backoff, call, network, origin } from '../phone/network.js';
 import { here } from '../phone/position.js';
 import { render } from '../phone/shell.js';
+import { url } from '../url.js';
 import { setAdvice } from './advice.js';
+import { actionOf, afterSteps } from './offline.js';
 import { backUp, hasBegun, isOnDuty, offer, readShift, setOffer, settle, shift } from './shift.js';
 import { record, upload } from './trail.js';
 
@@ -48,6 +51,9 @@ export function startDuty() {
 /** Returns true if an offer can ring. */
 export const canRing = () => audio?.state === 'running';
 
+/** A start or a stop counts no earlier than the last position that the cluster has, so none may overtake it. */
+const maySendPositions = () => !pendingSteps().some((step) => ['start', 'pause'].includes(actionOf(step)));
+
 /** @param {number} ticks */
 function tick(ticks) {
     const isDue = (/** @type {keyof typeof EVERY} */ what) => ticks % EVERY[what] === 0;
@@ -59,11 +65,11 @@ function tick(ticks) {
     if (!socket) connect();
     else if (Date.now() - heardAt > SILENCE_MS) hangUp();
     const isConnected = socket?.readyState === WebSocket.OPEN;
-    if (isConnected && here.now && navigator.onLine && !socket?.bufferedAmount) {
+    if (isConnected && here.now && maySendPositions() && navigator.onLine && !socket?.bufferedAmount) {
         socket?.send(JSON.stringify({ type: 'ping', ...here.now, ts: Date.now() }));
         noteSent();
     } else postPosition();
-    const aboard = shift.jobs.filter(({ trip }) => hasBegun(trip));
+    const aboard = shift.jobs.filter(({ trip }) => hasBegun(afterSteps(trip, pendingSteps())));
     if (here.now && isDue('trail')) for (const { trip } of aboard) void record(trip.trip_id, here.now);
     if (isDue('upload')) uploadTrails();
     if (isDue(isConnected ? 'read' : 'poll')) readShift();
@@ -74,14 +80,14 @@ function tick(ticks) {
 
 /** For a network that lets no WebSocket through, and for the seconds until the next one is open. */
 const postPosition = background(async () => {
-    if (!here.now || !isOnDuty()) return;
-    await call('POST', `${me.path}/location`, { body: { ...here.now, ts: Date.now() } });
+    if (!here.now || !isOnDuty() || !maySendPositions()) return;
+    await call('POST', url`${me.path}/location`, { body: { ...here.now, ts: Date.now() } });
     noteSent();
 });
 
 const uploadTrails = background(async () => {
     await settle();
-    for (const { trip } of shift.jobs) if (hasBegun(trip)) await upload(trip.trip_id);
+    for (const { trip } of shift.jobs) if (hasBegun(trip) && maySendPositions()) await upload(trip.trip_id);
 });
 
 function noteSent() {
@@ -91,9 +97,9 @@ function noteSent() {
 }
 
 function connect() {
-    const query = cursor ? `?cursor=${encodeURIComponent(cursor)}` : '';
-    const url = `${origin()?.replace('http', 'ws')}${me.path}/stream${query}`;
-    const own = new WebSocket(url, token() ? ['hansom', `hansom.token.${token()}`] : []);
+    const query = cursor ? url`?cursor=${cursor}` : '';
+    const address = `${origin()?.replace('http', 'ws')}${url`${me.path}/stream${query}`}`;
+    const own = new WebSocket(address, token() ? ['hansom', `hansom.token.${token()}`] : []);
     [socket, heardAt] = [own, Date.now()];
     own.onmessage = ({ data }) => own === socket && heard(JSON.parse(data));
     own.onclose = () => backoff(failures++).then(() => own === socket && hangUp());

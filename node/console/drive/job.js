@@ -2,7 +2,7 @@
 
 import { h } from '../dom.js';
 import { distance, minorOf, money, sentence, some, typed, words } from '../format.js';
-import { isPending, send } from '../phone/commands.js';
+import { isPending, pendingSteps, send, stalledSteps } from '../phone/commands.js';
 import {
     actions,
     avatar,
@@ -27,7 +27,21 @@ import {
 } from '../phone/parts.js';
 import { here, point } from '../phone/position.js';
 import { ask, closePanel, openPanel, say } from '../phone/shell.js';
-import { dismiss, hasBegun, isCashDue, isOver, jobOf, readShift, save, shift, stopsAhead } from './shift.js';
+import { url } from '../url.js';
+import { ACCURACY_MAX_M, amountDue, isPredictable, stepsOf } from './offline.js';
+import {
+    dismiss,
+    hasBegun,
+    isCashDue,
+    isOver,
+    jobOf,
+    readShift,
+    save,
+    shift,
+    shownTrip,
+    stopsAhead,
+} from './shift.js';
+import { trailOf } from './trail.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Screen } from '../phone/shell.js' */
@@ -41,7 +55,13 @@ import { dismiss, hasBegun, isCashDue, isOver, jobOf, readShift, save, shift, st
 const CODE = { inputmode: 'numeric', pattern: '[0-9]{4}', maxlength: 4, required: true };
 
 /** @param {Trip} trip @param {string} name the last part of the path @param {object} [body] */
-const step = ({ trip_id }, name, body) => send('step', 'POST', `/v1/trips/${trip_id}/${name}`, body);
+const step = ({ trip_id }, name, body) => send('step', 'POST', url`/v1/trips/${trip_id}/${name}`, body);
+
+/** Returns true while the next step must wait for the result of the last one. */
+const isSending = () => pendingSteps().length > stalledSteps().filter(isPredictable).length;
+
+/** The measured way begins and ends at the place of a press, so an inexact one is not sent. */
+const exactPlace = () => (here.now && here.now.accuracy_m <= ACCURACY_MAX_M ? point(here.now) : null);
 
 /** @param {number} ms */
 const countdown = (ms) =>
@@ -51,7 +71,7 @@ const countdown = (ms) =>
 async function start(trip) {
     const fields = () => [field(`Ask ${firstName(trip.rider.name)} for their four digits`, 'otp', CODE)];
     const answer = trip.otp_required ? await ask('The code', fields, 'Start') : {};
-    if (answer) await step(trip, 'start', { ...answer, location: here.now && point(here.now) });
+    if (answer) await step(trip, 'start', { ...answer, location: exactPlace() });
 }
 
 /** Asks for all that `end` needs. It always asks, because a touch by mistake cannot be undone. @param {Job} job */
@@ -80,12 +100,17 @@ async function end({ trip, extras = [] }) {
     if (minor('meter') === null || charged.some(({ amount_minor }) => amount_minor === null))
         return say(`Write amounts as in ${typed(1_250, currency)}. The ride has not ended.`);
     await step(trip, 'end', {
-        dropoff: here.now && point(here.now),
+        dropoff: exactPlace(),
         otp: answer.otp,
         reference: answer.reference,
         meter_minor: minor('meter'),
         extras: charged.filter(({ amount_minor }) => amount_minor),
     });
+    const job = jobOf(trip.trip_id);
+    if (!job) return;
+    const steps = [...job.steps, ...stepsOf(trip, pendingSteps())];
+    job.due_minor = amountDue(job.trip, steps, await trailOf(trip.trip_id));
+    await save();
 }
 
 /**
@@ -248,7 +273,6 @@ function underWay(job, { title, place, label, act, other }) {
     );
     const isDriving = trip.status === 'DRIVER_ASSIGNED' || trip.status === 'IN_PROGRESS';
     const remark = trip.note || delivery?.note;
-    const isSending = isPending('step');
     return [
         lead(
             title,
@@ -270,7 +294,7 @@ function underWay(job, { title, place, label, act, other }) {
             'div',
             { key: 'foot', class: 'stack foot' },
             other,
-            button(isSending ? 'Sending…' : label, act, 'main go', { disabled: isSending }),
+            button(isSending() ? 'Sending…' : label, act, 'main go', { disabled: isSending() }),
         ),
     ];
 }
@@ -294,23 +318,42 @@ function fareLines({ fare, trip_summary, currency }) {
 const total = (amount, detail) =>
     h('p', { class: 'total' }, h('strong', amount), h('span', { class: 'muted' }, detail));
 
-/** @param {Trip} trip @returns {Child[]} */
-function cash(trip) {
+/** @param {Trip} trip */
+const isCashReported = (trip) => stepsOf(trip, pendingSteps()).some(({ name }) => name === 'cash');
+
+/** @param {Trip} trip @param {Child} amount @returns {Child[]} */
+function cash(trip, amount = total(money(trip.fare?.total_minor ?? 0, trip.currency), fareLines(trip))) {
     const name = firstName(trip.rider.name);
     const report = (/** @type {boolean} */ paid) =>
-        send('cash', 'POST', `/v1/trips/${trip.trip_id}/cash`, { paid });
+        send('cash', 'POST', url`/v1/trips/${trip.trip_id}/cash`, { paid });
     const effect = () => [
-        h('p', `${name} must pay by card before their next ride. You get your share then.`),
+        h('p', `${name} must pay by card or at the office before their next ride. You get your share then.`),
     ];
     const unpaid = async () => (await ask('Not paid?', effect, 'Confirm', 'bad')) && report(false);
-    const waits = { disabled: isPending('cash') };
+    const waits = { disabled: isCashReported(trip) };
     return [
         lead(`Collect cash from ${name}`),
-        total(money(trip.fare?.total_minor ?? 0, trip.currency), fareLines(trip)),
+        amount,
         actions(
             button('Not paid', unpaid, 'bad', waits),
             button('Cash received', () => report(true), 'main go', waits),
         ),
+    ];
+}
+
+/** The end of a ride that the cluster has not received yet. @param {Job} job @returns {Child[]} */
+function endedOffline(job) {
+    const { trip, due_minor = trip.estimated_fare_minor } = job;
+    const amount = total(money(due_minor, trip.currency), 'Calculated by this phone. The receipt may differ');
+    if (trip.payment_method === 'CASH' && !isCashReported(trip)) return cash(trip, amount);
+    const putAside = () => {
+        [job.isPutAside, shift.chosen] = [true, null];
+        return save();
+    };
+    return [
+        lead('Ride ended', 'It is sent when you have a connection again.'),
+        amount,
+        stopsAhead().length > 0 && button('Next stop', putAside, 'main'),
     ];
 }
 
@@ -322,7 +365,7 @@ function ended(job) {
     const rate = (/** @type {number} */ count) => {
         job.stars = count;
         void save();
-        return send('rating', 'POST', `/v1/trips/${trip.trip_id}/rating`, { stars: count });
+        return send('rating', 'POST', url`/v1/trips/${trip.trip_id}/rating`, { stars: count });
     };
     const share =
         !!earned_minor &&
@@ -352,14 +395,16 @@ function ended(job) {
 
 /** @param {Job} job @returns {Screen} */
 export function jobScreen(job) {
-    const { trip } = job;
+    const trip = shownTrip(job);
+    if (isOver(trip) && !isOver(job.trip))
+        return { name: `${trip.trip_id} offline`, frame: [here.last], sheet: endedOffline(job) };
     if (isOver(trip))
         return {
             name: `${trip.trip_id} ${isCashDue(trip)}`,
             frame: [here.last],
             sheet: isCashDue(trip) ? cash(trip) : ended(job),
         };
-    const next = nextOf(job);
+    const next = nextOf({ ...job, trip });
     const own = pinsOf(trip).filter(
         ({ done, kind }) => !done && (kind !== 'pickup' || !hasBegun(trip) || trip.delivery?.returned),
     );
@@ -371,6 +416,6 @@ export function jobScreen(job) {
             pins: [...own, ...others.map(({ place }) => ({ ...place, kind: /** @type {const} */ ('stop') }))],
         },
         frame: [here.last, next.place],
-        sheet: underWay(job, next),
+        sheet: underWay({ ...job, trip }, next),
     };
 }

@@ -2,11 +2,14 @@
 // and `readShift` fetches it after each change. The phone keeps enough to continue in another region.
 
 import { Refusal, sleep } from '../api.js';
+import { Url, url } from '../url.js';
 import { me } from '../phone/account.js';
+import { requestOptions, stalledSteps } from '../phone/commands.js';
 import { background, call, codeOf, network, unlessRetryable } from '../phone/network.js';
 import { complain, render, say } from '../phone/shell.js';
 import { recall, remember, Table } from '../phone/store.js';
 import { copiedTrips, exchange, finishedTrips, forgetOld } from './backup.js';
+import { afterSteps } from './offline.js';
 import { prune, upload, uploadAgain } from './trail.js';
 
 /** @import { Command } from '../phone/commands.js' */
@@ -18,6 +21,8 @@ import { prune, upload, uploadAgain } from './trail.js';
  * @property {(Command & { sequence: number })[]} steps those that were applied, for a region that lacks them
  * @property {Command} [cash] the report of cash that was applied
  * @property {AllowedExtra[]} [extras] what `end` may name
+ * @property {number} [due_minor] the fare by this phone's calculation, after the driver has pressed `end`
+ * @property {boolean} [isPutAside] true if the driver has turned to another trip while the end waits for the network
  * @property {number} [earned_minor] the driver's share, after the end
  * @property {number} [stars] the driver's rating of the rider
  */
@@ -60,17 +65,21 @@ export const jobOf = (id) => shift.jobs.find(({ trip }) => trip.trip_id === id);
 /** @param {string} id of a trip */
 const isDismissed = (id) => shift.dismissed.some(({ trip }) => trip.trip_id === id);
 
+/** Returns the trip of a job as the screen has it: after the steps that wait for the network. @param {Job} job */
+export const shownTrip = ({ trip }) => afterSteps(trip, stalledSteps());
+
 /** Returns the stops of the itinerary, without those that a step has served since it was read. */
 export function stopsAhead() {
     return shift.stops.filter(({ trip_id, action }) => {
-        const trip = jobOf(trip_id)?.trip;
+        const job = jobOf(trip_id);
+        const trip = job && shownTrip(job);
         return trip && !isOver(trip) && !(action === 'PICKUP' && hasBegun(trip));
     });
 }
 
 /** Returns the job on the screen: one that has ended, else the driver's choice, else that of the next stop. */
 export const currentJob = () =>
-    shift.jobs.find(({ trip }) => isOver(trip)) ??
+    shift.jobs.find((job) => isOver(job.isPutAside ? job.trip : shownTrip(job))) ??
     jobOf(shift.chosen) ??
     jobOf(stopsAhead()[0]?.trip_id) ??
     shift.jobs[0];
@@ -142,7 +151,7 @@ async function read() {
     /** @type {[Driver, { stops: ItineraryStop[] }]} */
     const [driver, { stops }] = await Promise.all([
         call('GET', me.path),
-        call('GET', `${me.path}/itinerary`),
+        call('GET', url`${me.path}/itinerary`),
     ]);
     const named = [
         driver.current_trip_id,
@@ -151,7 +160,7 @@ async function read() {
     ];
     /** @type {Trip[]} */
     const trips = await Promise.all(
-        [...new Set(named)].filter(Boolean).map((id) => call('GET', `/v1/trips/${id}`)),
+        [...new Set(named)].filter(Boolean).map((id) => call('GET', url`/v1/trips/${id}`)),
     );
     if (before !== changes) return;
     // An exchange can also restore a trip without a move, in a region that has lost its disks.
@@ -164,7 +173,7 @@ async function read() {
     if (offer && !driver.current_offer_id && Date.now() > offer.until_ms) setOffer(null);
     await save();
     if (driver.current_offer_id && !offer)
-        setOffer((await call('GET', `${me.path}/offers`)).offers[0] ?? null);
+        setOffer((await call('GET', url`${me.path}/offers`)).offers[0] ?? null);
     await readDetails();
 }
 
@@ -174,10 +183,10 @@ async function readDetails() {
     if (!job) return;
     const { trip_id, booking_id } = job.trip;
     if (isOver(job.trip)) {
-        job.earned_minor ??= (await call('GET', `/v1/trips/${trip_id}/receipt`)).driver_minor ?? 0;
+        job.earned_minor ??= (await call('GET', url`/v1/trips/${trip_id}/receipt`)).driver_minor ?? 0;
     } else {
-        job.extras ??= (await call('GET', `/v1/trips/${trip_id}/extras`)).extras;
-        shift.line = (await call('GET', `/v1/bookings/${booking_id}/route`)).line;
+        job.extras ??= (await call('GET', url`/v1/trips/${trip_id}/extras`)).extras;
+        shift.line = (await call('GET', url`/v1/bookings/${booking_id}/route`)).line;
     }
     await save();
 }
@@ -196,7 +205,7 @@ export const readShift = background(async () => {
 }, complain);
 
 async function runExchange() {
-    const post = (/** @type {unknown} */ body) => call('POST', `${me.path}/backup`, { body });
+    const post = (/** @type {unknown} */ body) => call('POST', url`${me.path}/backup`, { body });
     try {
         await exchange(APP, copies, post);
         await forgetOld(copies);
@@ -228,7 +237,8 @@ export function settle() {
 }
 
 /** Returns `null` if the region refuses it. @param {Command} command @returns {Promise<Trip | null>} */
-const repeat = ({ method, path, body, key }) => call(method, path, { body, key }).catch(unlessRetryable);
+const repeat = (command) =>
+    call(command.method, new Url(command.path), requestOptions(command)).catch(unlessRetryable);
 
 /** Follows docs/guides/apps/phone-backup.md, "Continue in a new region". */
 async function restore() {
@@ -237,7 +247,7 @@ async function restore() {
     for (const job of [...shift.dismissed, ...shift.jobs]) {
         const { trip_id } = job.trip;
         /** @type {Trip | null} */
-        let trip = await call('GET', `/v1/trips/${trip_id}`).catch(unlessRetryable);
+        let trip = await call('GET', url`/v1/trips/${trip_id}`).catch(unlessRetryable);
         if (!trip) {
             if (!isOver(job.trip)) say('A ride was lost in a failure of our system. Please call the office.');
             shift.jobs = shift.jobs.filter((other) => other !== job);
@@ -254,7 +264,7 @@ async function restore() {
         if (hasBegun(job.trip)) await upload(trip_id).catch(unlessRetryable);
     }
     if (isOnDuty() && !shift.jobs.some(({ trip }) => !isOver(trip)))
-        await call('POST', `${me.path}/online`).catch(unlessRetryable);
+        await call('POST', url`${me.path}/online`).catch(unlessRetryable);
     isNewRegion = false;
     backUp();
 }

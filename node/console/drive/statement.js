@@ -5,6 +5,7 @@ import { money } from '../format.js';
 import { me } from '../phone/account.js';
 import { dotted, METHODS, row, rows, when } from '../phone/parts.js';
 import { openPages } from '../phone/shell.js';
+import { url } from '../url.js';
 
 /** @import { Statement } from '../dev/types' */
 
@@ -53,7 +54,7 @@ function entryRow(
 }
 
 export function openStatement() {
-    openPages('Statement', `${me.path}/statement`, (/** @type {Statement[]} */ pages) => {
+    openPages('Statement', url`${me.path}/statement`, (/** @type {Statement[]} */ pages) => {
         const entries = pages.flatMap(({ entries, time_zone }) =>
             entries.map((entry) => entryRow(entry, time_zone)),
         );

@@ -3,6 +3,7 @@
 
 import { call } from '../phone/network.js';
 import { Table } from '../phone/store.js';
+import { url } from '../url.js';
 
 /** @import { Position } from '../phone/position.js' */
 
@@ -23,12 +24,15 @@ export function record(trip, { lat, lng, accuracy_m }) {
     return table.set([trip, recorded_at_ms], { lat, lng, accuracy_m, recorded_at_ms }).catch(() => {});
 }
 
+/** Returns all positions of a trip, oldest first. @param {string} trip */
+export const trailOf = (trip) => table.values(range(trip));
+
 /** Sends the positions that the region lacks. @param {string} trip */
 export async function upload(trip) {
     const unsent = await table.values(range(trip, uploaded.get(trip)));
     while (unsent.length) {
         const locations = unsent.splice(0, PIECE_MAX);
-        await call('POST', `/v1/trips/${trip}/location`, { body: { locations, sent_at_ms: Date.now() } });
+        await call('POST', url`/v1/trips/${trip}/location`, { body: { locations, sent_at_ms: Date.now() } });
         uploaded.set(trip, locations.at(-1).recorded_at_ms);
     }
 }

@@ -9,6 +9,7 @@ import { h } from '../dom.js';
 import { distance, minorOf, money, sentence, short, typed, words } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
 import { change, copied, REASON, say } from '../ui.js';
+import { url } from '../url.js';
 
 /**
  * Something that staff can do now. `key` is its letter at the desk. `question` returns what to ask before,
@@ -61,7 +62,7 @@ export async function ask({ question }) {
  * @returns {Change[]}
  */
 export function changes({ booking, trip, payment }, name) {
-    const path = `/v1/bookings/${booking.booking_id}`;
+    const path = url`/v1/bookings/${booking.booking_id}`;
     /** @type {(label: string, key: string, question: Change['question'], look?: string) => Change} */
     const button = (label, key, question, look = '') => ({ label, key, question, look });
     const cancel = (/** @type {string} */ effect) =>
@@ -72,13 +73,13 @@ export function changes({ booking, trip, payment }, name) {
             danger: true,
             fields: [REASON],
             run: ({ reason }, key) =>
-                request('POST', `${path}/cancel`, { body: { reason: reason || null }, key }),
+                request('POST', url`${path}/cancel`, { body: { reason: reason || null }, key }),
         }));
     const search = button('Search again', 'S', () => ({
         title: `Search again for ${name}?`,
         text: 'The search begins anew, and also asks the drivers who have declined.',
         button: 'Search again',
-        run: (_, key) => request('POST', `${path}/search-again`, { body: {}, key }),
+        run: (_, key) => request('POST', url`${path}/search-again`, { body: {}, key }),
     }));
     const always = [
         button('Edit', 'E', () => editOf(booking)),
@@ -112,7 +113,10 @@ export function changes({ booking, trip, payment }, name) {
         return [button('Report the cash', 'P', () => cashOf(trip, name))];
     }
     if (payment?.status === 'PROCESSING' || payment?.status === 'FAILED') {
-        return [button('Write off', 'W', () => writeOff(payment, name))];
+        return [
+            button('Paid in cash', 'P', () => recordCash(payment, name)),
+            button('Write off', 'W', () => writeOff(payment, name)),
+        ];
     }
     if (payment?.status === 'PAID' && payment.refunded_minor < payment.total_minor) {
         return [button('Refund', 'U', () => refundOf(payment, name, trip))];
@@ -132,7 +136,7 @@ function startOf({ trip_id, driver }, name) {
         text: `Do this if ${name} is in the car of ${driver.name}, and the code does not work.`,
         button: 'Start the trip',
         danger: true,
-        run: () => request('POST', `/v1/trips/${trip_id}/start`, { body: {} }),
+        run: () => request('POST', url`/v1/trips/${trip_id}/start`, { body: {} }),
     };
 }
 
@@ -156,11 +160,22 @@ export function cashOf({ trip_id, driver, fare, currency }, name) {
                 options: [
                     ['', 'Choose …'],
                     ['yes', 'The driver got it'],
-                    ['no', 'The rider did not pay, and must pay by card'],
+                    ['no', 'The rider did not pay, and owes it'],
                 ],
             },
         ],
-        run: ({ paid }) => request('POST', `/v1/trips/${trip_id}/cash`, { body: { paid: paid === 'yes' } }),
+        run: ({ paid }) =>
+            request('POST', url`/v1/trips/${trip_id}/cash`, { body: { paid: paid === 'yes' } }),
+    };
+}
+
+/** @param {Payment} payment @param {string} name of the rider @returns {Question} */
+function recordCash({ payment_id, total_minor, currency }, name) {
+    return {
+        title: `Has ${name} paid at the office?`,
+        text: `Record this when the office has ${money(total_minor, currency)}. The driver then gets their share, and no card is charged.`,
+        button: 'Record the payment',
+        run: () => request('POST', url`/v1/payments/${payment_id}/cash`, { body: {} }),
     };
 }
 
@@ -171,7 +186,7 @@ function writeOff({ payment_id, total_minor, currency }, name) {
         text: `${name} no longer owes ${money(total_minor, currency)}. The card will not be charged.`,
         button: 'Write off',
         danger: true,
-        run: () => request('POST', `/v1/payments/${payment_id}/write-off`, { body: {} }),
+        run: () => request('POST', url`/v1/payments/${payment_id}/write-off`, { body: {} }),
     };
 }
 
@@ -198,7 +213,7 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
         if (amount_minor === null)
             throw new Refusal({ detail: `Enter an amount such as ${typed(left, currency)}.` });
         const body = { amount_minor, reason };
-        const { status } = await request('POST', `/v1/payments/${payment_id}/refunds`, { body, key });
+        const { status } = await request('POST', url`/v1/payments/${payment_id}/refunds`, { body, key });
         const what = `The refund of ${money(amount_minor, currency)}`;
         if (status === 'REFUSED')
             throw new Refusal({ detail: `${what} was refused by the payment service.` });
@@ -228,7 +243,7 @@ export function refundOf({ payment_id, total_minor, refunded_minor, currency, ca
                 reason: reason || `Refund of ${trip.trip_id}`,
             };
             const options = { body, key: `${key}-debit` };
-            await request('POST', `/v1/drivers/${trip.driver_id}/adjustments`, options).catch((error) => {
+            await request('POST', url`/v1/drivers/${trip.driver_id}/adjustments`, options).catch((error) => {
                 const detail = `${said} The charge to the driver has failed: ${error.message}`;
                 throw new Refusal({ ...error.problem, detail });
             });
@@ -257,7 +272,7 @@ export function amountOf(text, currency) {
  */
 export async function endOf({ trip_id, delivery, taximeter, currency }, name) {
     /** @type {{ extras: { name: string, max_minor: number }[] }} */
-    const allowed = await get(`/v1/trips/${trip_id}/extras`);
+    const allowed = await get(url`/v1/trips/${trip_id}/extras`);
     const extra = (/** @type {{ name: string, max_minor: number }} */ { name, max_minor }) => ({
         name: `extra ${name}`,
         label: sentence(name),
@@ -280,7 +295,7 @@ export async function endOf({ trip_id, delivery, taximeter, currency }, name) {
                 .map(({ name }) => ({ name, amount_minor: amountOf(values[`extra ${name}`], currency) }))
                 .filter(({ amount_minor }) => amount_minor);
             const body = { meter_minor: amountOf(values.meter, currency) ?? undefined, extras };
-            await request('POST', `/v1/trips/${trip_id}/end`, { body, key });
+            await request('POST', url`/v1/trips/${trip_id}/end`, { body, key });
         },
     };
 }
@@ -292,7 +307,7 @@ function noShow({ trip_id, driver }, name) {
         text: `${driver.name} stops waiting, and no other car is sent. A cancellation fee may be due.`,
         button: 'Record the no-show',
         danger: true,
-        run: (_, key) => request('POST', `/v1/trips/${trip_id}/no-show`, { body: {}, key }),
+        run: (_, key) => request('POST', url`/v1/trips/${trip_id}/no-show`, { body: {}, key }),
     };
 }
 
@@ -303,7 +318,7 @@ function undeliverable({ trip_id, driver }) {
         text: `${driver.name} brings them back, and the sender pays for both ways.`,
         button: 'Send them back',
         danger: true,
-        run: (_, key) => request('POST', `/v1/trips/${trip_id}/undeliverable`, { body: {}, key }),
+        run: (_, key) => request('POST', url`/v1/trips/${trip_id}/undeliverable`, { body: {}, key }),
     };
 }
 
@@ -335,7 +350,7 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
                 ...(isNew('reference') && { reference: values.reference || null }),
                 ...(isNew('price') && { agreed_minor: amountOf(values.price, currency) }),
             };
-            await request('PATCH', `/v1/bookings/${booking_id}`, { body, key });
+            await request('PATCH', url`/v1/bookings/${booking_id}`, { body, key });
             return 'Saved.';
         },
     };
@@ -343,8 +358,8 @@ function editOf({ booking_id, passenger, note, reference, agreed_minor, currency
 
 /** Returns a dialog with the link at which others can follow the ride. @param {Booking} booking @returns {Promise<Question>} */
 async function linkOf({ booking_id }) {
-    const path = `/v1/bookings/${booking_id}/link`;
-    const { url } = await request('POST', path, { body: {} });
+    const path = url`/v1/bookings/${booking_id}/link`;
+    const { url: address } = await request('POST', path, { body: {} });
     const revoke = async () => {
         await request('DELETE', path);
         return 'All links to this ride have stopped working.';
@@ -365,9 +380,9 @@ async function linkOf({ booking_id }) {
                 ],
             },
             // Without HTTPS, the page cannot copy, and the dispatcher takes the link from here.
-            { name: 'url', label: 'Link', value: url, max: url.length },
+            { name: 'url', label: 'Link', value: address, max: address.length },
         ],
-        run: ({ action }) => (action === 'revoke' ? revoke() : copied(url)),
+        run: ({ action }) => (action === 'revoke' ? revoke() : copied(address)),
     };
 }
 
@@ -385,7 +400,7 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
         danger: true,
         fields: [REASON],
         run: ({ reason }) =>
-            request('POST', `/v1/trips/${trip_id}/cancel`, {
+            request('POST', url`/v1/trips/${trip_id}/cancel`, {
                 body: { reason: reason || null },
                 headers: { 'X-Driver-ID': driver_id },
             }),
@@ -396,8 +411,8 @@ export function anotherDriver({ trip_id, driver_id, driver }, name) {
 async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
     /** @type {[Nearby, { drivers: ListedDriver[] }]} */
     const [nearby, listed] = await Promise.all([
-        get(`/v1/nearby?lat=${pickup.lat}&lng=${pickup.lng}&radius_m=${NEAR_M}&limit=32&free_only=true`),
-        get(`/v1/drivers?state=online&city=${city_id}&limit=200`),
+        get(url`/v1/nearby?lat=${pickup.lat}&lng=${pickup.lng}&radius_m=${NEAR_M}&limit=32&free_only=true`),
+        get(url`/v1/drivers?state=online&city=${city_id}&limit=200`),
     ]);
     const metres = new Map(nearby.drivers.map(({ driver_id, distance_m }) => [driver_id, distance_m]));
     const known = new Map(listed.drivers.map((driver) => [driver.driver_id, driver]));
@@ -428,6 +443,6 @@ async function offerTo({ booking_id, pickup, city_id, vehicle_type }) {
         button: 'Send the offer',
         fields: [{ name: 'driver_id', label: 'Free drivers', hint, rows: 8, value: free[0] ?? '', options }],
         run: ({ driver_id }, key) =>
-            request('POST', `/v1/bookings/${booking_id}/offers`, { body: { driver_id }, key }),
+            request('POST', url`/v1/bookings/${booking_id}/offers`, { body: { driver_id }, key }),
     };
 }

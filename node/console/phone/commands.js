@@ -1,13 +1,16 @@
 // Changes that a person asks for. Each is stored with its idempotency key before it is sent, and is
 // repeated with that key until the cluster decides, also after a reload. So it is applied once.
+// A driver's steps are sent in their order, so a whole ride can wait for the network.
 
 import { newKey, Refusal } from '../api.js';
-import { backoff, call, isRetryable } from './network.js';
+import { Url } from '../url.js';
+import { backoff, call, isRetryable, isSilent } from './network.js';
 import { render, say } from './shell.js';
 import { Table } from './store.js';
 
 /**
- * @typedef {{ name: string, method: string, path: string, body: unknown, key: string, until_ms: number }} Command
+ * @typedef {{ name: string, method: string, path: string, body: unknown, key: string,
+ *     pressed_ms: number, until_ms: number }} Command
  * @typedef {object} Handlers
  * @property {(command: Command) => Promise<void>} [prepare] runs before each try, and may fail as a request does
  * @property {(command: Command, response: any) => unknown} applied may run twice, if the page is reloaded
@@ -17,19 +20,45 @@ import { Table } from './store.js';
 /** How long a command is repeated, in milliseconds. The cluster knows its key for a day. */
 const VALID_MS = 12 * 3_600_000;
 const TOO_LATE = 'There was no connection for too long, so your request was not sent again.';
+/** The screen shows a waiting step as done only after this time, so that a double tap is not two steps. */
+const DOUBLE_TAP_MS = 1_000;
 
 const table = new Table('commands');
 /** @type {Set<Command>} */
 const pending = new Set();
 /** @type {Handlers} */
 let handlers;
+/** Resolves when the last step has its result. */
+let lastStep = Promise.resolve();
+/** True from a failed try of a step until no step waits. */
+let isStalled = false;
+
+/** @param {{ name: string }} command */
+const isStep = ({ name }) => name === 'step' || name === 'cash';
+/** Returns the steps and reports of cash that have no result yet, oldest first. */
+export const pendingSteps = () => [...pending].filter(isStep);
+/** Returns those of them that wait for the network. The screen goes on as if they were applied. */
+export const stalledSteps = () =>
+    pendingSteps().filter(
+        ({ pressed_ms }) => (isStalled || isSilent()) && Math.abs(Date.now() - pressed_ms) > DOUBLE_TAP_MS,
+    );
+
+/** Returns the options of a command's next try. A step says how long ago it was pressed. @param {Command} command */
+export function requestOptions({ name, body, key, pressed_ms }) {
+    const age_ms = Date.now() - pressed_ms;
+    return {
+        body,
+        key,
+        ...(name === 'step' && age_ms > 0 ? { headers: { 'X-Step-Age-Ms': String(age_ms) } } : {}),
+    };
+}
 
 /** Continues the commands that an earlier page has left. @param {Handlers} given */
 export async function startCommands(given) {
     handlers = given;
-    for (const command of await table.values()) {
+    for (const command of (await table.values()).sort((a, b) => a.pressed_ms - b.pressed_ms)) {
         pending.add(command);
-        void deliver(command);
+        enqueue(command);
     }
 }
 
@@ -40,13 +69,23 @@ export const isPending = (...names) => [...pending].some(({ name }) => !names.le
  * Stores a command and sends it. Its result goes to the handlers. A second press of a button does nothing.
  * @param {string} name tells the handlers what it is
  * @param {string} method
- * @param {string} path
+ * @param {Url} path
  * @param {unknown} [body]
  * @param {number} [valid_ms] shorter for what would surprise later, such as a booking
  */
 export async function send(name, method, path, body = {}, valid_ms = VALID_MS) {
-    if ([...pending].some((other) => other.name === name && other.path === path)) return;
-    const command = { name, method, path, body, key: newKey(), until_ms: Date.now() + valid_ms };
+    // A ride can have several pauses, so only the last step can be a second press.
+    const recent = isStep({ name }) ? pendingSteps().slice(-1) : [...pending];
+    if (recent.some((other) => other.name === name && other.path === String(path))) return;
+    const command = {
+        name,
+        method,
+        path: Url.text(path),
+        body,
+        key: newKey(),
+        pressed_ms: Date.now(),
+        until_ms: Date.now() + valid_ms,
+    };
     pending.add(command);
     render();
     try {
@@ -55,7 +94,13 @@ export async function send(name, method, path, body = {}, valid_ms = VALID_MS) {
         pending.delete(command);
         return say('Nothing was sent, because the storage of this phone is full.');
     }
-    void deliver(command);
+    enqueue(command);
+}
+
+/** @param {Command} command */
+function enqueue(command) {
+    if (isStep(command)) lastStep = lastStep.then(() => deliver(command)).catch(reportError);
+    else void deliver(command);
 }
 
 /** @param {Command} command */
@@ -65,19 +110,21 @@ async function deliver(command) {
     else await handlers.applied(command, outcome);
     await table.delete(command.key);
     pending.delete(command);
+    isStalled &&= pendingSteps().length > 0;
     render();
 }
 
 /** Returns the response to a command, or its final {@link Refusal}. @param {Command} command */
 async function outcomeOf(command) {
-    const { method, path, body, key, until_ms } = command;
+    const { method, path, until_ms } = command;
     for (let failures = 0; Date.now() < until_ms; failures++) {
         try {
             await handlers.prepare?.(command);
-            return await call(method, path, { body, key });
+            return await call(method, new Url(path), requestOptions(command));
         } catch (error) {
             if (!(error instanceof Refusal)) throw error;
             if (!isRetryable(error)) return error;
+            isStalled ||= isStep(command);
             await backoff(failures, error);
         }
     }

@@ -28,7 +28,7 @@ pub(crate) struct IdempotencyHeader {
 /// The header that names the rider.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
-#[expect(dead_code, reason = "see `Keyed`")]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
 pub(crate) struct RiderHeader {
     /// The rider to act for. A rider's own token needs no header.
     #[param(rename = "X-User-ID")]
@@ -38,7 +38,7 @@ pub(crate) struct RiderHeader {
 /// The header that names the driver.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
-#[expect(dead_code, reason = "see `Keyed`")]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
 pub(crate) struct DriverHeader {
     /// The driver to act for. A driver's own token needs no header.
     #[param(rename = "X-Driver-ID")]
@@ -48,7 +48,7 @@ pub(crate) struct DriverHeader {
 /// The headers that name a rider or a driver.
 #[derive(IntoParams)]
 #[into_params(parameter_in = Header)]
-#[expect(dead_code, reason = "see `Keyed`")]
+#[expect(dead_code, reason = "see `IdempotencyHeader`")]
 pub(crate) struct PartyHeaders {
     /// The rider to act for. A rider's own token needs no header.
     #[param(rename = "X-User-ID")]
@@ -121,8 +121,8 @@ macro_rules! endpoints {
 endpoints! {
     RegisterRider: KeyReused;
     ReadRider: RiderNotFound;
-    ChangeRider: RiderNotFound KeyReused;
-    ChangeDriver: DriverNotFound DriverBusy KeyReused;
+    ChangeRider: RiderNotFound TooManyRevocations KeyReused;
+    ChangeDriver: DriverNotFound TooManyRevocations DriverBusy KeyReused;
     ChangeRiderContacts: RiderNotFound KeyReused;
     ChangeDriverContacts: DriverNotFound KeyReused;
     Quote: BadCoordinate NotServed CityClosed RideTooLong WrongRegion;
@@ -136,6 +136,7 @@ endpoints! {
     ReadPayment: PaymentNotFound WrongRegion;
     Pay: PaymentNotFound Unauthorized PaymentSettled CardMissing KeyReused WrongRegion;
     RefundPayment: PaymentNotFound RefundTooLarge RefundProcessing RefundTooLate AmountNotRound KeyReused WrongRegion;
+    RecordCashPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
     WriteOffPayment: PaymentNotFound PaymentSettled KeyReused WrongRegion;
     AdjustBalance: DriverNotFound PayoutTooLarge HoldNotFound KeyReused;
     ChangeWallet: RiderNotFound WalletTooLow KeyReused;
@@ -196,7 +197,7 @@ endpoints! {
     SetPolicy: PolicyChanged;
     PolicyAt: BadCoordinate NotServed;
     ReadDocument: DocumentNotFound;
-    SetDocument: DocumentNotFound PolicyChanged;
+    SetDocument: TooManyRevocations DocumentNotFound PolicyChanged;
     SetZones: BadCoordinate PolicyChanged;
     ReadQueue: ZoneNotFound;
     OwnPlace: NotQueued;

@@ -1,11 +1,11 @@
-//! Payments of trips: reading, paying again, looking up, refunds and write-offs.
+//! Payments of trips: reading, paying again, looking up, late cash, refunds and write-offs.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::payments::{validate, views};
 use crate::router::Served;
 use api::{Empty, NewRefund, Payment, PaymentStatus, Refund};
@@ -15,7 +15,7 @@ use domain::payments::payment::is_charged;
 use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
-use proto::rpc::{GetPayments, LookUpPayment, PayAgain, PaymentReply, RefundPayment, WriteOff};
+use proto::rpc::{GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, WriteOff};
 use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
 
@@ -36,21 +36,13 @@ async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<Pa
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
     app.router.send(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
-        call.effective_identity().require_participant(found.payment.payer, std::iter::empty())?;
+        call.identity().require_participant(found.payment.payer, std::iter::empty())?;
         Ok(found)
     })
 }
 
-/// Converts a payment for the caller. Only the payer gets the secret.
-fn payment_view(call: &RequestContext) -> impl Fn(PaymentReply) -> Payment {
-    let reader = call.effective_identity();
-    move |reply| {
-        let is_payer = reader == Identity::Rider(reply.payment.payer);
-        let client_secret = reply.client_secret.clone().filter(|_| is_payer);
-        views::payment(PaymentReply { client_secret, ..reply })
-    }
-}
 
+access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
 ///
 /// The payment of a trip has the trip's id, with `pay_` instead of `trp_`.
@@ -66,10 +58,10 @@ pub(crate) async fn payment(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.effective_identity().require_booking_access()?;
-    json_reply(StatusCode::OK, read(&app, &call, payment).await, payment_view(&call))
+    call.respond(StatusCode::OK, read(&app, &call, payment).await, views::payment)
 }
 
+access!(pay: RIDER | GATEWAY, Payment);
 /// Charges the rider's card again after a failure.
 ///
 /// The response comes after the payment service has responded, or after 8 seconds. If it has a
@@ -88,12 +80,13 @@ pub(crate) async fn pay(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    app.rate_limits.admit_provider_call(&call)?;
     let request = PayAgain { payment, rider: call.rider()?, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
+    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
 }
 
+access!(look_up: RIDER | GATEWAY | SUPPORT | ACCOUNTANT, Payment);
 /// Queries the payment service for the state of a payment.
 ///
 /// Nodes also do this by themselves, but less often. For staff, it also takes over the refunds and
@@ -111,15 +104,15 @@ pub(crate) async fn look_up(
     call: RequestContext,
     Id(payment): Id<PaymentId>,
 ) -> Reply {
-    call.effective_identity().require_booking_access()?;
     read(&app, &call, payment).await.value()?;
-    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    app.rate_limits.admit_provider_call(&call)?;
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
     let request =
-        LookUpPayment { payment, audit: call.effective_identity().require_staff().is_ok() };
-    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
+        LookUpPayment { payment, audit: call.has_role(STAFF) };
+    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
 }
 
+access!(refund: SUPPORT, Payment);
 /// Refunds a payment, or a part of it.
 ///
 /// For operators. The `Idempotency-Key` is required. A payment can be refunded for 120 days. The refund
@@ -140,18 +133,19 @@ pub(crate) async fn refund(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<NewRefund>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (minor, reason) = validate::refund(sent.value)?;
     tracing::info!(
         %payment, amount_minor = minor, reason, author = call.author(),
         "audit: refund requested by staff"
     );
+    app.rate_limits.admit_provider_call(&call)?;
     let request = RefundPayment { payment, minor, idempotency };
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    json_reply(StatusCode::CREATED, app.router.send(request, context).await, views::refund)
+    call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::refund)
 }
 
+access!(write_off: SUPPORT | ACCOUNTANT, Payment);
 /// Gives up an unpaid amount.
 ///
 /// For operators. The rider can book again, and the card will not be charged any more.
@@ -169,10 +163,34 @@ pub(crate) async fn write_off(
     Id(payment): Id<PaymentId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.identity().require_staff()?;
+    app.rate_limits.admit_provider_call(&call)?;
     let request = WriteOff { payment, idempotency: call.idempotency(&sent) };
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    json_reply(StatusCode::OK, app.router.send(request, context).await, payment_view(&call))
+    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
+}
+
+access!(record_cash: SUPPORT | ACCOUNTANT, Payment);
+/// Records that the office has received an unpaid amount in cash.
+///
+/// The payment becomes `PAID`, the rider can book again, and no card will be charged. The driver gets their share,
+/// unless the ride is doubted. A repeat changes nothing.
+#[utoipa::path(
+    post,
+    path = "/v1/payments/{id}/cash",
+    operation_id = "record_cash_payment",
+    tag = "payments",
+    params(("id" = PaymentId, Path), openapi::IdempotencyHeader),
+    responses((status = 200, description = "The payment", body = Payment), openapi::RecordCashPayment),
+)]
+pub(crate) async fn record_cash(
+    State(app): State<App>,
+    call: RequestContext,
+    Id(payment): Id<PaymentId>,
+    sent: JsonBody<Empty>,
+) -> Reply {
+    let request = RecordCash { payment, idempotency: call.idempotency(&sent) };
+    let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
+    call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
 }
 
 /// Returns the current status of a trip's payment, and what was refunded of it. `None` if the
@@ -187,14 +205,7 @@ pub(crate) async fn status_of(
     let found = app.router.send(request, call.context()).await.result.ok()?;
     let PaymentReply { payment, refunds, .. } = found.first()?;
     let status = views::payment_status(payment.state);
-    // A driver sees that the fare is not collected yet, but not why, and no refunds.
-    if let Identity::Driver(_) = call.effective_identity() {
-        return Some((
-            if status == PaymentStatus::Paid { status } else { PaymentStatus::Processing },
-            0,
-        ));
-    }
-    Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
+        Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
 }
 
 /// Marks the completed bookings of one rider that are paid. If their payments can't be read now,

@@ -13,25 +13,30 @@ pub(crate) mod wallets;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new()
-        .routes(routes!(cards::set_up_card, cards::use_card, cards::remove_card))
-        .routes(routes!(cards::check_out_card))
-        .routes(routes!(charges::payment))
-        .routes(routes!(charges::pay))
-        .routes(routes!(charges::look_up))
-        .routes(routes!(charges::refund))
-        .routes(routes!(charges::write_off))
-        .routes(routes!(balances::accounts))
-        .routes(routes!(balances::adjust, balances::adjustments))
-        .routes(routes!(wallets::read, wallets::change))
-        .routes(routes!(splits::create, splits::read))
-        .routes(routes!(splits::pay))
-        .routes(routes!(totals::of_rider))
-        .routes(routes!(totals::of_driver));
-    let signed = OpenApiRouter::new().routes(routes!(provider_events::event));
-    Routes { client, signed, ..Routes::default() }
+    routes![
+        cards::set_up_card,
+        cards::use_card,
+        cards::remove_card,
+        cards::check_out_card,
+        charges::payment,
+        charges::pay,
+        charges::look_up,
+        charges::refund,
+        charges::write_off,
+        charges::record_cash,
+        balances::accounts,
+        balances::adjust,
+        balances::adjustments,
+        wallets::read,
+        wallets::change,
+        splits::create,
+        splits::read,
+        splits::pay,
+        totals::of_rider,
+        totals::of_driver,
+        provider_events::event,
+    ]
 }

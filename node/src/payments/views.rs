@@ -1,5 +1,8 @@
 //! Converts payments, accounts and totals.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::{Code, Refusal};
+use proto::record::people::party::Party;
 use crate::people::views::{balances_of, card};
 use domain::policy::city::Seller;
 use jiff::tz::TimeZone;
@@ -12,10 +15,12 @@ use proto::record::{Driver, Payment};
 use proto::rpc::PaymentReply;
 use proto::{GroupId, RiderId};
 
-pub(crate) fn payment(reply: PaymentReply) -> api::Payment {
+/// Converts a payment. Only the payer gets its `client_secret`.
+pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Payment, Refusal> {
+    reader.require_owner(DataKind::Accounts, Party::Rider(reply.payment.payer))?;
     let PaymentReply { payment, refunds, client_secret } = reply;
     let Payment { id, state, total_minor, currency, opened_at, settled_at, .. } = payment;
-    api::Payment {
+    Ok(api::Payment {
         payment_id: id,
         trip_id: id.trip(),
         status: payment_status(state),
@@ -28,8 +33,8 @@ pub(crate) fn payment(reply: PaymentReply) -> api::Payment {
         provider_reference: payment.intent,
         opened_at_ms: opened_at.0,
         settled_at_ms: settled_at.map(|at| at.0),
-        client_secret,
-    }
+        client_secret: client_secret.filter(|_| reader.is_rider(payment.payer)),
+})
 }
 
 pub(crate) const fn payment_status(state: PaymentState) -> api::PaymentStatus {
@@ -38,6 +43,7 @@ pub(crate) const fn payment_status(state: PaymentState) -> api::PaymentStatus {
         PaymentState::Failed(_) => api::PaymentStatus::Failed,
         PaymentState::Paid => api::PaymentStatus::Paid,
         PaymentState::WrittenOff => api::PaymentStatus::WrittenOff,
+        PaymentState::InReview => api::PaymentStatus::InReview,
     }
 }
 
@@ -51,8 +57,9 @@ pub(crate) const fn failure(why: Failure) -> api::PaymentFailure {
     }
 }
 
-pub(crate) fn refund(refunds: Refunds) -> api::Refund {
-    api::Refund {
+pub(crate) fn refund(reader: Reader, refunds: Refunds) -> Result<api::Refund, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
+    Ok(api::Refund {
         payment_id: refunds.payment,
         refund: refunds.number,
         amount_minor: refunds.minor,
@@ -61,7 +68,7 @@ pub(crate) fn refund(refunds: Refunds) -> api::Refund {
             RefundState::Refunded => api::RefundStatus::Refunded,
             RefundState::Refused => api::RefundStatus::Refused,
         },
-    }
+    })
 }
 
 pub(crate) const fn doubt(doubt: Doubt) -> api::Doubt {
@@ -77,11 +84,13 @@ pub(crate) const fn doubt(doubt: Doubt) -> api::Doubt {
         Doubt::Returned => api::Doubt::Returned,
         Doubt::Taximeter => api::Doubt::Taximeter,
         Doubt::Extras => api::Doubt::Extras,
+        Doubt::Backdated => api::Doubt::Backdated,
+        Doubt::Excess => api::Doubt::Excess,
     }
 }
 
 /// Converts an adjustment. Only staff see who has made it.
-pub(crate) fn adjustment(past: PastAdjustment, for_staff: bool) -> api::Adjustment {
+pub(crate) fn adjustment(reader: Reader, past: PastAdjustment) -> api::Adjustment {
     let PastAdjustment { number, at, adjustment, trip, signature, .. } = past;
     api::Adjustment {
         number,
@@ -97,13 +106,13 @@ pub(crate) fn adjustment(past: PastAdjustment, for_staff: bool) -> api::Adjustme
         currency: adjustment.currency.to_string(),
         trip_id: trip,
         at_ms: at.0,
-        by: for_staff.then_some(signature.by),
+        by: reader.is_office(DataKind::Accounts).then_some(signature.by),
         reason: signature.reason,
     }
 }
 
 /// Converts a line of a wallet's statement. Only staff see who has made it.
-pub(crate) fn wallet_entry(entry: WalletEntry, for_staff: bool) -> api::WalletEntry {
+pub(crate) fn wallet_entry(reader: Reader, entry: WalletEntry) -> api::WalletEntry {
     use api::WalletEntryKind as Kind;
     let (kind, trip_id, signature) = match entry.cause {
         Cause::Credit(signature) => (Kind::Credit, None, Some(signature)),
@@ -123,23 +132,30 @@ pub(crate) fn wallet_entry(entry: WalletEntry, for_staff: bool) -> api::WalletEn
         balance_minor: entry.balance_minor,
         currency: entry.currency.to_string(),
         trip_id,
-        by: by.filter(|_| for_staff),
+        by: by.filter(|_| reader.is_office(DataKind::Accounts)),
         reason,
     }
 }
 
-pub(crate) fn split(booker: RiderId, split: &Split) -> api::Split {
+/// Converts a split. A friend sees only their own share, and a stranger gets `SPLIT_NOT_FOUND`.
+pub(crate) fn split(reader: Reader, booker: RiderId, split: &Split) -> Result<api::Split, Refusal> {
     let Split { trip, total_minor, share_minor, currency, until, .. } = *split;
     let share = |rider_id, amount_minor, paid| api::Share { rider_id, amount_minor, paid };
     let own = share(booker, total_minor - share_minor * split.friends.len() as u64, true);
     let others = split.friends.iter().map(|(friend, paid)| share(*friend, share_minor, *paid));
-    api::Split {
+    let sees_all = reader.is_rider(booker) || reader.is_office(DataKind::Accounts);
+    let mut shares: Vec<_> = std::iter::once(own).chain(others).collect();
+    shares.retain(|share| sees_all || reader.is_rider(share.rider_id));
+    if shares.is_empty() {
+        return Err(Code::SplitNotFound.into());
+    }
+    Ok(api::Split {
         trip_id: trip,
         total_minor,
         currency: currency.to_string(),
-        shares: std::iter::once(own).chain(others).collect(),
+        shares,
         payable_until_ms: until.0,
-    }
+    })
 }
 
 pub(crate) fn seller(seller: &Seller) -> api::Seller {
@@ -152,21 +168,23 @@ pub(crate) fn zone_name(zone: &TimeZone) -> String {
     zone.iana_name().unwrap_or("UTC").to_owned()
 }
 
-pub(crate) fn balances(driver: Driver) -> api::DriverBalances {
-    api::DriverBalances { driver_id: driver.id, balances: balances_of(&driver) }
+pub(crate) fn balances(reader: Reader, driver: Driver) -> Result<api::DriverBalances, Refusal> {
+    Ok(api::DriverBalances { driver_id: driver.id, balances: balances_of(reader, &driver)? })
 }
 
-pub(crate) fn partition_accounts(group: GroupId, accounts: Accounts) -> api::PartitionAccounts {
+pub(crate) fn partition_accounts(reader: Reader, group: GroupId, accounts: Accounts) -> Result<api::PartitionAccounts, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
     let sums = accounts.sums.into_iter().map(|((account, currency), sum_minor)| api::AccountSum {
         account: account.as_str().to_owned(),
         currency: currency.to_string(),
         sum_minor,
     });
-    api::PartitionAccounts { partition: group.0, sums: sums.collect() }
+    Ok(api::PartitionAccounts { partition: group.0, sums: sums.collect() })
 }
 
 /// Sorts the totals into their days. `dates` are those of the request.
-pub(crate) fn day_totals(dates: Vec<String>, rows: &[DayTotal]) -> api::DayTotals {
+pub(crate) fn day_totals(reader: Reader, owner: Party, dates: Vec<String>, rows: &[DayTotal]) -> Result<api::DayTotals, Refusal> {
+    reader.require_owner(DataKind::Accounts, owner)?;
     let day = |(number, date): (u16, String)| {
         let own = rows.iter().filter(|row| row.day == number);
         let total = |row: &DayTotal| api::CurrencyTotal {
@@ -177,5 +195,5 @@ pub(crate) fn day_totals(dates: Vec<String>, rows: &[DayTotal]) -> api::DayTotal
         };
         api::DayTotal { date, totals: own.map(total).collect() }
     };
-    api::DayTotals { days: (0..).zip(dates).map(day).collect() }
+    Ok(api::DayTotals { days: (0..).zip(dates).map(day).collect() })
 }

@@ -1,14 +1,15 @@
 //! Bookings, offers and trips, with the streams that follow them.
 
 pub(crate) mod bookings;
+pub(crate) mod car;
 pub(crate) mod desk;
 pub(crate) mod fares;
 pub(crate) mod history;
 pub(crate) mod itinerary;
 pub(crate) mod launch;
-pub(crate) mod privacy;
 pub mod sockets;
 pub(crate) mod states;
+mod step_age;
 pub(crate) mod stops;
 pub(crate) mod streaming;
 pub mod streams;
@@ -19,40 +20,41 @@ pub(crate) mod views;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new()
-        .routes(routes!(history::bookings))
-        .routes(routes!(trips::offers))
-        .routes(routes!(history::driven))
-        .routes(routes!(streaming::websocket::open))
-        .routes(routes!(launch::launch))
-        .routes(routes!(bookings::create))
-        .routes(routes!(bookings::booking, desk::change))
-        .routes(routes!(desk::search_again))
-        .routes(routes!(desk::extras))
-        .routes(routes!(bookings::cancel))
-        .routes(routes!(bookings::offer))
-        .routes(routes!(streaming::sse::follow))
-        .routes(routes!(trips::decline))
-        .routes(routes!(trips::accept))
-        .routes(routes!(trip_details::active))
-        .routes(routes!(trip_details::locate, trip_details::relocate))
-        .routes(routes!(trip_details::trail))
-        .routes(routes!(trip_details::receipt))
-        .routes(routes!(trip_details::trip))
-        .routes(routes!(trips::arrive))
-        .routes(routes!(trips::start))
-        .routes(routes!(trips::pause))
-        .routes(routes!(trips::resume))
-        .routes(routes!(trips::end))
-        .routes(routes!(trips::no_show))
-        .routes(routes!(trips::undeliverable))
-        .routes(routes!(stops::reroute))
-        .routes(routes!(itinerary::itinerary))
-        .routes(routes!(trips::report_cash))
-        .routes(routes!(trips::cancel));
-    Routes { client, ..Routes::default() }
+    routes![
+        history::bookings,
+        trips::offers,
+        history::driven,
+        streaming::websocket::open,
+        launch::launch,
+        bookings::create,
+        bookings::booking,
+        desk::change,
+        desk::search_again,
+        desk::extras,
+        bookings::cancel,
+        bookings::offer,
+        streaming::sse::follow,
+        trips::decline,
+        trips::accept,
+        trip_details::active,
+        trip_details::locate,
+        trip_details::relocate,
+        trip_details::trail,
+        trip_details::receipt,
+        trip_details::trip,
+        trips::arrive,
+        trips::start,
+        trips::pause,
+        trips::resume,
+        trips::end,
+        trips::no_show,
+        trips::undeliverable,
+        stops::reroute,
+        itinerary::itinerary,
+        trips::report_cash,
+        trips::cancel,
+    ]
 }

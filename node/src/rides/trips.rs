@@ -1,9 +1,11 @@
 //! Replies of drivers to offers, and the steps of a trip.
 
+use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
+use crate::rides::step_age::StepAge;
 use crate::rides::{desk, fares, itinerary, validate, views};
 use crate::router::Served;
 use crate::{App, people};
@@ -15,7 +17,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use domain::pricing::fare;
 use domain::rides::trip::waiting;
-use proto::record::command::{Idempotency, TripStep};
+use proto::record::command::{Idempotency, StepReport, TripStep};
 use proto::record::rides::trip::CODE_ATTEMPTS_MAX;
 use proto::record::{self, Initiator};
 use proto::rpc::{Accept, Decline, DriverStep, GetDriver, GetTrip, OperatorStep, RiderStep};
@@ -26,6 +28,7 @@ use proto::{Code, DriverId, OfferId, TripId};
 /// retry.
 const ACCEPT_TIMEOUT_MS: u32 = 2_000;
 
+access!(accept: DRIVER | GATEWAY, Filtered);
 /// Accepts an offer.
 ///
 /// The reply comes when the booking has decided. It is the trip, or an error with the reason.
@@ -51,10 +54,11 @@ pub(crate) async fn accept(
     let context = call.context().within_ms(ACCEPT_TIMEOUT_MS);
     let request = Accept { driver, offer, idempotency };
     let served = app.router.send(request, context).await;
-    let itinerary = itinerary::after_step(&app, context, served.result.as_ref().ok()).await;
-    json_reply(StatusCode::CREATED, served, |trip| Trip { itinerary, ..views::trip(trip) })
+    let itinerary = itinerary::after_step(&app, call.reader(), context, served.result.as_ref().ok()).await;
+    call.respond(StatusCode::CREATED, served, |reader, trip| Ok(Trip { itinerary, ..views::trip(reader, trip)? }))
 }
 
+access!(decline: DRIVER | GATEWAY, Offer);
 /// Declines an offer.
 #[utoipa::path(
     post,
@@ -73,7 +77,7 @@ pub(crate) async fn decline(
     let driver = call.driver()?;
     let idempotency = call.idempotency(&sent);
     let request = Decline { driver, offer, idempotency };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.send(request, call.context()).await,
         people::views::driver,
@@ -87,7 +91,7 @@ macro_rules! driver_steps {
             post,
             path = $path,
             tag = "trips",
-            params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
+            params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
             request_body = Empty,
             responses((status = 200, description = "The trip", body = Trip), openapi::$codes),
         )]
@@ -95,14 +99,19 @@ macro_rules! driver_steps {
             State(app): State<App>,
             call: RequestContext,
             Id(trip): Id<TripId>,
+            age: StepAge,
             sent: JsonBody<Empty>,
         ) -> Reply {
             let idempotency = call.idempotency(&sent);
-            $take(&app, &call, trip, $step, idempotency).await
+            $take(&app, &call, trip, $step, age.report(None), idempotency).await
         })*
     };
 }
 
+access!(arrive: DRIVER | GATEWAY, Trip);
+access!(resume: DRIVER | GATEWAY, Trip);
+access!(no_show: DRIVER | GATEWAY | DISPATCHER, Trip);
+access!(undeliverable: DRIVER | GATEWAY | DISPATCHER, Trip);
 driver_steps! {
     /// Records that the driver has arrived at the pickup.
     arrive "/v1/trips/{id}/arrive" Arrive => driver_step(TripStep::Arrive);
@@ -126,6 +135,7 @@ driver_steps! {
     undeliverable "/v1/trips/{id}/undeliverable" Undeliverable => driver_or_staff_step(TripStep::Undeliverable);
 }
 
+access!(pause: DRIVER | GATEWAY, Trip);
 /// Pauses a trip.
 ///
 /// With `stop`, the driver has arrived at that stop on the way. The car's last position must be within 500 m of it.
@@ -133,7 +143,7 @@ driver_steps! {
     post,
     path = "/v1/trips/{id}/pause",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
     request_body = TripPause,
     responses((status = 200, description = "The trip", body = Trip), openapi::Pause),
 )]
@@ -141,13 +151,15 @@ pub(crate) async fn pause(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,
+    age: StepAge,
     sent: JsonBody<TripPause>,
 ) -> Reply {
     let TripPause { stop, stops_version: version } = sent.value;
     let step = stop.map_or(TripStep::Pause, |stop| TripStep::Reach { stop, version });
-    driver_step(&app, &call, trip, step, call.idempotency(&sent)).await
+    driver_step(&app, &call, trip, step, age.report(None), call.idempotency(&sent)).await
 }
 
+access!(start: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Starts a trip, with the rider aboard.
 ///
 /// If the trip has `otp_required`, send the code that the rider tells the driver. After five wrong
@@ -156,7 +168,7 @@ pub(crate) async fn pause(
     post,
     path = "/v1/trips/{id}/start",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
     request_body = TripStart,
     responses((status = 200, description = "The trip", body = Trip), openapi::Start),
 )]
@@ -164,13 +176,16 @@ pub(crate) async fn start(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,
+    age: StepAge,
     sent: JsonBody<TripStart>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
+    let report = age.report(validate::optional_point("location", sent.value.location)?);
     let step = TripStep::Start { pin: validate::pin(sent.value)? };
-    driver_or_staff_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, report, idempotency).await
 }
 
+access!(end: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Completes a trip, which sets its fare.
 ///
 /// The rider cannot book before that. If the driver's phone is dead, a dispatcher or an operator
@@ -182,7 +197,7 @@ pub(crate) async fn start(
     post,
     path = "/v1/trips/{id}/end",
     tag = "trips",
-    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader),
+    params(("id" = TripId, Path), openapi::DriverHeader, openapi::IdempotencyHeader, StepAge),
     request_body = TripEnd,
     responses((status = 200, description = "The trip", body = Trip), openapi::End),
 )]
@@ -190,21 +205,23 @@ pub(crate) async fn end(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,
+    age: StepAge,
     sent: JsonBody<TripEnd>,
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
-    let by = if is_by_staff(&call) { Initiator::System } else { Initiator::Driver };
+    let by = if call.has_role(STAFF) { Initiator::System } else { Initiator::Driver };
     Box::pin(desk::check_amounts(&app, &call, (trip, by), &sent.value)).await?;
     let step = validate::end(sent.value)?;
-    driver_or_staff_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, age.report(None), idempotency).await
 }
 
+access!(report_cash: DRIVER | GATEWAY | DISPATCHER, Trip);
 /// Reports whether the rider has paid in cash.
 ///
 /// After a ride with the `payment_method` `CASH`, the driver collects the fare and reports it.
 /// Before that, they get no other ride. If the rider did not pay, the driver's earnings are held,
-/// and the rider can't book before they have paid by card. A dispatcher or an operator can report
-/// it too.
+/// and the rider can't book before they have paid, by card or at the office
+/// (`POST /v1/payments/{id}/cash`). A dispatcher or an operator can report it too.
 #[utoipa::path(
     post,
     path = "/v1/trips/{id}/cash",
@@ -221,9 +238,10 @@ pub(crate) async fn report_cash(
 ) -> Reply {
     let idempotency = call.idempotency(&sent);
     let step = TripStep::Cash { paid: sent.value.paid };
-    driver_or_staff_step(&app, &call, trip, step, idempotency).await
+    driver_or_staff_step(&app, &call, trip, step, None, idempotency).await
 }
 
+access!(cancel: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
 /// Cancels a trip before it is started.
 ///
 /// The driver, the rider or an operator can cancel. Operators use their own token and send neither
@@ -255,24 +273,19 @@ pub(crate) async fn cancel(
         (Ok(_), _) => Initiator::Driver,
         (_, Ok(_)) => Initiator::Rider,
         // Other callers get the error that a party is missing.
-        _ if call.identity().require_staff().is_ok() => Initiator::System,
+        _ if call.has_role(STAFF) => Initiator::System,
         (Err(missing), _) => return Err(missing),
     };
     let step = TripStep::Cancel { reason: validate::cancel_reason(sent.value, by)? };
     match by {
-        Initiator::Driver => driver_step(&app, &call, trip, step, idempotency).await,
+        Initiator::Driver => driver_step(&app, &call, trip, step, None, idempotency).await,
         Initiator::System => operator_step(&app, &call, trip, step, idempotency).await,
         Initiator::Rider => {
             let request =
                 RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
-            json_reply(StatusCode::OK, app.router.send(request, call.context()).await, views::trip)
+            call.respond(StatusCode::OK, app.router.send(request, call.context()).await, views::trip)
         }
     }
-}
-
-/// Returns true if staff send a request in their own name.
-fn is_by_staff(call: &RequestContext) -> bool {
-    call.driver().is_err() && call.rider().is_err() && call.identity().require_staff().is_ok()
 }
 
 /// Takes a step of the driver, also for an operator who names no party.
@@ -281,12 +294,13 @@ async fn driver_or_staff_step(
     call: &RequestContext,
     trip: TripId,
     step: TripStep,
+    report: Option<StepReport>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    if is_by_staff(call) {
+    if call.has_role(STAFF) {
         return operator_step(app, call, trip, step, idempotency).await;
     }
-    driver_step(app, call, trip, step, idempotency).await
+    driver_step(app, call, trip, step, report, idempotency).await
 }
 
 async fn operator_step(
@@ -305,12 +319,13 @@ async fn driver_step(
     call: &RequestContext,
     trip: TripId,
     step: TripStep,
+    report: Option<StepReport>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let request =
-        DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency };
+        DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
     let served = app.router.send(request, call.context()).await;
-    let itinerary = itinerary::after_step(app, call.context(), served.result.as_ref().ok()).await;
+    let itinerary = itinerary::after_step(app, call.reader(), call.context(), served.result.as_ref().ok()).await;
     respond(app, call, trip, served, itinerary).await
 }
 
@@ -322,7 +337,7 @@ pub(super) async fn respond(
     served: Served<record::Trip>,
     itinerary: Option<api::Itinerary>,
 ) -> Reply {
-    match json_reply(StatusCode::OK, served, |trip| Trip { itinerary, ..views::trip(trip) }) {
+    match call.respond(StatusCode::OK, served, |reader, trip| Ok(Trip { itinerary, ..views::trip(reader, trip)? })) {
         Err(problem) => Err(Box::pin(add_refusal_details(app, call, trip, problem)).await),
         shown => shown,
     }
@@ -338,10 +353,12 @@ async fn add_refusal_details(
     let read = async || app.router.send(GetTrip { trip }, call.context()).await.result.ok();
     let refusal = &mut problem.refusal;
     if refusal.code == Code::StopsChanged {
-        problem.route = read().await.map(|trip| Box::new(views::route(&trip)));
+        problem.route = read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
     } else if *refusal == Code::BadRequest.into() {
         "this delivery needs its proof: otp for CODE, or reference for REFERENCE"
             .clone_into(&mut refusal.detail);
+    } else if refusal.code == Code::CashNotDue {
+        "staff record a later payment with POST /v1/payments/{id}/cash".clone_into(&mut refusal.detail);
     } else if refusal.code == Code::NotAtPlace {
         "the car's last position must be within 500 m of the place, and under a minute old"
             .clone_into(&mut refusal.detail);
@@ -367,6 +384,7 @@ async fn add_refusal_details(
     problem
 }
 
+access!(offers: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver, unmetered);
 /// Lists the offers that a driver can answer now.
 #[utoipa::path(
     get,
@@ -380,10 +398,9 @@ pub(crate) async fn offers(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let served = app.router.send(GetDriver { driver }, call.context()).await;
     let has_trips = served.result.as_ref().is_ok_and(|driver| driver.trips().next().is_some());
-    let mut served = served.and_then(|driver| Ok(views::offers(&driver)));
+    let mut served = served.and_then(|driver| views::offers(call.reader(), &driver));
     if let Ok(Offers { offers }) = &mut served.result {
         for offer in offers {
             fares::fetch_ride_details(&app, call.context(), offer).await;
@@ -392,5 +409,5 @@ pub(crate) async fn offers(
             }
         }
     }
-    json_reply(StatusCode::OK, served, |offers| offers)
+    call.respond(StatusCode::OK, served, |_, offers| Ok(offers))
 }

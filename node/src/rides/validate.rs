@@ -4,7 +4,7 @@ use crate::http::problem::Problem;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
 use crate::input::position::{self, TIMESTAMP_MIN_MS};
 use crate::input::ride::{self, RideOptions};
-use crate::input::text::{self, reason};
+use api::input::{Check, Line, PinCode};
 use crate::people::views::initiator;
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
 use domain::rides::trip::RESERVED_REASONS;
@@ -23,7 +23,7 @@ use proto::units::Point;
 use proto::{Code, DriverId, WallMs};
 
 /// Checks a place that may be unknown. 0,0 means unknown.
-fn optional_point(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
+pub(super) fn optional_point(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Problem> {
     let point =
         at.map(|at| at.point().map_err(|_| Problem::coordinate_out_of_range(field))).transpose()?;
     Ok(point.filter(|point| point.to_e7() != (0, 0)))
@@ -31,13 +31,12 @@ fn optional_point(field: &str, at: Option<LatLng>) -> Result<Option<Point>, Prob
 
 /// Returns the code with which a trip is started.
 pub(crate) fn pin(start: TripStart) -> Result<Option<Pin>, Problem> {
-    optional_point("location", start.location)?;
-    start.otp.as_deref().map(code).transpose()
+    start.otp.map(code).transpose()
 }
 
 /// Reads four digits. Text that is no code is refused like a wrong code, but does not count as a try.
-fn code(otp: &str) -> Result<Pin, Problem> {
-    text::pin(otp).map_err(|_| Refusal::from(Code::InvalidOtp).into())
+fn code(otp: PinCode) -> Result<Pin, Problem> {
+    otp.check("otp").map_err(|_| Refusal::from(Code::InvalidOtp).into())
 }
 
 /// Checks what the driver reports at the end of a trip.
@@ -88,8 +87,8 @@ pub(crate) fn cancel_reason(
 }
 
 /// Normalises the reason that a party gives for a cancellation.
-pub(crate) fn party_cancel_reason(given: Option<String>) -> Result<String, Problem> {
-    let reason = reason(given)?;
+pub(crate) fn party_cancel_reason(given: Option<Line>) -> Result<String, Problem> {
+    let reason = given.unwrap_or_default().check("reason")?;
     Ok(if RESERVED_REASONS.contains(&reason.as_str()) { reason.to_lowercase() } else { reason })
 }
 
@@ -182,8 +181,8 @@ pub(crate) fn new_booking(
     let kind = new.vehicle_type.unwrap_or(VehicleType::SEDAN);
     let desk = DeskDetails {
         passenger: new.passenger.map(passenger).transpose()?,
-        note: note(new.note)?,
-        reference: reference(new.reference)?,
+        note: non_empty(new.note.check("note")?),
+        reference: non_empty(new.reference.check("reference")?),
         by_staff: new.by_staff,
         by_sms: None,
     };
@@ -209,48 +208,29 @@ pub(crate) fn new_booking(
 pub(crate) fn changes(new: api::BookingChanges) -> Result<BookingChanges, Problem> {
     Ok(BookingChanges {
         passenger: new.passenger.map(|it| it.map(passenger).transpose()).transpose()?,
-        note: new.note.map(note).transpose()?,
-        reference: new.reference.map(reference).transpose()?,
+        note: new.note.check("note")?.map(non_empty),
+        reference: new.reference.check("reference")?.map(non_empty),
         agreed_minor: new.agreed_minor,
         tip_minor: new.tip_minor,
     })
 }
 
-fn passenger(new: api::Passenger) -> Result<Passenger, Problem> {
-    Ok(Passenger { name: text::name(new.name)?, phone: text::phone(new.phone)? })
+fn passenger(new: api::NewPassenger) -> Result<Passenger, Problem> {
+    Ok(Passenger { name: new.name.check("passenger.name")?, phone: new.phone.check("passenger.phone")? })
 }
 
-fn note(given: Option<String>) -> Result<Option<String>, Problem> {
-    Ok(Some(text::line_with_limit(NOTE_LEN_MAX, "note", given)?).filter(|note| !note.is_empty()))
+fn non_empty(text: Option<String>) -> Option<String> {
+    text.filter(|text| !text.is_empty())
 }
-
-/// Checks the reference of a booking. One that is cut would be useless on an invoice.
-fn reference(given: Option<String>) -> Result<Option<String>, Problem> {
-    let reference = text::line_with_limit(BOOKING_REFERENCE_LEN_MAX + 1, "reference", given)?;
-    if reference.chars().count() > BOOKING_REFERENCE_LEN_MAX {
-        return Err(Problem::bad_request(
-            "reference",
-            format!("may have at most {BOOKING_REFERENCE_LEN_MAX} characters"),
-        ));
-    }
-    Ok(Some(reference).filter(|reference| !reference.is_empty()))
-}
-
-/// The longest reference of a booking, in characters.
-const BOOKING_REFERENCE_LEN_MAX: usize = 40;
-/// The longest note of a booking or a delivery, in characters.
-const NOTE_LEN_MAX: usize = 280;
-/// The longest reference that proves a handover, in characters.
-const PROOF_REFERENCE_LEN_MAX: usize = 200;
 
 fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Delivery, Problem> {
-    let Some(api::Recipient { name, phone: phone @ Some(_) }) = new.recipient else {
+    let Some(api::NewRecipient { name, phone: phone @ Some(_) }) = new.recipient else {
         return Err(Problem::bad_request("delivery.recipient", "needs a name and a phone"));
     };
     Ok(Delivery {
-        name: text::name(name)?,
-        phone: text::phone(phone)?,
-        note: text::line_with_limit(NOTE_LEN_MAX, "delivery.note", new.note)?,
+        name: name.check("delivery.recipient.name")?,
+        phone: phone.check("delivery.recipient.phone")?,
+        note: new.note.unwrap_or_default().check("delivery.note")?,
         proof: match new.proof {
             None => ProofRule::None,
             Some(api::Proof::Code) => ProofRule::Code(code()),
@@ -263,19 +243,8 @@ fn delivery(new: api::NewDelivery, code: impl FnOnce() -> Pin) -> Result<Deliver
 pub(crate) fn end(mut end: TripEnd) -> Result<TripStep, Problem> {
     let proof = match (end.otp.take(), end.reference.take()) {
         (None, None) => return Ok(TripStep::End(trip_end_report(end)?)),
-        (Some(otp), None) => Proof::Code(code(&otp)?),
-        (None, reference @ Some(_)) => {
-            // A reference that is cut would be useless.
-            let reference =
-                text::line_with_limit(PROOF_REFERENCE_LEN_MAX + 1, "reference", reference)?;
-            if !(1..=PROOF_REFERENCE_LEN_MAX).contains(&reference.chars().count()) {
-                return Err(Problem::bad_request(
-                    "reference",
-                    format!("must have 1 to {PROOF_REFERENCE_LEN_MAX} characters"),
-                ));
-            }
-            Proof::Reference(reference)
-        }
+        (Some(otp), None) => Proof::Code(code(otp)?),
+        (None, Some(reference)) => Proof::Reference(reference.check("reference")?),
         (Some(_), Some(_)) => {
             return Err(Problem::bad_request("reference", "send either otp or reference"));
         }
@@ -346,7 +315,7 @@ mod tests {
     #[test]
     fn a_party_cannot_give_a_reason_of_the_cluster() {
         let given = |text: &str| {
-            let reason = Some(text.to_owned());
+            let reason = Some(text.into());
             let cancellation = TripCancellation { reason, ..TripCancellation::default() };
             cancel_reason(cancellation, Initiator::Driver).unwrap()
         };

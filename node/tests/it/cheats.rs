@@ -169,8 +169,8 @@ async fn a_tunnel_and_a_detour_are_billed_as_driven() {
         assert!((billed_m - driven_m).abs() < 30.0, "{billed_m} m for {driven_m} m");
         doubt
     };
-    let before = line((0, 0.0, 0.0), (60, 400.0, 0.0));
-    let tunnel = [before, line((240, 1_800.0, 0.0), (300, RIDE_M, 0.0))].concat();
+    let before = line((0, 0.0, 0.0), (90, 700.0, 0.0));
+    let tunnel = [before, line((210, 1_600.0, 0.0), (300, RIDE_M, 0.0))].concat();
     assert_eq!(near(Scenario::billed(300, &tunnel).await, RIDE_M), Value::Null);
 
     let around = |east_m| {
@@ -180,6 +180,31 @@ async fn a_tunnel_and_a_detour_are_billed_as_driven() {
     assert_eq!(near(Scenario::billed(600, &around(1_500.0)).await, 3_734.0), Value::Null);
     // A closed bridge is billed as well, but staff look at the ride.
     assert_eq!(near(Scenario::billed(600, &around(3_500.0)).await, 7_345.0), "TOO_LONG");
+}
+
+#[tokio::test]
+async fn a_late_start_counts_from_its_press_but_only_within_a_silence() {
+    for (has_sent_position, age_ms) in [(false, 250_000), (true, 250_000), (false, u64::MAX)] {
+        let scene = Scenario::accepted(0.0).await;
+        scene.clock.pass(300);
+        let seen_ms = proto::units::Clock::wall(&*scene.clock).0;
+        if has_sent_position {
+            scene.send_position(0.0).await;
+        }
+        let start = |age: &str| scene.ride.by_driver("start").key("start").header("x-step-age-ms", age);
+        start("-1").send().await.refused(400, "X-Step-Age-Ms");
+        let trip = start(&age_ms.to_string()).send().await.ok();
+        assert_eq!(start("260000").send().await.ok(), trip, "a retry has another age");
+
+        let time = |step: usize, field: &str| trip["transitions"][step][field].as_u64().unwrap_or(0);
+        let counts_from_ms = time(1, "at_ms") - time(1, "age_ms");
+        match (has_sent_position, age_ms) {
+            (true, _) => assert!(counts_from_ms >= seen_ms, "{trip}"),
+            (false, u64::MAX) => assert!((time(0, "at_ms")..seen_ms).contains(&counts_from_ms), "{trip}"),
+            (false, _) => assert_eq!(time(1, "age_ms"), age_ms),
+        }
+        scene.node.stop().await;
+    }
 }
 
 #[tokio::test]

@@ -263,6 +263,27 @@ async fn a_rider_whose_card_the_service_refuses_is_not_asked_to_try_again() {
 }
 
 #[tokio::test]
+async fn a_card_is_not_charged_an_excess_before_its_release() {
+    let city = City::start().await;
+    let City { node, bank, dee, .. } = &city;
+    city.save_card().await;
+    let booking = format!("/v1/bookings/{}", city.book().await.text("booking_id"));
+    node.patch(&booking, &json!({ "agreed_minor": 6_420 })).await.expect(200);
+    let trip = city.drive().await;
+    for action in ["pay", "look-up"] {
+        let path = format!("/v1/payments/{}/{action}", text(&trip["payment_id"]));
+        assert_eq!(city.as_ada.post(&path, &json!({})).await.ok()["status"], "IN_REVIEW");
+    }
+    until("the ride is listed", async || node.read("/v1/holds").await["holds"][0].is_object()).await;
+    assert!(bank.0.lock().charges.is_empty());
+    let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"] });
+    node.with_key("1").post(&format!("/v1/drivers/{dee}/adjustments"), &release).await.expect(201);
+    city.payment(&trip, "PAID").await;
+    assert_eq!(bank.0.lock().charges, [6_420]);
+    city.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_ride_is_charged_once_although_the_response_is_lost() {
     let city = City::start().await;
     let City { node, bank, ada, dee, .. } = &city;
@@ -534,6 +555,32 @@ async fn a_driver_who_reports_no_cash_loses_number_and_address_of_the_rider_afte
     clock.wall_by_ms.store(24 * 60 * 60 * 1_000, Ordering::Relaxed);
     assert_eq!(shown().await, (Value::Null, json!(40.75)));
     node.stop().await;
+}
+
+#[tokio::test]
+async fn cash_that_a_rider_brings_to_the_office_pays_the_debt_and_the_driver() {
+    let city = City::start().await;
+    let trip = city.ride_in_cash().await;
+    let unpaid = city.report_cash(&trip, false).await.expect(200).json;
+    let (payment, _) = city.payment(&unpaid, "FAILED").await;
+    city.book_in_cash().await.problem(402, "PAYMENT_DUE");
+    for _ in 0..2 {
+        let paid = city.node.post(&format!("{payment}/cash"), &json!({})).await.ok();
+        assert_eq!(paid["status"], "PAID");
+    }
+    let receipt = city.node.read(&format!("/v1/trips/{}/receipt", text(&trip["trip_id"]))).await;
+    let driver = format!("/v1/drivers/{}", city.dee);
+    until("the driver has their share", async || {
+        city.node.read(&driver).await["balances"][0]["balance_minor"] == receipt["driver_minor"]
+    })
+    .await;
+    let books = city.node.complete("GET /v1/books", &Value::Null).await;
+    let sums = books["partitions"].as_array().unwrap().iter().flat_map(|it| it["sums"].as_array().unwrap());
+    let debits = sums.filter(|it| ["payouts", "provider", "receivable"].iter().any(|name| it["account"] == *name));
+    let debits: Vec<_> = debits.map(|it| (&it["account"], &it["sum_minor"])).collect();
+    assert_eq!(debits, [(&json!("payouts"), &receipt["total_minor"])]);
+    city.book_in_cash().await.expect(201);
+    city.node.stop().await;
 }
 
 #[tokio::test]

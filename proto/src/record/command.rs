@@ -10,11 +10,11 @@ mod steps;
 pub use changes::{BookingChanges, DriverChanges, RiderChanges};
 pub use idempotency::{DRIVER_KEY_BIT, Idempotency, StoredResponse, is_driver_key};
 pub use outcome::{Entity, Outcome};
-pub use steps::{CarLocation, CodeRule, NewRoute, OfferEndCause, TripRules, TripStep};
+pub use steps::{CarLocation, CodeRule, NewRoute, OfferEndCause, StepReport, TripRules, TripStep};
 
 use super::backup::RideCopy;
 use super::events::sink::CursorMove;
-use super::logins::{LoginsChange, Person};
+use super::logins::{Generation, LoginsChange, Person};
 use super::matching::queue::QueueStep;
 use super::matching::travel_times::{Sample, TravelTimesId};
 use super::notifications::ContactsChange;
@@ -509,6 +509,8 @@ commands! {
     ChangeLogins {
         person: Person,
         change: LoginsChange,
+        /// The generation that the document `revoked` requires of the person, if it names them.
+        min_generation: Option<Generation>,
     } => Key::Logins(*person);
     /// Ends the tracking links of a booking that were made so far.
     RevokeLinks {
@@ -566,6 +568,18 @@ commands! {
         region: RegionId,
         cursor: CopyCursor,
     } => Key::CopyCursors(*slot);
+    /// Decides about a payment that is in review. It changes nothing in any other state.
+    ReviewPayment {
+        payment: PaymentId,
+        /// True charges the whole bill, and false writes it off.
+        is_released: bool,
+    } => Key::Payment(*payment);
+    /// Marks an unpaid payment as paid in cash at the office. Its intent must have been cancelled before.
+    RecordCash {
+        payment: PaymentId,
+        /// The cancelled intent.
+        intent: Option<String>,
+    } => Key::Payment(*payment);
 }
 
 impl Command {

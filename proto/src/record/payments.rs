@@ -17,7 +17,7 @@ pub const ON_ACCOUNT: &str = "ACCOUNT";
 /// Maximum number of unpaid payments of a rider. Each booking that has not ended counts as one, and
 /// a rider with this many cannot book.
 pub const UNPAID_MAX: usize = 64;
-/// Maximum number of held earnings of a driver: 13 KB, and about two weeks of rides.
+/// Maximum number of held earnings of a driver: 15 KB, and about two weeks of rides.
 pub const HOLDS_MAX: usize = 256;
 /// The longest reference of a provider, in bytes.
 pub const REFERENCE_MAX: usize = 64;
@@ -49,6 +49,11 @@ pub enum Method {
 }
 
 impl Method {
+    /// Returns true if the cluster takes the money from a card or a wallet.
+    pub const fn is_collected_by_cluster(self) -> bool {
+        matches!(self, Self::Card | Self::CashNotPaid | Self::Wallet)
+    }
+
     /// Returns the name, as clients see it.
     pub const fn name(self) -> &'static str {
         match self {
@@ -137,6 +142,8 @@ pub enum PaymentState {
     Paid,
     /// The platform no longer asks for the amount.
     WrittenOff,
+    /// The bill is above its approved amount. Nothing is charged until staff release it.
+    InReview,
 }
 
 impl PaymentState {
@@ -202,6 +209,8 @@ pub struct Unpaid {
     pub opened_at: WallMs,
     /// Whether an attempt has failed.
     pub failed: bool,
+    /// `Some(true)` while it waits for staff, so that the rider owes nothing yet.
+    pub in_review: Option<bool>,
 }
 
 /// The result of an attempt to charge a card.
@@ -275,6 +284,30 @@ pub struct Hold {
     pub doubt: Option<Doubt>,
     /// When the driver was released from the trip.
     pub since: WallMs,
+    /// The bill, if there is a doubt.
+    pub bill: Option<DoubtedBill>,
+}
+
+impl Hold {
+    /// Returns true if the driver got cash. Nothing is held then, and the entry only shows the ride to staff.
+    pub fn is_cash(&self) -> bool {
+        self.bill.is_some_and(|bill| bill.method == Method::CashPaid)
+    }
+
+    /// Returns true if the decision about this hold also decides whether the rider is charged.
+    pub fn blocks_charge(&self) -> bool {
+        self.bill.is_some_and(|bill| bill.approved_minor.is_some() && bill.method.is_collected_by_cluster())
+    }
+}
+
+/// What staff need to know about the bill of a doubted trip.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DoubtedBill {
+    /// What the rider pays, tax included.
+    pub total_minor: u64,
+    pub method: Method,
+    /// The approved amount, if the total is more.
+    pub approved_minor: Option<u64>,
 }
 
 /// An account. Each posting debits one and credits another.
@@ -296,7 +329,7 @@ pub enum Account {
     Losses,
     /// Refunds, and adjustments of drivers' balances.
     Corrections,
-    /// What the firm has paid out itself: to drivers, and as refunds of cash.
+    /// What the firm has paid out itself, to drivers and as refunds of cash, less the cash that it has received.
     Payouts,
     /// What drivers have earned, and can't be paid yet.
     Held,

@@ -22,7 +22,7 @@ use crate::record::admin::desk::{JobPage, JobQuery};
 use crate::record::admin::list::{ListPage, ListQuery};
 use crate::record::admin::map::{MapQuery, MapView};
 use crate::record::backup::{BackupKey, BackupOrders, PhoneState, RideCopy};
-use crate::record::command::{Command, Entity, Idempotency, TripStep};
+use crate::record::command::{Command, Entity, Idempotency, StepReport, TripStep};
 use crate::record::daybook;
 use crate::record::logins::{Logins, Person};
 use crate::record::matching::explain::Explanation;
@@ -252,6 +252,7 @@ Actors(ActorRequest) {
         /// The member of staff who sends the step, if one does.
         staff: Option<String>,
         idempotency: Option<Idempotency>,
+        report: Option<StepReport>,
     } -> Trip, |request| Route::Slot(request.trip.slot());
     /// Cancels a trip at the rider's request.
     RiderStep {
@@ -667,6 +668,12 @@ Actors(ActorRequest) {
         /// As in [`StatusFilter::Rested`].
         rested_before: WallMs,
     } -> bool, |request| Route::Slot(request.driver.slot());
+
+    /// Cancels the payment intent, and marks the amount as paid in cash at the office.
+    RecordCash {
+        payment: PaymentId,
+        idempotency: Option<Idempotency>,
+    } -> PaymentReply, |request| Route::Slot(request.payment.slot());
 }
 
 /// Requests to the emergency service. It needs neither partitions nor actors.

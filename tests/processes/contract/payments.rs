@@ -73,7 +73,7 @@ impl Contract {
         let empty = json!({});
         self.assert_refused(&format!("GET /v1/payments/{payment}"), "PAYMENT_NOT_FOUND", |a| a)
             .await;
-        for step in ["look-up", "pay", "refunds", "write-off"] {
+        for step in ["cash", "look-up", "pay", "refunds", "write-off"] {
             let what = format!("POST /v1/payments/{payment}/{step}");
             let by = |request: Request| if step == "pay" { request.rider(&rider) } else { request };
             self.assert_refused(&what, "PAYMENT_NOT_FOUND", |a| by(a).key(&what).json(&empty))
@@ -118,6 +118,8 @@ impl Contract {
         let write_off = format!("POST /v1/payments/{payment}/write-off");
         let unban = format!("DELETE /v1/riders/{rider}/ban");
         self.refuses_key_of(&unban, &write_off, |request| request).await;
+        let late_cash = format!("POST /v1/payments/{payment}/cash");
+        self.refuses_key_of(&unban, &late_cash, |request| request).await;
         let setup = emulator.save_card(&self.cluster, &rider, "pm_card_visa").await;
         let saved = json!({ "setup": setup });
         let key =
@@ -128,6 +130,7 @@ impl Contract {
         for what in [&pay, &write_off] {
             self.assert_refused(what, "PAYMENT_SETTLED", by_rider).await;
         }
+        self.assert_refused(&late_cash, "PAYMENT_SETTLED", |request| request).await;
         let refund = format!("POST /v1/payments/{payment}/refunds");
         let much = json!({ "amount_minor": 1_000_000 });
         self.assert_refused(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much))

@@ -1,7 +1,7 @@
 use super::*;
 use proptest::prelude::*;
 use proto::record::pricing::fare::Extra;
-use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trail::{Meter, TrailPoint};
 use proto::record::rides::trip::Ending;
 
 fn tariff() -> Tariff {
@@ -181,6 +181,7 @@ proptest! {
 /// Returns a private trip that has ended after an honest drive of its quoted way. It took as long as quoted.
 fn driven(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
     let step = |sequence, to, at_ms| Transition {
+        age_ms: None,
         staff: None,
         sequence,
         from: None,

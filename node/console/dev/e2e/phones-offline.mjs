@@ -1,9 +1,10 @@
 // Phones lose their network. An SOS that is pressed meanwhile arrives afterwards, also across a reload, and a
-// driver is told of the time without positions. The service worker shows a push.
+// driver is told of the time without positions. A whole ride without a network costs what the phone has shown.
+// The service worker shows a push.
 
 import assert from 'node:assert/strict';
 import { createECDH } from 'node:crypto';
-import { assertDocumented, driveTo, openPhone } from '../phones.mjs';
+import { assertDocumented, driveTo, openPhone, PATIENT, setPolicy } from '../phones.mjs';
 import { eventually, PLACES, scenario } from '../stage.mjs';
 
 const vapid = createECDH('prime256v1');
@@ -18,6 +19,52 @@ const settings = ({ url, nodes }) => ({
     },
     channels: { web_push: { contact: 'mailto:ops@example.com', public_key, private_key } },
 });
+
+/** The driver takes all steps without a network, and drives back before it returns. The office gets the cash. */
+async function rideOffline(stage, driver, { token }) {
+    const tariff = { per_km_minor: 10_000, per_minute_minor: 0, minimum_minor: 0 };
+    await setPolicy(stage, { ...PATIENT, payment_methods: ['CASH'] }, [
+        { where: { vehicles: ['SEDAN'] }, set: { tariff } },
+    ]);
+    const north = (metres) => ({ lat: PLACES.station.lat + metres / 111_195, lng: PLACES.station.lng });
+    const way = { pickup: north(0), destination: north(120) };
+    const { booking_id } = await stage.api('POST', '/v1/bookings', way, { token });
+    await driver.click('Accept');
+    await driver.see('Pick up Ada');
+    await driver.offline(true);
+    for (const label of ['I have arrived', 'Start the ride']) await driver.click(label);
+    await driver.see('Drop off Ada');
+    const trail = `import(new URL('../phone/store.js', document.querySelector('script').src))
+        .then(({ Table }) => new Table('trail').values())`;
+    for (const place of [40, 80, 120].map(north)) {
+        await driver.position(place);
+        await driver.until(`${trail}.then((all) => all.at(-1)?.lat === ${place.lat})`);
+    }
+    for (const label of ['End the ride', 'Confirm']) await driver.click(label);
+    await driver.see('Calculated by this phone');
+    await driver.audit('drive-offline-cash');
+    const shown_minor = Number((await driver.text('.total strong')).replace(/\D/g, ''));
+    await driver.position(north(40));
+    for (const label of ['Not paid', 'Confirm']) await driver.click(label);
+    await driver.see('Ride ended');
+    await driver.reload();
+    await driver.see('Ride ended');
+    await driver.offline(false);
+    await driver.see('Ride complete');
+
+    const { trip_id } = await stage.api('GET', `/v1/bookings/${booking_id}`);
+    const { trip_summary, fare, transitions } = await stage.api('GET', `/v1/trips/${trip_id}`);
+    assert.deepEqual([trip_summary.distance_km, trip_summary.distance_by], [0.12, 'trail']);
+    assert(Math.abs(fare.total_minor - shown_minor) <= 3, `${shown_minor} shown, ${fare.total_minor} billed`);
+    assert(transitions[2].age_ms > 0, 'the start counts from its press');
+    await driver.click('Done');
+
+    const office = await stage.browser();
+    await office.open(`/console/#/bookings/${booking_id}`);
+    await office.fill('Token', stage.token('operator'));
+    for (const label of ['Sign in', 'Paid in cash', 'Record the payment']) await office.click(label);
+    await office.see('Refund');
+}
 
 await scenario({ settings }, async (stage) => {
     const [ada, dee] = [await stage.rider(), await stage.driver()];
@@ -91,6 +138,7 @@ await scenario({ settings }, async (stage) => {
         .then((worker) => worker.getNotifications()).then(([first]) => first?.title)`;
     assert.equal(await driver.until(shown), push.title);
     await assertDocumented(stage);
+    await rideOffline(stage, driver, ada);
 
     async function requestsToListener(page) {
         await page.check();

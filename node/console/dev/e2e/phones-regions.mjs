@@ -171,6 +171,7 @@ await scenario({ secondRegion: true, settings }, async (stage) => {
     });
     assert.equal(ended.transitions.at(-1).region, 2);
     assert.deepEqual(ended.fare, dismissed.fare);
+    assert(ended.transitions.at(-1).age_ms >= 10_000, 'the end counts from before the silence of the region');
     assert(await firstPosition(dismissed.page, second.url + dismissed.path), 'its trail was kept');
     await dismissed.page.see('You are online');
     await dismissed.page.until(

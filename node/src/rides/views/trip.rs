@@ -1,10 +1,14 @@
 //! Converts trips, receipts and trails.
 
+use crate::http::reader::{DataKind, Reader, Relation};
+use proto::code::{Code, Refusal};
+use crate::rides::car::Approach;
+use super::privacy::{check_trail_visible, redact_trip};
 use super::place;
 use crate::payments::views::{seller, zone_name};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
-use domain::payments::payment::is_charged;
+use domain::payments::payment::{is_charged, needs_review};
 use domain::policy::city::Cities;
 use domain::rides::trip::waiting;
 use proto::record::payments::Method;
@@ -13,9 +17,8 @@ use proto::record::rides::delivery::{Delivery, ProofRule};
 use proto::record::rides::itinerary::Company;
 use proto::record::rides::trail::{TrailPiece, TrailPoint};
 use proto::record::rides::trip::{DriverCard, PastTrip, StopState, Transition};
-use proto::record::{CityId, Phone, Place, Trip, TripState};
-use proto::rpc::LastPosition;
-use proto::{PaymentId, RiderId, WallMs};
+use proto::record::{Booking, Phone, Place, Trip, TripState};
+use proto::{PaymentId, WallMs};
 
 pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
     match state {
@@ -28,8 +31,8 @@ pub(crate) const fn trip_status(state: TripState) -> api::TripStatus {
     }
 }
 
-fn transition(transition: Transition) -> api::Transition {
-    let Transition { sequence, from, to, by, reason, at, region, .. } = transition;
+fn transition(reader: Reader, transition: Transition) -> api::Transition {
+    let Transition { sequence, from, to, by, reason, at, region, age_ms, staff } = transition;
     api::Transition {
         sequence,
         from: from.map(trip_status),
@@ -37,26 +40,20 @@ fn transition(transition: Transition) -> api::Transition {
         by: initiator(by),
         reason,
         at_ms: at.0,
+        age_ms,
         region: region.get(),
-        staff: None,
+        staff: staff.filter(|_| reader.is_staff()),
     }
 }
 
-/// Shows a trip as `rider` may see it. Without a rider, the codes are left out.
-pub(crate) fn trip_for(rider: Option<RiderId>, of: Trip) -> api::Trip {
-    let otp = of.code.filter(|_| {
-        let waits = matches!(of.state, TripState::Assigned | TripState::Arrived);
-        waits && rider == Some(of.rider)
-    });
-    let goods = of.handover.as_ref().filter(|_| rider == Some(of.rider));
-    let code = goods.and_then(|handover| delivery_code(&handover.delivery));
-    let shown = trip(of);
-    let delivery = shown.delivery.map(|delivery| api::Delivery { code, ..delivery });
-    api::Trip { otp: otp.map(|code| code.pin.to_string()), delivery, ..shown }
+/// Returns the reader's relation to a trip, and the trip without what they may no longer see.
+fn visible_trip(reader: Reader, kind: DataKind, trip: Trip) -> Result<(Relation, Trip), Refusal> {
+    let relation = reader.relation(kind, trip.rider, Some(trip.driver))?;
+    Ok((relation, redact_trip(relation, trip, reader.now())))
 }
 
-/// Shows a delivery without its code.
-pub(super) fn delivery(delivery: &Delivery, boxes: u8) -> api::Delivery {
+/// Shows a delivery. Only the sender gets its code.
+pub(super) fn delivery(relation: Relation, delivery: &Delivery, boxes: u8) -> api::Delivery {
     let Delivery { name, phone, note, proof } = delivery.clone();
     api::Delivery {
         recipient: api::Recipient { name, phone: phone.map(|Phone(number)| number) },
@@ -67,20 +64,25 @@ pub(super) fn delivery(delivery: &Delivery, boxes: u8) -> api::Delivery {
             ProofRule::Code(_) => Some(api::Proof::Code),
             ProofRule::Reference => Some(api::Proof::Reference),
         },
-        code: None,
+        code: delivery_code(delivery).filter(|_| relation == Relation::Rider),
         reference: None,
         returned: false,
     }
 }
 
-pub(super) fn delivery_code(delivery: &Delivery) -> Option<String> {
+fn delivery_code(delivery: &Delivery) -> Option<String> {
     match delivery.proof {
         ProofRule::Code(code) => Some(code.to_string()),
         ProofRule::None | ProofRule::Reference => None,
     }
 }
 
-pub(crate) fn route(trip: &Trip) -> api::Route {
+/// Shows the stops and the destination of a trip.
+pub(crate) fn route(reader: Reader, trip: Trip) -> Result<api::Route, Refusal> {
+    Ok(route_of(&visible_trip(reader, DataKind::Dispatch, trip)?.1))
+}
+
+fn route_of(trip: &Trip) -> api::Route {
     let stop = |(at, state): &(Place, StopState)| api::TripStop {
         place: place(at.clone()),
         status: match state {
@@ -96,29 +98,22 @@ pub(crate) fn route(trip: &Trip) -> api::Route {
     }
 }
 
-/// How a car comes to the next place of a trip.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Approach {
-    /// The driver's position, and the estimated time from there in seconds.
-    pub(crate) at: Option<(LastPosition, u32)>,
-    /// The stops of other trips that come first.
-    pub(crate) stops_before: Option<u8>,
+/// What a handler has read about a trip from other records.
+#[derive(Debug, Default)]
+pub(crate) struct TripDetails {
+    pub(crate) approach: Approach,
+    /// The current status of the payment, and the refunded amount in minor units.
+    pub(crate) payment: Option<(api::PaymentStatus, u64)>,
 }
 
-/// Adds where the car is, and when it comes.
-pub(crate) fn with_approach(Approach { at, stops_before }: Approach, trip: api::Trip) -> api::Trip {
-    let eta_sec = at.map(|(_, eta_s)| eta_s);
-    let current_location =
-        at.map(|(fix, _)| api::LastPosition { at: fix.point.into(), at_ms: fix.at.0 });
-    api::Trip { current_location, eta_sec, stops_before, ..trip }
-}
-
-/// Adds the current status of the payment, if it is known.
-pub(crate) fn with_payment_status(
-    paid: Option<(api::PaymentStatus, u64)>,
-    trip: api::Trip,
-) -> api::Trip {
-    api::Trip { payment_status: paid.map(|(status, _)| status).or(trip.payment_status), ..trip }
+/// Returns the status of a payment and the refunded amount. A driver sees that the fare is not collected yet, but
+/// not why, and no refunds.
+fn visible_payment(relation: Relation, (status, refunded_minor): (api::PaymentStatus, u64)) -> (api::PaymentStatus, u64) {
+    match relation {
+        Relation::Rider | Relation::Office => (status, refunded_minor),
+        Relation::Driver if matches!(status, api::PaymentStatus::Paid | api::PaymentStatus::InReview) => (status, 0),
+        Relation::Driver => (api::PaymentStatus::Processing, 0),
+    }
 }
 
 /// Returns the payment of a trip that has just ended, with its status. There is no payment if the
@@ -130,6 +125,7 @@ pub(crate) fn first_payment(trip: &Trip) -> (api::PaymentStatus, Option<PaymentI
     let is_paid = matches!(trip.method, Method::CashPaid | Method::Account | Method::Wallet);
     let status = match (is_charged(trip), is_paid) {
         (false, _) => return (api::PaymentStatus::Pending, None),
+        _ if needs_review(trip) => api::PaymentStatus::InReview,
         (true, true) => api::PaymentStatus::Paid,
         (true, false) => api::PaymentStatus::Processing,
     };
@@ -141,21 +137,31 @@ fn payment_method(method: Method) -> Option<String> {
     (method != Method::External).then(|| method.name().to_owned())
 }
 
-/// Shows a trip without its start code and the driver's position.
-pub(crate) fn trip(trip: Trip) -> api::Trip {
+/// Shows a trip to its rider, its driver or the office. Only the rider gets its codes.
+pub(crate) fn trip(reader: Reader, trip: Trip) -> Result<api::Trip, Refusal> {
+    trip_with(reader, trip, &TripDetails::default())
+}
+
+/// Like [`trip`], with the car and the current status of the payment.
+pub(crate) fn trip_with(reader: Reader, trip: Trip, details: &TripDetails) -> Result<api::Trip, Refusal> {
+    let (relation, trip) = visible_trip(reader, DataKind::Dispatch, trip)?;
+    let is_waiting = matches!(trip.state, TripState::Assigned | TripState::Arrived);
+    let position = details.approach.position(reader);
+    let current_status = details.payment.map(|paid| visible_payment(relation, paid).0);
     let DriverCard { name, phone, vehicle: car, rating } = trip.driver_card.clone();
     let summary = trip.bill.as_ref().and_then(summary);
     let fare = fare(&trip);
     let called_off = trip.state == TripState::Cancelled;
     let (payment_status, payment_id) = first_payment(&trip);
-    let api::Route { stops, destination, stops_version } = route(&trip);
+    let api::Route { stops, destination, stops_version } = route_of(&trip);
     let delivery = trip.handover.as_ref().map(|handover| api::Delivery {
         reference: handover.reference.clone(),
         returned: handover.is_returned,
-        ..delivery(&handover.delivery, trip.spec.load)
+        ..delivery(relation, &handover.delivery, trip.spec.load)
     });
-    api::Trip {
+    Ok(api::Trip {
         extras: extras(&trip),
+        rates: rates(&trip),
         note: trip.rider_card.note.clone(),
         taximeter: domain::pricing::fare::charges::has_taximeter(&trip.quote),
         fixed_minor: trip.quote.set_price_minor(),
@@ -163,7 +169,7 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
         trip_id: trip.id,
         share: trip.spec.company == Company::Riders,
         next_ride: trip.after.is_some(),
-        stops_before: None,
+        stops_before: details.approach.stops_before(),
         dropoff_by_ms: (trip.spec.company != Company::Alone).then_some(trip.spec.dropoff_by.0),
         stops,
         stops_version,
@@ -190,13 +196,13 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
             rating: mean(rating),
         },
         otp_required: trip.code.is_some(),
-        otp: None,
+        otp: trip.code.filter(|_| is_waiting && relation == Relation::Rider).map(|code| code.pin.to_string()),
         estimated_fare_minor: trip.quote.total_minor,
         estimated_distance_m: trip.quote.distance_m,
         estimated_duration_sec: trip.quote.duration_s,
         currency: trip.quote.tariff.currency.to_string(),
-        current_location: None,
-        eta_sec: None,
+        current_location: position.map(|car| api::LastPosition { at: car.point.into(), at_ms: car.at.0 }),
+        eta_sec: details.approach.eta_sec,
         distance_m: domain::pricing::fare::metres(
             domain::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
                 .max(trip.live.settled_mm),
@@ -207,13 +213,13 @@ pub(crate) fn trip(trip: Trip) -> api::Trip {
         fare,
         cancellation_fee_minor: called_off.then(|| trip.bill.map_or(0, |bill| bill.total_minor())),
         payment_method: payment_method(trip.method),
-        payment_status: trip.bill.map(|_| payment_status),
+        payment_status: current_status.or(trip.bill.map(|_| payment_status)),
         payment_id,
         replaced_by: trip.replaced_by,
         pickup: place(trip.pickup),
         destination,
-        transitions: trip.transitions.into_iter().map(transition).collect(),
-    }
+        transitions: trip.transitions.into_iter().map(|it| transition(reader, it)).collect(),
+    })
 }
 
 /// Returns the extras that a trip's bill charges.
@@ -221,6 +227,22 @@ pub(crate) fn extras(trip: &Trip) -> Vec<api::Extra> {
     let is_charged = matches!(trip.bill, Some(Bill::Ride { fare, .. }) if fare.extras_minor > 0);
     let extras = trip.ending.iter().filter(|_| is_charged).flat_map(|ending| &ending.extras);
     extras.map(|it| api::Extra { name: it.name.clone(), amount_minor: it.minor }).collect()
+}
+
+fn rates(trip: &Trip) -> Option<Box<api::Rates>> {
+    let tariff = &trip.quote.tariff;
+    (trip.spec.company == Company::Alone && !trip.state.is_over()).then(|| {
+        Box::new(api::Rates {
+            base_minor: tariff.base_minor,
+            per_km_minor: tariff.per_km_minor,
+            per_minute_minor: tariff.per_minute_minor,
+            per_paused_minute_minor: tariff.per_paused_minute_minor,
+            surge_bp: trip.quote.surge_bp,
+            minimum_minor: tariff.minimum_minor,
+            waited_ms: trip.waited_ms.unwrap_or(0),
+            added_tax_bp: if tariff.tax_included { 0 } else { tariff.tax_bp },
+        })
+    })
 }
 
 fn km(metres: u32) -> f64 {
@@ -254,32 +276,33 @@ fn summary(bill: &Bill) -> Option<api::TripSummary> {
     })
 }
 
-/// Returns the receipt of a trip. `None` if the trip has not ended. `paid` is the current status of
+/// Returns the receipt of a trip, or `TRIP_NOT_OVER`. `paid` is the current status of
 /// its payment and what was refunded of it, if that is known.
 pub(crate) fn receipt(
+    reader: Reader,
     trip: Trip,
-    for_rider: bool,
+    booking: &Booking,
     paid: Option<(api::PaymentStatus, u64)>,
-    (cities, city): (&Cities, CityId),
-) -> Option<api::Receipt> {
-    if !trip.state.is_over() {
-        return None;
-    }
-    let ended_at_ms = trip.transitions.last()?.at.0;
+    cities: &Cities,
+) -> Result<api::Receipt, Refusal> {
+    let (relation, trip) = visible_trip(reader, DataKind::Accounts, trip)?;
+    let (for_rider, city) = (relation == Relation::Rider, booking.need.city);
+    let last_step = trip.transitions.last().filter(|_| trip.state.is_over());
+    let ended_at_ms = last_step.ok_or(Code::TripNotOver)?.taken_at().0;
     let platform = trip.bill.map(|bill| match bill {
         Bill::Ride { fare, .. } => fare.platform_minor,
         Bill::Cancellation { .. } | Bill::NoShow { .. } => 0,
     });
     let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
     let (payment_status, payment_id) = first_payment(&trip);
-    let (payment_status, refunded_minor) = paid.unwrap_or((payment_status, 0));
-    Some(api::Receipt {
+    let (payment_status, refunded_minor) = paid.map_or((payment_status, 0), |paid| visible_payment(relation, paid));
+    Ok(api::Receipt {
         trip_id: trip.id,
         booking_id: trip.booking,
         seller: cities.seller(city).map(seller),
         tax_bp: trip.quote.tariff.tax_bp,
         time_zone: zone_name(&cities.time_zone(city)),
-        reference: None,
+        reference: booking.reference().filter(|_| relation != Relation::Driver).map(str::to_owned),
         status: trip_status(trip.state),
         started_at_ms: domain::pricing::fare::started_at(&trip).map(|at| at.0),
         ended_at_ms,
@@ -302,16 +325,21 @@ pub(crate) fn receipt(
     })
 }
 
-pub(crate) fn past_trip(driven: PastTrip) -> api::PastTrip {
+/// Shows an entry of a driver's history. It has rounded places, because it outlives an erasure of the rider. If
+/// the `full` trip is given, the places come from there.
+pub(crate) fn past_trip(reader: Reader, driven: PastTrip, full: Option<Trip>) -> api::PastTrip {
+    let full = full.and_then(|trip| Some(visible_trip(reader, DataKind::Accounts, trip).ok()?.1));
+    let (from, to) = full.map(|trip| (trip.pickup, trip.destination)).unzip();
+    let address = |place: Option<Place>| place.map(|it| it.address).filter(|it| !it.is_empty());
     let PastTrip { trip, booking, ended, pickup, destination, at, earned, .. } = driven;
     api::PastTrip {
         booking_id: booking,
         trip_id: trip,
         status: trip_status(ended),
-        pickup: pickup.into(),
-        destination: destination.into(),
-        pickup_address: None,
-        destination_address: None,
+        pickup: from.as_ref().map_or(pickup, |it| it.point).into(),
+        destination: to.as_ref().map_or(destination, |it| it.point).into(),
+        pickup_address: address(from),
+        destination_address: address(to),
         ended_at_ms: at.0,
         cash_paid: earned.and_then(|earned| earned.method.cash_paid()),
         total_minor: earned.map(|earned| earned.total_minor),
@@ -330,12 +358,14 @@ pub(crate) fn trail_point(at: TrailPoint) -> api::TrailPoint {
 }
 
 /// Makes a page of a trail from `pieces`, newest first. A page with `max` pieces has a next one.
-pub(crate) fn trail(pieces: &[(WallMs, TrailPiece)], max: u16) -> api::Trail {
+pub(crate) fn trail(reader: Reader, trip: &Trip, pieces: &[(WallMs, TrailPiece)], max: u16) -> Result<api::Trail, Refusal> {
+    let relation = reader.relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
+    check_trail_visible(relation, trip, reader.now())?;
     let mut points: Vec<TrailPoint> = pieces.iter().flat_map(|(_, piece)| piece.points()).collect();
     points.sort_by_key(|point| point.recorded_at);
     let last = pieces.last().filter(|_| pieces.len() == usize::from(max));
-    api::Trail {
+    Ok(api::Trail {
         points: points.into_iter().map(trail_point).collect(),
         next_cursor: last.map(|(at, _)| at.0.to_string()),
-    }
+    })
 }

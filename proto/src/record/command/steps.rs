@@ -62,7 +62,7 @@ pub struct NewRoute {
     /// The stops that are ahead from now on.
     pub stops: Vec<Place>,
     pub destination: Place,
-    /// The estimate for the whole ride, with the tariff and the surge of the booking.
+    /// The estimate for the whole ride, with the tariff of a booking to the new destination.
     pub quote: Quote,
 }
 
@@ -75,6 +75,19 @@ pub struct CarLocation {
     pub away_at: Option<WallMs>,
     /// Whether the trip that this one follows is over. Another partition has that trip.
     pub is_clear: bool,
+    /// When the last position was measured.
+    pub seen_at: Option<WallMs>,
+    /// What the driver's phone says about the step. Unlike the other fields, it can be a lie.
+    pub report: Option<StepReport>,
+}
+
+/// When and where a driver took a step, according to their phone.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepReport {
+    /// The time from the press of the button to the request, in milliseconds.
+    pub age_ms: u32,
+    /// Where the car was at the press. Only a start has it.
+    pub point: Option<Point>,
 }
 
 /// The settings of the policy that a trip keeps from its assignment.

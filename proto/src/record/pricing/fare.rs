@@ -156,9 +156,17 @@ pub struct Quote {
     pub agreed_minor: Option<u32>,
     /// What the rider adds for the driver.
     pub tip_minor: Option<u32>,
+    /// What the payer has accepted, if staff have set the price or the way since: 0 if staff made the booking.
+    /// `None` if the payer has accepted this quote.
+    pub accepted_minor: Option<u64>,
 }
 
 impl Quote {
+    /// Returns the price that the payer has accepted, with tax and without the tip.
+    pub fn accepted_price_minor(&self) -> u64 {
+        self.accepted_minor.unwrap_or(self.total_minor)
+    }
+
     /// Returns the agreed or the fixed price, if there is one. It includes the tax.
     pub fn set_price_minor(&self) -> Option<u32> {
         self.agreed_minor.or(Some(self.tariff.fixed_minor).filter(|minor| *minor > 0))
@@ -250,6 +258,10 @@ pub enum Doubt {
     Taximeter,
     /// The extras cost more than the ride itself.
     Extras,
+    /// The total is more than the payer accepted, and more than the driven way justifies.
+    Excess,
+    /// The start arrived late, and the ride costs more than its quote.
+    Backdated,
 }
 
 /// The charge for a trip.

@@ -123,6 +123,17 @@ pub struct Meter {
     pub late: u32,
     /// The number of implausible points: too inaccurate, or too far away for the time.
     pub doubted: u32,
+    /// `None` until two points are settled.
+    pub coverage: Option<Coverage>,
+}
+
+/// How complete a trail is. A *gap* is a long time between two successive points.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// The time between the settled points, without the gaps, in milliseconds.
+    pub covered_ms: u64,
+    /// The part of the distance that is a straight line across a gap, in millimetres.
+    pub bridged_mm: u64,
 }
 
 #[cfg(test)]

@@ -58,12 +58,21 @@ pub struct Transition {
     pub by: Initiator,
     /// The reason; may be empty.
     pub reason: String,
-    /// When the state changed.
+    /// When the cluster stored the change.
     pub at: WallMs,
     /// The region that changed it.
     pub region: RegionId,
     /// The subject of the member of staff who sent the step, in their own name or for a party.
     pub staff: Option<String>,
+    /// How long before `at` the driver took the step, in milliseconds. `None` unless it arrived late.
+    pub age_ms: Option<u32>,
+}
+
+impl Transition {
+    /// Returns the time from which the step counts for the bill.
+    pub fn taken_at(&self) -> WallMs {
+        WallMs(self.at.0.saturating_sub(self.age_ms.map_or(0, u64::from)))
+    }
 }
 
 /// A past trip in the history of its driver, stored in the driver's partition.
@@ -98,6 +107,8 @@ pub struct Earned {
     pub method: Method,
     /// Why the driver's part also waits for staff, if it does.
     pub doubt: Option<Doubt>,
+    /// The approved amount, if the total is more.
+    pub approved_minor: Option<u64>,
 }
 
 /// How a trip ended, as sent to its driver's partition.
@@ -207,6 +218,8 @@ pub struct Trip {
     pub handover: Option<Box<Handover>>,
     /// The wait at the pickup that the rider pays for, in milliseconds.
     pub waited_ms: Option<u32>,
+    /// How much of the bill may be charged without a release by staff. `None` counts as 0.
+    pub approved_minor: Option<u64>,
 }
 
 /// The stops of a private ride between its pickup and its destination.
@@ -218,6 +231,8 @@ pub struct Route {
     pub version: u8,
     /// How often they were changed.
     pub changes: u8,
+    /// The shortest quoted distance before these changes, in metres. `None` if there was no change.
+    pub shortest_m: Option<u32>,
 }
 
 /// The state of a stop on the way.

@@ -245,6 +245,7 @@ impl World {
 fn trip(n: u64, steps: u32, over: bool) -> Trip {
     let mut trip = samples::trip(&offer(n));
     let step = |sequence| Transition {
+        age_ms: None,
         staff: None,
         sequence,
         from: None,

@@ -1,0 +1,248 @@
+//! Honest rides whose phone loses its network or its GPS. The bill is for the way that the passenger rode.
+
+use domain::machine::{Machine, system};
+use domain::pricing::fare;
+use domain::seeded_bugs::SeededBugs;
+use proptest::prelude::*;
+use proto::machine::{Level, StateMachine};
+use proto::record::command::{Command, StepReport, TripStep};
+use proto::record::pricing::fare::{Bill, Doubt, Measure, ONE_BP, Tariff};
+use proto::record::rides::booking::Terms;
+use proto::record::rides::trail::{TrailPiece, TrailPoint};
+use proto::record::rides::trip::Ending;
+use proto::record::{Key, Trip};
+use proto::{Point, WallMs, codec};
+use samples::{ada, dee, trip_id};
+use std::ops::Range;
+
+/// When the driver presses "start", in seconds after they have accepted. All times are such seconds.
+const START_S: u32 = 60;
+
+/// A car that drives north and east in turns, and after the end back the same way.
+#[derive(Debug, Clone)]
+struct Ride {
+    /// The time on each street.
+    streets_s: Vec<u32>,
+    speed_m_per_s: u32,
+    /// The quoted distance and time, in percent of the true ones.
+    quoted_pct: u32,
+    no_network: Range<u32>,
+    no_gps: Range<u32>,
+    /// Whether the app also records and sends positions while its `end` waits.
+    is_careless: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Billed {
+    distance_m: u32,
+    duration_s: u64,
+    measure: Measure,
+    doubt: Option<Doubt>,
+}
+
+fn time(second: u32) -> WallMs {
+    WallMs(1_000 * u64::from(second + 1))
+}
+
+impl Ride {
+    /// 1,600 m around a corner, from second 60 to 220.
+    fn plain() -> Self {
+        let streets_s = vec![80, 80];
+        Self {
+            streets_s,
+            speed_m_per_s: 10,
+            quoted_pct: 110,
+            no_network: 0..0,
+            no_gps: 0..0,
+            is_careless: false,
+        }
+    }
+
+    fn duration_s(&self) -> u32 {
+        self.streets_s.iter().sum()
+    }
+
+    fn distance_m(&self) -> u32 {
+        self.duration_s() * self.speed_m_per_s
+    }
+
+    fn quoted(&self, value: u32) -> u32 {
+        value * self.quoted_pct / 100
+    }
+
+    fn place(&self, second: u32) -> Point {
+        let mut left_s =
+            self.duration_s().saturating_sub(second.abs_diff(START_S + self.duration_s()));
+        let mut degrees = [0.0; 2];
+        for (street, street_s) in self.streets_s.iter().enumerate() {
+            degrees[street % 2] +=
+                f64::from(left_s.min(*street_s) * self.speed_m_per_s) / 111_195.0;
+            left_s = left_s.saturating_sub(*street_s);
+        }
+        Point::from_degrees(degrees[0], degrees[1]).unwrap()
+    }
+
+    fn assignment(&self) -> Vec<Command> {
+        let offer = samples::nth_offer(1);
+        let tariff = Tariff { minimum_minor: 0, ..samples::quote().tariff };
+        let quote = fare::quote(
+            tariff,
+            ONE_BP,
+            self.quoted(self.distance_m()),
+            self.quoted(self.duration_s()),
+        );
+        let mut book =
+            samples::create_booking(offer.booking, ada(), Terms { quote, ..samples::terms() });
+        if let Command::CreateBooking { details, .. } = &mut book {
+            details.pickup.point = self.place(START_S);
+            details.destination.point = self.place(START_S + self.duration_s());
+        }
+        let mut assign = samples::assign(&offer, trip_id(1));
+        if let Command::Assign { rules, .. } = &mut assign {
+            rules.top_speed_kmh = 150;
+        }
+        [samples::register(ada(), dee()), [book, samples::start_offer(&offer), assign]].concat()
+    }
+
+    /// Plays the ride second by second. The phone records every other one, and sends what waits when it can.
+    fn bill(&self, seeded_bugs: SeededBugs) -> Billed {
+        let mut machine = Machine::with_seeded_bugs(seeded_bugs);
+        let mut apply =
+            |second, command| drop(machine.apply(time(second), Level::KNOWN, &system(command)));
+        self.assignment().into_iter().for_each(|command| apply(0, command));
+        let (trip, end_s) = (trip_id(1), START_S + self.duration_s());
+        let arrival =
+            |second| if self.no_network.contains(&second) { self.no_network.end } else { second };
+        let fix = |second| (!self.no_gps.contains(&second)).then(|| self.place(second));
+        let step = |step, pressed_s, point, seen_at| {
+            let mut command = samples::step_trip(trip, dee(), step);
+            if let Command::StepTrip { car, .. } = &mut command {
+                car.report =
+                    Some(StepReport { age_ms: 1_000 * (arrival(pressed_s) - pressed_s), point });
+                car.seen_at = seen_at;
+            }
+            command
+        };
+        let (mut trail, mut seen_at) = (Vec::new(), None);
+        for second in 1..=arrival(end_s) {
+            if second == arrival(START_S) {
+                apply(second, step(TripStep::Start { pin: None }, START_S, fix(START_S), seen_at));
+            }
+            let records = second % 2 == 1 && (second < end_s || self.is_careless);
+            let Some(point) = fix(second).filter(|_| records) else { continue };
+            let position = TrailPoint { point, recorded_at: time(second), accuracy_m: 3 };
+            trail.push(position);
+            if arrival(second) == second {
+                seen_at = Some(time(second));
+                apply(second, Command::Sighted { seen: vec![(trip, position)] });
+            }
+        }
+        apply(
+            arrival(end_s),
+            Command::TrailBatch { pieces: vec![(trip, dee(), TrailPiece::pack(&trail))] },
+        );
+        let end = TripStep::End(Ending { dropoff: fix(end_s), ..Ending::default() });
+        apply(arrival(end_s), step(end, end_s, None, None));
+
+        let trip: Trip =
+            codec::decode(&machine.read(&Key::Trip(trip).to_bytes()).unwrap()).unwrap();
+        let Some(Bill::Ride { distance_m, measure, moving_ms, doubt, .. }) = trip.bill else {
+            panic!("{trip:?}")
+        };
+        Billed { distance_m, duration_s: moving_ms / 1_000, measure, doubt }
+    }
+}
+
+prop_compose! {
+    /// Rides with GPS, whose network fails at any time for up to 20 minutes.
+    fn any_ride()(
+        streets_s in prop::collection::vec(40..120_u32, 2..6),
+        speed_m_per_s in 6..25_u32,
+        quoted_pct in 50..130_u32,
+        (from_s, for_s) in (prop_oneof![0..START_S, 0..600_u32], prop_oneof![0..60_u32, 0..1_200_u32]),
+        is_careless in any::<bool>(),
+    ) -> Ride {
+        // The meter can take back only the positions in its reorder buffer.
+        let is_careless = is_careless && for_s < 250;
+        Ride { streets_s, speed_m_per_s, quoted_pct, no_network: from_s..from_s + for_s, no_gps: 0..0, is_careless }
+    }
+}
+
+fn check_billed_as_driven(ride: &Ride, seeded_bugs: SeededBugs) -> Result<(), TestCaseError> {
+    let billed = ride.bill(seeded_bugs);
+    prop_assert!(
+        billed.distance_m.abs_diff(ride.distance_m()) * 100 <= ride.distance_m() * 3,
+        "{billed:?}"
+    );
+    prop_assert!(billed.duration_s.abs_diff(ride.duration_s().into()) <= 1, "{billed:?}");
+    prop_assert_eq!(billed.measure, Measure::Trail);
+    if ride.quoted_pct > 105 {
+        prop_assert_eq!(billed.doubt, None);
+    }
+    Ok(())
+}
+
+proptest! {
+    #[test]
+    fn an_honest_ride_without_a_network_is_billed_within_3_percent_of_its_way(ride in any_ride()) {
+        check_billed_as_driven(&ride, SeededBugs::default())?;
+    }
+
+    /// The cluster can only guess the way in a gap from the quote, so that must be about right.
+    #[test]
+    fn a_ride_with_most_of_its_way_unknown_is_billed_by_the_quote(
+        ride in any_ride(),
+        quoted_pct in 95..130_u32,
+        unknown_pct in 55..=100_u32,
+        before_pct in 0..=100_u32,
+    ) {
+        let unknown_s = ride.duration_s() * unknown_pct / 100;
+        let from_s = START_S + (ride.duration_s() - unknown_s) * before_pct / 100;
+        let ride = Ride { no_gps: from_s..from_s + unknown_s + 1, quoted_pct, is_careless: false, ..ride };
+        let Billed { distance_m, measure, doubt, .. } = ride.bill(SeededBugs::default());
+        prop_assert_eq!((distance_m, measure, doubt), (ride.quoted(ride.distance_m()), Measure::Quote, Some(Doubt::Unmeasured)));
+    }
+}
+
+#[cfg(feature = "seeded-bugs")]
+#[test]
+fn the_property_finds_the_seeded_bug_that_ignores_the_age_of_a_step() {
+    let bug = SeededBugs::named("step-age-ignored").unwrap();
+    let config = ProptestConfig {
+        failure_persistence: None,
+        max_shrink_iters: 0,
+        ..ProptestConfig::default()
+    };
+    let mut runner = proptest::test_runner::TestRunner::new(config);
+    assert!(runner.run(&any_ride(), |ride| check_billed_as_driven(&ride, bug)).is_err());
+}
+
+#[test]
+fn neither_a_late_end_nor_a_late_start_changes_the_bill() {
+    let online = Ride::plain().bill(SeededBugs::default());
+    // The car is back at the pickup, has driven 900 m, or has done both when the network returns.
+    for no_network in [219..381, 59..150, 1..381] {
+        let ride = Ride { no_network, is_careless: true, ..Ride::plain() };
+        assert_eq!(ride.bill(SeededBugs::default()), online, "{ride:?}");
+    }
+}
+
+#[test]
+fn a_late_start_is_reviewed_if_the_ride_costs_more_than_its_quote() {
+    let doubt = |no_network| {
+        Ride { no_network, quoted_pct: 90, ..Ride::plain() }.bill(SeededBugs::default()).doubt
+    };
+    assert_eq!([doubt(59..65), doubt(59..150)], [None, Some(Doubt::Backdated)]);
+}
+
+#[test]
+fn a_page_that_is_hidden_until_the_destination_is_not_billed_by_the_straight_line() {
+    let billed = Ride { no_gps: 65..218, ..Ride::plain() }.bill(SeededBugs::default());
+    assert_eq!((billed.distance_m, billed.doubt), (1_760, Some(Doubt::Unmeasured)));
+}
+
+#[test]
+fn a_short_ride_keeps_its_first_and_last_stretch() {
+    let ride = Ride { streets_s: vec![21], speed_m_per_s: 21, ..Ride::plain() };
+    assert_eq!(ride.bill(SeededBugs::default()).distance_m, 441);
+}
