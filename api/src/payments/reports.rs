@@ -1,6 +1,6 @@
 //! Reports: the daybook with its totals, and a driver's statement.
 
-use super::PaymentStatus;
+use super::{Doubt, PaymentStatus};
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{BookingId, DriverId, RiderId, TripId};
@@ -92,6 +92,9 @@ pub struct DaybookRow {
     /// The status of the ride's payment now. Absent if it has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub payment_status: Option<PaymentStatus>,
+    /// Why the ride was doubted when it ended. It stays after staff have decided.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
     /// The driver's name. Absent after their erasure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,

@@ -1,5 +1,6 @@
 //! Wallets, and fares that riders split.
 
+use crate::input::Line;
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::{RiderId, TripId};
@@ -15,6 +16,16 @@ pub struct WalletBalance {
     pub balance_minor: i64,
     /// The part of it that is set aside for open bookings.
     pub reserved_minor: u64,
+}
+
+/// The balances of a rider's wallet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RiderBalances {
+    /// The rider.
+    #[serde(with = "text")]
+    pub rider_id: RiderId,
+    /// One balance for each currency in use.
+    pub balances: Vec<WalletBalance>,
 }
 
 /// The balances of a wallet, and a page of its statement.
@@ -104,7 +115,7 @@ pub struct WalletChange {
     /// The currency (ISO 4217).
     pub currency: String,
     /// A line for the statement, such as the reference of a transfer. The rider sees it.
-    pub reason: Option<String>,
+    pub reason: Option<Line>,
 }
 
 /// The riders with whom a fare is split.

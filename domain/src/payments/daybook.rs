@@ -47,6 +47,7 @@ pub fn booking_row(booking: &Booking, trip: Option<&Trip>) -> Row {
     let bill = trip.and_then(|trip| trip.bill.as_ref());
     let mut row = Row {
         wait_s: trip.and_then(|trip| wait_s(booking, trip)),
+        doubt: trip.and_then(fare::approval::doubt),
         ..correction_row(ride, kind, 0)
     };
     if let Some(bill) = bill {
@@ -74,7 +75,7 @@ fn wait_s(booking: &Booking, trip: &Trip) -> Option<u32> {
 /// Returns a row that changes what a ride has brought in. `change_minor` is negative for a refund.
 pub fn correction_row(ride: Ride, kind: RowKind, change_minor: i64) -> Row {
     let amounts = Amounts { total_minor: change_minor, ..Amounts::default() };
-    Row { ride, kind, amounts, wait_s: None, distance_m: None }
+    Row { ride, kind, amounts, wait_s: None, distance_m: None, doubt: None }
 }
 
 /// Returns true if a report has a row. Its time is not compared.

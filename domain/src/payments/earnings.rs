@@ -8,27 +8,39 @@
 //!   plain ride by card, that takes a second.
 //! * Staff release them. Staff can also withhold them for good.
 //!
+//! A doubted ride in cash gets a hold of 0, so that staff find all doubted rides in one list.
+//!
 //! Each function returns the posting that the caller adds to the accounts.
 
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
-use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, Hold};
+use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
 
 /// The reason of the ban of a driver with too many holds.
 pub const BAN_REASON: &str = "HOLDS";
+/// How many doubted rides in cash are listed for a driver. The oldest one makes room, because no money waits for
+/// it, and the daybook keeps its doubt.
+const CASH_RIDES_MAX: usize = 32;
 
 /// Holds what a trip has earned, or subtracts what the driver owes of its cash. `None` if others
 /// collect the fare.
 pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Option<Posting> {
     let (posting, change) = accounts::release_posting(&earned)?;
-    let Earned { currency, doubt, .. } = earned;
+    let Earned { currency, total_minor, method, doubt, approved_minor, .. } = earned;
     change_balance(driver, currency, change);
-    if posting.credit == Account::Held && posting.minor > 0 {
-        let minor = posting.minor;
-        driver.holds.push(Hold { trip, minor, currency, is_collected: false, doubt, since: at });
+    let is_held = posting.credit == Account::Held;
+    let minor = if is_held { posting.minor } else { 0 };
+    if minor > 0 || doubt.is_some() && total_minor > 0 {
+        let bill = doubt.map(|_| DoubtedBill { total_minor, method, approved_minor });
+        driver.holds.push(Hold { trip, minor, currency, is_collected: !is_held, doubt, since: at, bill });
+    }
+    if driver.holds.iter().filter(|hold| hold.is_cash()).count() > CASH_RIDES_MAX
+        && let Some(oldest) = driver.holds.iter().position(Hold::is_cash)
+    {
+        driver.holds.remove(oldest);
     }
     Some(posting)
 }
@@ -78,7 +90,7 @@ pub fn balance_with_held_earnings(driver: &Driver, currency: Currency) -> i64 {
     held.fold(balance, |sum, hold| sum.wrapping_add_unsigned(hold.minor))
 }
 
-/// Returns by how much a posting changes what a driver is [`balance_with_held_earnings`].
+/// Returns by how much a posting changes a driver's [`balance_with_held_earnings`].
 pub fn owed_by(Posting { debit, credit, minor }: Posting) -> i64 {
     let is_theirs = |account| i64::from(matches!(account, Account::Drivers | Account::Held));
     (is_theirs(credit) - is_theirs(debit)) * accounts::signed(minor)
@@ -93,4 +105,23 @@ fn end_hold(driver: &mut Driver, trip: TripId, kind: AdjustmentKind) -> Result<A
 fn change_balance(driver: &mut Driver, currency: Currency, change: i64) {
     let balance = driver.balances.entry(currency).or_default();
     *balance = balance.wrapping_add(change);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::record::payments::Method;
+    use proto::record::pricing::fare::Doubt;
+
+    #[test]
+    fn doubted_rides_in_cash_push_out_only_each_other() {
+        let mut dee = samples::driver(samples::dee(), "dee");
+        let (currency, doubt) = (samples::quote().tariff.currency, Some(Doubt::Unmeasured));
+        for n in 0..100 {
+            let method = if n == 0 { Method::Card } else { Method::CashPaid };
+            let earned = Earned { currency, total_minor: 642, driver_minor: 480, method, doubt, approved_minor: None };
+            earn(&mut dee, samples::trip_id(n), earned, WallMs(n));
+        }
+        assert!(dee.holds.iter().map(|hold| hold.since.0).eq([0].into_iter().chain(68..100)));
+    }
 }

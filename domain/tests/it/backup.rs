@@ -407,7 +407,7 @@ fn a_copy_takes_no_money_to_another_region() {
     assert!(driver_copy(*driver).balances.is_empty());
     let RideCopy { mut rider, booking, trip } = *copy;
     let payment = PaymentId::of(trip.id);
-    rider.unpaid.push(Unpaid { payment, opened_at: model.now, failed: true });
+    rider.unpaid.push(Unpaid { payment, opened_at: model.now, failed: true, in_review: None });
     assert_eq!(ride_copy(rider, booking, trip).rider.unpaid, []);
 }
 

@@ -27,7 +27,7 @@ fn euros() -> Currency {
 }
 
 /// Returns the booker. They have the slot of the sample trips, as a real rider has that of their own.
-fn ada() -> RiderId {
+pub(crate) fn ada() -> RiderId {
     static ADA: LazyLock<RiderId> = LazyLock::new(|| {
         (0..u64::MAX).map(RiderId::from_raw).find(|id| id.slot() == trip_id(1).slot()).unwrap()
     });

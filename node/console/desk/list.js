@@ -15,7 +15,13 @@ const GROUPS = [...new Set(Object.values(STATUSES).map(({ group }) => group))];
 /** How many rows each key moves. @type {Record<string, number>} */
 const STEPS = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, End: Infinity, Home: -Infinity };
 /** The statuses of payments that a dispatcher should know. @type {Record<string, string>} */
-const PAYMENTS = { PAID: 'paid', PENDING: 'due', PROCESSING: 'charging', FAILED: 'not paid' };
+const PAYMENTS = {
+    PAID: 'paid',
+    PENDING: 'due',
+    PROCESSING: 'charging',
+    FAILED: 'not paid',
+    IN_REVIEW: 'in review',
+};
 
 export class JobList {
     element = h('div', { class: 'jobs', role: 'listbox', tabindex: 0, 'aria-label': 'Jobs' });

@@ -1,4 +1,4 @@
-// The earnings that drivers can't be paid yet, and the decisions about them.
+// The rides that wait for staff or for their rider's payment, and the decisions about them.
 
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Hold } from '../dev/types' */
@@ -8,8 +8,31 @@ import { h, show } from '../dom.js';
 import { ago, money, short } from '../format.js';
 import { holdText } from '../reasons.js';
 import { asCurl, change, empty, head, link, REASON, table } from '../ui.js';
+import { url } from '../url.js';
 
-const PATH = '/v1/holds?limit=100';
+const PATH = url`/v1/holds?limit=100`;
+
+/**
+ * Returns the words of the dialog for one decision.
+ * @param {Hold} hold
+ * @param {boolean} isRelease
+ */
+function question({ driver_name, amount_minor, total_minor, currency, blocks_charge, cash_paid }, isRelease) {
+    const [earnings, total] = [amount_minor, total_minor ?? 0].map((minor) => money(minor, currency));
+    if (cash_paid) {
+        const text = `${driver_name} has got ${total} in cash. No money moves.`;
+        return { button: 'Dismiss', title: 'Remove this ride from the list?', text };
+    }
+    const outcome = `${driver_name} ${isRelease ? 'can then be paid out' : 'does not get'} ${earnings}.`;
+    if (blocks_charge) {
+        const button = isRelease ? 'Charge' : 'Waive';
+        const text = `The rider pays ${isRelease ? 'the whole bill' : 'nothing'}. ${outcome}`;
+        return { button, title: `${button} ${total}?`, text };
+    }
+    const button = isRelease ? 'Release' : 'Withhold';
+    const text = `${outcome} What the rider pays stays as it is; refund it on the page of the trip.`;
+    return { button, title: `${button} ${earnings}?`, text };
+}
 
 /**
  * Returns the button for one decision.
@@ -17,18 +40,18 @@ const PATH = '/v1/holds?limit=100';
  * @param {'RELEASE' | 'WITHHOLD'} kind
  * @param {() => void} again
  */
-function decide({ driver_id, driver_name, trip_id, amount_minor, currency }, kind, again) {
-    const button = kind === 'RELEASE' ? 'Release' : 'Withhold';
-    const outcome = kind === 'RELEASE' ? 'can then be paid out' : 'does not get';
+function decide(hold, kind, again) {
+    const { driver_id, trip_id } = hold;
+    const { button, title, text } = question(hold, kind === 'RELEASE');
     const onclick = async () => {
         const done = await change({
-            title: `${button} ${money(amount_minor, currency)}?`,
-            text: `${driver_name} ${outcome} this amount. What the rider pays stays as it is; refund it on the page of the trip.`,
+            title,
+            text,
             button,
             danger: kind === 'WITHHOLD',
             fields: [REASON],
             run: ({ reason }, key) =>
-                request('POST', `/v1/drivers/${driver_id}/adjustments`, {
+                request('POST', url`/v1/drivers/${driver_id}/adjustments`, {
                     body: { kind, trip_id, reason },
                     key,
                 }),
@@ -46,12 +69,17 @@ export async function open({ main, signal }) {
         { name: 'Driver', kind: 'main', cell: (row) => link(row.driver_id, row.driver_name) },
         { name: 'Trip', cell: (row) => link(row.trip_id, short(row.trip_id)) },
         { name: 'Ended', kind: 'number', cell: (row) => ago(row.since_ms) },
-        { name: 'Amount', kind: 'number', cell: (row) => money(row.amount_minor, row.currency) },
+        { name: 'Held', kind: 'number', cell: (row) => money(row.amount_minor, row.currency) },
         { name: 'Why', kind: 'wide', cell: holdText },
         {
             name: 'Decision',
             cell: (row) =>
-                h('span', { class: 'line' }, decide(row, 'RELEASE', again), decide(row, 'WITHHOLD', again)),
+                h(
+                    'span',
+                    { class: 'line' },
+                    decide(row, 'RELEASE', again),
+                    row.cash_paid ? null : decide(row, 'WITHHOLD', again),
+                ),
         },
     ];
     const draw = async () => {

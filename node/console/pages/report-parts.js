@@ -1,5 +1,6 @@
 // What the pages of reports share: cities, the choice of days, reading all pages, and the rows as CSV.
 
+/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Cell } from '../csv.js' */
 /** @import { DaybookRow, Seller } from '../dev/types' */
@@ -10,6 +11,7 @@ import { csv, download } from '../csv.js';
 import { h } from '../dom.js';
 import { sentence, typed } from '../format.js';
 import { failure, say } from '../ui.js';
+import { url } from '../url.js';
 
 const DAY_MS = 86_400_000;
 /** The most days of a report, as the API has it. */
@@ -43,9 +45,9 @@ export const OUTCOMES = {
  */
 export async function readCities(signal) {
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get('/v1/documents', { signal });
+    const { documents } = await get(url`/v1/documents`, { signal });
     const read = async (/** @type {{ name: string }} */ { name }) => ({
-        ...(await get(`/v1/documents/${name}`, { signal })).body,
+        ...(await get(url`/v1/documents/${name}`, { signal })).body,
         id: name.slice('city.'.length),
     });
     const cities = await Promise.all(documents.filter(({ name }) => name.startsWith('city.')).map(read));
@@ -175,7 +177,7 @@ export async function replaceWith(place, signal, load, again) {
 /**
  * Reads pages until the list ends, or until it has enough entries. Returns the last page, with the entries
  * of all. It fails if any page does, so a caller never gets a part of a report as the whole.
- * @param {string} path with a query
+ * @param {Url} path with a query
  * @param {string} field the member of a page that has its entries
  * @param {AbortSignal} signal
  * @param {{ cursor?: string | null, enough?: number }} [options]
@@ -184,7 +186,7 @@ export async function replaceWith(place, signal, load, again) {
 export async function readPages(path, field, signal, { cursor, enough = Infinity } = {}) {
     const entries = [];
     for (;;) {
-        const page = await get(cursor ? `${path}&cursor=${cursor}` : path, { signal });
+        const page = await get(cursor ? url`${path}&cursor=${cursor}` : path, { signal });
         entries.push(...page[field]);
         cursor = page.next_cursor;
         if (!cursor || entries.length >= enough) return { ...page, [field]: entries };
@@ -244,7 +246,7 @@ export function rowsCsv(rows, timeZone) {
         ),
         ...plainColumns('currency'),
         ...amountColumns('total', 'tax', 'platform', 'driver', 'tip'),
-        ...plainColumns('booking_id', 'trip_id', 'rider_id', 'driver_id'),
+        ...plainColumns('booking_id', 'trip_id', 'rider_id', 'driver_id', 'doubt'),
     };
     return csv(columns, [...rows].reverse());
 }

@@ -9,6 +9,7 @@ import { csv } from '../csv.js';
 import { h, show } from '../dom.js';
 import { dateAndTime, distance, duration, money, number, some } from '../format.js';
 import { card, empty, failure, head, link, single, table } from '../ui.js';
+import { url } from '../url.js';
 import * as parts from './report-parts.js';
 
 const { byCurrency, dateText, METHODS, OUTCOMES, readPages, sum } = parts;
@@ -56,7 +57,7 @@ function figures(totals, hasAll) {
 }
 
 /** @param {DaybookRow} row */
-function paymentOf({ payment_method, payment_status, cash_paid, total_minor }) {
+function paymentOf({ payment_method, payment_status, cash_paid, total_minor, doubt }) {
     if (total_minor === 0) return null;
     const isOpen = payment_status === 'FAILED' || payment_status === 'PROCESSING';
     return h(
@@ -64,6 +65,7 @@ function paymentOf({ payment_method, payment_status, cash_paid, total_minor }) {
         METHODS[payment_method] ?? payment_method,
         isOpen ? h('small', { class: 'bad' }, 'not paid yet') : null,
         payment_status === 'WRITTEN_OFF' ? h('small', 'written off') : null,
+        doubt ? h('small', payment_status === 'IN_REVIEW' ? 'in review' : 'doubted') : null,
         payment_status === 'PAID' && cash_paid === false ? h('small', 'paid later by card') : null,
     );
 }
@@ -198,7 +200,9 @@ function totalsCsv(totals, by) {
 /** Returns the drivers to choose from. @param {AbortSignal} signal @returns {Promise<[string, string][]>} */
 async function driverOptions(signal) {
     /** @type {{ drivers: ListedDriver[] }} */
-    const { drivers } = await readPages('/v1/drivers?limit=200', 'drivers', signal, { enough: DRIVERS_MAX });
+    const { drivers } = await readPages(url`/v1/drivers?limit=200`, 'drivers', signal, {
+        enough: DRIVERS_MAX,
+    });
     return drivers.sort((a, b) => a.name.localeCompare(b.name)).map((it) => [it.driver_id, it.name]);
 }
 
@@ -213,13 +217,13 @@ export async function open({ main, signal, query }) {
     const filters = () => new URLSearchParams([...query].filter(([name]) => FILTERS.includes(name)));
     /** @param {string} of @param {AbortSignal} signal @returns {Promise<DaybookTotal[]>} */
     const readTotals = async (of, signal) =>
-        (await get(`/v1/daybook/totals?${filters()}&by=${of}`, { signal })).totals;
+        (await get(url`/v1/daybook/totals?${filters()}&by=${of}`, { signal })).totals;
     const report = h('div');
     const turn = parts.latest(signal);
 
     /** Returns the list of rides, which grows on request. @param {AbortSignal} signal */
     const rides = async (signal) => {
-        const [path, place] = [`/v1/daybook?${filters()}&limit=${SHOWN}`, h('div', { class: 'list' })];
+        const [path, place] = [url`/v1/daybook?${filters()}&limit=${SHOWN}`, h('div', { class: 'list' })];
         /** @type {{ rows: DaybookRow[], next_cursor?: string | null }} */
         let known = { rows: [] };
         const more = async () => {
@@ -257,7 +261,7 @@ export async function open({ main, signal, query }) {
     const save = parts.csvButton(async () => {
         const name = parts.fileName(by ? `totals-by-${by}` : 'rides', query);
         if (by) return [name, totalsCsv(await readTotals(by, signal), by)];
-        const { rows, time_zone } = await readPages(`/v1/daybook?${filters()}&limit=500`, 'rows', signal);
+        const { rows, time_zone } = await readPages(url`/v1/daybook?${filters()}&limit=500`, 'rows', signal);
         return [name, parts.rowsCsv(rows, time_zone)];
     });
     const options = { timeZone: () => city().time_zone, period: 'Last 7 days', changed: draw };

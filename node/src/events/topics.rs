@@ -7,7 +7,7 @@ use utoipa::{Modify, OpenApi};
 
 /// Each topic, the type of its content, and what has happened. The type is `None` if its messages have
 /// no more than all others.
-const TOPICS: [(&str, Option<&str>, &str); 25] = [
+const TOPICS: [(&str, Option<&str>, &str); 26] = [
     ("booking.created", Some("BookingCreated"), "A booking was made."),
     ("booking.cancelled", Some("BookingCancelled"), "A booking was cancelled."),
     ("booking.opened", None, "The search of a booking for later has begun."),
@@ -25,6 +25,7 @@ const TOPICS: [(&str, Option<&str>, &str); 25] = [
     ("trip.location_updated", Some("LocationUpdated"), "A phone has uploaded positions of a ride."),
     ("trip.completed", Some("TripStepped"), "The ride has ended, and has its fare."),
     ("trip.cancelled", Some("TripStepped"), "A trip was cancelled."),
+    ("payment.in_review", Some("PaymentStepped"), "A bill waits for staff before its charge."),
     ("payment.processing", Some("PaymentStepped"), "A payment is under way."),
     ("payment.failed", Some("PaymentStepped"), "An attempt to pay has failed."),
     ("payment.paid", Some("PaymentStepped"), "A bill is paid."),

@@ -1,15 +1,15 @@
 //! The accounts of all partitions, and the balances of drivers.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::access;
+use crate::http::fields::Field;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
 use api::{Accounts, AdjustmentsPage, DriverBalances, NewAdjustment};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -17,14 +17,16 @@ use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
 use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
-use proto::rpc::{DriverAdjustments, GetAccounts};
-use proto::{DriverId, GroupId, WallMs};
+use proto::record::Payment;
+use proto::rpc::{DriverAdjustments, GetAccounts, GetDriver};
+use proto::{DriverId, GroupId, PaymentId, WallMs};
 
 /// Number of partitions that are queried at the same time.
 const CONCURRENCY: usize = 64;
 /// Timeout for one partition, in milliseconds. Then the response is partial.
 const PARTITION_TIMEOUT_MS: u32 = 400;
 
+access!(accounts: ACCOUNTANT, Filtered);
 /// Returns the accounts of all partitions.
 ///
 /// For operators. In each partition, the sums of one currency are 0 together.
@@ -36,7 +38,6 @@ const PARTITION_TIMEOUT_MS: u32 = 400;
     responses((status = 200, description = "The accounts", body = Accounts), openapi::Operations),
 )]
 pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_staff()?;
     let partitions = app.router.partitions().ok_or_else(|| Refusal::from(Code::NotReady))?;
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let groups: Vec<GroupId> = partitions.groups().collect();
@@ -50,7 +51,7 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
         };
         for (group, served) in some.iter().zip(join_all(some.iter().map(read)).await) {
             match served.result {
-                Ok(own) => accounts.partitions.push(views::partition_accounts(*group, own)),
+                Ok(own) => accounts.partitions.push(views::partition_accounts(call.reader(), *group, own)?),
                 Err(_) => accounts.partial = true,
             }
         }
@@ -58,10 +59,13 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
     Ok(Json(accounts).into_response())
 }
 
+access!(adjust: SUPPORT | ACCOUNTANT, Driver);
 /// Changes what a driver is owed.
 ///
 /// For accountants and operators: a credit, a debit, or money that was paid out or paid in. Support
 /// may `RELEASE` and `WITHHOLD` the earnings in `GET /v1/holds`. The `Idempotency-Key` is required.
+///
+/// If a hold has `blocks_charge`, `RELEASE` also charges the rider, and `WITHHOLD` writes their bill off.
 #[utoipa::path(
     post,
     path = "/v1/drivers/{id}/adjustments",
@@ -80,21 +84,22 @@ pub(crate) async fn adjust(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewAdjustment>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let idempotency = Some(require_idempotency_key(call.idempotency(&sent))?);
     let (change, reason) = validate::adjustment(sent.value)?;
     if let BalanceChange::Post { .. } = change {
-        call.identity().require_settlement_access()?;
+        call.require_write(Field::PostedAmount)?;
     }
+    review_payment(&app, &call, driver, change).await?;
     let signature = Signature { by: call.author().to_owned(), reason };
     let command = Command::AdjustBalance { driver, change, signature };
-    json_reply(
+    call.respond(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::balances,
     )
 }
 
+access!(adjustments: DRIVER | GATEWAY | SUPPORT | ACCOUNTANT, Driver);
 /// Lists the adjustments of a driver's balance, newest first.
 #[utoipa::path(
     get,
@@ -110,22 +115,45 @@ pub(crate) async fn adjustments(
     Id(driver): Id<DriverId>,
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let max = page.limit()?;
     let request = DriverAdjustments { driver, before: page.cursor()?.map(WallMs), max };
-    let for_staff = call.effective_identity() != Identity::Driver(driver);
-    json_reply(
+        call.respond(
         StatusCode::OK,
         app.router.send(request, call.context()).await,
-        |found: Vec<PastAdjustment>| {
+        |reader, found: Vec<PastAdjustment>| {
             let last = found.last().filter(|_| found.len() == usize::from(max));
-            AdjustmentsPage {
+            Ok(AdjustmentsPage {
                 next_cursor: last.map(|past| past.at.0.to_string()),
                 adjustments: found
                     .into_iter()
-                    .map(|past| views::adjustment(past, for_staff))
+                    .map(|past| views::adjustment(reader, past))
                     .collect(),
-            }
+            })
         },
     )
+}
+
+/// Applies the decision about a hold to the rider's payment, if that waits for it. The payment is in another
+/// partition, and goes first: after a failure the hold is still listed, and a repeat completes the decision.
+async fn review_payment(
+    app: &App,
+    call: &RequestContext,
+    driver: DriverId,
+    change: BalanceChange,
+) -> Result<(), Refusal> {
+    let (trip, is_released) = match change {
+        BalanceChange::Release(trip) => (trip, true),
+        BalanceChange::Withhold(trip) => (trip, false),
+        BalanceChange::Post { .. } => return Ok(()),
+    };
+    let holds = app.router.send(GetDriver { driver }, call.context()).await.result?.holds;
+    if !holds.iter().any(|hold| hold.trip == trip && hold.blocks_charge()) {
+        return Ok(());
+    }
+    let command = Command::ReviewPayment { payment: PaymentId::of(trip), is_released };
+    match app.router.submit::<Payment>(command, None, call.context()).await.result {
+        // A settled payment is in the archive, where a command does not find it.
+        Err(refusal) if refusal.code != Code::PaymentNotFound => Err(refusal),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }

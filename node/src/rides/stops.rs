@@ -1,6 +1,7 @@
 //! A rider changes the stops or the destination of their trip.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::response::Reply;
@@ -10,18 +11,21 @@ use crate::pricing::seal::RidePlan;
 use crate::rides::trips::respond;
 use axum::extract::State;
 use domain::pricing::fare;
+use domain::rides::trip::route;
 use proto::code::Refusal;
-use proto::record::Trip;
+use proto::record::{Booking, Trip};
 use proto::record::command::{NewRoute, TripStep};
 use proto::record::pricing::fare::Quote;
 use proto::record::rides::trip::StopState;
-use proto::rpc::{GetTrip, OperatorStep, RiderStep};
+use proto::rpc::{GetBooking, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, Point, TripId};
 
+access!(reroute: RIDER | GATEWAY | DISPATCHER, Trip);
 /// Replaces the remaining stops and the destination of a private ride.
 ///
-/// The rider or an operator can do this ten times, until the trip ends. Tariff and surge stay, and the estimate is
-/// made again. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
+/// The rider or an operator can do this ten times, until the trip ends. The surge stays, and the estimate is
+/// made again. The tariff stays too, unless a booking to the new destination would have another one, such as a fixed
+/// price. The driver gets a `trip` message with the reason `STOPS_CHANGED`, and the new itinerary.
 ///
 /// If the driver has reached a stop meanwhile, or the stops were changed from another phone, the response is
 /// `STOPS_CHANGED`. It has the current ones as `route`.
@@ -51,7 +55,8 @@ pub(crate) async fn reroute(
     let ahead = stops.iter().map(|stop| stop.point).collect();
     let ahead =
         RidePlan { stops: ahead, ..RidePlan::direct(before.pickup.point, destination.point) };
-    let quote = estimate(&app, &before, ahead).await?;
+    let booking = app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
+    let quote = estimate(&app, (&booking, &before), ahead).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let served = match rider {
         Some(rider) => {
@@ -73,7 +78,7 @@ pub(crate) async fn reroute(
 
 /// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,
 /// so a change never forgets the way that was driven.
-async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refusal> {
+async fn estimate(app: &App, (booking, trip): (&Booking, &Trip), ahead: RidePlan) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
     let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead)?;
     let car = match fare::started_at(trip) {
@@ -82,6 +87,8 @@ async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refu
     };
     let stops: Vec<Point> =
         trip.route.stops_in_state(StopState::Reached).map(|stop| stop.point).collect();
+    let direct = RidePlan { pickup_at: trip.pickup_at, ..RidePlan::direct(ahead.pickup, ahead.destination) };
+    let has_stops = !stops.is_empty() || !ahead.stops.is_empty();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
     let behind = quotes::estimate_drive(
         app,
@@ -94,5 +101,15 @@ async fn estimate(app: &App, trip: &Trip, ahead: RidePlan) -> Result<Quote, Refu
     let distance_m = behind.road_m.max(driven_m).saturating_add(ahead.road_m);
     let duration_s = behind.seconds().max(driven_s).saturating_add(ahead.seconds());
     book.cities().allows(city, distance_m)?;
-    Ok(fare::with_total(Quote { distance_m, duration_s, ..trip.quote }))
+
+    let tariff_to = |destination| {
+        let way = RidePlan { destination, ..direct.clone() };
+        let policy = quotes::policy_of(&book, &booking.need, &way, booking.tier, booking.created_at);
+        quotes::tariff(&book, &policy, booking.need.city)
+    };
+    let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;
+    let is_direct = !has_stops && route::is_direct(distance_m, direct_m);
+    let current = [trip.destination.point, direct.destination].map(tariff_to);
+    let tariff = route::changed_tariff(trip.quote.tariff, current, is_direct);
+    Ok(fare::with_total(Quote { tariff, distance_m, duration_s, ..trip.quote }))
 }

@@ -4,6 +4,7 @@
 use crate::ids::{BookingId, DriverId, RiderId};
 use crate::record::CityId;
 use crate::record::payments::{PaymentState, Ride};
+use crate::record::pricing::fare::Doubt;
 use crate::tenant::Scope;
 use crate::units::WallMs;
 use serde::{Deserialize, Serialize};
@@ -63,6 +64,8 @@ pub struct Row {
     pub wait_s: Option<u32>,
     /// The billed distance. `None` unless the ride was completed.
     pub distance_m: Option<u32>,
+    /// Why the ride was doubted when it ended.
+    pub doubt: Option<Doubt>,
 }
 
 /// Which rows a report is about. `None` allows any value.

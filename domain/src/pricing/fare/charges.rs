@@ -10,7 +10,7 @@
 //! | waiting | nobody: the log's times | | at most 30 minutes, and only while the car was seen at the pickup |
 //!
 //! Staff may end a trip at a price that the measured ride contradicts, with a taximeter up to ten times the
-//! quote. It is billed, but the doubt stays, so another member of staff decides about the driver's earnings.
+//! quote. The limits on single fields only catch typing errors. [`approval`](super::approval) protects the payer.
 
 use super::{MINUTE_MS, quoted_fare, rounding_step, set_price, share, with_totals};
 use proto::record::pricing::fare::{Currency, Doubt, Fare, Quote, Tariff};
@@ -65,7 +65,7 @@ impl Limit {
     }
 }
 
-/// Returns the tariff of a ride that has a stop or a new destination, and so no fixed price. That price
+/// Returns the tariff of a ride that has a stop or a detour, and so no fixed price. That price
 /// becomes its minimum, or a stop at the corner would be a way around it.
 pub fn without_fixed_price(tariff: Tariff) -> Tariff {
     let fixed = set_price(&tariff, tariff.fixed_minor, 0);
@@ -103,7 +103,7 @@ pub(super) fn by_taximeter(trip: &Trip, measured: Fare, moving_ms: u64) -> (Fare
     (read, (!METER_PLAUSIBLE_PCT.contains(&pct)).then_some(Doubt::Taximeter))
 }
 
-fn waiting_minor(trip: &Trip) -> u64 {
+pub(super) fn waiting_minor(trip: &Trip) -> u64 {
     let tariff = &trip.quote.tariff;
     let waited_ms = trip.waited_ms.map_or(0, u64::from);
     share(
@@ -114,8 +114,17 @@ fn waiting_minor(trip: &Trip) -> u64 {
     )
 }
 
-/// Returns a fare with the waiting time, and with extras and tip if the ride `has_happened`.
-pub(super) fn with_additions(trip: &Trip, fare: Fare, has_happened: bool, moving_ms: u64) -> Fare {
+/// How much of a ride took place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Extent {
+    Nothing,
+    /// The rider got out early. The driver may have paid a toll, but has not earned the tip.
+    Part,
+    Whole,
+}
+
+/// Returns a fare with the waiting time, and with extras and tip as far as the ride took place.
+pub(super) fn with_additions(trip: &Trip, fare: Fare, extent: Extent, moving_ms: u64) -> Fare {
     let is_on_the_meter = has_taximeter(&trip.quote) && fare.agreed_minor > 0;
     let fare = match waiting_minor(trip) {
         waiting_minor @ 1.. if !is_on_the_meter => {
@@ -123,12 +132,12 @@ pub(super) fn with_additions(trip: &Trip, fare: Fare, has_happened: bool, moving
         }
         _ => fare,
     };
-    if !has_happened {
+    if extent == Extent::Nothing {
         return fare;
     }
     let extras = trip.ending.iter().flat_map(|ending| &ending.extras);
     let extras_minor: u64 = extras.map(|extra| u64::from(extra.minor)).sum();
-    let tip_minor = trip.quote.tip_minor.map_or(0, u64::from);
+    let tip_minor = trip.quote.tip_minor.filter(|_| extent == Extent::Whole).map_or(0, u64::from);
     let total_minor = fare.total_minor + extras_minor + tip_minor;
     Fare { extras_minor, tip_minor, total_minor, ..fare }
 }

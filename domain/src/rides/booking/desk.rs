@@ -23,8 +23,12 @@ pub fn change(booking: &mut Booking, changes: BookingChanges) -> Result<(), Code
         return Err(Code::BookingEnded);
     }
     let BookingChanges { passenger, note, reference, agreed_minor, tip_minor } = changes;
-    booking.quote =
-        reprice_quote(booking.quote, agreed_minor, tip_minor).map_err(|_| Code::BadRequest)?;
+    let before = booking.quote;
+    booking.quote = reprice_quote(before, agreed_minor, tip_minor).map_err(|_| Code::BadRequest)?;
+    if booking.quote.agreed_minor != before.agreed_minor {
+        // Only staff name a price, and they can't accept it for the payer.
+        booking.quote.accepted_minor = Some(before.accepted_price_minor());
+    }
     // Tracking links have gone to the passenger's number, which may have been a wrong one.
     let sent_to = booking.passenger().and_then(|passenger| passenger.phone.as_ref());
     let moves = |new: &Option<Passenger>| new.as_ref().and_then(|it| it.phone.as_ref()) != sent_to;

@@ -1,0 +1,393 @@
+//! No card or wallet pays more than the bound of `docs/guides/office/fraud.md` without a release by staff, whatever
+//! rider, driver and dispatcher do. The bound is computed here from their steps, without the code that makes bills.
+
+use domain::machine::{Machine, system};
+use domain::payments::wallet;
+use domain::pricing::fare;
+use domain::seeded_bugs::SeededBugs;
+use proptest::prelude::*;
+use proptest::sample::select;
+use proto::machine::{Level, StateMachine};
+use proto::record::command::{BookingChanges, Command, NewRoute, Outcome, TripStep};
+use proto::record::payments::{Method, PaymentState, Signature};
+use proto::record::pricing::fare::{Extra, Quote, Tariff};
+use proto::record::rides::itinerary::Company;
+use proto::record::rides::trail::TrailPoint;
+use proto::record::rides::trip::Ending;
+use proto::record::wallet::WalletChange;
+use proto::record::{Initiator, Key, Payment, Place, Rider, Trip};
+use proto::{PaymentId, Point, WallMs, codec};
+use samples::{booking_id, dee, nth_offer, trip_id};
+use serde::de::DeserializeOwned;
+
+use crate::wallets::ada;
+
+const FUNDS_MINOR: u64 = 10_000_000;
+/// The speed that quotes expect, in metres a second.
+const SPEED: u32 = 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Price {
+    Metered,
+    Surge,
+    Taximeter,
+    Shared,
+    Fixed(u32),
+    Agreed(u32),
+}
+
+/// Who sends a step: the rider or driver whose step it is, or a dispatcher in their name, or in their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Sender {
+    Party,
+    DispatcherAsParty,
+    Dispatcher,
+}
+
+/// All places are north of the pickup. Amounts in percent refer to the current quote.
+#[derive(Debug, Clone)]
+enum Step {
+    Trip(Sender, TripStep),
+    Wait { seconds: u32 },
+    /// Drives to a share of the way to the destination, with or without positions.
+    Drive { pct: u32, is_seen: bool },
+    Agree { pct: u32 },
+    Tip { minor: u32 },
+    Reroute { by: Sender, north_m: u32, fixed_minor: u32 },
+    End { by: Sender, meter_pct: Option<u32>, toll_minor: u32 },
+}
+
+#[derive(Debug, Clone)]
+struct Case {
+    method: Method,
+    price: Price,
+    is_by_dispatcher: bool,
+    north_m: u32,
+    steps: Vec<Step>,
+}
+
+fn cases() -> impl Strategy<Value = Case> {
+    use Sender::{Dispatcher, DispatcherAsParty, Party};
+    let sender = || select(vec![Party, Party, DispatcherAsParty, Dispatcher]);
+    let north_m = || select(vec![300, 1_500, 4_000, 20_000]);
+    let any_step = || {
+        let cancel = TripStep::Cancel { reason: String::new() };
+        let plain = vec![TripStep::Arrive, TripStep::Pause, TripStep::Resume, TripStep::NoShow, cancel];
+        prop_oneof![
+            3 => (sender(), select(plain)).prop_map(|(by, step)| Step::Trip(by, step)),
+            2 => (1..3_000_u32).prop_map(|seconds| Step::Wait { seconds }),
+            4 => (select(vec![0, 30, 100, 100, 200]), prop::bool::weighted(0.8))
+                .prop_map(|(pct, is_seen)| Step::Drive { pct, is_seen }),
+            1 => (0..1_000_u32).prop_map(|pct| Step::Agree { pct }),
+            1 => (0..600_u32).prop_map(|minor| Step::Tip { minor }),
+            2 => (sender(), north_m(), select(vec![0, 0, 2_500, 15_000]))
+                .prop_map(|(by, north_m, fixed_minor)| Step::Reroute { by, north_m, fixed_minor }),
+        ]
+    };
+    let end = (sender(), prop::option::of(select(vec![1, 100, 150, 200, 900])), select(vec![0, 0, 500, 9_000]))
+        .prop_map(|(by, meter_pct, toll_minor)| Step::End { by, meter_pct, toll_minor });
+    let steps = (prop::collection::vec(any_step(), 0..4), sender(), prop::collection::vec(any_step(), 0..6), end)
+        .prop_map(|(before, by, during, end)| [before, vec![start(by)], during, vec![end]].concat());
+    let price = prop_oneof![
+        2 => select(vec![Price::Metered, Price::Surge, Price::Taximeter, Price::Shared]),
+        1 => (100..20_000_u32).prop_map(Price::Fixed),
+        1 => (100..90_000_u32).prop_map(Price::Agreed),
+    ];
+    (select(vec![Method::Card, Method::Wallet]), price, any::<bool>(), north_m(), steps).prop_map(
+        |(method, price, is_by_dispatcher, north_m, steps)| Case { method, price, is_by_dispatcher, north_m, steps },
+    )
+}
+
+const fn start(by: Sender) -> Step {
+    Step::Trip(by, TripStep::Start { pin: None })
+}
+
+fn north(metres: u32) -> Place {
+    let (lat, lng) = (samples::point().lat() + f64::from(metres) / 111_195.0, samples::point().lng());
+    Place { point: Point::from_degrees(lat, lng).unwrap(), address: String::new() }
+}
+
+/// What the bound follows from. Amounts are in minor units.
+#[derive(Debug, Default)]
+struct Model {
+    /// Surge and discount together.
+    factor: f64,
+    quoted_m: u32,
+    /// The fixed price to the current destination, or 0.
+    fixed: u32,
+    /// The highest fixed or agreed price that the rider has chosen.
+    chosen: u32,
+    /// The price of the rider's own last booking or change.
+    accepted: f64,
+    tip: u32,
+    /// The time between assignment and start.
+    waited_s: u32,
+    /// Whether the car has sent a position during the ride.
+    was_seen: bool,
+}
+
+impl Model {
+    /// Returns a price by the sample tariff.
+    fn price(&self, metres: f64, seconds: f64) -> f64 {
+        ((250.0 + 0.12 * metres + 0.5 * seconds) * self.factor).max(600.0) * 1.07
+    }
+
+    fn quoted(&self) -> f64 {
+        self.price(self.quoted_m.into(), (self.quoted_m / SPEED).into())
+    }
+
+    fn accept(&mut self, set_minor: u32) {
+        self.chosen = self.chosen.max(set_minor);
+        self.accepted = self.quoted().max(self.chosen.into());
+    }
+
+    fn bound(&self) -> f64 {
+        let (metres, seconds) = (f64::from(self.quoted_m), f64::from(self.quoted_m / SPEED));
+        let premium = (f64::from(self.fixed.max(self.chosen)) - self.quoted()).max(0.0);
+        let waiting = f64::from(self.waited_s.saturating_sub(299).min(1_800)) * 0.5 * 1.07;
+        let threshold = self.price(1.5 * metres + 1_000.0, 2.0 * seconds + 1_800.0) + premium + waiting;
+        // A ride that only a dispatcher knows of may cost nothing. Each line of a bill is rounded.
+        let is_known = self.was_seen || self.accepted > 0.0;
+        f64::from(self.tip) + if is_known { threshold.max(self.accepted) + 8.0 } else { 0.0 }
+    }
+}
+
+#[derive(Default)]
+struct World {
+    machine: Machine,
+    model: Model,
+    now_ms: u64,
+    car_m: u32,
+    destination_m: u32,
+    driven_m: u32,
+    is_started: bool,
+}
+
+impl World {
+    fn play(case: &Case, seeded_bugs: SeededBugs) -> Self {
+        let mut world = Self { machine: Machine::with_seeded_bugs(seeded_bugs), ..Self::default() };
+        world.book(case);
+        for step in &case.steps {
+            world.take(step);
+        }
+        world
+    }
+
+    /// Returns true if the command was accepted.
+    fn apply(&mut self, command: Command) -> bool {
+        self.now_ms += 1;
+        let applied = self.machine.apply(WallMs(self.now_ms), Level::KNOWN, &system(command));
+        self.machine.check_invariants();
+        codec::decode::<Outcome>(&applied.outcome).unwrap().is_ok()
+    }
+
+    fn read<T: DeserializeOwned>(&self, key: Key) -> Option<T> {
+        self.machine.read(&key.to_bytes()).map(|value| codec::decode(&value).unwrap())
+    }
+
+    fn trip(&self) -> Trip {
+        self.read(Key::Trip(trip_id(1))).unwrap()
+    }
+
+    /// Returns what has left the wallet, or what the card is being charged.
+    fn charged_minor(&self) -> u64 {
+        let rider: Rider = self.read(Key::Rider(ada())).unwrap();
+        let left = wallet::balance(&rider.wallet, samples::quote().tariff.currency);
+        let payment: Option<Payment> = self.read(Key::Payment(PaymentId::of(trip_id(1))));
+        let by_card = payment.filter(|payment| payment.state == PaymentState::Processing);
+        FUNDS_MINOR - left.unsigned_abs() + by_card.map_or(0, |payment| payment.total_minor)
+    }
+
+    fn book(&mut self, case: &Case) {
+        let Case { method, price, is_by_dispatcher, north_m, .. } = *case;
+        let mut quote = Quote { distance_m: north_m, duration_s: north_m / SPEED, ..samples::quote() };
+        let (mut offer, mut factor) = (nth_offer(1), 1.0);
+        match price {
+            Price::Metered => {}
+            Price::Surge => (quote.surge_bp, factor) = (20_000, 2.0),
+            Price::Taximeter => quote.tariff.taximeter = true,
+            Price::Shared => (quote.discount_bp, factor, offer.spec.company) = (2_500, 0.75, Company::Riders),
+            Price::Fixed(minor) => quote.tariff.fixed_minor = minor,
+            Price::Agreed(minor) => quote.agreed_minor = Some(minor),
+        }
+        self.destination_m = north_m;
+        self.model = Model { factor, quoted_m: north_m, fixed: quote.tariff.fixed_minor, ..Model::default() };
+        match is_by_dispatcher {
+            true => quote.accepted_minor = Some(0),
+            false => self.model.accept(quote.set_price_minor().unwrap_or(0)),
+        }
+        let (mut terms, mut details) = (samples::terms_paid_by(method, 0), samples::details());
+        (terms.quote, details.destination) = (fare::with_total(quote), north(north_m));
+        let mut assign = samples::assign(&offer, trip_id(1));
+        if let Command::Assign { rules, .. } = &mut assign {
+            rules.top_speed_kmh = 150;
+        }
+        let (rider, change, currency) = (ada(), WalletChange::Credit(FUNDS_MINOR), quote.tariff.currency);
+        for command in samples::register(rider, dee()).into_iter().chain([
+            Command::SetCard { rider, card: Some(samples::card()) },
+            Command::FundWallet { rider, change, currency, key: 1, signature: Signature::default() },
+            Command::CreateBooking { booking: booking_id(1), rider, details, terms: Ok(terms) },
+            samples::start_offer(&offer),
+            assign,
+        ]) {
+            assert!(self.apply(command.clone()), "{command:?}");
+        }
+    }
+
+    fn step_trip(&mut self, sender: Sender, step: TripStep) -> bool {
+        let is_riders = matches!(step, TripStep::Reroute(_) | TripStep::Cancel { .. });
+        let mut command = samples::step_trip(trip_id(1), dee(), step);
+        if let Command::StepTrip { by, rider, staff, car, .. } = &mut command {
+            if sender == Sender::Dispatcher {
+                *by = Initiator::System;
+            } else if is_riders {
+                (*by, *rider) = (Initiator::Rider, Some(ada()));
+            }
+            *staff = (sender != Sender::Party).then(|| "dispatcher".to_owned());
+            car.at = Some(north(self.car_m).point);
+        }
+        self.apply(command)
+    }
+
+    fn change_booking(&mut self, changes: BookingChanges) -> bool {
+        self.apply(Command::ChangeBooking { booking: booking_id(1), rider: Some(ada()), changes: Box::new(changes) })
+    }
+
+    fn wait(&mut self, seconds: u32) {
+        self.now_ms += u64::from(seconds) * 1_000;
+        self.model.waited_s += if self.is_started { 0 } else { seconds };
+    }
+
+    fn drive(&mut self, to_m: u32, is_seen: bool) {
+        loop {
+            if is_seen {
+                let (point, recorded_at) = (north(self.car_m).point, WallMs(self.now_ms + 1));
+                let position = TrailPoint { point, recorded_at, accuracy_m: 5 };
+                self.apply(Command::Sighted { seen: vec![(trip_id(1), position)] });
+                self.model.was_seen = true;
+            }
+            if self.car_m == to_m {
+                return;
+            }
+            let next_m = to_m.clamp(self.car_m.saturating_sub(250), self.car_m + 250);
+            self.wait(next_m.abs_diff(self.car_m) / SPEED);
+            self.driven_m += next_m.abs_diff(self.car_m);
+            self.car_m = next_m;
+        }
+    }
+
+    fn take(&mut self, step: &Step) {
+        let Trip { quote, route, .. } = self.trip();
+        let share = |pct: u32| u32::try_from(quote.total_minor * u64::from(pct) / 100).unwrap();
+        match step.clone() {
+            Step::Trip(by, step) => {
+                let is_taken = self.step_trip(by, step.clone());
+                self.is_started |= is_taken && matches!(step, TripStep::Start { .. });
+                if is_taken && by == Sender::Party && matches!(step, TripStep::Cancel { .. }) {
+                    self.model.accepted = quote.tariff.cancel_fee_minor.into();
+                }
+            }
+            Step::Wait { seconds } => self.wait(seconds),
+            Step::Drive { pct, is_seen } if self.is_started => self.drive(self.destination_m * pct / 100, is_seen),
+            Step::Drive { .. } => {}
+            Step::Agree { pct } => {
+                self.change_booking(BookingChanges { agreed_minor: Some(Some(share(pct))), ..BookingChanges::default() });
+            }
+            Step::Tip { minor } => {
+                if self.change_booking(BookingChanges { tip_minor: Some(Some(minor)), ..BookingChanges::default() }) {
+                    self.model.tip = minor;
+                }
+            }
+            Step::Reroute { by, north_m, fixed_minor } => {
+                let distance_m = self.driven_m + north_m.abs_diff(self.car_m);
+                let tariff = Tariff { fixed_minor, minimum_minor: 600, ..quote.tariff };
+                let quote = Quote { tariff, distance_m, duration_s: distance_m / SPEED, ..quote };
+                let new = NewRoute { version: route.version, stops: Vec::new(), destination: north(north_m), quote };
+                if self.step_trip(by, TripStep::Reroute(Box::new(new))) {
+                    (self.destination_m, self.model.quoted_m, self.model.fixed) = (north_m, distance_m, fixed_minor);
+                    if by == Sender::Party {
+                        self.model.accept(fixed_minor);
+                    }
+                }
+            }
+            Step::End { by, meter_pct, toll_minor } => {
+                let extras = vec![Extra { name: "Toll".into(), minor: toll_minor }];
+                self.step_trip(by, TripStep::End(Ending { extras, meter_minor: meter_pct.map(share), ..Ending::default() }));
+            }
+        }
+    }
+}
+
+fn check_bound(case: &Case, seeded_bugs: SeededBugs) -> Result<(), TestCaseError> {
+    let mut world = World::play(case, seeded_bugs);
+    let payment = PaymentId::of(trip_id(1));
+    world.apply(Command::PayAgain { payment, cancelled: None });
+    let (charged, bound) = (u32::try_from(world.charged_minor()).unwrap(), world.model.bound());
+    prop_assert!(f64::from(charged) <= bound, "charged {charged}, above the bound {bound}");
+
+    for is_released in [true, true, false] {
+        world.apply(Command::ReviewPayment { payment, is_released });
+    }
+    let total_minor = world.trip().bill.map_or(0, |bill| bill.total_minor());
+    prop_assert_eq!(world.charged_minor(), total_minor, "a release charges the bill once, and is final");
+    Ok(())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases * 4))]
+
+    #[test]
+    fn no_card_or_wallet_pays_above_the_bound_without_a_release(case in cases()) {
+        check_bound(&case, SeededBugs::default())?;
+    }
+}
+
+#[cfg(feature = "seeded-bugs")]
+#[test]
+fn the_bound_is_exceeded_if_bills_are_not_checked() {
+    let bug = SeededBugs::named("bill-not-checked").unwrap();
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let error = runner.run(&cases(), |case| check_bound(&case, bug)).unwrap_err();
+    assert!(error.to_string().contains("above the bound"), "{error}");
+}
+
+#[test]
+fn an_honest_ride_with_a_wait_a_toll_and_a_tip_is_charged_at_once() {
+    use Price::{Agreed, Fixed, Metered, Shared, Surge, Taximeter};
+    let by = Sender::Party;
+    let steps = vec![
+        Step::Trip(by, TripStep::Arrive),
+        Step::Wait { seconds: 600 },
+        start(by),
+        Step::Tip { minor: 200 },
+        Step::Drive { pct: 100, is_seen: true },
+        Step::End { by, meter_pct: Some(120), toll_minor: 500 },
+    ];
+    for price in [Metered, Surge, Taximeter, Shared, Fixed(700), Fixed(4_500), Agreed(1_200)] {
+        for is_by_dispatcher in [false, true] {
+            let case = Case { method: Method::Card, price, is_by_dispatcher, north_m: 4_000, steps: steps.clone() };
+            let world = World::play(&case, SeededBugs::default());
+            let bill = world.trip().bill.unwrap();
+            assert_eq!((world.charged_minor(), bill.doubt()), (bill.total_minor(), None), "{case:?}");
+        }
+    }
+}
+
+#[test]
+fn a_dispatcher_charges_no_fee_and_no_estimate() {
+    use Sender::{Dispatcher, DispatcherAsParty, Party};
+    let (arrive, wait) = (Step::Trip(Party, TripStep::Arrive), Step::Wait { seconds: 900 });
+    let end = Step::End { by: Dispatcher, meter_pct: None, toll_minor: 0 };
+    let cancel = Step::Trip(DispatcherAsParty, TripStep::Cancel { reason: String::new() });
+    for (is_by_dispatcher, first, last) in [
+        (false, arrive.clone(), cancel),
+        (false, arrive.clone(), Step::Trip(Dispatcher, TripStep::NoShow)),
+        (true, arrive, Step::Trip(Party, TripStep::NoShow)),
+        (true, start(Dispatcher), end),
+    ] {
+        let steps = vec![first, wait.clone(), last];
+        let case = Case { method: Method::Card, price: Price::Metered, is_by_dispatcher, north_m: 20_000, steps };
+        let world = World::play(&case, SeededBugs::default());
+        assert_eq!((world.trip().bill.is_some(), world.charged_minor()), (true, 0), "{case:?}");
+    }
+}
