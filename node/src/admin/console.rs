@@ -101,8 +101,6 @@ impl Site {
         let policy =
             HeaderValue::try_from(self.content_security_policy(page)).map_err(|_| missing())?;
         headers.insert(header::CONTENT_SECURITY_POLICY, policy);
-        headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-        headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         Ok(response)
     }
 
@@ -110,7 +108,7 @@ impl Site {
         let Self { build, requires_tokens, .. } = self;
         // The proxy of `hansom demo` changes `demo`.
         let config = json!({ "build": build, "tokens": requires_tokens, "demo": false, "files": self.paths() });
-        ([(header::CACHE_CONTROL, "no-store")], Json(config)).into_response()
+        Json(config).into_response()
     }
 
     /// Returns a file whose path is the same in all builds.

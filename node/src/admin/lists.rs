@@ -5,16 +5,16 @@ use crate::App;
 use crate::admin::views::{
     listed_bookings, listed_drivers, listed_holds, listed_payments, listed_trips,
 };
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::ride::{booking_phase, driver_statuses, trip_state};
 use api::{
     BookingList, BookingStatus, DriverList, DriverStatus, HoldList, PaymentList, TripList,
     TripStatus,
 };
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::code::{Code, Refusal};
@@ -80,7 +80,6 @@ async fn page(
     wanted: &ListParams,
     of: ListKind,
 ) -> Result<RawListPage, Problem> {
-    call.identity().require_staff()?;
     let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
     if !(1..=PAGE_SIZE_MAX).contains(&limit) {
         return Err(Problem::bad_request("limit", format!("must be 1 to {PAGE_SIZE_MAX}")));
@@ -175,11 +174,14 @@ macro_rules! lists {
         ) -> Reply {
             let of = $listed(filter.state);
             let RawListPage { rows, next_cursor, partial } = page(&app, &call, &wanted, of).await?;
-            Ok(Json($list { $rows: $view(rows), next_cursor, partial }).into_response())
+            Ok(Json($list { $rows: $view(call.reader(), rows)?, next_cursor, partial }).into_response())
         }
     )*};
 }
 
+access!(bookings: DISPATCHER | SUPPORT, Filtered);
+access!(trips: DISPATCHER | SUPPORT, Filtered);
+access!(drivers: STAFF, Filtered);
 lists! {
     /// Lists bookings of all riders.
     ///
@@ -205,7 +207,8 @@ lists! {
         driver_filter => DriverList drivers listed_drivers;
 }
 
-/// Lists the earnings that drivers can't be paid yet.
+access!(holds: SUPPORT | ACCOUNTANT, Filtered);
+/// Lists held earnings, bills that wait before their charge, and doubted rides in cash.
 ///
 /// For support and operators. A hold without a `doubt` ends by itself when the rider pays, which
 /// takes a second for most cards: `older_than_s=60` leaves these out. End the others with a
@@ -225,9 +228,10 @@ pub(crate) async fn holds(
 ) -> Reply {
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Holds).await?;
-    Ok(Json(HoldList { holds: listed_holds(rows), next_cursor, partial }).into_response())
+    Ok(Json(HoldList { holds: listed_holds(call.reader(), rows)?, next_cursor, partial }).into_response())
 }
 
+access!(payments: SUPPORT | ACCOUNTANT, Filtered);
 /// Lists the payments that are neither paid nor written off, of any age.
 ///
 /// For support and operators. These are the unpaid rides. Payments have no city, so `city` is
@@ -250,5 +254,5 @@ pub(crate) async fn payments(
     }
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Payments).await?;
-    Ok(Json(PaymentList { payments: listed_payments(rows), next_cursor, partial }).into_response())
+    Ok(Json(PaymentList { payments: listed_payments(call.reader(), rows)?, next_cursor, partial }).into_response())
 }

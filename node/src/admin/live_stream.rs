@@ -1,7 +1,8 @@
 //! The live map of operators, as server-sent events.
 
 use crate::App;
-use crate::admin::live::{Layers, MAPS_MAX, TABS_MAX, event};
+use crate::admin::live::{Layers, event};
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -10,12 +11,11 @@ use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, wait_for_expiry};
 use crate::input::area::map_box;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use proto::Scope;
-use proto::code::{Code, Refusal};
 use proto::record::CityId;
 use serde::Deserialize;
 use std::convert::Infallible;
@@ -40,6 +40,7 @@ pub(crate) struct LiveQuery {
     city: Option<u16>,
 }
 
+access!(live: DISPATCHER | SUPPORT, Filtered, before_ready);
 /// Streams the live map, as server-sent events.
 ///
 /// | event | data | interval |
@@ -53,7 +54,8 @@ pub(crate) struct LiveQuery {
 ///
 /// Each event is complete, so a client may skip events and continue at any node. While the node is
 /// overloaded, `nodes` comes every second and the map every 5 s. The node closes a stream after
-/// a minute, or when its token is no longer valid. It serves 64 streams, of which 8 may have a box. A tenant gets its own
+/// a minute, or when its token is no longer valid. It serves 64 streams, of which 10 may have a box,
+/// and keeps some for other users and tenants. A tenant gets its own
 /// cars, bookings and jobs, and no `nodes`.
 #[utoipa::path(
     get,
@@ -70,16 +72,10 @@ pub(crate) async fn live(
     call: RequestContext,
     QueryParams(shown): QueryParams<LiveQuery>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let within = shown.within.as_deref().map(map_box).transpose()?;
     let mut layers = parse_layers(shown.layers.as_deref())?;
     layers.nodes &= call.scope() == Scope::All;
-    let tab = app.live.open(call.scope(), within, shown.city.map(CityId), layers).ok_or_else(|| {
-        let detail = format!(
-            "{MAPS_MAX} live maps or {TABS_MAX} streams are open at this node, close one or use another node"
-        );
-        Refusal::new(Code::Overloaded, detail)
-    })?;
+    let tab = app.live.open(call.reader(), call.holder(), call.scope(), within, shown.city.map(CityId), layers)?;
     let extent = app.live.extent(call.scope()).await;
     let retry = Bytes::from(format!("retry: {}\n", RECONNECT_DELAY.as_millis()));
     let events = stream::unfold(tab, |mut tab| async move {
@@ -88,9 +84,9 @@ pub(crate) async fn live(
     });
     let events = stream::iter([retry, event("extent", &extent, 0)]).chain(events);
     let events = events.map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(wait_for_expiry(app, call.caller())));
+    let events = events.take_until(Box::pin(wait_for_expiry(app, call.principal())));
     // axum's `Sse` would copy each event for each tab.
-    let headers = [(CONTENT_TYPE, "text/event-stream"), (CACHE_CONTROL, "no-cache")];
+    let headers = [(CONTENT_TYPE, "text/event-stream")];
     Ok((headers, Body::from_stream(events)).into_response())
 }
 

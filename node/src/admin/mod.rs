@@ -12,32 +12,29 @@ pub(crate) mod views;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new()
-        .routes(routes!(lists::bookings))
-        .routes(routes!(lists::trips))
-        .routes(routes!(lists::drivers))
-        .routes(routes!(lists::holds))
-        .routes(routes!(lists::payments))
-        .routes(routes!(search::search));
-    let admin = OpenApiRouter::new()
-        .routes(routes!(operations::cluster))
-        .routes(routes!(operations::lookup))
-        .routes(routes!(operations::partitions))
-        .routes(routes!(live_stream::live))
-        .routes(routes!(backups::begin_backup))
-        .routes(routes!(backups::backup_object))
-        .routes(routes!(backups::record_backup))
-        .routes(routes!(operations::drain))
-        .routes(routes!(operations::activate))
-        .routes(routes!(operations::remove_node))
-        .routes(routes!(operations::acknowledge_loss));
-    let public = OpenApiRouter::new()
-        .routes(routes!(operations::healthz))
-        .routes(routes!(operations::readyz))
-        .routes(routes!(operations::metrics));
-    Routes { client, admin, public, ..Routes::default() }
+    routes![
+        lists::bookings,
+        lists::trips,
+        lists::drivers,
+        lists::holds,
+        lists::payments,
+        search::search,
+        operations::cluster,
+        operations::lookup,
+        operations::partitions,
+        live_stream::live,
+        backups::begin_backup,
+        backups::backup_object,
+        backups::record_backup,
+        operations::drain,
+        operations::activate,
+        operations::remove_node,
+        operations::acknowledge_loss,
+        operations::healthz,
+        operations::readyz,
+        operations::metrics,
+    ]
 }

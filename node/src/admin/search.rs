@@ -4,14 +4,16 @@
 //! drivers of the partitions that it leads. The text is in the body and not in the path, because it
 //! may be a phone number, and proxies log paths.
 
+use api::input::Check;
+use crate::http::reader::{DataKind, Reader};
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, status};
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::rides::views::{booking_status, trip_status};
 use api::{MatchedBy, NewSearch, ResultKind, SearchResult, SearchResults};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -30,13 +32,11 @@ use proto::{DriverId, GroupId, RiderId};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Minimum and maximum length of a query, in characters. Whole names such as Li have two.
-const QUERY_LEN_MIN: usize = 2;
-const QUERY_LEN_MAX: usize = 256;
 /// Timeout for one node, in milliseconds. A node copies its records, and then scans them for up to
 /// a second.
 const NODE_TIMEOUT_MS: u32 = 1_600;
 
+access!(search: DISPATCHER | SUPPORT, Filtered, metered);
 /// Searches for riders, drivers, bookings and trips.
 ///
 /// For staff. The text is an id, an external id, a phone number or its last digits, a number
@@ -56,23 +56,12 @@ pub(crate) async fn search(
     call: RequestContext,
     sent: JsonBody<NewSearch>,
 ) -> Reply {
-    call.identity().require_staff()?;
-    let text = validate_query(&sent.value)?;
+    let text = &sent.value.text.check("text")?;
     let results = match by_id(&app, &call, text).await? {
         Some(results) => results,
         None => by_text(&app, &call, text).await?,
     };
     Ok(Json(results).into_response())
-}
-
-/// Returns the text without the spaces around it. The error does not repeat the text.
-fn validate_query(NewSearch { text }: &NewSearch) -> Result<&str, Problem> {
-    let trimmed = text.trim();
-    if trimmed.chars().count() < QUERY_LEN_MIN || text.chars().count() > QUERY_LEN_MAX {
-        let detail = format!("must have {QUERY_LEN_MIN} to {QUERY_LEN_MAX} characters");
-        return Err(Problem::bad_request("text", detail));
-    }
-    Ok(trimmed)
 }
 
 /// Returns the record with this id. `None` if the text does not begin like an id.
@@ -168,7 +157,10 @@ async fn read<A: Rpc>(
     view: impl FnOnce(A::Response) -> Option<SearchResult>,
 ) -> SearchResults {
     match app.router.send(request, call.context()).await.result {
-        Ok(record) => SearchResults { partial: false, results: Vec::from_iter(view(record)) },
+        Ok(record) => {
+            let result = view(record).filter(|_| call.reader().is_office(DataKind::Dispatch));
+            SearchResults { partial: false, results: Vec::from_iter(result) }
+        }
         Err(refusal) => {
             let partial = status(refusal.code) != StatusCode::NOT_FOUND;
             SearchResults { partial, results: Vec::new() }
@@ -205,12 +197,14 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
         Some(refusal) if all.people.is_empty() => Err(refusal),
         Some(_) | None => Ok(SearchResults {
             partial: all.more || !missing.is_empty(),
-            results: all.people.into_iter().map(search_result).collect(),
+            results: all.people.into_iter().map(|it| search_result(call.reader(), it)).collect::<Result<_, _>>()?,
         }),
     }
 }
 
-fn search_result(FoundPerson { matched, name, person }: FoundPerson) -> SearchResult {
+fn search_result(reader: Reader, found: FoundPerson) -> Result<SearchResult, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
+    let FoundPerson { matched, name, person } = found;
     let (kind, id) = match person {
         Party::Rider(id) => (ResultKind::Rider, id.to_string()),
         Party::Driver(id) => (ResultKind::Driver, id.to_string()),
@@ -220,7 +214,7 @@ fn search_result(FoundPerson { matched, name, person }: FoundPerson) -> SearchRe
         MatchedField::Plate => MatchedBy::Plate,
         MatchedField::Name => MatchedBy::Name,
     };
-    SearchResult { kind, id, label: name, matched }
+    Ok(SearchResult { kind, id, label: name, matched })
 }
 
 /// Returns a status as JSON shows it.

@@ -13,6 +13,10 @@ impl Verifier {
         Self { tenancy, ..self }
     }
 
+    pub(crate) const fn tenancy(&self) -> Tenancy {
+        self.tenancy
+    }
+
     /// Gives the verifier the document `tenants`. Until then it knows only the platform.
     pub(crate) fn attach_tenants(&self, tenants: Arc<ArcSwap<Tenants>>) {
         let _attached_before = self.tenants.set(tenants);

@@ -2,9 +2,10 @@
 
 use crate::App;
 use crate::backup::{validate, views};
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use api::{BackupOrders, NewBackup, PhoneBackup};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -15,6 +16,7 @@ use proto::rpc::GetPhone;
 /// entries and some requests between nodes.
 const EXCHANGE_TIMEOUT_MS: u32 = 3_000;
 
+access!(back_up: DRIVER | GATEWAY, Driver);
 /// Compares the copies of trips on a driver's phone with the trips of this region.
 ///
 /// The phone does what the response says, and sends its keys again until a response is empty. It
@@ -34,13 +36,13 @@ pub(crate) async fn back_up(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewBackup>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     app.rate_limits.admit_backup(driver)?;
     let request = validate::backup(driver, sent.value)?;
     let context = call.context().within_ms(EXCHANGE_TIMEOUT_MS);
-    json_reply(StatusCode::OK, app.router.send(request, context).await, views::backup_orders)
+    call.respond(StatusCode::OK, app.router.send(request, context).await, |reader, orders| views::backup_orders(reader, driver, orders))
 }
 
+access!(phone_backup: OPERATOR, Driver);
 /// Returns which copies a driver's phone had at its last exchange.
 ///
 /// For operators.
@@ -56,7 +58,6 @@ pub(crate) async fn phone_backup(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let served = app.router.send(GetPhone { driver }, call.context()).await;
-    json_reply(StatusCode::OK, served, |phone| views::phone_backup(driver, phone))
+    call.respond(StatusCode::OK, served, |reader, phone| views::phone_backup(reader, driver, phone))
 }

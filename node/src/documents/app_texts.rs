@@ -1,6 +1,7 @@
 //! The texts that apps show.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
@@ -9,6 +10,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use proto::code::{Code, Refusal};
 
+access!(texts: RIDER | DRIVER | GATEWAY, Shared);
 /// Returns the texts of apps in a language.
 ///
 /// Without texts for `pt-BR`, those for `pt` are returned. Send the `ETag` of the last response as

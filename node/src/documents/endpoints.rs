@@ -1,15 +1,17 @@
 //! Documents: the configuration that applies on all nodes, with its history.
 
+use api::input::{ChangeReason, Check};
 use crate::App;
+use crate::logins::lock_out_old_staff_phones;
 use crate::auth::{revoked, staff};
 use crate::documents::{Edit, not_found, reject_internal, vehicles};
+use crate::http::access::{OPERATOR, access};
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
-use crate::http::tenants::platform_only;
-use axum::Json;
+use crate::http::response::{Json, Reply};
+use crate::http::gate::platform_only;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use ledger::replicated::Document;
@@ -52,8 +54,7 @@ pub struct DocumentIn {
     pub version: Option<u64>,
     /// The reason, for the history.
     #[serde(default)]
-    #[schema(max_length = 500)]
-    pub why: String,
+    pub why: ChangeReason,
     /// The whole content.
     pub body: Value,
 }
@@ -104,12 +105,10 @@ pub(crate) struct DryRun {
 }
 
 /// Checks whether the caller may use a document. That of the staff has their phone numbers, and gives
-/// roles, so it is closed to all other staff whatever `http::staff_roles` admits.
+/// roles, so it is closed to all other staff.
 fn check_access(app: &App, call: &RequestContext, name: &str) -> Result<(), Problem> {
-    match name {
-        staff::NAME => call.identity().require_operator("use the document staff")?,
-        revoked::NAME => call.identity().require_operator("use the document revoked")?,
-        _ => call.identity().require_staff()?,
+    if [staff::NAME, revoked::NAME].contains(&name) {
+        call.require_role(OPERATOR, format_args!("use the document {name}"))?;
     }
     if is_in_scope(app, call, name) {
         return Ok(());
@@ -124,6 +123,7 @@ fn is_in_scope(app: &App, call: &RequestContext, name: &str) -> bool {
     call.scope().covers(app.documents.current().owner(name))
 }
 
+access!(documents: STAFF, Filtered, before_ready);
 /// Lists the documents.
 ///
 /// For operators. Documents are configuration that applies on all nodes.
@@ -134,13 +134,13 @@ fn is_in_scope(app: &App, call: &RequestContext, name: &str) -> bool {
     responses((status = 200, description = "The documents", body = DocumentsView), openapi::Operations),
 )]
 pub(crate) async fn documents(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_staff()?;
     let all = app.documents.all()?.into_iter();
     let documents =
         all.filter(|(name, _)| is_in_scope(&app, &call, name)).map(DocumentEntry::from).collect();
     Ok(Json(DocumentsView { documents }).into_response())
 }
 
+access!(document: STAFF, Filtered, before_ready);
 /// Returns a document.
 ///
 /// For operators. Changes reach each node after a moment.
@@ -156,14 +156,14 @@ pub(crate) async fn document(
     call: RequestContext,
     Id(name): Id<String>,
 ) -> Reply {
-    match name.as_str() {
-        // The cars of all tenants have these classes.
-        vehicles::NAME => call.identity().require_staff()?,
-        _ => check_access(&app, &call, &name)?,
+    // The cars of all tenants have these classes.
+    if name != vehicles::NAME {
+        check_access(&app, &call, &name)?;
     }
     Ok(Json(DocumentView::of(&name, app.documents.get(&name)?)).into_response())
 }
 
+access!(set_document: OPERATOR, Filtered, before_ready);
 /// Sets a document, on all nodes.
 ///
 /// For operators. The node checks the document before it stores it. `policy` has the settings of
@@ -198,9 +198,15 @@ pub(crate) async fn set_document(
 ) -> Reply {
     check_access(&app, &call, &name)?;
     reject_internal(&name)?;
-    app.tenant_limits.admit_document(call.scope())?;
+    app.tenant_limits.admit_document(&call)?;
     let DocumentIn { version, why, body } = sent.value;
+    let why = why.check("why")?;
     let edit = Edit { version, by: call.author().to_owned(), why, body };
+    if name == staff::NAME && !dry_run {
+        let new = app.documents.check(&name, edit.clone(), app.clock.wall())?;
+        let new = serde_json::from_slice(&new.body).unwrap_or_default(); // it has passed the check
+        lock_out_old_staff_phones(&app, &call, &new).await?;
+    }
     let document = match dry_run {
         true => app.documents.check(&name, edit, app.clock.wall())?,
         false => app.documents.set(&name, edit).await?,
@@ -208,6 +214,7 @@ pub(crate) async fn set_document(
     Ok(Json(DocumentView::of(&name, document)).into_response())
 }
 
+access!(versions: OPERATOR, Filtered, before_ready);
 /// Lists the versions of a document, newest first.
 ///
 /// For operators. To restore a version, set its body again.

@@ -4,16 +4,16 @@
 //! Invalid requests and unknown flags get the errors of that protocol, others problem+json.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::problem::{Problem, status};
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::http::{etag, openapi};
 use crate::input::{place, ride};
 use api::{
     EvaluatedFlag, EvaluatedFlags, FlagContext, FlagError, FlagFailure, FlagReason, FlagRequest,
     FlagResult,
 };
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
@@ -23,6 +23,7 @@ use domain::policy::rules::RuleInput;
 use proto::record::people::party::Party;
 use proto::{DriverId, RiderId};
 
+access!(flags: RIDER | DRIVER | GATEWAY, Filtered);
 /// Returns the values of all flags for a person and a place.
 ///
 /// Send the `ETag` of the last response as `If-None-Match`. The response is 304 if nothing has
@@ -55,6 +56,7 @@ pub(crate) async fn flags(
     }
 }
 
+access!(flag: RIDER | DRIVER | GATEWAY, Filtered);
 /// Returns the value of a flag for a person and a place.
 #[utoipa::path(
     post,

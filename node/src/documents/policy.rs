@@ -2,12 +2,12 @@
 
 use crate::App;
 use crate::config::policy_document;
+use crate::http::access::access;
 use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::{place, ride};
 use api::{Policy, PolicyAt, PolicyChange, PolicySetting};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::policy::rulebook::Setting;
@@ -36,6 +36,7 @@ pub(crate) struct PolicyQuery {
     tier: Option<u8>,
 }
 
+access!(policy_at: OPERATOR, Filtered, before_ready);
 /// Returns the policy of a booking that is made here now.
 ///
 /// For operators. The reply names the rule that set each value. Rules with the condition `needs`
@@ -52,7 +53,6 @@ pub(crate) async fn policy_at(
     call: RequestContext,
     QueryParams(bookings): QueryParams<PolicyQuery>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let PolicyQuery { lat, lng, vehicle_type, tier } = bookings;
     let pickup = place::point("lat, lng", lat, lng)?;
     let tier = ride::tier(tier.unwrap_or(0))?;
@@ -75,6 +75,7 @@ pub(crate) async fn policy_at(
     Ok(Json(PolicyAt { city_id: city.0, settings }).into_response())
 }
 
+access!(policy: GATEWAY | STAFF, Shared, before_ready);
 /// Returns the policy: the settings of dispatch.
 ///
 /// For operators and gateways. Changes reach each node after a moment.
@@ -85,12 +86,12 @@ pub(crate) async fn policy_at(
     responses((status = 200, description = "The policy", body = Policy), openapi::Operations),
 )]
 pub(crate) async fn policy(State(app): State<App>, call: RequestContext) -> Reply {
-    call.identity().require_gateway_or_staff()?;
     let (version, mut policy) = app.documents.policy()?;
     policy.queue_zones = policy.queue_zones.seen_by(call.scope());
     Ok(Json(Policy { version, policy: policy_document::values(&policy) }).into_response())
 }
 
+access!(set_policy: OPERATOR, Platform, before_ready);
 /// Changes settings of dispatch, on all nodes.
 ///
 /// For operators. The new values apply to each node's next decisions. Current searches keep the old
@@ -108,7 +109,6 @@ pub(crate) async fn set_policy(
     call: RequestContext,
     sent: JsonBody<PolicyChange>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let changed = app.documents.change_policy(sent.value, call.author().to_owned()).await?;
     Ok(Json(changed).into_response())
 }

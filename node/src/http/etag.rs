@@ -13,7 +13,7 @@ pub(crate) fn conditional_json<V: Serialize>(headers: &HeaderMap, value: &V) -> 
     let body = serde_json::to_vec(value).unwrap_or_default();
     let tag = format!("\"{:016x}\"", frozen_hash(&body));
     let is_known = matches_if_none_match(headers, &tag);
-    let tag = [(header::ETAG, tag)];
+    let tag = [(header::ETAG, tag), (header::CACHE_CONTROL, "private, no-cache".to_owned())];
     if is_known {
         return Ok((StatusCode::NOT_MODIFIED, tag).into_response());
     }

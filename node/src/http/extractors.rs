@@ -1,11 +1,12 @@
 //! Extractors for handlers: the caller, the idempotency key, the trace id, the id in the path, the
 //! query and the body.
 
-use super::identity::Caller;
-pub(crate) use super::identity::Trace;
+use super::reader::Reader;
+use super::access::OPERATOR;
+use crate::auth::Identity;
+use super::principal::Principal;
 use super::problem::Problem;
 use crate::App;
-use crate::auth::Identity;
 use crate::router::scope::check_visible;
 use actors::deps::Context;
 use axum::body::{Body, Bytes};
@@ -19,9 +20,10 @@ use proto::record::Key;
 use proto::record::command::{DRIVER_KEY_BIT, Idempotency};
 use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
-use proto::{DriverId, RiderId, Scope};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::fmt::Display;
+use std::ops::Deref;
 use std::str::FromStr;
 
 /// How long a handler waits for the owner, in milliseconds. This is long for a reply from memory
@@ -34,114 +36,75 @@ const IDEMPOTENCY_KEY_LEN_MAX: usize = 255;
 /// of a larger body is closed.
 const DRAIN_BYTES_MAX: usize = 16 << 20;
 
-/// The caller, the party and the key of a request.
+/// The trace id of a request. The guard sets it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Trace(pub(crate) u128);
+
+/// A request's principal, to which it dereferences, with its trace id and its idempotency key.
 #[derive(Debug)]
 pub(crate) struct RequestContext {
     trace: u128,
     method: Method,
     path: String,
-    driver: Option<DriverId>,
-    rider: Option<RiderId>,
     key: Option<u64>,
-    scope: Scope,
-    caller: Caller,
+    principal: Principal,
+    reader: Reader,
+}
+
+impl Deref for RequestContext {
+    type Target = Principal;
+    fn deref(&self) -> &Principal {
+        &self.principal
+    }
 }
 
 impl RequestContext {
+    /// Returns the context of a request that did not come over HTTP. `key` is its idempotency key.
+    pub(crate) fn new(app: &App, principal: Principal, Trace(trace): Trace, key: &str) -> Self {
+        let key = Some(frozen_hash(key.as_bytes()));
+        let reader = Reader::new(principal.identity(), app.clock.wall());
+        Self { trace, method: Method::POST, path: String::new(), key, reader, principal }
+    }
     /// Returns the context with which this request is sent to owners.
     pub(crate) fn context(&self) -> Context {
-        let subject = match (self.driver, self.rider) {
-            (Some(driver), _) => Subject::Driver(driver),
-            (None, Some(rider)) => Subject::Rider(rider),
-            (None, None) => Subject::Anonymous,
+        let subject = match self.identity().party() {
+            Some(Party::Driver(driver)) => Subject::Driver(driver),
+            Some(Party::Rider(rider)) => Subject::Rider(rider),
+            None => Subject::Anonymous,
         };
-        Context { trace: self.trace, subject, deadline_ms: REQUEST_TIMEOUT_MS, scope: self.scope }
-    }
-    /// Returns the tenant of the token. A request of the platform for a rider or driver has theirs.
-    pub(crate) const fn scope(&self) -> Scope {
-        self.scope
+        Context { trace: self.trace, subject, deadline_ms: REQUEST_TIMEOUT_MS, scope: self.scope() }
     }
     /// Refuses another tenant's record as if it did not exist. The router does this for the record
     /// that a request goes to, so handlers need it only for other ids.
     pub(crate) fn check_visible(&self, key: Key) -> Result<(), Refusal> {
-        check_visible(self.scope, key)
+        check_visible(self.scope(), key)
     }
-    /// Returns the identity of the caller.
-    pub(crate) const fn identity(&self) -> Identity {
-        self.caller.identity
+    /// Returns for whom the response is, at the time of the request.
+    pub(crate) const fn reader(&self) -> Reader {
+        self.reader
     }
-    /// Returns the identity with whose permissions records of rides and people are read and
-    /// changed. A caller who acts for a rider or driver forwards a request of their phone, and may
-    /// do only what that party may.
-    pub(crate) const fn effective_identity(&self) -> Identity {
-        match (self.driver, self.rider) {
-            (Some(driver), _) => Identity::Driver(driver),
-            (None, Some(rider)) => Identity::Rider(rider),
-            (None, None) => self.caller.identity,
-        }
-    }
-    /// Returns the caller, with the token.
-    pub(crate) fn caller(&self) -> Caller {
-        self.caller.clone()
-    }
-    /// Returns the name of the operator, for the history of what they change.
-    pub(crate) fn author(&self) -> &str {
-        self.caller.operator.as_deref().unwrap_or("operator")
-    }
-    /// Returns that name if the caller is a member of staff, also if they act for a party.
-    pub(crate) fn staff(&self) -> Option<String> {
-        let is_staff = matches!(self.identity(), Identity::Operator | Identity::Staff(_));
-        is_staff.then(|| self.author().to_owned())
-    }
-    /// Returns the driver for whom the request is made. Fails if there is none.
-    pub(crate) fn driver(&self) -> Result<DriverId, Problem> {
-        self.driver.ok_or_else(|| Problem::bad_request("header X-Driver-ID", "is missing"))
-    }
-    /// Returns the rider for whom the request is made. Fails if there is none.
-    pub(crate) fn rider(&self) -> Result<RiderId, Problem> {
-        self.rider.ok_or_else(|| Problem::bad_request("header X-User-ID", "is missing"))
-    }
-    /// Returns the rider, or `None` for an operator who names no party. Other callers get the error that the rider is
-    /// missing.
-    pub(crate) fn rider_or_staff(&self) -> Result<Option<RiderId>, Problem> {
-        match self.rider() {
-            Err(_) if self.driver().is_err() && self.identity().require_staff().is_ok() => Ok(None),
-            rider => rider.map(Some),
-        }
-    }
-
-    /// Returns the rider, unless the request also names a driver.
-    pub(crate) fn only_rider(&self) -> Option<RiderId> {
-        self.rider.filter(|_| self.driver.is_none())
-    }
-    /// Returns the driver for whom the request is made, or else the rider.
-    pub(crate) fn party(&self) -> Result<Party, Problem> {
-        match (self.driver, self.rider) {
-            (Some(driver), _) => Ok(Party::Driver(driver)),
-            (None, Some(rider)) => Ok(Party::Rider(rider)),
-            (None, None) => {
-                Err(Problem::bad_request("header X-Driver-ID or X-User-ID", "is missing"))
-            }
-        }
+    /// Returns a copy of the principal, for a stream that outlives the request.
+    pub(crate) fn principal(&self) -> Principal {
+        self.principal.clone()
     }
     /// Returns the client's idempotency key as it is stored. Riders, drivers and other callers have
     /// separate keys: they may use the same key for the same record.
     pub(crate) fn stored_key(&self) -> Option<u64> {
-        Some(match (self.driver, self.rider) {
-            (Some(driver), _) => {
+        Some(match self.identity().party() {
+            Some(Party::Driver(driver)) => {
                 frozen_hash(&[driver.to_raw(), self.key?].map(u64::to_be_bytes).concat())
                     | DRIVER_KEY_BIT
             }
-            (None, Some(_)) => self.key? & !DRIVER_KEY_BIT,
+            Some(Party::Rider(_)) => self.key? & !DRIVER_KEY_BIT,
             // For example, an operator who bans the rider.
-            (None, None) => frozen_hash(&self.key?.to_be_bytes()) & !DRIVER_KEY_BIT,
+            None => frozen_hash(&self.key?.to_be_bytes()) & !DRIVER_KEY_BIT,
         })
     }
     /// Returns that key with a digest of the request.
     pub(crate) fn idempotency<T>(&self, sent: &JsonBody<T>) -> Option<Idempotency> {
         let key = self.stored_key()?;
         // The digest includes the party, so that no party gets the reply to another one.
-        let party = format!("{:?} {:?}", self.rider, self.driver);
+        let party = format!("{:?} {:?}", self.only_rider(), self.driver().ok());
         let body = canonical_body(&sent.bytes);
         // Ids may be in lower case.
         let path = self.path.to_ascii_lowercase();
@@ -178,16 +141,6 @@ fn normalize_json(value: Value) -> Value {
     }
 }
 
-fn id_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Result<Option<T>, Problem>
-where
-    T::Err: std::fmt::Display,
-{
-    let Some(value) = headers.get(name) else { return Ok(None) };
-    let field = format!("header {name}");
-    let text = value.to_str().map_err(|_| Problem::bad_request(&field, "is not text"))?;
-    text.trim().parse().map(Some).map_err(|error| Problem::bad_request(&field, error))
-}
-
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let (name, value) = match headers.get("idempotency-key") {
         Some(value) => ("header Idempotency-Key", value),
@@ -205,32 +158,28 @@ fn idempotency_key(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     Ok(Some(frozen_hash(value.as_bytes())))
 }
 
+/// Returns whose view a request gets: the principal's, or that of the person in `X-View-As`. With that header, an
+/// operator exports a person's data as they would see it, even while they are banned from reading it.
+fn reader_identity(principal: &Principal, parts: &Parts) -> Result<Identity, Problem> {
+    let Some(value) = parts.headers.get("x-view-as") else { return Ok(principal.identity()) };
+    principal.require_role(OPERATOR, "send X-View-As")?;
+    let id = value.to_str().unwrap_or_default();
+    let person = id.parse().map(Identity::Rider).or_else(|_| id.parse().map(Identity::Driver));
+    let person = person.ok().filter(|_| parts.method == Method::GET);
+    person.ok_or_else(|| Problem::bad_request("header X-View-As", "must be the id of a rider or driver, in a GET"))
+}
+
 impl FromRequestParts<App> for RequestContext {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let caller = match parts.extensions.get() {
-            Some(caller) => Caller::clone(caller),
-            // A route without authentication refuses all requests if the node has keys.
-            None if app.verifier.is_some() => {
-                return Err(Refusal::from(Code::Unauthenticated).into());
-            }
-            None => Caller::AUTH_DISABLED,
-        };
-        let driver = caller.identity.driver(id_header(&parts.headers, "x-driver-id")?)?;
-        let rider = caller.identity.rider(id_header(&parts.headers, "x-user-id")?)?;
-        let mut scope = caller.scope;
-        for party in driver.map(Key::Driver).into_iter().chain(rider.map(Key::Rider)) {
-            check_visible(scope, party)?;
-            scope = app.tenancy.scope_of(party.slot());
-        }
+        // An endpoint that is declared without a token has no principal.
+        let principal = parts.extensions.get().cloned().ok_or_else(|| Refusal::from(Code::Unauthenticated))?;
         Ok(Self {
-            scope,
-            caller,
+            reader: Reader::new(reader_identity(&principal, parts)?, app.clock.wall()),
+            principal,
             trace: parts.extensions.get().map_or(0, |Trace(trace)| *trace),
             method: parts.method.clone(),
             path: parts.uri.path().to_owned(),
-            driver,
-            rider,
             key: idempotency_key(&parts.headers)?,
         })
     }
@@ -240,16 +189,17 @@ impl FromRequestParts<App> for RequestContext {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Id<T>(pub(crate) T);
 
-impl<T: FromStr> FromRequestParts<App> for Id<T>
-where
-    T::Err: std::fmt::Display,
-{
+pub(super) fn parse_path_id<T: FromStr<Err: Display>>(text: &str) -> Result<T, Problem> {
+    text.parse().map_err(|error| Problem::bad_request("id in the path", error))
+}
+
+impl<T: FromStr<Err: Display>> FromRequestParts<App> for Id<T> {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let Path(text) = Path::<String>::from_request_parts(parts, app)
             .await
             .map_err(|error| Problem::bad_request("id in the path", error.body_text()))?;
-        text.parse().map(Self).map_err(|error| Problem::bad_request("id in the path", error))
+        parse_path_id(&text).map(Self)
     }
 }
 
@@ -393,6 +343,7 @@ impl<T: DeserializeOwned> FromRequest<App> for OneOrMany<T> {
 mod tests {
     use super::*;
     use axum::http::HeaderValue;
+    use proto::{DriverId, RiderId};
 
     #[test]
     fn a_concealed_member_is_not_compared() {
@@ -430,29 +381,31 @@ mod tests {
 
     #[test]
     fn each_caller_has_keys_of_their_own_and_ids_may_be_in_lower_case() {
-        let idempotency_for = |driver, rider, path: &str| {
+        let idempotency_for = |party, path: &str| {
+            let mut principal = Principal::AUTH_DISABLED;
+            if let Some(party) = party {
+                principal.act_for(party).unwrap();
+            }
             let call = RequestContext {
                 trace: 0,
                 method: Method::POST,
                 path: path.to_owned(),
-                driver,
-                rider,
                 key: Some(7),
-                scope: Scope::All,
-                caller: Caller::AUTH_DISABLED,
+                reader: Reader::new(Identity::Operator, proto::WallMs(0)),
+                principal,
             };
             call.idempotency(&JsonBody { value: (), bytes: Bytes::new() }).unwrap()
         };
-        let driver = Some(DriverId::from_raw(1));
-        let rider = Some(RiderId::from_raw(1));
+        let driver = Some(Party::Driver(DriverId::from_raw(1)));
+        let rider = Some(Party::Rider(RiderId::from_raw(1)));
         let path = "/v1/trips/trp_0G/cancel";
-        let of_rider = idempotency_for(None, rider, path);
-        let of_operator = idempotency_for(None, None, path);
+        let of_rider = idempotency_for(rider, path);
+        let of_operator = idempotency_for(None, path);
         assert_ne!(of_rider.key, of_operator.key);
-        assert_ne!(of_rider.key, idempotency_for(driver, None, path).key);
-        assert_eq!(of_rider, idempotency_for(None, rider, "/v1/trips/trp_0g/cancel"));
-        assert_ne!(of_rider, idempotency_for(None, rider, "/v1/trips/trp_0H/cancel"));
-        let of_another = idempotency_for(None, Some(RiderId::from_raw(2)), path);
+        assert_ne!(of_rider.key, idempotency_for(driver, path).key);
+        assert_eq!(of_rider, idempotency_for(rider, "/v1/trips/trp_0g/cancel"));
+        assert_ne!(of_rider, idempotency_for(rider, "/v1/trips/trp_0H/cancel"));
+        let of_another = idempotency_for(Some(Party::Rider(RiderId::from_raw(2))), path);
         assert_ne!(of_rider.body, of_another.body, "they would get the reply to the first rider");
     }
 

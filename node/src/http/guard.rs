@@ -1,6 +1,7 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
+use domain::quota::{Holder, Permit};
 use super::app_version::APP_VERSION;
 use super::origin_check;
 use super::problem::{Problem, title};
@@ -8,7 +9,7 @@ use crate::App;
 use crate::auth::Identity;
 use crate::http::extractors::{Trace, read_limited};
 use crate::http::problem::format_trace_id;
-use crate::http::request_trace::RequestTrace;
+use crate::http::request_trace::{RequestTrace, Untraced};
 use crate::telemetry::metrics::{HttpLabels, PathLabels};
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
@@ -16,13 +17,9 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use proto::Code;
 use proto::code::Refusal;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
-use utoipa::openapi::OpenApi;
-use utoipa::openapi::path::ParameterIn;
 
 /// Timeout of a request, including its body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -59,6 +56,7 @@ pub(crate) async fn common_middleware(
     };
 
     let caller = response.extensions().get::<Identity>().copied();
+    let has_span = response.extensions().get::<Untraced>().is_none();
     let mut outcome = "OK";
     if let Some(mut problem) = response.extensions_mut().remove::<Problem>() {
         outcome = problem.refusal.code.as_str();
@@ -74,7 +72,9 @@ pub(crate) async fn common_middleware(
         }
     }
     add_node_headers(&mut response, app.node, trace);
-    traced.end(&app, (method, path.as_str()), &response);
+    if has_span {
+        traced.end(&app, (method, path.as_str()), &response);
+    }
     // There are few labels, so only callers with a valid token get one.
     if let Some((version, caller)) = version.zip(caller) {
         app.metrics.apps.count(version.as_bytes(), caller.party(), outcome, app.clock.mono());
@@ -100,68 +100,22 @@ fn log(app: &App, trace: u128, (method, route): (&str, &str), code: &str, status
     }
 }
 
-/// The names of the query parameters of each endpoint, by method and route.
-pub(crate) struct KnownQueries(BTreeMap<(String, String), Vec<String>>);
-
-impl KnownQueries {
-    /// Reads them from the API document.
-    pub(crate) fn of(apis: impl IntoIterator<Item = OpenApi>) -> Self {
-        let mut known = BTreeMap::new();
-        for (route, item) in apis.into_iter().flat_map(|api| api.paths.paths) {
-            let methods = [
-                ("GET", &item.get),
-                ("POST", &item.post),
-                ("PUT", &item.put),
-                ("PATCH", &item.patch),
-                ("DELETE", &item.delete),
-            ];
-            for (method, operation) in methods {
-                let Some(operation) = operation else { continue };
-                let in_query = operation
-                    .parameters
-                    .iter()
-                    .flatten()
-                    .filter(|it| it.parameter_in == ParameterIn::Query);
-                known.insert(
-                    (method.to_owned(), route.clone()),
-                    in_query.map(|it| it.name.clone()).collect(),
-                );
-            }
-        }
-        Self(known)
-    }
-
-    /// Refuses a parameter that the endpoint does not have, as unknown fields of bodies are. A filter
-    /// that is ignored would return the wrong records without a word.
-    pub(crate) fn check(&self, request: &Request) -> Result<(), Problem> {
-        let route = request.extensions().get::<MatchedPath>();
-        let Some((query, route)) = request.uri().query().zip(route) else { return Ok(()) };
-        let endpoint = (request.method().as_str().to_owned(), route.as_str().to_owned());
-        let Some(known) = self.0.get(&endpoint) else { return Ok(()) };
-        let mut names = query.split('&').filter_map(|pair| pair.split('=').next());
-        // Browsers' libraries add `_` with a time, to get past caches.
-        let is_known = |name: &&str| ["", "_"].contains(name) || known.iter().any(|it| it == name);
-        let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
-        let others = match known.is_empty() {
-            true => "this endpoint has none".to_owned(),
-            false => format!("the parameters are {}", known.join(", ")),
-        };
-        Err(Problem::bad_request("query", format!("unknown parameter `{unknown:.40}`; {others}")))
-    }
-}
-
 /// Reads the body, and then takes a permit for a request in progress. So a slow upload does not
 /// block other clients. The request is served while the permit is held.
 pub(crate) async fn admit(
     app: &App,
+    holder: Holder,
     request: Request,
-) -> Result<(Request, SemaphorePermit<'_>), Problem> {
+) -> Result<(Request, Permit), Problem> {
     let (parts, body) = request.into_parts();
     let body = read_limited(&parts.headers, body, app).await?;
-    let permit = app.in_flight.try_acquire();
-    let permit = permit
-        .map_err(|_| refusal(Code::Overloaded, "this node has too many requests in progress"))?;
-    Ok((Request::from_parts(parts, body.into()), permit))
+    Ok((Request::from_parts(parts, body.into()), begin_request(app, holder)?))
+}
+
+/// Takes a permit for a request in progress. Fails with `OVERLOADED` beyond the holder's share.
+pub(crate) fn begin_request(app: &App, holder: Holder) -> Result<Permit, Problem> {
+    let permit = app.in_flight.try_acquire(holder);
+    permit.ok_or_else(|| refusal(Code::Overloaded, "this node has too many requests in progress"))
 }
 
 /// Refuses requests until this node has seen enough of its cluster. A node that is cut off later

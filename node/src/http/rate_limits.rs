@@ -1,9 +1,11 @@
 //! Rate limiting: limits on the requests of each rider and driver.
 
+use super::access::OPERATOR;
+use super::principal::Principal;
 use super::problem::Problem;
-use crate::auth::Identity;
 use crate::net::connections::ClientAddress;
 use connectors::limiter::Limiter;
+use domain::quota::{FairPool, FairRate, Holder, Permit, Shares};
 use governor::Quota;
 use parking_lot::Mutex;
 use proto::DriverId;
@@ -11,8 +13,6 @@ use proto::code::{Code, Refusal};
 use proto::record::people::party::Party;
 use proto::slot::frozen_hash;
 use proto::units::Clock;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::fmt;
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -32,11 +32,14 @@ const BACKUPS_BURST: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 const REQUESTS_PER_BACKUP_EXCHANGE: NonZeroU32 = NonZeroU32::new(3).expect("it is not zero");
 /// Maximum number of requests in progress of one rider or driver. An app that loads its first
 /// screen has four or five.
-const IN_FLIGHT_MAX: u32 = 8;
+const IN_FLIGHT_MAX: usize = 8;
 /// Requests of a rider that call the payment service: to save a card, to pay, and to look up a
 /// payment every few seconds. The service has one rate limit for all, and fines card testing.
 const PROVIDER_CALLS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 const PROVIDER_CALLS_BURST: NonZeroU32 = NonZeroU32::new(30).expect("it is not zero");
+/// Such requests of all clients of this node in a minute. It is half of Stripe's 100 a second, so that
+/// the charges of rides have the rest.
+const ALL_PROVIDER_CALLS_PER_MINUTE: usize = 3_000;
 /// Requests for tokens from one address. The phones of a fleet can share one, and renew hourly.
 const SIGN_INS_PER_SECOND: NonZeroU32 = NonZeroU32::new(10).expect("it is not zero");
 const SIGN_INS_BURST: NonZeroU32 = NonZeroU32::new(100).expect("it is not zero");
@@ -55,26 +58,11 @@ pub struct RateLimits {
     provider_calls: Limiter<Party>,
     failures: Limiter<()>,
     sign_ins: Limiter<ClientAddress>,
-    invitations: Limiter<String>,
-    in_flight: Arc<Mutex<BTreeMap<Party, u32>>>,
-}
-
-/// A request of a rider or driver in progress. Dropping it ends the count.
-pub(crate) struct InFlightGuard {
-    subject: Party,
-    counts: Arc<Mutex<BTreeMap<Party, u32>>>,
-}
-
-impl Drop for InFlightGuard {
-    fn drop(&mut self) {
-        let mut all = self.counts.lock();
-        if let Entry::Occupied(mut count) = all.entry(self.subject) {
-            *count.get_mut() -= 1;
-            if *count.get() == 0 {
-                count.remove();
-            }
-        }
-    }
+    invitations: Limiter<Holder>,
+    all_provider_calls: Mutex<FairRate>,
+    /// Counts a request from before its body is read. The node's own limit counts from after that.
+    in_flight: FairPool,
+    clock: Arc<dyn Clock>,
 }
 
 impl fmt::Debug for RateLimits {
@@ -106,30 +94,24 @@ impl RateLimits {
             failures: Limiter::new(Quota::per_second(FAILURE_LOGS_PER_SECOND), &clock),
             sign_ins: Limiter::new(sign_ins, &clock),
             invitations: Limiter::new(Quota::per_hour(INVITATIONS_PER_HOUR), &clock),
-            in_flight: Arc::default(),
+            all_provider_calls: Mutex::new(FairRate::new(Shares::new(ALL_PROVIDER_CALLS_PER_MINUTE), 60_000)),
+            in_flight: Shares::new(usize::MAX).per_person_max(IN_FLIGHT_MAX).into(),
+            clock,
         }
     }
 
     /// Counts a request until the returned value is dropped. Refuses it if the subject has too many
     /// requests in progress.
-    pub(crate) fn begin_request(
-        &self,
-        identity: Identity,
-    ) -> Result<Option<InFlightGuard>, Refusal> {
-        let Some(subject) = identity.party() else { return Ok(None) };
-        let mut all = self.in_flight.lock();
-        let count = all.entry(subject).or_default();
-        if *count >= IN_FLIGHT_MAX {
+    pub(crate) fn begin_request(&self, subject: Party) -> Result<Permit, Refusal> {
+        self.in_flight.try_acquire(Holder::person(subject)).ok_or_else(|| {
             let detail = format!("this party already has {IN_FLIGHT_MAX} requests in progress");
-            return Err(Refusal::new(Code::RateLimited, detail));
-        }
-        *count += 1;
-        Ok(Some(InFlightGuard { subject, counts: Arc::clone(&self.in_flight) }))
+            Refusal::new(Code::RateLimited, detail)
+        })
     }
 
     /// Counts one request of this subject. Refuses it if the subject sends too many.
-    pub(crate) fn admit(&self, identity: Identity) -> Result<(), Problem> {
-        let Some(subject) = identity.party() else { return Ok(()) };
+    pub(crate) fn admit(&self, principal: &Principal) -> Result<(), Problem> {
+        let Some(subject) = principal.token_party() else { return Ok(()) };
         Ok(self.subjects.admit(&subject, NonZeroU32::MIN, "this party sends too many requests")?)
     }
 
@@ -139,10 +121,12 @@ impl RateLimits {
     }
 
     /// Counts an invitation against its author. Operators have no limit, so that they can invite a fleet.
-    pub(crate) fn admit_invitation(&self, caller: Identity, author: &str) -> Result<(), Refusal> {
-        let Identity::Staff(_) = caller else { return Ok(()) };
+    pub(crate) fn admit_invitation(&self, author: &Principal) -> Result<(), Refusal> {
+        if author.staff().is_none() || author.has_role(OPERATOR) {
+            return Ok(());
+        }
         let detail = "you have sent too many invitations in this hour; an operator can send more";
-        self.invitations.admit_one(&author.to_owned(), detail)
+        self.invitations.admit_one(&author.holder(), detail)
     }
 
     /// Returns true if another failed request may get a line in the log now.
@@ -150,16 +134,18 @@ impl RateLimits {
         self.failures.admit_one(&(), "").is_ok()
     }
 
-    /// Counts a request that calls the payment service, against the rider for whom it is made. A
-    /// node without keys, for development, has no such limit.
-    pub(crate) fn admit_provider_call(
-        &self,
-        caller: Identity,
-        acts_as: Identity,
-    ) -> Result<(), Refusal> {
-        let detail = "this rider has sent too many requests about cards and payments";
-        let party = acts_as.party().filter(|_| caller != Identity::AuthDisabled);
-        party.map_or(Ok(()), |party| self.provider_calls.admit_one(&party, detail))
+    /// Counts a request that calls the payment service, against its rider and against this node's
+    /// budget. A node without keys, for development, has no such limits.
+    pub(crate) fn admit_provider_call(&self, principal: &Principal) -> Result<(), Refusal> {
+        if principal.token().is_none() {
+            return Ok(());
+        }
+        let detail = "too many requests about cards and payments; nothing was changed";
+        if let Some(party) = principal.identity().party() {
+            self.provider_calls.admit_one(&party, detail)?;
+        }
+        let spent = self.all_provider_calls.lock().try_spend(principal.holder(), self.clock.mono());
+        spent.map_err(|wait_ms| rate_limited(detail, wait_ms))
     }
 
     /// Counts the positions of one message from a driver, over any protocol. Counts all of them or
@@ -188,6 +174,11 @@ impl RateLimits {
     }
 }
 
+/// Returns `RATE_LIMITED` with the time until the next try.
+pub(super) fn rate_limited(detail: &str, wait_ms: u32) -> Refusal {
+    Refusal { retry_after_ms: Some(wait_ms), ..Refusal::new(Code::RateLimited, detail) }
+}
+
 /// Adds a jitter of up to 100 % to a delay. It is a hash of the driver. Without it, phones that
 /// were refused together would return in the same second, again and again.
 fn add_jitter(delay_ms: u32, driver: DriverId) -> u32 {
@@ -200,6 +191,7 @@ mod tests {
     use super::*;
     use proto::RiderId;
     use samples::ManualClock;
+    use std::collections::BTreeMap;
     use std::sync::atomic::Ordering;
 
     /// Returns the limits with six backups a minute.
@@ -214,14 +206,12 @@ mod tests {
         let rates = rates(&clock);
         let ada = RiderId::of_name("ada");
         let bob = RiderId::of_name("bob");
-        let enter = |rider| rates.begin_request(Identity::Rider(rider));
+        let enter = |rider| rates.begin_request(Party::Rider(rider));
         let mut under_way: Vec<_> = (0..IN_FLIGHT_MAX).map(|_| enter(ada).unwrap()).collect();
         assert!(enter(ada).is_err_and(|refusal| refusal.code == Code::RateLimited));
-        assert!(enter(bob).is_ok() && rates.begin_request(Identity::Gateway).is_ok());
+        assert!(enter(bob).is_ok());
         under_way.pop();
         assert!(enter(ada).is_ok());
-        under_way.clear();
-        assert_eq!(rates.in_flight.lock().len(), 0, "no subject is left");
     }
 
     #[test]

@@ -9,10 +9,9 @@ use crate::telemetry::traces::span;
 use axum::http::HeaderMap;
 use axum::response::Response;
 
-/// Requests without a span: positions, which outnumber all others, and the questions of load
-/// balancers and monitoring.
-const UNTRACED: [&str; 5] =
-    ["/v1/drivers/location", "/v1/drivers/{id}/location", "/healthz", "/readyz", "/metrics"];
+/// Marks the response of an endpoint whose requests get no span.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Untraced;
 
 /// The trace of a request in progress.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +34,7 @@ impl RequestTrace {
     pub(crate) fn end(self, app: &App, (method, path): (&str, &str), response: &Response) {
         let Self { id, parent, began_us } = self;
         let sampled = app.traces.as_ref().filter(|traces| traces.samples(id));
-        let Some(traces) = sampled.filter(|_| !UNTRACED.contains(&path)) else { return };
+        let Some(traces) = sampled else { return };
         let times = (began_us, app.clock.wall_us());
         let mut span = span(id, app.rng.random().max(1), format!("{method} {path}"), times);
         span.kind = SERVER;

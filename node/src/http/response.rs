@@ -1,15 +1,28 @@
 //! Turns the owner's result into an HTTP response.
 
+use super::extractors::RequestContext;
+use super::reader::Reader;
+use proto::code::Refusal;
+use utoipa::PartialSchema;
 use super::guard::add_routing_headers;
 use super::problem::Problem;
 use crate::router::Served;
-use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
 /// The return type of every handler.
 pub(crate) type Reply = Result<Response, Problem>;
+
+/// A JSON body. Unlike axum's, it takes only types of the API's document. Stored records implement `Serialize` too,
+/// but have no schema, so sending one without a view does not compile.
+pub(crate) struct Json<T>(pub(crate) T);
+
+impl<T: Serialize + PartialSchema> IntoResponse for Json<T> {
+    fn into_response(self) -> Response {
+        axum::Json(self.0).into_response()
+    }
+}
 
 impl<T> Served<T> {
     /// Returns the response, or the refusal as a problem.
@@ -19,14 +32,18 @@ impl<T> Served<T> {
     }
 }
 
-/// Returns the reply as JSON with `status`, or the refusal as a problem.
-pub(crate) fn json_reply<T, V: Serialize>(
-    status: StatusCode,
-    served: Served<T>,
-    view: impl FnOnce(T) -> V,
-) -> Reply {
-    let Served { by, hops, .. } = served;
-    let mut response = (status, Json(view(served.value()?))).into_response();
-    add_routing_headers(&mut response, by, hops);
-    Ok(response)
+impl RequestContext {
+    /// Returns the reader's view of a record as JSON with `status`, or a refusal as a problem.
+    pub(crate) fn respond<T, V: Serialize + PartialSchema>(
+        &self,
+        status: StatusCode,
+        served: Served<T>,
+        view: impl FnOnce(Reader, T) -> Result<V, Refusal>,
+    ) -> Reply {
+        let Served { by, hops, .. } = served;
+        let body = served.and_then(|record| view(self.reader(), record)).value()?;
+        let mut response = (status, Json(body)).into_response();
+        add_routing_headers(&mut response, by, hops);
+        Ok(response)
+    }
 }

@@ -1,10 +1,12 @@
 //! Client connections: how many there may be, and their timeouts.
 
+use super::security_headers;
 use crate::net;
 use crate::net::connections::{ConnectionPermit, Connections, EvictionSignal};
 use crate::net::tls::{self, Tls};
 use axum::Router;
 use connectors::stream::BoxStream;
+use futures_util::TryFutureExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
@@ -35,7 +37,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The listener for clients. It has a limited number of connections. A further one replaces one
 /// whose client has shown no valid token. If all have, it waits in the operating system's queue.
-/// Each request has the `Arc<Place>` of its connection as an extension.
+/// Each request has the `Arc<ConnectionPermit>` of its connection as an extension.
 pub(crate) struct ClientListener {
     listener: Box<dyn net::Listener>,
     connections: Arc<Connections>,
@@ -78,7 +80,7 @@ impl ClientListener {
                 let place = Arc::clone(&client.permit);
                 let service = service_fn(move |mut request: hyper::Request<Incoming>| {
                     request.extensions_mut().insert(Arc::clone(&place));
-                    service.call(request)
+                    service.call(request).map_ok(security_headers::add_defaults)
                 });
                 let connection = http1::Builder::new()
                     .max_buf_size(HEADER_BYTES_MAX)
@@ -94,7 +96,7 @@ impl ClientListener {
         loop {
             match self.listener.accept().await {
                 Ok((stream, from)) => {
-                    let (place, replaced) = self.connections.acquire(from.ip()).await;
+                    let (place, replaced) = self.connections.acquire(from.ip());
                     return (stream, place, replaced);
                 }
                 Err(error) => {

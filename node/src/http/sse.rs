@@ -1,7 +1,7 @@
 //! What all streams of server-sent events share.
 
 use crate::App;
-use crate::http::identity::Caller;
+use crate::http::Principal;
 use axum::response::sse::Event;
 use serde::Serialize;
 use std::time::Duration;
@@ -30,10 +30,10 @@ pub(crate) const fn random_duration((least_ms, most_ms): (u64, u64), random: u64
 }
 
 /// Waits until a stream has been open for [`STREAM_LIFETIME_MS`], or its token is no longer valid.
-pub(crate) async fn wait_for_expiry(app: App, caller: Caller) {
+pub(crate) async fn wait_for_expiry(app: App, caller: Principal) {
     let lasts = random_duration(STREAM_LIFETIME_MS, app.rng.random());
     let valid = async {
-        while caller.check(&app).is_ok() {
+        while caller.revalidate(app.verifier.as_deref()).is_ok() {
             sleep(TOKEN_CHECK_INTERVAL).await;
         }
     };

@@ -3,7 +3,9 @@
 //! as the replica's lag: milliseconds, or longer if the node was cut off and has not detected it
 //! yet.
 
-use super::response::{Reply, json_reply};
+use super::reader::Reader;
+use utoipa::PartialSchema;
+use super::response::Reply;
 use crate::App;
 use crate::http::extractors::RequestContext;
 use crate::router::Served;
@@ -39,16 +41,15 @@ impl Freshness {
 /// Returns the record under a key, if the caller may see it. With `stale_ok`, it comes from the
 /// local replica, otherwise from its owner. If the local replica does not have the record, it may
 /// be too new, so the request goes to the owner too.
-pub(crate) async fn read<A: Rpc, V: Serialize>(
+pub(crate) async fn read<A: Rpc, V: Serialize + PartialSchema>(
     app: &App,
     call: &RequestContext,
     freshness: Freshness,
     (key, request): (Key, A),
-    may: impl FnOnce(&A::Response) -> Result<(), Refusal>,
-    view: impl FnOnce(A::Response) -> V,
+    view: impl FnOnce(Reader, A::Response) -> Result<V, Refusal>,
 ) -> Reply {
-    let (served, old) = find(app, call, freshness, (key, request), may).await;
-    with_stale_header(served, old, view)
+    let (served, old) = find(app, call, freshness, (key, request), |_| Ok(())).await;
+    with_stale_header(call, served, old, view)
 }
 
 /// Reads that record. The flag is true if it may be old.
@@ -69,12 +70,12 @@ pub(crate) async fn find<A: Rpc>(
 }
 
 /// Returns the reply, with the header if it may be old.
-pub(crate) fn with_stale_header<T, V: Serialize>(
-    served: Served<T>,
+pub(crate) fn with_stale_header<T, V: Serialize + PartialSchema>(
+    call: &RequestContext, served: Served<T>,
     old: bool,
-    view: impl FnOnce(T) -> V,
+    view: impl FnOnce(Reader, T) -> Result<V, Refusal>,
 ) -> Reply {
-    let mut response = json_reply(StatusCode::OK, served, view)?;
+    let mut response = call.respond(StatusCode::OK, served, view)?;
     if old {
         response.headers_mut().insert(STALE, HeaderValue::from_static("true"));
     }

@@ -3,17 +3,18 @@
 //! An invitation goes to a stored phone number. So no role but the operator may both change that
 //! number and invite, or it could sign in as any person.
 
-use super::principal::{Details, Principal};
-use super::revocations::revoke_principal;
+use super::lock_out::{lock_out, min_generation, valid_invitation};
+use super::owner::{Details, LoginOwner};
 use crate::App;
-use crate::auth::{Identity, Role, StaffRole};
+use crate::auth::Role;
+use crate::http::access::{OPERATOR, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::links;
 use api::{Invitation, Login, Logins, NewInvitation};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -22,13 +23,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use connectors::notifications::{
     Budget, Channel as _, Failed, Notification, Recipient, Service, TEXT_MAX,
 };
-use domain::logins::{INVITATION_TTL_MS, INVITATIONS_MAX, next_invitation_in_ms, open_invitation};
+use domain::logins::{INVITATION_TTL_MS, INVITATIONS_MAX, next_invitation_in_ms, was_invited};
 use domain::notifications::Message;
+use domain::people::profile::is_same_phone;
 use proto::code::{Code, Refusal};
 use proto::record::Phone;
 use proto::record::logins::{Digest, LoginsChange, Person};
 use proto::record::people::party::Party;
-use proto::rpc::{GetReach, GetRider};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -38,6 +39,7 @@ const CODE_BYTES: usize = 16;
 /// How long a request waits for the SMS service. The request itself ends after ten seconds.
 const SMS_TIMEOUT: Duration = Duration::from_secs(6);
 
+access!(invite: DISPATCHER, Filtered);
 /// Invites a person to sign in on one device.
 ///
 /// The node sends a link to the person's stored phone number. It is valid once, for a day, and
@@ -59,10 +61,10 @@ pub(super) async fn invite(
     sent: JsonBody<NewInvitation>,
 ) -> Reply {
     let NewInvitation { person, reveal } = sent.value;
-    let holder: Principal = person.parse().map_err(|why| Problem::bad_request("person", why))?;
+    let holder: LoginOwner = person.parse().map_err(|why| Problem::bad_request("person", why))?;
     check_may_manage(&call, &holder)?;
     if reveal {
-        call.identity().require_operator("read the link of an invitation")?;
+        call.require_write(Field::Reveal)?;
     }
     if app.verifier.as_ref().is_some_and(|verifier| !verifier.can_issue()) {
         let why = "cannot sign in, because --auth-keys has no shared secret to sign tokens; add one \
@@ -73,15 +75,17 @@ pub(super) async fn invite(
         holder.details(&app, call.context()).await?;
     // Otherwise a dispatcher could register the subject of a future customer with their own number.
     if has_other_login {
-        call.identity().require_operator("invite a rider who has an external_id")?;
+        call.require_role(OPERATOR, "invite a rider who has an external_id")?;
     }
     let tenant = tenant_of(&app, holder.person);
     let phone = if reveal { None } else { Some(sms_recipient(&app, tenant.as_deref(), phone)?) };
-    app.rate_limits.admit_invitation(call.identity(), call.author())?;
+    app.rate_limits.admit_invitation(&call)?;
 
     let code = BASE64.encode(&app.rng.secret().0[..CODE_BYTES]);
-    let change = LoginsChange::Invite { code: Digest::of(&code) };
-    match holder.change(&app, call.context(), change).await {
+    let change =
+        LoginsChange::Invite { code: Digest::of(&code), by: call.token().map(|it| it.grant) };
+    let generation = min_generation(&app, holder.token_holder(&app));
+    match holder.change(&app, call.context(), change, generation).await {
         Err(no) if no.code == Code::RateLimited => {
             return Err(too_many_invitations(&app, &call, &holder).await);
         }
@@ -100,7 +104,7 @@ pub(super) async fn invite(
     };
     let link = app.links.page_url(page, &format!("invite={}.{code}", holder.id));
     if let Some(phone) = phone {
-        send(&app, holder.person, phone, locale.as_deref(), &link).await?;
+        send(&app, &call, holder.person, phone, locale.as_deref(), &link).await?;
     }
     let (by, person) = (call.author(), holder.id);
     tracing::info!(author = by, person, reveal, "audit: sign-in invitation created");
@@ -109,39 +113,39 @@ pub(super) async fn invite(
     Ok((StatusCode::CREATED, Json(invitation)).into_response())
 }
 
-/// Checks whether the caller may manage the logins of this person. `http::staff_roles` says which roles may
-/// call each endpoint at all.
-fn check_may_manage(call: &RequestContext, holder: &Principal) -> Result<(), Problem> {
-    call.effective_identity().require_staff()?;
+/// Checks whether the caller may manage the logins of this person.
+fn check_may_manage(call: &RequestContext, holder: &LoginOwner) -> Result<(), Problem> {
     match holder.is_staff() {
-        true => call.identity().require_operator("manage the sign-in of staff"),
+        true => Ok(call.require_role(OPERATOR, "manage the sign-in of staff")?),
         false => Ok(()),
     }
 }
 
-/// Refuses a dispatcher who would give a person another phone number, and a rider whom the office knows by
-/// theirs: they would get the bookings and invitations of that number's owner. The stored one may be repeated.
+/// Checks whether the caller may give a person another phone number. The stored one may always be repeated.
+///
+/// Only a rider who signs in elsewhere, and was never invited, changes their own. Otherwise the thief of a phone
+/// would get the next invitation, and a rider could get the bookings that the desk makes for that number's owner.
 pub(crate) async fn check_phone_change(
     app: &App,
     call: &RequestContext,
     party: Party,
-    new: Option<&Option<Phone>>,
+    change: &mut Option<Option<Phone>>,
 ) -> Result<(), Problem> {
-    if let (Identity::Rider(rider), Some(new)) = (call.identity(), new) {
-        let rider = app.router.send(GetRider { rider }, call.context()).await.value()?;
-        if rider.external_id.is_none() && rider.profile.phone != *new {
-            let why = "the office knows you by your phone number; ask it to change the number";
-            return Err(Refusal::new(Code::Forbidden, why).into());
-        }
-    }
-    let is_dispatcher = call.identity() == Identity::Staff(StaffRole::Dispatcher);
-    let Some(new) = new.filter(|_| is_dispatcher) else { return Ok(()) };
-    if app.router.send(GetReach { party }, call.context()).await.value()?.phone == *new {
+    let (Some(new), Err(refusal)) = (change.as_ref(), call.require_write(Field::SignInPhone))
+    else {
+        return Ok(());
+    };
+    let owner = LoginOwner::party(party);
+    let Details { phone, has_other_login, .. } = owner.details(app, call.context()).await?;
+    if is_same_phone(phone.as_ref(), new.as_ref()) {
+        // Writing it again could undo a correction that support makes at this moment.
+        *change = None;
         return Ok(());
     }
-    let why = "a dispatcher may not change a phone number, because invitations go there; ask \
-               support or an operator";
-    Err(Refusal::new(Code::Forbidden, why).into())
+    if !has_other_login || was_invited(&owner.logins(app, call.context()).await?) {
+        return Err(refusal.into());
+    }
+    Ok(call.require_write(Field::Phone)?)
 }
 
 /// Returns the name of the tenant whose service sends an invitation. Staff get theirs from the platform.
@@ -160,7 +164,7 @@ fn sms_recipient(app: &App, tenant: Option<&str>, phone: Option<Phone>) -> Resul
     }
 }
 
-async fn too_many_invitations(app: &App, call: &RequestContext, holder: &Principal) -> Problem {
+async fn too_many_invitations(app: &App, call: &RequestContext, holder: &LoginOwner) -> Problem {
     let logins = holder.logins(app, call.context()).await.ok();
     let wait_ms =
         logins.map_or(INVITATION_TTL_MS, |it| next_invitation_in_ms(&it, app.clock.wall()));
@@ -172,6 +176,7 @@ async fn too_many_invitations(app: &App, call: &RequestContext, holder: &Princip
 /// Sends a link by SMS, once. A failure is no `RETRY`, because each repeat would use up an invitation.
 async fn send(
     app: &App,
+    author: &RequestContext,
     person: Person,
     phone: Phone,
     locale: Option<&str>,
@@ -181,11 +186,14 @@ async fn send(
     let mut words = texts.notification(locale.as_slice(), Message::Invitation, &BTreeMap::new());
     links::append(&mut words.text, link, TEXT_MAX);
     let until = app.clock.wall().plus_ms(INVITATION_TTL_MS);
-    let mut sms = Notification::new(Recipient::Phone(phone), &words.language, words.text, until);
+    let budget = if let Person::Party(party) = person {
+        Budget::Rides(party)
+    } else {
+        Budget::ThirdParties(author.holder())
+    };
+    let mut sms =
+        Notification::new(Recipient::Phone(phone), budget, &words.language, words.text, until);
     sms.tenant = tenant_of(app, person);
-    if let Person::Party(party) = person {
-        sms.budget = Budget::Rides(party);
-    }
     let key = format!("invitation/{:016x}", app.rng.random());
     match timeout(SMS_TIMEOUT, app.channels.deliver(&key, &sms)).await {
         // Without a response, the service may have sent it.
@@ -197,6 +205,7 @@ async fn send(
     }
 }
 
+access!(logins: DISPATCHER | SUPPORT, Filtered);
 /// Returns where a person is signed in.
 ///
 /// For operators. Dispatchers and support may read those of riders and drivers.
@@ -210,7 +219,7 @@ async fn send(
 pub(super) async fn logins(
     State(app): State<App>,
     call: RequestContext,
-    Id(holder): Id<Principal>,
+    Id(holder): Id<LoginOwner>,
 ) -> Reply {
     check_may_manage(&call, &holder)?;
     holder.details(&app, call.context()).await?;
@@ -221,15 +230,17 @@ pub(super) async fn logins(
             devices.push(Login { signed_in_at_ms: device.signed_in_at.0 });
         }
     }
-    let invited_at = open_invitation(&logins, app.clock.wall());
+    let invited_at = valid_invitation(&app, &logins)?;
     let invited_until_ms = invited_at.map(|at| at.plus_ms(INVITATION_TTL_MS).0);
     Ok(Json(Logins { devices, invited_until_ms }).into_response())
 }
 
-/// Removes all devices of a person and their invitation, and revokes their tokens.
+access!(remove_logins: SUPPORT, Filtered);
+/// Locks a person out: ends their devices, tokens, tracking links and invitations.
 ///
 /// For operators. Support may remove those of riders and drivers. The person needs a new invitation.
-/// See `POST /v1/revocations` for what happens to the tokens.
+/// See `POST /v1/revocations` for what happens to the tokens. A thief may have changed the
+/// mail address and the emergency contacts, so check those with the person.
 #[utoipa::path(
     delete,
     path = "/v1/logins/{person}",
@@ -240,10 +251,9 @@ pub(super) async fn logins(
 pub(super) async fn remove_logins(
     State(app): State<App>,
     call: RequestContext,
-    Id(holder): Id<Principal>,
+    Id(holder): Id<LoginOwner>,
 ) -> Reply {
     check_may_manage(&call, &holder)?;
-    holder.change(&app, call.context(), LoginsChange::RemoveAll).await?;
-    revoke_principal(&app, &call, &holder).await?;
+    lock_out(&app, &call, &holder).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }

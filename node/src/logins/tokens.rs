@@ -1,22 +1,23 @@
 //! The sign-in endpoints for devices. Any stranger can call these endpoints. So each reads the
 //! record first, and only a right code or secret leads to a log entry.
 
-use super::principal::{Details, Principal};
+use super::lock_out::valid_invitation;
+use super::owner::{Details, LoginOwner};
 use crate::App;
 use crate::auth::TokenError;
+use crate::http::access::access;
 use crate::http::extractors::{JsonBody, REQUEST_TIMEOUT_MS};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::net::connections::ClientAddress;
 use actors::deps::Context;
 use api::{DeviceSecret, IssuedToken};
-use axum::Json;
 use axum::extract::{FromRequestParts, State};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
-use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
-use domain::logins::{device, invitation};
+use domain::logins::device;
 use proto::code::{Code, Refusal};
 use proto::record::logins::{Digest, LoginsChange};
 use std::ops::RangeInclusive;
@@ -49,6 +50,7 @@ fn invalid_credentials() -> Refusal {
     )
 }
 
+access!(issue: signed);
 /// Exchanges the secret of a device for a token.
 ///
 /// The first request also has the `code` of an invitation, and uses it up. The device must store its
@@ -76,19 +78,21 @@ pub(super) async fn issue(
     let issued = sign_in(&app, context, sent.value).await;
     let issued =
         issued.map_err(|no| if no.code.retryable() { no } else { invalid_credentials() })?;
-    Ok((StatusCode::CREATED, [(header::CACHE_CONTROL, "no-store")], Json(issued)).into_response())
+    Ok((StatusCode::CREATED, Json(issued)).into_response())
 }
 
 async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<IssuedToken, Refusal> {
-    let holder: Principal = sent.person.parse().map_err(|_| invalid_credentials())?;
+    let holder: LoginOwner = sent.person.parse().map_err(|_| invalid_credentials())?;
     let secret = Digest::of(&sent.secret);
     let logins = holder.logins(app, context).await?;
     let (invited_at, redeem) = match device(&logins, secret) {
         Some(device) => (device.invited_at, None),
         None => {
             let code = Digest::of(sent.code.as_deref().ok_or_else(invalid_credentials)?);
-            let invited_at =
-                invitation(&logins, code, app.clock.wall()).ok_or_else(invalid_credentials)?;
+            if logins.code != Some(code) {
+                return Err(invalid_credentials());
+            }
+            let invited_at = valid_invitation(app, &logins)?.ok_or_else(invalid_credentials)?;
             (invited_at, Some(LoginsChange::Redeem { code, secret }))
         }
     };
@@ -97,15 +101,17 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
     }
     let Details { name, role, tenant, .. } = holder.details(app, context).await?;
     if let Some(redeem) = redeem {
-        holder.change(app, context, redeem).await?;
+        holder.change(app, context, redeem, None).await?;
         tracing::info!(person = holder.id, "device signed in");
     }
+    // It was read together with the device, so a concurrent lock-out also ends this token.
+    let generation = logins.generation.unwrap_or_default();
     let for_ms = if holder.is_staff() { STAFF_TOKEN_TTL_MS } else { PARTY_TOKEN_TTL_MS };
     let (token, until) = match &app.verifier {
         Some(verifier) => {
             let no_key = || Refusal::new(Code::NotReady, "this node has no key to sign tokens");
             let (token, until) = verifier
-                .issue((role, tenant.as_deref()), &holder.id, invited_at, for_ms)
+                .issue((role, tenant.as_deref()), &holder.id, generation, for_ms)
                 .ok_or_else(no_key)?;
             // The revocation may be known here before the removal of the device is.
             if verifier.identify(&token) == Err(TokenError::Revoked) {
@@ -119,6 +125,7 @@ async fn sign_in(app: &App, context: Context, sent: DeviceSecret) -> Result<Issu
     Ok(IssuedToken { token, expires_at_ms: until.0, person: holder.id, role, name })
 }
 
+access!(revoke: signed);
 /// Signs a device out.
 ///
 /// It gets no further token. As in RFC 7009, an unknown device gets the same response.
@@ -137,10 +144,10 @@ pub(super) async fn revoke(
     sent: JsonBody<DeviceSecret>,
 ) -> Reply {
     let secret = Digest::of(&sent.value.secret);
-    if let Ok(holder) = sent.value.person.parse::<Principal>()
+    if let Ok(holder) = sent.value.person.parse::<LoginOwner>()
         && device(&holder.logins(&app, context).await?, secret).is_some()
     {
-        holder.change(&app, context, LoginsChange::SignOut { secret }).await?;
+        holder.change(&app, context, LoginsChange::SignOut { secret }, None).await?;
     }
     Ok(StatusCode::NO_CONTENT.into_response())
 }

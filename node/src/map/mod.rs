@@ -7,11 +7,8 @@ pub(crate) mod tiles;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new().routes(routes!(places::search)).routes(routes!(route::route));
-    let public = OpenApiRouter::new().routes(routes!(tiles::info)).routes(routes!(tiles::tile));
-    Routes { client, public, ..Routes::default() }
+    routes![places::search, route::route, tiles::info, tiles::tile]
 }

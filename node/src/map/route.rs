@@ -1,12 +1,13 @@
 //! The line of a booking's route, for maps. Prices and estimates do not depend on it.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
-use crate::rides::privacy::driver_of;
+use crate::http::response::{Json, Reply};
+use crate::rides::itinerary::approach;
+use crate::rides::views::driver_of;
 use api::RouteLine;
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::record::Trip;
@@ -32,10 +33,11 @@ pub(crate) fn line(app: &App, car: Option<Point>, stops: &[Point]) -> RouteLine 
     RouteLine { line: points.into_iter().map(Into::into).collect(), on_roads }
 }
 
+access!(route: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 /// Returns the way that a booking still has to go.
 ///
 /// The line leads from the car through the booking's remaining places. Without a car, or if its position
-/// is unknown, it begins at the first of them. It never passes the stops of other bookings, so a shared
+/// is unknown or hidden, it begins at the first of them. It never passes the stops of other bookings, so a shared
 /// car may take another way. It is empty once the ride has ended.
 ///
 /// For the rider, the assigned driver and staff.
@@ -53,15 +55,14 @@ pub(crate) async fn route(
     Id(booking): Id<BookingId>,
 ) -> Reply {
     let booking = app.router.send(GetBooking { booking }, call.context()).await.result?;
-    call.effective_identity()
+    call.identity()
         .require_participant(booking.rider, driver_of(&booking).into_iter())?;
     let (car, stops) = match booking.trip {
         _ if booking.state.is_over() => (None, Vec::new()),
         Some(trip) => {
             let trip = app.router.send(GetTrip { trip }, call.context()).await.result?;
-            let ahead = remaining_stops(&trip);
-            let car = app.streams.last_position(trip.driver).await.filter(|_| !ahead.is_empty());
-            (car.map(|car| car.point), ahead)
+            let car = approach(&app, call.context(), &trip).await.position(call.reader());
+            (car.map(|car| car.point), remaining_stops(&trip))
         }
         None => {
             let places = [&booking.pickup].into_iter().chain(&booking.stops);

@@ -1,8 +1,10 @@
 //! The tiles of the map. They show public data and need no token, so that the page of a tracking link can
 //! load them, and browsers and proxies can keep them.
 
+use crate::http::response::Json;
 use crate::App;
 use crate::config::{Config, MapSettings};
+use crate::http::access::access;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
@@ -12,7 +14,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRef, Path, Request, State};
 use axum::http::{HeaderValue, header};
 use axum::routing::get;
-use axum::{Json, Router};
+use axum::Router;
 use connectors::limiter::Limiter;
 use governor::Quota;
 use ipnet::IpNet;
@@ -85,6 +87,7 @@ impl Tiles {
     }
 }
 
+access!(info: public);
 /// Returns what a page needs to draw a map.
 ///
 /// Needs no token.
@@ -112,6 +115,7 @@ pub(crate) async fn info(State(tiles): State<Arc<Tiles>>) -> Json<MapInfo> {
     Json(MapInfo { bounds, raster_url, credit, credit_url })
 }
 
+access!(tile: public);
 /// Returns a tile of the map.
 ///
 /// Needs no token. Tiles are numbered as on other web maps, and are meant for about 512 pixels. A tile is

@@ -2,9 +2,10 @@
 //! search, which the searching nodes store.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::rides::views::{attempts, search_log};
 use crate::router::Served;
 use axum::extract::State;
@@ -21,6 +22,7 @@ use std::collections::BTreeSet;
 /// in `gone`.
 const NODE_TIMEOUT_MS: u32 = 600;
 
+access!(explain: GATEWAY | DISPATCHER | SUPPORT, Booking);
 /// Explains why a booking got its driver.
 ///
 /// For operators and gateways. The reply lists the drivers that each search considered, and why
@@ -38,16 +40,15 @@ pub(crate) async fn explain(
     call: RequestContext,
     Id(booking): Id<BookingId>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     let Served { result, by, hops } = app.router.send(GetBooking { booking }, call.context()).await;
     let result = match result {
-        Ok(record) => Ok(build_explanation(&app, &call, record).await),
+        Ok(record) => build_explanation(&app, &call, record).await,
         Err(refusal) => Err(refusal),
     };
-    json_reply(StatusCode::OK, Served { result, by, hops }, |view| view)
+    call.respond(StatusCode::OK, Served { result, by, hops }, |_, view| Ok(view))
 }
 
-async fn build_explanation(app: &App, call: &RequestContext, booking: Booking) -> api::Explanation {
+async fn build_explanation(app: &App, call: &RequestContext, booking: Booking) -> Result<api::Explanation, Refusal> {
     let mut nodes: BTreeSet<NodeId> = booking.attempts.iter().map(|it| it.node).collect();
     // The current leader may be searching before the record has an attempt of it.
     nodes.extend(app.router.partitions().and_then(|all| all.leader(booking.id.slot())));
@@ -61,12 +62,12 @@ async fn build_explanation(app: &App, call: &RequestContext, booking: Booking) -
     let mut told: Vec<Explanation> =
         responses.into_iter().filter_map(|(_, response)| response.ok()).flatten().collect();
     told.sort_by_key(|explanation| explanation.term);
-    api::Explanation {
+    Ok(api::Explanation {
         booking_id: booking.id,
         dispatch_attempts: attempts(&booking),
-        told: told.into_iter().map(search_log).collect(),
+        told: told.into_iter().map(|it| search_log(call.reader(), it)).collect::<Result<_, _>>()?,
         gone,
-    }
+    })
 }
 
 /// Returns the leaders in the record's attempts whose details are missing, with the reason.

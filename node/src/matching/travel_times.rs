@@ -1,12 +1,12 @@
 //! Shows operators what a city has learned about its traffic, and lets them delete it.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use actors::eta::LEARNED_ETA_SWITCH;
 use api::{CellFactor, HourFactor};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -18,6 +18,7 @@ use proto::record::matching::travel_times::{Ratios, TravelTimesId};
 use proto::record::pricing::fare::ONE_BP;
 use proto::rpc::{GetTravelTimes, Submit};
 
+access!(travel_times: GATEWAY, Filtered);
 /// Returns the factors by which a city corrects its estimates of driving times.
 ///
 /// For operators and gateways. The factors are learned from finished trips, and change every five
@@ -34,7 +35,6 @@ pub(crate) async fn travel_times(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     let id = table_of(&app, &call, CityId(city))?;
     let table = app.router.send(GetTravelTimes { id }, call.context().unscoped()).await.value()?;
     let factor = |bp: u32| f64::from(bp) / f64::from(ONE_BP);
@@ -61,6 +61,7 @@ pub(crate) async fn travel_times(
     Ok(Json(shown).into_response())
 }
 
+access!(forget_travel_times: OPERATOR, Filtered);
 /// Deletes the learned factors of a city.
 ///
 /// For operators. Do this after a change of the speeds that the factors correct, such as
@@ -77,7 +78,6 @@ pub(crate) async fn forget_travel_times(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let command = Box::new(Command::ForgetTravelTimes { id: table_of(&app, &call, CityId(city))? });
     app.router
         .send(Submit { command, idempotency: None }, call.context().unscoped())

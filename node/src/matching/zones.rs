@@ -1,15 +1,18 @@
 //! Queue zones, in which drivers get offers in queue order: the zones, their queues, and a driver's
 //! place.
 
+use api::input::Check;
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use crate::router::Served;
 use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -17,7 +20,7 @@ use domain::policy::tenants::Tenants;
 use domain::policy::zone::{QueueZone, QueueZones};
 use proto::record::matching::queue;
 use proto::rpc::GetQueue;
-use proto::{Code, DriverId, WallMs, ZoneId, record};
+use proto::{Code, DriverId,   ZoneId, record};
 use serde_json::Map;
 
 /// How far around a driver to look for their queue, in metres. Drivers keep their place for a while
@@ -28,6 +31,7 @@ const QUEUES_SEARCHED_MAX: usize = 4;
 
 fn queue_zone(tenants: &Tenants, new: NewZone) -> Result<QueueZone, Problem> {
     let NewZone { name, ring, grace_s, refusals, queue, tenant } = new;
+    let name = name.check("zones.name")?;
     let number = |name: String| {
         let entry = tenants.named(&name).and_then(|scope| tenants.get(scope));
         let unknown =
@@ -53,16 +57,18 @@ fn zone_of(tenants: &Tenants, zone: &QueueZone) -> Zone {
     }
 }
 
-fn queue_of(queue: &record::Queue, now: WallMs) -> Queue {
+fn queue_of(reader: Reader, queue: record::Queue) -> Result<Queue, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
     let queued = |(place, it): (usize, &queue::QueuePlace)| QueuedDriver {
         place,
         driver_id: it.driver,
         since_ms: it.since.0,
-        waited_s: now.since(it.since) / 1_000,
+        waited_s: reader.now().since(it.since) / 1_000,
     };
-    Queue { zone_id: queue.zone, drivers: (1..).zip(&queue.places).map(queued).collect() }
+    Ok(Queue { zone_id: queue.zone, drivers: (1..).zip(&queue.places).map(queued).collect() })
 }
 
+access!(zones: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered, before_ready);
 /// Lists the queue zones.
 ///
 /// For drivers, operators and gateways. Changes reach each node after a moment.
@@ -73,7 +79,6 @@ fn queue_of(queue: &record::Queue, now: WallMs) -> Queue {
     responses((status = 200, description = "The zones", body = Zones), openapi::Operations),
 )]
 pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply {
-    call.effective_identity().require_driver_features()?;
     let (version, policy) = app.documents.policy()?;
     let (tenants, seen) =
         (app.documents.current().tenants(), policy.queue_zones.seen_by(call.scope()));
@@ -81,6 +86,7 @@ pub(crate) async fn zones(State(app): State<App>, call: RequestContext) -> Reply
     Ok(Json(Zones { version, zones }).into_response())
 }
 
+access!(set_zones: OPERATOR, Platform, before_ready);
 /// Replaces all queue zones, on all nodes.
 ///
 /// For operators. The zones are part of the policy. A zone that keeps its name keeps its queue.
@@ -96,7 +102,6 @@ pub(crate) async fn set_zones(
     call: RequestContext,
     sent: JsonBody<NewZones>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let NewZones { version, zones } = sent.value;
     let tenants = app.documents.current().tenants();
     let zones = zones.into_iter().map(|new| queue_zone(&tenants, new));
@@ -113,6 +118,7 @@ pub(crate) async fn set_zones(
     Ok(Json(Zones { version: policy.version, zones }).into_response())
 }
 
+access!(queue: GATEWAY | DISPATCHER, Zone);
 /// Returns the drivers in a queue, in the order in which they get offers.
 ///
 /// For operators and gateways.
@@ -128,14 +134,14 @@ pub(crate) async fn queue(
     call: RequestContext,
     Id(zone): Id<ZoneId>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     if app.documents.current().policy.load().queue_zones.get(zone).is_none() {
-        return Err(proto::code::Refusal::from(Code::ZoneNotFound).into());
+        return Err(Refusal::from(Code::ZoneNotFound).into());
     }
     let served = app.router.send(GetQueue { zone }, call.context()).await;
-    json_reply(StatusCode::OK, served, |queue| queue_of(&queue, app.clock.wall()))
+    call.respond(StatusCode::OK, served, queue_of)
 }
 
+access!(place: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// Returns a driver's place in a queue.
 ///
 /// Only zones near the driver's last position are searched. The driver's stream does not report the
@@ -152,7 +158,6 @@ pub(crate) async fn place(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let policy = app.documents.current().policy.load_full();
     let fix = app.streams.last_position(driver).await;
     let scope = policy.scope_of(driver.slot());
@@ -164,10 +169,10 @@ pub(crate) async fn place(
             app.router.send(GetQueue { zone: zone.id() }, call.context()).await;
         let view = result.map(|queue| driver_position(zone, &queue, driver)).transpose();
         if let Some(result) = view {
-            return json_reply(StatusCode::OK, Served { result, by, hops }, |view| view);
+            return call.respond(StatusCode::OK, Served { result, by, hops }, |_, place| Ok(place));
         }
     }
-    Err(proto::code::Refusal::from(Code::NotQueued).into())
+    Err(Refusal::from(Code::NotQueued).into())
 }
 
 fn driver_position(

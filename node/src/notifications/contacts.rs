@@ -2,10 +2,11 @@
 //! emergency, and the devices that get pushes.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::notifications::{validate, views};
 use api::{Contacts, Empty, NewContact, NewDevice};
 use axum::extract::{FromRequestParts, Path, State};
@@ -41,7 +42,7 @@ fn web_push_key(app: &App, party: Party) -> Option<String> {
 async fn read(app: &App, call: &RequestContext, party: Party) -> Reply {
     let served = app.router.send(GetReach { party }, call.context()).await;
     let key = web_push_key(app, party);
-    json_reply(StatusCode::OK, served, |reach| views::contacts(reach.contacts, key))
+    call.respond(StatusCode::OK, served, |reader, reach| views::contacts(reader, party, reach.contacts, key))
 }
 
 async fn change(
@@ -52,13 +53,14 @@ async fn change(
     idempotency: Option<Idempotency>,
 ) -> Reply {
     let command = Command::ChangeContacts { party, change: Box::new(change) };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
-        |contacts| views::contacts(contacts, web_push_key(app, party)),
+        |reader, contacts| views::contacts(reader, party, contacts, web_push_key(app, party)),
     )
 }
 
+access!(rider_contact: RIDER | GATEWAY | SUPPORT, Rider);
 /// Returns how a rider is reached.
 #[utoipa::path(
     get,
@@ -72,10 +74,10 @@ pub(crate) async fn rider_contact(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     read(&app, &call, Party::Rider(rider)).await
 }
 
+access!(set_rider_contact: RIDER | GATEWAY, Rider);
 /// Replaces the mail address and the emergency contacts of a rider.
 ///
 /// Devices stay as they are.
@@ -93,12 +95,12 @@ pub(crate) async fn set_rider_contact(
     Id(rider): Id<RiderId>,
     sent: JsonBody<NewContact>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetContact(validate::contact(sent.value)?);
     change(&app, &call, Party::Rider(rider), new, idempotency).await
 }
 
+access!(remove_rider_contact: RIDER | GATEWAY | SUPPORT, Rider);
 /// Removes the mail address and the emergency contacts of a rider.
 #[utoipa::path(
     delete,
@@ -113,12 +115,12 @@ pub(crate) async fn remove_rider_contact(
     Id(rider): Id<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let none = ContactsChange::SetContact(Contact::default());
     change(&app, &call, Party::Rider(rider), none, idempotency).await
 }
 
+access!(set_rider_device: RIDER | GATEWAY, Rider);
 /// Registers a device of a rider for pushes.
 ///
 /// The app chooses the name of the device, and keeps it. Send this after each login, and whenever
@@ -146,12 +148,12 @@ pub(crate) async fn set_rider_device(
     DevicePath(rider, device): DevicePath<RiderId>,
     sent: JsonBody<NewDevice>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
     change(&app, &call, Party::Rider(rider), new, idempotency).await
 }
 
+access!(remove_rider_device: RIDER | GATEWAY, Rider);
 /// Removes a device of a rider. It gets no more pushes.
 ///
 /// Send this at each logout.
@@ -172,12 +174,12 @@ pub(crate) async fn remove_rider_device(
     DevicePath(rider, id): DevicePath<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let idempotency = call.idempotency(&sent);
     let gone = ContactsChange::RemoveDevice { id, token: None };
     change(&app, &call, Party::Rider(rider), gone, idempotency).await
 }
 
+access!(driver_contact: DRIVER | GATEWAY | SUPPORT, Driver);
 /// Returns how a driver is reached.
 #[utoipa::path(
     get,
@@ -191,10 +193,10 @@ pub(crate) async fn driver_contact(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     read(&app, &call, Party::Driver(driver)).await
 }
 
+access!(set_driver_contact: DRIVER | GATEWAY, Driver);
 /// Replaces the mail address and the emergency contacts of a driver.
 ///
 /// Devices stay as they are.
@@ -212,12 +214,12 @@ pub(crate) async fn set_driver_contact(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewContact>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetContact(validate::contact(sent.value)?);
     change(&app, &call, Party::Driver(driver), new, idempotency).await
 }
 
+access!(remove_driver_contact: DRIVER | GATEWAY | SUPPORT, Driver);
 /// Removes the mail address and the emergency contacts of a driver.
 #[utoipa::path(
     delete,
@@ -232,12 +234,12 @@ pub(crate) async fn remove_driver_contact(
     Id(driver): Id<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let none = ContactsChange::SetContact(Contact::default());
     change(&app, &call, Party::Driver(driver), none, idempotency).await
 }
 
+access!(set_driver_device: DRIVER | GATEWAY, Driver);
 /// Registers a device of a driver for pushes.
 ///
 /// The app chooses the name of the device, and keeps it. Send this after each login, and whenever
@@ -264,12 +266,12 @@ pub(crate) async fn set_driver_device(
     DevicePath(driver, device): DevicePath<DriverId>,
     sent: JsonBody<NewDevice>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let new = ContactsChange::SetDevice(validate::device(device, sent.value)?);
     change(&app, &call, Party::Driver(driver), new, idempotency).await
 }
 
+access!(remove_driver_device: DRIVER | GATEWAY, Driver);
 /// Removes a device of a driver. It gets no more pushes.
 ///
 /// Send this at each logout.
@@ -290,7 +292,6 @@ pub(crate) async fn remove_driver_device(
     DevicePath(driver, id): DevicePath<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let idempotency = call.idempotency(&sent);
     let gone = ContactsChange::RemoveDevice { id, token: None };
     change(&app, &call, Party::Driver(driver), gone, idempotency).await

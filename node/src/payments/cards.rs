@@ -1,13 +1,13 @@
 //! The saved cards of riders. The app gives the card to the payment service, so no node ever sees
 //! its number.
 
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::{App, people};
 use api::{CardCheckout, CardSetup, Empty, NewCardCheckout, Rider, SavedCard};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -38,6 +38,7 @@ fn provider_problem(rider: RiderId, error: ProviderError) -> Problem {
     }
 }
 
+access!(set_up_card: RIDER | GATEWAY, Rider);
 /// Starts to save a rider's card.
 ///
 /// The app gives the response and the card to the SDK of the payment service: Stripe, or one with
@@ -54,8 +55,7 @@ pub(crate) async fn set_up_card(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
-    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    app.rate_limits.admit_provider_call(&call)?;
     let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_setup(rider, known.card).await;
     let started = started.map_err(|error| provider_problem(rider, error))?;
@@ -64,6 +64,7 @@ pub(crate) async fn set_up_card(
     Ok((StatusCode::CREATED, Json(body)).into_response())
 }
 
+access!(check_out_card: RIDER | GATEWAY, Rider);
 /// Starts to save a rider's card on a page of the payment service.
 ///
 /// This is for web apps that load no foreign script. The app keeps `setup`, and sends the browser to
@@ -83,7 +84,6 @@ pub(crate) async fn check_out_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<NewCardCheckout>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let is_valid = |url: &Url| {
         matches!(url.scheme(), "http" | "https") && url.as_str().len() <= RETURN_URL_LEN_MAX
     };
@@ -91,7 +91,7 @@ pub(crate) async fn check_out_card(
         let why = format!("must be an http or https URL of at most {RETURN_URL_LEN_MAX} bytes");
         Problem::bad_request("return_url", why)
     })?;
-    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    app.rate_limits.admit_provider_call(&call)?;
     let known = app.router.send(GetRider { rider }, call.context()).await.result?;
     let started = app.provider.start_checkout(rider, known.card, return_url.into()).await;
     let Checkout { reference: setup, url } =
@@ -99,6 +99,7 @@ pub(crate) async fn check_out_card(
     Ok((StatusCode::CREATED, Json(CardCheckout { setup, url })).into_response())
 }
 
+access!(use_card: RIDER | GATEWAY, Rider);
 /// Lets a rider pay with the card that the payment service has saved.
 #[utoipa::path(
     put,
@@ -114,21 +115,21 @@ pub(crate) async fn use_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<SavedCard>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
-    app.rate_limits.admit_provider_call(call.identity(), call.effective_identity())?;
+    app.rate_limits.admit_provider_call(&call)?;
     let idempotency = call.idempotency(&sent);
     app.router.send(GetRider { rider }, call.context()).await.result?;
     let card = app.provider.finish_setup(rider, sent.value.setup).await;
     let card = card.map_err(|error| provider_problem(rider, error))?;
     let card = Some(card.ok_or(Refusal::from(Code::CardNotReady))?);
     let command = Command::SetCard { rider, card };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         people::views::rider,
     )
 }
 
+access!(remove_card: RIDER | GATEWAY, Rider);
 /// Removes a rider's saved card.
 ///
 /// A payment that is being charged continues.
@@ -145,9 +146,8 @@ pub(crate) async fn remove_card(
     Id(rider): Id<RiderId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let command = Command::SetCard { rider, card: None };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         people::views::rider,

@@ -2,13 +2,13 @@
 //! a look-up.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, Trace, read_body};
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::payments::charges::PROVIDER_TIMEOUT_MS;
 use actors::deps::Context;
 use api::Empty;
-use axum::Json;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use domain::payments::provider::IntentRef;
@@ -22,6 +22,7 @@ use serde_json::Value;
 /// How the types of events begin that are about money going back to a payer.
 const REVERSAL_EVENT_PREFIXES: [&str; 3] = ["refund.", "charge.refund", "charge.dispute."];
 
+access!(event: signed);
 /// Takes an event of a payment service.
 ///
 /// For the payment service, as in Stripe's webhooks. It signs each event with a secret, and needs

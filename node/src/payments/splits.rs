@@ -1,15 +1,14 @@
 //! Split fares. `domain::payments::split` has the rules.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::payments::{views, wallets};
 use crate::people::views as people;
 use api::{Empty, NewSplit, Rider, Split};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -20,6 +19,7 @@ use proto::record::{self, wallet};
 use proto::rpc::{GetPayments, GetRider, GetTrip};
 use proto::{PaymentId, RiderId, TripId};
 
+access!(create: RIDER | GATEWAY, Trip);
 /// Splits the fare of a trip with up to three other riders.
 ///
 /// For the booker, once, within a day after the trip, and when they have paid it. Shares are equal, and the
@@ -62,7 +62,7 @@ pub(crate) async fn create(
     let served = served.and_then(|rider| {
         split::find(&rider.wallet, trip).cloned().ok_or_else(|| Code::SplitClosed.into())
     });
-    json_reply(StatusCode::CREATED, served, |split| views::split(booker, &split))
+    call.respond(StatusCode::CREATED, served, |reader, split| views::split(reader, booker, &split))
 }
 
 /// Returns the booker of a trip, and their split of its fare.
@@ -83,6 +83,7 @@ fn not_found() -> Problem {
     Refusal::from(Code::SplitNotFound).into()
 }
 
+access!(read: RIDER | GATEWAY | SUPPORT | ACCOUNTANT, Trip);
 /// Returns the split of a trip's fare.
 ///
 /// A friend sees only their own share, and nothing of the ride.
@@ -99,17 +100,11 @@ pub(crate) async fn read(
     call: RequestContext,
     Id(trip): Id<TripId>,
 ) -> Reply {
-    call.effective_identity().require_booking_access()?;
     let (booker, split) = find(&app, &call, trip).await?;
-    let mut view = views::split(booker, &split);
-    if let Identity::Rider(reader) = call.effective_identity()
-        && reader != booker
-    {
-        view.shares.retain(|share| share.rider_id == reader);
-    }
-    if view.shares.is_empty() { Err(not_found()) } else { Ok(Json(view).into_response()) }
+    Ok(Json(views::split(call.reader(), booker, &split)?).into_response())
 }
 
+access!(pay: RIDER | GATEWAY, Trip);
 /// Pays the rider's share of a split fare from their wallet.
 ///
 /// The money reaches the booker's wallet a moment later. A second request moves none, whatever its key.
@@ -128,7 +123,6 @@ pub(crate) async fn pay(
     _: JsonBody<Empty>,
 ) -> Reply {
     let friend = call.rider()?;
-    call.effective_identity().require_rider_access(friend)?;
     let (booker, split) = find(&app, &call, trip).await?;
     let share = split::share_of(booker, &split, friend).ok_or_else(not_found)?;
     // A friend who was erased and has registered again no longer has the share in their own record.
@@ -136,6 +130,6 @@ pub(crate) async fn pay(
         true => app.router.send(GetRider { rider: friend }, call.context()).await,
         false => app.router.submit(Command::PayShare { share }, None, call.context()).await,
     };
-    let reply = json_reply(StatusCode::OK, served, people::rider);
+    let reply = call.respond(StatusCode::OK, served, people::rider);
     wallets::with_shortfall(&app, &call, (friend, share.currency, share.minor), reply).await
 }

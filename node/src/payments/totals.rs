@@ -1,10 +1,11 @@
 //! Totals by day: what a rider owed, and what a driver earned.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::payments::views;
 use crate::people::eligibility;
 use api::DayTotals;
@@ -51,9 +52,10 @@ async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysQue
     let Days { dates, bounds } = wanted.days(app.clock.wall())?;
     let context = call.context().within_ms(TOTALS_TIMEOUT_MS);
     let served = app.router.send(GetTotals { party, days: bounds }, context).await;
-    json_reply(StatusCode::OK, served, |rows: Vec<_>| views::day_totals(dates, &rows))
+    call.respond(StatusCode::OK, served, |reader, rows: Vec<_>| views::day_totals(reader, party, dates, &rows))
 }
 
+access!(of_rider: RIDER | GATEWAY | SUPPORT, Rider);
 /// Returns what a rider owed on each of the last days.
 #[utoipa::path(
     get,
@@ -69,10 +71,10 @@ pub(crate) async fn of_rider(
     Id(rider): Id<RiderId>,
     QueryParams(wanted): QueryParams<DaysQuery>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     totals(&app, &call, Party::Rider(rider), &wanted).await
 }
 
+access!(of_driver: DRIVER | GATEWAY | SUPPORT | ACCOUNTANT, Driver);
 /// Returns what a driver earned on each of the last days.
 #[utoipa::path(
     get,
@@ -88,6 +90,5 @@ pub(crate) async fn of_driver(
     Id(driver): Id<DriverId>,
     QueryParams(wanted): QueryParams<DaysQuery>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     totals(&app, &call, Party::Driver(driver), &wanted).await
 }

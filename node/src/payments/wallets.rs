@@ -1,16 +1,16 @@
 //! Wallets: their statements, and credits and debits.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::payments::charges::require_idempotency_key;
 use crate::payments::{validate, views};
-use crate::people::views::{self as people, wallet_balances};
-use api::{Rider, Wallet, WalletChange};
+use crate::people::views::rider_balances;
+use api::{RiderBalances, Wallet, WalletChange};
 use axum::extract::State;
 use axum::http::StatusCode;
 use domain::payments::wallet;
@@ -22,6 +22,7 @@ use proto::record::wallet::{WalletChange as Change, WalletEntry};
 use proto::rpc::{GetRider, WalletEntries};
 use proto::{RiderId, WallMs};
 
+access!(read: RIDER | GATEWAY | SUPPORT | ACCOUNTANT, Rider);
 /// Returns the balances of a rider's wallet, and its statement.
 #[utoipa::path(
     get,
@@ -37,22 +38,21 @@ pub(crate) async fn read(
     Id(rider): Id<RiderId>,
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let max = page.limit()?;
     let request = WalletEntries { rider, before: page.cursor()?.map(WallMs), max };
     let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
-    let for_staff = call.effective_identity() != Identity::Rider(rider);
-    let view = |found: Vec<WalletEntry>| {
+        let view = |reader, found: Vec<WalletEntry>| {
         let last = found.last().filter(|_| found.len() == usize::from(max));
-        Wallet {
-            balances: wallet_balances(&record.wallet),
+        Ok(Wallet {
+            balances: rider_balances(reader, record)?.balances,
             next_cursor: last.map(|entry| entry.at.0.to_string()),
-            entries: found.into_iter().map(|entry| views::wallet_entry(entry, for_staff)).collect(),
-        }
+            entries: found.into_iter().map(|entry| views::wallet_entry(reader, entry)).collect(),
+        })
     };
-    json_reply(StatusCode::OK, app.router.send(request, call.context()).await, view)
+    call.respond(StatusCode::OK, app.router.send(request, call.context()).await, view)
 }
 
+access!(change: GATEWAY | ACCOUNTANT, Rider);
 /// Credits or debits a rider's wallet, or writes off its debt.
 ///
 /// For gateways, accountants and operators, in requests that name no rider or driver. You collect the money
@@ -65,7 +65,7 @@ pub(crate) async fn read(
     tag = "payments",
     params(("id" = RiderId, Path), openapi::IdempotencyHeader),
     request_body = WalletChange,
-    responses((status = 201, description = "The rider after it", body = Rider), openapi::ChangeWallet),
+    responses((status = 201, description = "The balances after it", body = RiderBalances), openapi::ChangeWallet),
 )]
 pub(crate) async fn change(
     State(app): State<App>,
@@ -73,17 +73,13 @@ pub(crate) async fn change(
     Id(rider): Id<RiderId>,
     sent: JsonBody<WalletChange>,
 ) -> Reply {
-    // What a gateway forwards for a phone has the permissions of that phone.
-    if call.effective_identity() != Identity::Gateway {
-        call.effective_identity().require_settlement_access()?;
-    }
     let idempotency = require_idempotency_key(call.idempotency(&sent))?;
     let (change, currency, reason) = validate::wallet_change(sent.value)?;
     let signature = Signature { by: call.author().to_owned(), reason };
     let key = idempotency.key ^ idempotency.body;
     let command = Command::FundWallet { rider, change, currency, key, signature };
     let served = app.router.submit(command, Some(idempotency), call.context()).await;
-    let reply = json_reply(StatusCode::CREATED, served, people::rider);
+    let reply = call.respond(StatusCode::CREATED, served, rider_balances);
     let Change::Debit(minor) = change else { return reply };
     with_shortfall(&app, &call, (rider, currency, minor), reply).await
 }

@@ -2,10 +2,11 @@
 
 use crate::App;
 use crate::auth::Identity;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::people::{validate, views};
 use api::{Driver, DriverMeta, Eligibility, Empty, NewBan, Rider};
 use axum::extract::State;
@@ -16,8 +17,9 @@ use proto::record::Ban;
 use proto::record::command::{Command, Idempotency};
 use proto::record::people::party::is_banned;
 use proto::rpc::{GetDriver, GetRider};
-use proto::{Code, DriverId, RiderId, WallMs};
+use proto::{Code, DriverId, RiderId};
 
+access!(can_book: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Returns whether a rider may book now, and if not, why.
 ///
 /// It assumes the usual payment method of the cluster. `GET /v1/launch` assumes that of the rider's
@@ -34,24 +36,14 @@ pub(crate) async fn can_book(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let now = app.clock.wall();
     let served = app.router.send(GetRider { rider }, call.context()).await;
     let payment = app.documents.current().policy.load().default_payment();
-    json_reply(StatusCode::OK, served, |rider| Eligibility {
-        ban_reason: ban_reason(&call, rider.ban.as_ref(), now),
-        ..views::eligibility(rider::can_book(&rider, payment, now))
-    })
+    call.respond(StatusCode::OK, served, |reader, rider| { Ok(views::eligibility(reader, rider::can_book(&rider, payment, now), rider.ban.as_ref())) })
 }
 
-/// Returns the reason of a ban in force, for operators. It may name the person who complained.
-fn ban_reason(call: &RequestContext, ban: Option<&Ban>, now: WallMs) -> Option<String> {
-    if call.effective_identity().require_staff().is_err() || !is_banned(ban, now) {
-        return None;
-    }
-    ban.map(|ban| ban.reason.clone()).filter(|reason| !reason.is_empty())
-}
 
+access!(can_accept: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// Returns whether a driver may get offers now, and if not, why.
 #[utoipa::path(
     get,
@@ -65,15 +57,12 @@ pub(crate) async fn can_accept(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let now = app.clock.wall();
     let served = app.router.send(GetDriver { driver }, call.context()).await;
-    json_reply(StatusCode::OK, served, |driver| Eligibility {
-        ban_reason: ban_reason(&call, driver.ban.as_ref(), now),
-        ..views::eligibility(driver::can_accept(&driver, now))
-    })
+    call.respond(StatusCode::OK, served, |reader, driver| { Ok(views::eligibility(reader, driver::can_accept(&driver, now), driver.ban.as_ref())) })
 }
 
+access!(meta: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// Returns the state and position of a driver at work.
 ///
 /// It fails if the last position is more than a minute old.
@@ -89,15 +78,13 @@ pub(crate) async fn meta(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let served = app.router.send(GetDriver { driver }, call.context()).await;
     let fix = app.streams.last_position(driver).await;
     let served = served.and_then(|known| Ok((known, fix.ok_or(Code::DriverNotSeen)?)));
-    json_reply(StatusCode::OK, served, |(known, fix)| {
-        views::driver_meta(known, fix, app.clock.wall())
-    })
+    call.respond(StatusCode::OK, served, views::driver_meta)
 }
 
+access!(ban_rider: SUPPORT, Rider);
 /// Bans a rider for a while.
 ///
 /// For operators. The rider cannot make new bookings. A current ride continues.
@@ -126,6 +113,7 @@ pub(crate) async fn ban_rider(
     .await
 }
 
+access!(unban_rider: SUPPORT, Rider);
 /// Lifts a rider's ban.
 ///
 /// For operators.
@@ -153,15 +141,15 @@ async fn set_rider_ban(
     ban: Option<Ban>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let command = Command::BanRider { rider, ban };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
     )
 }
 
+access!(ban_driver: SUPPORT, Driver);
 /// Bans a driver for a while.
 ///
 /// For operators. The driver goes offline at once, or when the current trip ends.
@@ -190,6 +178,7 @@ pub(crate) async fn ban_driver(
     .await
 }
 
+access!(unban_driver: SUPPORT, Driver);
 /// Lifts a driver's ban.
 ///
 /// For operators. The driver stays offline until they go online again.
@@ -217,9 +206,8 @@ async fn set_driver_ban(
     ban: Option<Ban>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let command = Command::BanDriver { driver, ban };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
@@ -230,7 +218,7 @@ async fn set_driver_ban(
 pub(crate) async fn check_not_banned(app: &App, call: &RequestContext) -> Result<(), Problem> {
     let now = app.clock.wall();
     let context = call.context();
-    let ban = match call.effective_identity() {
+    let ban = match call.identity() {
         Identity::Rider(rider) => app.router.send(GetRider { rider }, context).await.result?.ban,
         Identity::Driver(driver) => {
             app.router.send(GetDriver { driver }, context).await.result?.ban

@@ -1,9 +1,10 @@
 //! Erases riders and drivers (GDPR, Article 17). The rules are in `domain::people::erasure`.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use api::Erasure;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,6 +24,7 @@ const RETAINED_DATA: [&str; 5] = [
      after this request.",
 ];
 
+access!(erase_rider: GATEWAY, Rider);
 /// Erases a rider.
 ///
 /// Their record, contacts, rides and trails can no longer be read, and nothing brings them back. Their payments
@@ -40,8 +42,6 @@ pub(crate) async fn erase_rider(
     call: RequestContext,
     Id(rider): Id<RiderId>,
 ) -> Reply {
-    call.identity().require_verification_access()?;
-    call.effective_identity().require_rider_access(rider)?;
     let record = app.router.send(GetRider { rider }, call.context()).await.result.ok();
     let customer = match record.as_ref().and_then(|rider| rider.card.as_ref()) {
         Some(card) => {
@@ -55,6 +55,7 @@ pub(crate) async fn erase_rider(
     erase(&app, &call, Party::Rider(rider), obstacle, customer).await
 }
 
+access!(erase_driver: GATEWAY, Driver);
 /// Erases a driver.
 ///
 /// Their record, contacts and list of trips can no longer be read, and nothing brings them back. The trips of
@@ -72,8 +73,6 @@ pub(crate) async fn erase_driver(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.identity().require_verification_access()?;
-    call.effective_identity().require_driver_access(driver)?;
     let record = app.router.send(GetDriver { driver }, call.context()).await.result.ok();
     let trips = "The trips of their riders keep the plate and the way. Name and phone leave a trip within \
                  two hours after its end.";
@@ -98,5 +97,5 @@ async fn erase(
         refusal.detail = format!("nothing was erased: {}", obstacle.as_deref().unwrap_or(other));
     }
     let remains = std::iter::once(remains).chain(RETAINED_DATA.map(str::to_owned)).collect();
-    json_reply(StatusCode::OK, served, |_| Erasure { remains })
+    call.respond(StatusCode::OK, served, |_, _| Ok(Erasure { remains }))
 }

@@ -10,24 +10,30 @@ pub(crate) mod views;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new()
-        .routes(routes!(vehicles::vehicles))
-        .routes(routes!(parties::register_rider))
-        .routes(routes!(parties::rider, parties::change_rider, erasure::erase_rider))
-        .routes(routes!(parties::register_driver))
-        .routes(routes!(parties::driver, parties::change_driver, erasure::erase_driver))
-        .routes(routes!(parties::verify, parties::unverify))
-        .routes(routes!(eligibility::can_book))
-        .routes(routes!(eligibility::can_accept))
-        .routes(routes!(eligibility::meta))
-        .routes(routes!(eligibility::ban_rider, eligibility::unban_rider))
-        .routes(routes!(eligibility::ban_driver, eligibility::unban_driver))
-        .routes(routes!(parties::go_online))
-        .routes(routes!(parties::go_offline))
-        .routes(routes!(ratings::rate));
-    Routes { client, ..Routes::default() }
+    routes![
+        vehicles::vehicles,
+        parties::register_rider,
+        parties::rider,
+        parties::change_rider,
+        erasure::erase_rider,
+        parties::register_driver,
+        parties::driver,
+        parties::change_driver,
+        erasure::erase_driver,
+        parties::verify,
+        parties::unverify,
+        eligibility::can_book,
+        eligibility::can_accept,
+        eligibility::meta,
+        eligibility::ban_rider,
+        eligibility::unban_rider,
+        eligibility::ban_driver,
+        eligibility::unban_driver,
+        parties::go_online,
+        parties::go_offline,
+        ratings::rate,
+    ]
 }

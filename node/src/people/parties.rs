@@ -1,13 +1,15 @@
 //! Riders and drivers: registration, availability, and the offers of a driver.
 
 use crate::App;
+use crate::http::access::{GATEWAY, STAFF, access};
+use crate::http::fields::Field;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
-use crate::logins::check_phone_change;
+use crate::logins::{check_phone_change, publish_phone_change};
 use crate::people::validate::{self, NewPerson};
 use crate::people::views;
 use crate::regions::redirect;
@@ -25,6 +27,7 @@ use proto::rpc::{GetDriver, GetRider};
 use proto::{DriverId, RiderId, Scope, Tenancy};
 use sha2::{Digest as _, Sha256};
 
+access!(register_rider: RIDER | GATEWAY | DISPATCHER, Filtered);
 /// Registers a rider.
 ///
 /// With a rider's own token, `external_id` must be its `sub`. A repeated registration with the same
@@ -45,7 +48,7 @@ pub(crate) async fn register_rider(
     sent.exclude_from_digest("pin");
     app.cluster_info.check_disk_space()?;
     if sent.value.account {
-        call.identity().require_operator("set account")?;
+        call.require_write(Field::Account)?;
     }
     let idempotency = call.idempotency(&sent);
     let NewPerson { external_id, name, profile } = validate::rider(sent.value)?;
@@ -54,9 +57,9 @@ pub(crate) async fn register_rider(
         Some(key) => RiderId::of_name_in(home, key),
         None => RiderId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
-    call.effective_identity().require_rider_access(rider)?;
+    call.identity().require_rider_access(rider)?;
     let command = Command::RegisterRider { rider, external_id, name, profile };
-    json_reply(
+    call.respond(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::rider,
@@ -79,7 +82,7 @@ fn fresh_id(
     call: &RequestContext,
     idempotency: Option<Idempotency>,
 ) -> Result<u64, Problem> {
-    if call.identity().require_verification_access().is_err() {
+    if !call.has_role(GATEWAY | STAFF) {
         let why = "is missing; only gateways and operators register people without it";
         return Err(Problem::bad_request("external_id", why));
     }
@@ -112,9 +115,11 @@ fn check_city_exists(app: &App, driver: DriverId, city: CityId) -> Result<(), Pr
     }
 }
 
+access!(change_rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Changes the details of a rider.
 ///
-/// Fields that are missing keep their values. Only operators may set `tier` and `account`.
+/// Fields that are missing keep their values. Only staff may set `tier`, and only operators `account`. A rider may change their
+/// own `phone` only if they have an `external_id` and were never invited. A new number signs out a rider who was.
 #[utoipa::path(
     patch,
     path = "/v1/riders/{id}",
@@ -130,29 +135,34 @@ pub(crate) async fn change_rider(
     mut sent: JsonBody<RiderChanges>,
 ) -> Reply {
     sent.exclude_from_digest("pin");
-    call.effective_identity().require_rider_access(rider)?;
     if sent.value.account.is_some() {
-        call.identity().require_operator("set account")?;
+        call.require_write(Field::Account)?;
     }
     if sent.value.tier.is_some() {
-        call.identity().require_staff()?;
+        call.require_write(Field::Tier)?;
     }
     let idempotency = call.idempotency(&sent);
-    let changes = validate::rider_changes(sent.value)?;
-    check_phone_change(&app, &call, Party::Rider(rider), changes.phone.as_ref()).await?;
+    let mut changes = validate::rider_changes(sent.value)?;
+    check_phone_change(&app, &call, Party::Rider(rider), &mut changes.phone).await?;
+    let sets_phone = changes.phone.is_some();
     let command = Command::ChangeRider { rider, changes };
-    json_reply(
+    let served = app.router.submit(command, idempotency, call.context()).await;
+    if sets_phone && served.result.is_ok() {
+        publish_phone_change(&app, &call, Party::Rider(rider)).await?;
+    }
+    call.respond(
         StatusCode::OK,
-        app.router.submit(command, idempotency, call.context()).await,
+        served,
         views::rider,
     )
 }
 
+access!(change_driver: DRIVER | GATEWAY, Driver);
 /// Changes the details of a driver.
 ///
 /// Fields that are missing keep their values. Vehicle and city stay as they are while the driver
-/// has an offer or a trip. A driver who changes type, seats, capabilities or plate goes offline
-/// until they are verified again.
+/// has an offer or a trip. A driver who changes name, type, seats, capabilities or plate goes offline
+/// until they are verified again. They cannot change their own `phone`. A new number signs out a driver who was invited.
 #[utoipa::path(
     patch,
     path = "/v1/drivers/{id}",
@@ -167,32 +177,33 @@ pub(crate) async fn change_driver(
     Id(driver): Id<DriverId>,
     sent: JsonBody<DriverChanges>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     // A gateway that names the driver forwards a request of their phone.
-    let by = if call.effective_identity().require_verification_access().is_ok() {
+    let by = if call.has_role(GATEWAY) {
         Initiator::System
     } else {
         Initiator::Driver
     };
     if let Some(city) = sent.value.city_id {
-        if by == Initiator::Driver {
-            let why = "a driver cannot change their city; a gateway or an operator can, without \
-                       X-Driver-ID";
-            return Err(Refusal::new(Code::Forbidden, why).into());
-        }
+        call.require_write(Field::City)?;
         check_city_exists(&app, driver, CityId(city))?;
     }
     let idempotency = call.idempotency(&sent);
-    let changes = validate::driver_changes(&app, sent.value)?;
-    check_phone_change(&app, &call, Party::Driver(driver), changes.phone.as_ref()).await?;
+    let mut changes = validate::driver_changes(&app, sent.value)?;
+    check_phone_change(&app, &call, Party::Driver(driver), &mut changes.phone).await?;
+    let sets_phone = changes.phone.is_some();
     let command = Command::ChangeDriver { driver, changes, by };
-    json_reply(
+    let served = app.router.submit(command, idempotency, call.context()).await;
+    if sets_phone && served.result.is_ok() {
+        publish_phone_change(&app, &call, Party::Driver(driver)).await?;
+    }
+    call.respond(
         StatusCode::OK,
-        app.router.submit(command, idempotency, call.context()).await,
+        served,
         views::driver,
     )
 }
 
+access!(verify: GATEWAY, Driver);
 /// Verifies a driver.
 ///
 /// For gateways and operators, without `X-Driver-ID`. Only verified drivers can go online.
@@ -210,18 +221,18 @@ pub(crate) async fn verify(
     Id(driver): Id<DriverId>,
     sent: JsonBody<NewVerification>,
 ) -> Reply {
-    call.effective_identity().require_verification_access()?;
     let idempotency = call.idempotency(&sent);
     let by = call.author().to_owned();
     let kyc = Some(validate::verification(&sent.value, by, app.clock.wall())?);
     let command = Command::SetKyc { driver, kyc };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
     )
 }
 
+access!(unverify: GATEWAY, Driver);
 /// Ends the verification of a driver.
 ///
 /// For gateways and operators, without `X-Driver-ID`. The driver goes offline at once, or when the
@@ -239,15 +250,15 @@ pub(crate) async fn unverify(
     Id(driver): Id<DriverId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.effective_identity().require_verification_access()?;
     let command = Command::SetKyc { driver, kyc: None };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         views::driver,
     )
 }
 
+access!(rider: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Returns a rider.
 #[utoipa::path(
     get,
@@ -262,11 +273,11 @@ pub(crate) async fn rider(
     Id(rider): Id<RiderId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     let read = (Key::Rider(rider), GetRider { rider });
-    stale::read(&app, &call, freshness, read, |_| Ok(()), views::rider).await
+    stale::read(&app, &call, freshness, read, views::rider).await
 }
 
+access!(register_driver: DRIVER | GATEWAY, Filtered);
 /// Registers a driver.
 ///
 /// With a driver's own token, `external_id` must be its `sub`. A repeated registration with the
@@ -294,23 +305,24 @@ pub(crate) async fn register_driver(
         Some(key) => DriverId::of_name_in(home, key),
         None => DriverId::from_raw(home.place(fresh_id(&app, &call, idempotency)?)),
     };
-    call.effective_identity().require_driver_access(driver)?;
+    call.identity().require_driver_access(driver)?;
     check_city_exists(&app, driver, city)?;
     let mut kyc = None;
     if kyc_verified {
-        call.effective_identity().require_verification_access()?;
+        call.require_write(Field::KycVerified)?;
         let until = app.clock.wall().plus_ms(Kyc::DEFAULT_VALIDITY_MS);
         kyc = Some(Kyc { until, by: call.author().to_owned() });
     }
     let command =
         Command::RegisterDriver { driver, external_id, name, city, vehicle, kyc, profile };
-    json_reply(
+    call.respond(
         StatusCode::CREATED,
         app.router.submit(command, idempotency, call.context()).await,
         views::driver,
     )
 }
 
+access!(driver: DRIVER | GATEWAY | STAFF, Driver);
 /// Returns a driver.
 #[utoipa::path(
     get,
@@ -325,11 +337,11 @@ pub(crate) async fn driver(
     Id(driver): Id<DriverId>,
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let read = (Key::Driver(driver), GetDriver { driver });
-    stale::read(&app, &call, freshness, read, |_| Ok(()), views::driver).await
+    stale::read(&app, &call, freshness, read, views::driver).await
 }
 
+access!(go_online: DRIVER | GATEWAY, Driver);
 /// Puts a driver online, so that they get offers.
 ///
 /// The driver must be verified and not banned. After three minutes without a position, they go
@@ -350,7 +362,6 @@ pub(crate) async fn go_online(
     sent: JsonBody<Empty>,
 ) -> Reply {
     if version.is_sent() {
-        call.effective_identity().require_driver_access(id.0)?;
         let driver = app.router.send(GetDriver { driver: id.0 }, call.context()).await.result;
         // What follows says better why there is no record.
         version.check(&app, driver.ok().map(|driver| driver.city))?;
@@ -358,6 +369,7 @@ pub(crate) async fn go_online(
     set_duty(app, call, id, sent, true).await
 }
 
+access!(go_offline: DRIVER | GATEWAY | DISPATCHER, Driver);
 /// Takes a driver offline, and declines an open offer.
 ///
 /// This is refused while the driver has an accepted booking or a trip.
@@ -385,12 +397,11 @@ async fn set_duty(
     sent: JsonBody<Empty>,
     online: bool,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     if online {
         redirect::check_driver_region(&app, call.context(), driver, &mut None).await?;
     }
     let command = Command::SetDuty { driver, online };
-    json_reply(
+    call.respond(
         StatusCode::OK,
         app.router.submit(command, call.idempotency(&sent), call.context()).await,
         views::driver,

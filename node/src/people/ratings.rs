@@ -1,9 +1,10 @@
 //! Ratings of trips.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::people::validate;
 use api::{NewRating, TripRating};
 use axum::extract::State;
@@ -11,6 +12,7 @@ use axum::http::StatusCode;
 use proto::TripId;
 use proto::rpc::RateTrip;
 
+access!(rate: RIDER | DRIVER | GATEWAY, Trip);
 /// Rates the other party of a trip.
 ///
 /// The rider rates the driver, and the driver rates the rider. Each of them can do that once, from
@@ -34,5 +36,5 @@ pub(crate) async fn rate(
     let stars = validate::stars(sent.value)?;
     let request = RateTrip { trip, by, stars, idempotency: call.idempotency(&sent) };
     let served = app.router.send(request, call.context()).await;
-    json_reply(StatusCode::OK, served, |()| TripRating { trip_id: trip, stars })
+    call.respond(StatusCode::OK, served, |_, ()| Ok(TripRating { trip_id: trip, stars }))
 }

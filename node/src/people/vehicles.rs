@@ -1,12 +1,12 @@
 //! The vehicle classes and capabilities that apps offer.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use api::Vehicles;
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use proto::Scope;
@@ -22,6 +22,7 @@ pub(crate) struct CityQuery {
     city_id: Option<u16>,
 }
 
+access!(vehicles: RIDER | DRIVER | GATEWAY | STAFF, Filtered);
 /// Lists the vehicle classes and capabilities, with their labels.
 ///
 /// Operators change them in the document `vehicles`.

@@ -40,7 +40,7 @@ pub(crate) async fn listen(mut listener: Box<dyn Listener>, tls: Option<Arc<Tls>
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.acquire(from.ip()).await;
+                let permit = handshakes.acquire(from.ip());
                 connections.spawn(serve(
                     stream,
                     from,

@@ -38,7 +38,7 @@ pub(crate) fn check_sender(
     // Pings that are not valid are refused later, one by one.
     for ping in frame.pings().map_err(refusal)?.flatten() {
         check_visible(scope, Key::Driver(ping.driver))?;
-        identity.require_driver_access(ping.driver).map_err(|problem| problem.refusal)?;
+        identity.require_driver_access(ping.driver)?;
     }
     Ok(())
 }

@@ -9,14 +9,8 @@ pub(crate) mod supply;
 
 use crate::http::Routes;
 use crate::http::endpoint::routes;
-use utoipa_axum::router::OpenApiRouter;
 
 /// Returns the endpoints of this feature.
 pub(crate) fn routes() -> Routes {
-    let client = OpenApiRouter::new()
-        .routes(routes!(nearby::locate_one))
-        .routes(routes!(nearby::locate))
-        .routes(routes!(nearby::nearby))
-        .routes(routes!(supply::supply));
-    Routes { client, ..Routes::default() }
+    routes![nearby::locate_one, nearby::locate, nearby::nearby, supply::supply]
 }

@@ -1,13 +1,13 @@
 //! Demand of a city: hotspots for drivers, and the surge tables over time.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use api::{CitySurge, Hotspot, Hotspots, SurgeArea, text};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
@@ -46,6 +46,7 @@ pub(crate) struct HotspotsQuery {
     vehicle_type: VehicleType,
 }
 
+access!(hotspots: DRIVER | GATEWAY, Filtered);
 /// Returns the areas where riders will probably find no car.
 ///
 /// For drivers, operators and gateways. The areas change once a minute.
@@ -61,7 +62,6 @@ pub(crate) async fn hotspots(
     call: RequestContext,
     QueryParams(here): QueryParams<HotspotsQuery>,
 ) -> Reply {
-    call.effective_identity().require_driver_features()?;
     let HotspotsQuery { lat, lng, km, vehicle_type: kind } = here;
     app.documents.current().vehicles().check_known("vehicle_type", Some(kind))?;
     let center = point("lat, lng", lat, lng)?;
@@ -109,6 +109,7 @@ pub(crate) struct SurgeHistoryQuery {
     before: Option<u64>,
 }
 
+access!(city_surge: GATEWAY, Filtered);
 /// Returns the surge tables of a city, newest first.
 ///
 /// For operators and gateways. There is a table for each of the last two minutes, and for every
@@ -127,7 +128,6 @@ pub(crate) async fn city_surge(
     Id(city): Id<u16>,
     QueryParams(SurgeHistoryQuery { before }): QueryParams<SurgeHistoryQuery>,
 ) -> Reply {
-    call.effective_identity().require_gateway_or_staff()?;
     let city = CityId(city);
     if !app.documents.current().policy.load().cities().ids(call.scope()).contains(&city) {
         let detail = format!("there is no document city.{}", city.0);
@@ -137,9 +137,9 @@ pub(crate) async fn city_surge(
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
     let request = GetSurgeTables { city, before: Some(before), max: TABLES_PER_PAGE };
     let served = app.router.send(request, call.context().unscoped()).await;
-    json_reply(StatusCode::OK, served, |tables| CitySurge {
+    call.respond(StatusCode::OK, served, |_, tables| Ok(CitySurge {
         tables: tables.iter().map(table_view).collect(),
-    })
+    }))
 }
 
 /// Converts a table for the API, and for the topic `supply.snapshot`.

@@ -1,15 +1,15 @@
 //! What a ride and a cancellation cost, for services that know the ride already.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::ride::trip_state;
 use crate::pricing::quotes::tariff;
 use crate::pricing::views::fare_lines;
 use api::{CancellationFee, CancellationFeeReason, Fare, TripStatus};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::policy::rules::RuleInput;
@@ -47,6 +47,7 @@ pub(crate) struct FareQuery {
     city_id: Option<u16>,
 }
 
+access!(calculate_fare: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered);
 /// Returns the fare of a ride of this length at the current prices, line by line.
 #[utoipa::path(
     get,
@@ -90,6 +91,7 @@ pub(crate) struct CancellationQuery {
     city_id: Option<u16>,
 }
 
+access!(cancellation_fee: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Filtered);
 /// Returns what the cancellation of a trip costs the rider.
 ///
 /// With `trip_id`, it is the fee of that trip at this moment: it has the prices of its booking, and
@@ -146,7 +148,7 @@ pub(crate) async fn cancellation_fee(
 
 async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
     let trip = app.router.send(GetTrip { trip: id }, call.context()).await.value()?;
-    call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+    call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
     let fee_minor =
         app.router.send(GetCancellationFee { trip: id }, call.context()).await.value()?;
     let tariff = trip.quote.tariff;

@@ -1,19 +1,19 @@
 //! Prices before booking, and free cars as riders may see them.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::ride::RideOptions;
 use crate::input::{place, ride};
 use crate::pricing::seal::{QUOTE_TTL_MS, RidePlan, SealedQuote};
 use actors::NearbyQuery;
 use api::{Car, Cars, NewQuote, Quotes, RideQuote};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
-use domain::geo::{Drive, center_of, distance_m};
+use domain::geo::{Drive, distance_m};
 use domain::policy::rulebook::Rulebook;
 use domain::policy::rules::RuleInput;
 use domain::policy::{Policy, RideOrder};
@@ -43,15 +43,11 @@ use utoipa::IntoParams;
 /// not wait for it.
 const CAR_SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// Number of free cars of each type that riders see.
-const CARS_MAX: usize = 8;
+const CARS_MAX: u16 = 8;
 /// How far the cells of these cars may be away, in metres.
 const CARS_RADIUS_M: u32 = 3_000;
-/// More than the distance from the middle of such a cell to a corner, in metres.
-const CELL_RADIUS_M: u32 = 300;
-/// Number of cars of each type that a search returns. The nearest [`CARS_MAX`] by their cells are
-/// among them, unless the cells have dozens of cars.
-const CAR_SEARCH_LIMIT: u16 = 64;
 
+access!(quote: RIDER | GATEWAY | DISPATCHER, Filtered, metered, unaudited);
 /// Returns the prices of a ride with each vehicle class that its city offers, and that has enough seats.
 ///
 /// Send the `quote` of the selected ride with the booking. The bill then keeps its prices.
@@ -68,7 +64,6 @@ pub(crate) async fn quote(
     call: RequestContext,
     sent: JsonBody<NewQuote>,
 ) -> Reply {
-    call.identity().require_booking_access()?;
     app.documents.ready()?;
     let rider = call.only_rider();
     let NewQuote { pickup, destination, seats, capabilities, share, stops, pickup_at, delivery } =
@@ -100,9 +95,9 @@ pub(crate) async fn quote(
             requested.push((Need { also, ..need }, policy));
         }
     }
-    let search = requested
-        .iter()
-        .map(|(need, policy)| price_and_pickup_eta(&app, &book, policy, *need, (&way, drive)));
+    let search = requested.iter().map(|(need, policy)| {
+        price_and_pickup_eta(&app, &book, policy, *need, (&way, drive), CAR_SEARCH_TIMEOUT)
+    });
     let found = join_all(search).await;
     let mut currency = book.tariff.currency;
     let mut rides = Vec::new();
@@ -312,20 +307,18 @@ pub(crate) async fn price(
 }
 
 /// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
+/// That time is `None` if no car is found within `search_timeout`.
 pub(crate) async fn price_and_pickup_eta(
     app: &App,
     book: &Rulebook,
     policy: &Policy,
     need: Need,
     (way, drive): (&RidePlan, Drive),
+    search_timeout: Duration,
 ) -> (Terms, Option<u32>) {
     let soonest = async {
         let search = app.router.pickup_s(policy, need, (way.pickup, way.destination));
-        if way.pickup_at.is_some() {
-            None
-        } else {
-            timeout(CAR_SEARCH_TIMEOUT, search).await.ok()?
-        }
+        if way.pickup_at.is_some() { None } else { timeout(search_timeout, search).await.ok()? }
     };
     tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }
@@ -395,36 +388,24 @@ pub(crate) fn seats_of(app: &App, policy: &Policy, kind: VehicleType) -> u8 {
 async fn free_car_cells(app: &App, need: Need, center: Point) -> Vec<CellIndex> {
     let query = NearbyQuery {
         center,
-        radius_m: CARS_RADIUS_M + CELL_RADIUS_M,
+        radius_m: CARS_RADIUS_M,
         need: Some(need),
-        seek: StatusFilter::Free,
-        max: CAR_SEARCH_LIMIT,
+        seek: StatusFilter::FreeBlurred,
+        max: CARS_MAX,
         fresh_ms: None,
         within_ms: 0,
         scope: app.documents.current().policy.load().cities().scope(need.city),
     };
     match timeout(CAR_SEARCH_TIMEOUT, app.router.nearby(query)).await {
-        Ok(Ok(found)) => nearest_cells(&found.candidates, center),
+        Ok(Ok(found)) => cells_of(&found.candidates),
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
 }
 
-/// Returns the H3 cells of the nearest cars. They have resolution 9 and 0.1 km². A cell with
-/// several cars is there several times.
-///
-/// Only the cells decide which cars these are. Otherwise a caller could move the centre until a car
-/// appears, and so find its position.
-fn nearest_cells(cars: &[Candidate], center: Point) -> Vec<CellIndex> {
-    let mut cells = Vec::new();
-    for car in cars {
-        if let Ok(at) = LatLng::new(car.point.lat(), car.point.lng()) {
-            let cell = at.to_cell(Resolution::Nine);
-            cells.push((distance_m(center, center_of(cell)), cell));
-        }
-    }
-    cells.retain(|(away_m, _)| *away_m <= CARS_RADIUS_M);
-    cells.sort_unstable();
-    cells.into_iter().map(|(_, cell)| cell).take(CARS_MAX).collect()
+/// Returns the H3 cell of each car. It has resolution 9 and 0.1 km².
+fn cells_of(cars: &[Candidate]) -> Vec<CellIndex> {
+    let places = cars.iter().filter_map(|car| LatLng::new(car.point.lat(), car.point.lng()).ok());
+    places.map(|at| at.to_cell(Resolution::Nine)).collect()
 }
 
 /// The place whose surroundings to show.
@@ -437,6 +418,7 @@ pub(crate) struct CarsQuery {
     pub(crate) lng: f64,
 }
 
+access!(cars: RIDER | DRIVER | GATEWAY, Filtered);
 /// Returns free cars around a point, for the map of riders.
 ///
 /// Each car is shown at a place within 200 m of its position, and without its id. The place stays
@@ -540,7 +522,7 @@ mod tests {
     fn a_shown_car_is_near_its_place_and_does_not_follow_it() {
         let here = car(1, 40.75).point;
         let all =
-            |cars: &[Candidate], minute| blurred_positions(&nearest_cells(cars, here), minute);
+            |cars: &[Candidate], minute| blurred_positions(&cells_of(cars), minute);
         let shown = |lat, minute| all(&[car(1, lat)], minute);
         let place = shown(40.75, 7);
         assert!(distance_m(place[0], here) < 400, "{place:?}");
@@ -551,25 +533,4 @@ mod tests {
         assert_eq!(all(&[car(1, 40.75), car(2, 40.75)], 7).len(), 2);
     }
 
-    #[test]
-    fn no_centre_of_a_search_reveals_where_in_its_cell_a_car_is() {
-        let known = car(1, 40.75);
-        let middle = center_of(nearest_cells(&[known], known.point)[0]);
-        let north_of_it =
-            |degrees: f64| Point::from_degrees(middle.lat() + degrees, middle.lng()).unwrap();
-        // Two cars that are 111 m apart in one cell.
-        let [one, other] = [0.000_5, -0.000_5].map(|degrees| {
-            let point = north_of_it(degrees);
-            [Candidate { point, ..known }]
-        });
-        let mut found = 0;
-        for step in 0..60 {
-            // 2.7 to 3.3 km away
-            let center = north_of_it(0.024 + 0.000_1 * f64::from(step));
-            let cells = nearest_cells(&one, center);
-            assert_eq!(cells, nearest_cells(&other, center), "step {step}");
-            found += cells.len();
-        }
-        assert!((1..60).contains(&found), "the car disappears at one of the steps: {found}");
     }
-}

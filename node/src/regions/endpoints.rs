@@ -2,14 +2,14 @@
 
 use crate::App;
 use crate::documents::regions::public;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext, Trace, read_body};
-use crate::http::identity::identify;
+use crate::http::gate::optional_principal;
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use actors::deps::Context;
 use api::{Regions, RegionsFile};
-use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::IntoResponse;
@@ -24,6 +24,7 @@ const COLLECTION_RANGE_S: RangeInclusive<u16> = 1..=600;
 /// How long the restoration of some trips may take, in milliseconds. The other region waits 10 s.
 const REHEARSE_TIMEOUT_MS: u32 = 5_000;
 
+access!(regions: public);
 /// Returns the regions, and which of them serves each city.
 ///
 /// Needs no token. Apps store the response: if their region does not respond, they go to another
@@ -38,11 +39,12 @@ const REHEARSE_TIMEOUT_MS: u32 = 5_000;
 )]
 pub(crate) async fn regions(State(app): State<App>, headers: HeaderMap) -> Json<Regions> {
     let all = app.regions.view();
-    let identified = identify(&app, &headers).await;
-    let may_see_cluster = identified.is_ok_and(|caller| caller.may_see_cluster());
+    let principal = optional_principal(&app, &headers).await;
+    let may_see_cluster = principal.is_some_and(|it| it.may_see_cluster());
     Json(if may_see_cluster { all } else { public(all) })
 }
 
+access!(set_regions: OPERATOR, Platform, before_ready);
 /// Sets the regions file, in this region only.
 ///
 /// For operators. Set the same file in each region. Cities that were moved stay where they are. A
@@ -59,10 +61,10 @@ pub(crate) async fn set_regions(
     call: RequestContext,
     sent: JsonBody<RegionsFile>,
 ) -> Reply {
-    call.identity().require_staff()?;
     Ok(Json(app.regions.set_file(sent.value, call.author()).await?).into_response())
 }
 
+access!(take_city: OPERATOR, Platform, before_ready);
 /// Lets this region serve a city from now on.
 ///
 /// For operators. Other regions learn it within seconds, and then refuse new bookings there with
@@ -79,7 +81,6 @@ pub(crate) async fn take_city(
     call: RequestContext,
     Id(city): Id<u16>,
 ) -> Reply {
-    call.identity().require_staff()?;
     Ok(Json(app.regions.take_over_city(city, call.author()).await?).into_response())
 }
 
@@ -92,6 +93,7 @@ pub(crate) struct DrillQuery {
     within_s: Option<u16>,
 }
 
+access!(start_drill: OPERATOR, Platform, before_ready);
 /// Starts a drill: another region tries to restore all trips from the copies on drivers' phones.
 ///
 /// For operators. It changes no ride. `drill` has the result once `done` is true, after a minute or
@@ -108,7 +110,6 @@ pub(crate) async fn start_drill(
     call: RequestContext,
     QueryParams(DrillQuery { within_s }): QueryParams<DrillQuery>,
 ) -> Reply {
-    call.identity().require_staff()?;
     if within_s.is_some_and(|within_s| !COLLECTION_RANGE_S.contains(&within_s)) {
         let range =
             format!("must be {} to {}", COLLECTION_RANGE_S.start(), COLLECTION_RANGE_S.end());
@@ -119,6 +120,7 @@ pub(crate) async fn start_drill(
     Ok((StatusCode::ACCEPTED, Json(begun)).into_response())
 }
 
+access!(trips: signed);
 /// Responds to another region in its drill.
 ///
 /// For other regions. Request and response are sealed with the keys of `--seal-keys`, so no token
@@ -153,6 +155,7 @@ pub(crate) async fn trips(State(app): State<App>, request: Request) -> Reply {
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], response).into_response())
 }
 
+access!(copies: signed);
 /// Takes the people of another region, or gives it the newer documents.
 ///
 /// For other regions. Request and response are sealed with the keys of `--seal-keys`, so no token

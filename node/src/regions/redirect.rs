@@ -4,7 +4,7 @@ use crate::App;
 use crate::documents::regions::wrong_region;
 use crate::http::problem::Problem;
 use actors::deps::Context;
-use axum::extract::Request;
+use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use domain::rides::trip::SETTLED;
@@ -15,7 +15,7 @@ use proto::{BookingId, DriverId, PaymentId, RegionId, TripId};
 
 /// Serves a request. If its booking, trip or payment is unknown here and another region made it, names
 /// that region.
-pub(crate) async fn serve(app: &App, request: Request, next: Next) -> Response {
+pub(crate) async fn serve(State(app): State<App>, request: Request, next: Next) -> Response {
     let table = app.documents.current().regions();
     let made_in = if table.is_set() { origin_region(request.uri().path()) } else { None };
     let mut response = next.run(request).await;

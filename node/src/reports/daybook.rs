@@ -4,14 +4,14 @@
 use super::dates::DateRange;
 use super::views;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::payments::views::zone_name;
 use actors::deps::Context;
 use api::{DaybookGrouping, DaybookOutcome, DaybookPage, DaybookTotals};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::payments::daybook::{READ_MAX, Sums, merge};
@@ -235,6 +235,7 @@ fn driver(line: &Line) -> Option<Party> {
     line.row.ride.trip.map(|(_, driver)| Party::Driver(driver))
 }
 
+access!(rows: STAFF, Filtered);
 /// Lists the rides of some days, newest first.
 ///
 /// For staff. Each booking that has ended has one row. A refund or a write-off adds a row with a
@@ -254,7 +255,6 @@ pub(crate) async fn rows(
     QueryParams(filter): QueryParams<FilterQuery>,
     QueryParams(wanted): QueryParams<RowsQuery>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let report = Report::new(&app, call.scope(), filter)?;
     let limit = wanted.limit.unwrap_or(DEFAULT_PAGE_SIZE);
     if !(1..=PAGE_SIZE_MAX).contains(&limit) {
@@ -273,11 +273,11 @@ pub(crate) async fn rows(
     let names = names(&app, context, lines.iter().filter_map(driver).collect()).await?;
     let view = |line: Line| {
         let name = driver(&line).and_then(|driver| names.get(&driver).cloned());
-        views::row(line, name)
+        views::row(call.reader(), line, name)
     };
     let page = DaybookPage {
         time_zone: report.time_zone,
-        rows: lines.into_iter().map(view).collect(),
+        rows: lines.into_iter().map(view).collect::<Result<_, _>>()?,
         next_cursor: next.map(|Position { at, booking }| format!("{}.{booking}", at.0)),
     };
     Ok(Json(page).into_response())
@@ -340,6 +340,7 @@ async fn sums<'a>(
     Ok(sums)
 }
 
+access!(totals: STAFF, Filtered);
 /// Adds up the rides of some days, by day, driver or account.
 ///
 /// For staff. These are the sums of the rows that `GET /v1/daybook` lists for the same parameters. If a
@@ -359,18 +360,17 @@ pub(crate) async fn totals(
     QueryParams(filter): QueryParams<FilterQuery>,
     QueryParams(wanted): QueryParams<TotalsQuery>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let report = Report::new(&app, call.scope(), filter)?;
     let context = call.context().within_ms(PARTITION_TIMEOUT_MS);
     let sums = sums(&app, context, &report, wanted.by.unwrap_or(DaybookGrouping::Day)).await?;
     let people = sums.keys().filter_map(|(group, _)| group.person()).collect();
     let names = names(&app, context, people).await?;
     let totals = sums.iter().map(|((group, currency), sums)| match group {
-        GroupKey::Day(date) => views::total((*date).to_owned(), None, *currency, sums),
+        GroupKey::Day(date) => views::total(call.reader(), (*date).to_owned(), None, *currency, sums),
         GroupKey::Person(party) => {
-            views::total(party.to_string(), names.get(party).cloned(), *currency, sums)
+            views::total(call.reader(), party.to_string(), names.get(party).cloned(), *currency, sums)
         }
     });
-    let totals = DaybookTotals { time_zone: report.time_zone.clone(), totals: totals.collect() };
+    let totals = DaybookTotals { time_zone: report.time_zone.clone(), totals: totals.collect::<Result<_, _>>()? };
     Ok(Json(totals).into_response())
 }

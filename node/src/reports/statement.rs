@@ -3,10 +3,11 @@
 use super::dates::DateRange;
 use super::views;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::payments::views::{seller, zone_name};
 use api::Statement;
 use axum::extract::State;
@@ -28,6 +29,7 @@ pub(crate) struct StatementQuery {
     to: Option<String>,
 }
 
+access!(statement: DRIVER | GATEWAY | SUPPORT | ACCOUNTANT, Driver);
 /// Lists what has changed a driver's balance, newest first.
 ///
 /// For the driver, support and accountants. The balances of the entries include held earnings, so the
@@ -47,7 +49,6 @@ pub(crate) async fn statement(
     QueryParams(wanted): QueryParams<StatementQuery>,
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let dates = DateRange::parse(wanted.from.as_deref(), wanted.to.as_deref())?;
     let (cursor, max) = (page.cursor()?.map(WallMs), page.limit()?);
     let city = app.router.send(GetDriver { driver }, call.context()).await.value()?.city;
@@ -55,19 +56,19 @@ pub(crate) async fn statement(
     let zone = book.cities().time_zone(city);
     let (since, until) = dates.bounds(&zone);
     let request = GetStatement { driver, before: cursor.map_or(until, |at| at.min(until)), max };
-    json_reply(StatusCode::OK, app.router.send(request, call.context()).await, |found| {
+    call.respond(StatusCode::OK, app.router.send(request, call.context()).await, |reader, found| {
         let rides = found.trips.iter().filter_map(views::ride_entry);
         let mut entries: Vec<_> =
             rides.chain(found.adjustments.into_iter().map(views::adjustment_entry)).collect();
         entries.retain(|entry| entry.at_ms >= since.0);
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.at_ms));
-        Statement {
+        Ok(Statement {
             time_zone: zone_name(&zone),
             seller: book.cities().seller(city).map(seller),
-            balances: views::balances(&found.driver),
+            balances: views::balances(reader, &found.driver)?,
             driver: found.driver.name,
             entries,
             next_cursor: found.next.filter(|at| *at > since).map(|at| at.0.to_string()),
-        }
+        })
     })
 }

@@ -2,17 +2,18 @@
 
 use crate::App;
 use crate::documents::vehicles;
+use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
+use crate::http::Proof;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::payments::{charges, wallets};
 use crate::people::eligibility;
 use crate::pricing::quotes::{self, PlannedRide, new_quote, price};
 use crate::pricing::seal::{RidePlan, SealedQuote, agreed_price};
-use crate::rides::privacy::{self, VisibleBooking};
 use crate::rides::validate::{self, ValidBooking};
 use crate::rides::views::{self, BookingOrOffer};
 use crate::rides::{desk, fares};
@@ -26,7 +27,6 @@ use domain::seeded_bugs::SeededBug;
 use proto::code::Refusal;
 use proto::record::command::{Idempotency, TripStep};
 use proto::record::payments::{Method, PaymentTerms};
-use proto::record::people::party::{PIN_COUNT, Pin};
 use proto::record::pricing::fare::{ONE_BP, Quote};
 use proto::record::rides::booking::{Need, Schedule, Terms};
 use proto::record::{self, Key};
@@ -42,7 +42,12 @@ pub(crate) struct AdmittedRequest(RequestContext);
 impl FromRequestParts<App> for AdmittedRequest {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
-        let call = RequestContext::from_request_parts(parts, app).await?;
+        Self::new(app, RequestContext::from_request_parts(parts, app).await?)
+    }
+}
+
+impl AdmittedRequest {
+    pub(crate) fn new(app: &App, call: RequestContext) -> Result<Self, Problem> {
         app.cluster_info.check_disk_space()?;
         if let Some(rider) = call.only_rider() {
             app.router.admit_booking(rider, call.stored_key())?;
@@ -51,6 +56,7 @@ impl FromRequestParts<App> for AdmittedRequest {
     }
 }
 
+access!(create: RIDER | GATEWAY | DISPATCHER, Filtered, metered);
 /// Books a ride and starts the search for a driver.
 ///
 /// Without a valid quote, the response is `PRICE_CHANGED` while prices have surge, or if they have
@@ -70,27 +76,9 @@ impl FromRequestParts<App> for AdmittedRequest {
 )]
 pub(crate) async fn create(
     State(app): State<App>,
-    call: AdmittedRequest,
-    version: AppVersion,
-    sent: JsonBody<NewBooking>,
-) -> Reply {
-    book(app, call, version, sent, BookingChannel::Api).await
-}
-
-/// How a booking has reached the node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum BookingChannel {
-    Api,
-    Sms,
-}
-
-/// Books a ride, as [`create`] describes.
-pub(crate) async fn book(
-    app: App,
     AdmittedRequest(call): AdmittedRequest,
     version: AppVersion,
     sent: JsonBody<NewBooking>,
-    source: BookingChannel,
 ) -> Reply {
     let rider = call.rider()?;
     let idempotency = call.idempotency(&sent);
@@ -99,8 +87,8 @@ pub(crate) async fn book(
         sent.value.by_staff || sent.value.agreed_minor.is_some(),
         sent.value.tip_minor.is_some(),
     )?;
-    let mut valid = validate::new_booking(sent.value, || random_delivery_code(&app))?;
-    if source == BookingChannel::Sms {
+    let mut valid = validate::new_booking(sent.value, || app.rng.pin())?;
+    if let Proof::SmsWebhook(_) = call.proof() {
         valid.details.desk.get_or_insert_default().by_sms = Some(true);
     }
     app.documents.ready()?;
@@ -108,19 +96,22 @@ pub(crate) async fn book(
     let agreed = terms(&app, rider, tier, &mut valid).await;
     let agreed = agreed.and_then(|it| version.check(&app, Some(it.0.need.city)).map(|()| it));
     let details = valid.details;
+    // The payer has accepted no price unless they book themselves. The sender of an SMS can be forged.
+    let is_by_desk = details.desk.as_ref().is_some_and(|desk| desk.by_staff || desk.by_sms.is_some());
+    let accepted_minor = (is_by_desk || call.staff().is_some()).then_some(0);
     // A refusal goes to the partition too, because only it knows whether an earlier try has made the
     // booking. A redirect goes as `RETRY`, which is not stored: the city can come back to this region.
     let terms = match &agreed {
-        Ok((terms, _)) => Ok(terms.clone()),
+        Ok((terms, _)) => Ok(Terms { quote: Quote { accepted_minor, ..terms.quote }, ..terms.clone() }),
         Err(problem) if problem.refusal.code == Code::WrongRegion => Err(Code::Retry),
         Err(problem) => Err(problem.refusal.code),
     };
     let request = CreateBooking { rider, details, terms, idempotency };
     let served = app.router.book(request, call.context()).await;
-    let view = |booking| views::with_time_zone(&app, views::booking(booking));
+    let view = |reader, booking| Ok(views::with_time_zone(&app, views::booking(reader, booking)?));
     let reserve = |terms: &Terms| (rider, terms.quote.tariff.currency, terms.payment.reserve_minor);
     let reserve = agreed.as_ref().ok().map(|(terms, _)| reserve(terms));
-    let reply = json_reply(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
+    let reply = call.respond(StatusCode::CREATED, served, view).map_err(|problem| match agreed {
         // Clients must learn of the other region even if the partition is down, or lacks the rider.
         Err(own)
             if own.refusal.code == Code::WrongRegion
@@ -159,11 +150,7 @@ fn with_wallet_reserve(
     PaymentTerms { reserve_minor: high_minor + quote.tip_minor.map_or(0, u64::from), ..terms }
 }
 
-/// Returns random digits for a delivery.
-fn random_delivery_code(app: &App) -> Pin {
-    Pin(u16::try_from(app.rng.random() % u64::from(PIN_COUNT)).unwrap_or_default())
-}
-
+access!(booking: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 /// Returns a booking.
 ///
 /// Bookings of any age can be read.
@@ -186,7 +173,7 @@ pub(crate) async fn booking(
     let read = (Key::Booking(booking), GetBooking { booking });
     let may = |booking: &record::Booking| {
         let offered_to = booking.offers.iter().map(|(offer, _)| offer.driver);
-        call.effective_identity().require_participant(booking.rider, offered_to)
+        call.identity().require_participant(booking.rider, offered_to)
     };
     let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {
@@ -195,26 +182,22 @@ pub(crate) async fn booking(
     if let Ok(booking) = &mut served.result {
         charges::mark_paid(&app, &call, slice::from_mut(booking)).await;
     }
-    let now = app.clock.wall();
-    let mut served = served.and_then(|booking| privacy::redact_booking(&call, booking, now));
-    if let Ok(VisibleBooking::Offer(made)) = &mut served.result {
-        let (offer, _) = &mut **made;
+    let mut offer = served.result.as_ref().ok().and_then(|it| views::open_offer(call.reader(), it));
+    if let Some(offer) = &mut offer {
         // Only the driver's leader has the time left.
         let request = GetDriver { driver: offer.driver };
         let driver = app.router.send(request, call.context()).await.result.ok();
         let held = driver.as_ref().and_then(|driver| driver.job(offer.id));
         offer.ttl_ms = held.map_or(offer.ttl_ms, |held| held.offer.ttl_ms);
     }
-    stale::with_stale_header(served, old, |shown| match shown {
-        VisibleBooking::Booking(booking) => BookingOrOffer::Booking(Box::new(
-            views::with_time_zone(&app, views::booking_for(call.effective_identity(), *booking)),
-        )),
-        VisibleBooking::Offer(made) => {
-            let (offer, booking) = &*made;
-            let mut offer = views::offer(offer);
-            fares::set_ride_details(&mut offer, booking);
-            BookingOrOffer::Offer(Box::new(offer))
-        }
+    stale::with_stale_header(&call, served, old, |reader, booking| {
+        let Some(offer) = offer else {
+            let booking = views::with_time_zone(&app, views::booking(reader, booking)?);
+            return Ok(BookingOrOffer::Booking(Box::new(booking)));
+        };
+        let mut offer = views::offer(reader, &offer)?;
+        fares::set_ride_details(&mut offer, &booking);
+        Ok(BookingOrOffer::Offer(Box::new(offer)))
     })
 }
 
@@ -222,6 +205,7 @@ pub(crate) async fn booking(
 /// drivers with offers.
 const CANCEL_TIMEOUT_MS: u32 = 2_600;
 
+access!(cancel: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking);
 /// Cancels a booking, in any state before its ride has started.
 ///
 /// Without a driver, this is free of charge. After the reply, no driver is shown an offer for it.
@@ -251,7 +235,7 @@ pub(crate) async fn cancel(
     let request = CancelBooking { booking, rider, reason: reason.clone(), idempotency };
     let served = app.router.send(request, context).await;
     if !served.result.as_ref().is_err_and(|refusal| refusal.code == Code::BookingAssigned) {
-        return json_reply(StatusCode::OK, served, views::booking);
+        return call.respond(StatusCode::OK, served, views::booking);
     }
     // The first refusal is stored under the client's key, so a repeat also gets here. The step has
     // a key of its own, and its repeat gets the first result.
@@ -272,7 +256,7 @@ pub(crate) async fn cancel(
         }
     };
     match cancelled.value() {
-        Ok(_) => json_reply(StatusCode::OK, read().await, views::booking),
+        Ok(_) => call.respond(StatusCode::OK, read().await, views::booking),
         // The driver or the rider was faster.
         Err(problem)
             if matches!(problem.refusal.code, Code::TripCancelled | Code::TripAlreadyCompleted) =>
@@ -292,6 +276,7 @@ pub(crate) async fn cancel(
 /// messages between them.
 const OFFER_TIMEOUT_MS: u32 = 2_600;
 
+access!(offer: DISPATCHER, Booking);
 /// Offers a booking to a driver of your choice.
 ///
 /// For operators. The driver may be too far away for the search, and need not be next in a queue.
@@ -315,14 +300,12 @@ pub(crate) async fn offer(
     Id(booking): Id<BookingId>,
     sent: JsonBody<NewOffer>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let idempotency = call.idempotency(&sent);
     let request = OfferTo { booking, driver: sent.value.driver_id, idempotency };
     // Not even the platform offers one tenant's booking to another's driver.
     let scope = app.tenancy.scope_of(booking.slot());
     let context = Context { scope, ..call.context() }.within_ms(OFFER_TIMEOUT_MS);
-    let view = |booking| views::booking_for(call.identity(), booking);
-    json_reply(StatusCode::CREATED, app.router.send(request, context).await, view)
+        call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::booking)
 }
 
 /// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem

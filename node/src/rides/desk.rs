@@ -2,21 +2,20 @@
 //! the reading of a taximeter.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::access;
+use crate::http::fields::Field;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::{Json, Reply};
 use crate::rides::{validate, views};
 use api::{AllowedExtras, Booking, BookingChanges, Empty, TripEnd};
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::policy::AllowedExtra;
 use domain::pricing::fare::charges::{self, Limit};
 use domain::rides::booking::desk;
-use proto::code::Refusal;
 use proto::record::command::Command;
 use proto::record::pricing::fare::Quote;
 use proto::record::rides::itinerary::Company;
@@ -24,6 +23,7 @@ use proto::record::{self, Initiator};
 use proto::rpc::{GetBooking, GetTrip, SearchAgain};
 use proto::{BookingId, Code, TripId};
 
+access!(change: RIDER | GATEWAY | DISPATCHER, Booking);
 /// Changes passenger, note, reference, agreed price or tip of a booking.
 ///
 /// This is possible until the booking ends. The driver's trip has the new values from its next read or
@@ -57,9 +57,7 @@ pub(crate) async fn change(
         let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
         reprice_quote(booking.quote, agreed_minor, tip_minor)?;
     }
-    json_reply(StatusCode::OK, served, |it| {
-        views::with_time_zone(&app, views::booking_for(call.effective_identity(), it))
-    })
+    call.respond(StatusCode::OK, served, |reader, it| { Ok(views::with_time_zone(&app, views::booking(reader, it)?)) })
 }
 
 /// Checks whether the caller may send fields that are for staff, and a tip, which is the rider's money.
@@ -68,14 +66,13 @@ pub(super) fn check_field_access(
     for_staff: bool,
     tip: bool,
 ) -> Result<(), Problem> {
-    let why = if for_staff && call.identity().require_staff().is_err() {
-        "only staff may set agreed_minor and by_staff"
-    } else if tip && matches!(call.identity(), Identity::Staff(_)) {
-        "only the rider may set tip_minor"
-    } else {
-        return Ok(());
-    };
-    Err(Refusal::new(Code::Forbidden, why).into())
+    if for_staff {
+        call.require_write(Field::DeskTerms)?;
+    }
+    if tip {
+        call.require_write(Field::Tip)?;
+    }
+    Ok(())
 }
 
 /// Returns a quote with an agreed price and a tip, or names the one that is above its limit.
@@ -96,6 +93,7 @@ fn out_of_range(field: &str, Limit { max_minor, step }: Limit, hint: &str) -> Pr
 /// Timeout of a new search, in milliseconds. It covers a commit, and the messages to drivers with offers.
 const SEARCH_AGAIN_TIMEOUT_MS: u32 = 2_600;
 
+access!(search_again: DISPATCHER, Booking, metered);
 /// Begins the search for a driver again.
 ///
 /// For staff. A booking does not ask drivers again who have declined. This replaces it with a booking that has asked none, and
@@ -115,12 +113,12 @@ pub(crate) async fn search_again(
     Id(booking): Id<BookingId>,
     sent: JsonBody<Empty>,
 ) -> Reply {
-    call.identity().require_staff()?;
     let request = SearchAgain { booking, idempotency: call.idempotency(&sent) };
     let served = app.router.send(request, call.context().within_ms(SEARCH_AGAIN_TIMEOUT_MS)).await;
-    json_reply(StatusCode::CREATED, served, |booking| views::booking_for(call.identity(), booking))
+    call.respond(StatusCode::CREATED, served, views::booking)
 }
 
+access!(extras: RIDER | DRIVER | GATEWAY | DISPATCHER, Trip, unmetered);
 /// Lists the tolls and surcharges that the driver may add to a trip.
 #[utoipa::path(
     get,
@@ -135,7 +133,7 @@ pub(crate) async fn extras(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
-    call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+    call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
     let view = |AllowedExtra { name, max_minor }| api::AllowedExtra { name, max_minor };
     let extras = allowed_extras(&app, &call, &trip).await?.into_iter().map(view).collect();
     Ok(Json(AllowedExtras { extras }).into_response())

@@ -4,26 +4,27 @@
 //! and whatever was added meanwhile. Clients return it unchanged.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::rides::fares;
-use crate::rides::privacy;
-use crate::rides::views::{booking_for, past_trip, with_time_zone};
+use crate::rides::views::{self, are_places_hidden, with_time_zone};
 use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
 use futures_util::future::join_all;
-use proto::record::Booking;
+use proto::record::{Booking, Trip};
 use proto::record::rides::trip::PastTrip;
-use proto::rpc::{DriverTrips, RiderBookings};
+use proto::rpc::{DriverTrips, GetTrip, RiderBookings};
 use proto::{BookingId, DriverId, RiderId, TripId, WallMs};
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
+access!(bookings: RIDER | GATEWAY | DISPATCHER | SUPPORT, Rider);
 /// Lists a rider's bookings, newest first.
 ///
 /// `total_minor` is what a ride has cost. `GET /v1/trips/{id}/receipt` has the lines of its fare.
@@ -40,7 +41,6 @@ pub(crate) async fn bookings(
     Id(rider): Id<RiderId>,
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.effective_identity().require_rider_access(rider)?;
     eligibility::check_not_banned(&app, &call).await?;
     let before = page.cursor::<BookingId>()?;
     let max = page.limit()?;
@@ -53,18 +53,15 @@ pub(crate) async fn bookings(
     }
     let view = |booking: Booking| {
         let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
-        api::Booking {
-            total_minor,
-            ..with_time_zone(&app, booking_for(call.effective_identity(), booking))
-        }
-    };
-    json_reply(StatusCode::OK, served, |found: Vec<Booking>| {
+        views::booking(call.reader(), booking).map(|it| api::Booking { total_minor, ..with_time_zone(&app, it) })
+};
+    call.respond(StatusCode::OK, served, |_, found: Vec<Booking>| {
         // A page that is not full is the last one.
         let last = found.last().filter(|_| found.len() == usize::from(max));
-        BookingsPage {
+        Ok(BookingsPage {
             next_cursor: last.map(|booking| booking.id.to_string()),
-            bookings: found.into_iter().map(view).collect(),
-        }
+            bookings: found.into_iter().map(view).collect::<Result<_, _>>()?,
+        })
     })
 }
 
@@ -81,6 +78,7 @@ impl FromStr for TripCursor {
     }
 }
 
+access!(driven: DRIVER | GATEWAY | STAFF, Driver);
 /// Lists the trips that a driver has ended, newest first.
 #[utoipa::path(
     get,
@@ -95,23 +93,26 @@ pub(crate) async fn driven(
     Id(driver): Id<DriverId>,
     QueryParams(page): QueryParams<PageQuery>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     eligibility::check_not_banned(&app, &call).await?;
     let before = page.cursor::<TripCursor>()?;
     let max = page.limit()?;
     let before = before.map(|TripCursor(at, trip)| (at, trip));
     let request = DriverTrips { driver, before, max };
-    let now = app.clock.wall();
-    let mut served =
-        app.router.send(request, call.context()).await.and_then(|found: Vec<PastTrip>| {
-            let last = found.last().filter(|_| found.len() == usize::from(max));
-            Ok(TripsPage {
-                next_cursor: last.map(|driven| format!("{}.{}", driven.at.0, driven.trip)),
-                bookings: found.into_iter().map(past_trip).collect(),
-            })
-        });
-    let trips = served.result.iter_mut().flat_map(|page| &mut page.bookings);
-    let recent = trips.filter(|past| !privacy::are_places_hidden(WallMs(past.ended_at_ms), now));
-    join_all(recent.map(|past| fares::add_places(&app, call.context(), past))).await;
-    json_reply(StatusCode::OK, served, |page| page)
+    let served = app.router.send(request, call.context()).await;
+    let reads = served.result.iter().flatten().map(|past| recent_trip(&app, &call, past));
+    let trips = join_all(reads.collect::<Vec<_>>()).await;
+    call.respond(StatusCode::OK, served, |reader, found: Vec<PastTrip>| {
+        let last = found.last().filter(|_| found.len() == usize::from(max));
+        let next_cursor = last.map(|past| format!("{}.{}", past.at.0, past.trip));
+        let view = |(past, trip)| views::past_trip(reader, past, trip);
+        Ok(TripsPage { next_cursor, bookings: found.into_iter().zip(trips).map(view).collect() })
+    })
+}
+
+/// Reads a trip whose exact places its driver still sees. `None` for an older one, or if the read fails.
+async fn recent_trip(app: &App, call: &RequestContext, past: &PastTrip) -> Option<Trip> {
+    if are_places_hidden(past.at, call.reader().now()) {
+        return None;
+    }
+    app.router.send(GetTrip { trip: past.trip }, call.context()).await.result.ok()
 }

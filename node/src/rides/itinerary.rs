@@ -4,22 +4,25 @@
 //! different partitions, so the node that receives a request reads and joins them. A private ride without stops
 //! needs none of this, and pays nothing for it.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::record::people::party::Party;
+use crate::rides::car::{Approach, Car, OtherStops, may_serve_others};
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
-use crate::rides::views::{self, Approach};
+use crate::rides::views;
 use actors::deps::Context;
 use api::{Itinerary, ItineraryStop, StopAction};
-use axum::Json;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use domain::payments::payment::awaits_cash;
 use domain::rides::itinerary::remaining;
 use futures_util::future::try_join_all;
 use proto::code::Refusal;
-use proto::record::rides::itinerary::{Action, Company, Stop};
+use proto::record::rides::itinerary::{Action, Stage, Stop};
 use proto::record::rides::trip::StopState;
 use proto::record::{BookingState, Driver, Job, Place, Trip};
 use proto::rpc::{GetBooking, GetDriver, GetTrip, LastPosition};
@@ -55,8 +58,18 @@ impl DriverTrips {
     }
 
     /// Returns the remaining stops of the trips.
-    pub(crate) fn itinerary(&self, app: &App) -> Itinerary {
-        self.itinerary_with_offer(app, None)
+    pub(crate) fn itinerary(&self, app: &App, reader: Reader) -> Result<Itinerary, Refusal> {
+        reader.require_owner(DataKind::Dispatch, Party::Driver(self.driver.id))?;
+        Ok(self.itinerary_with_offer(app, None))
+    }
+
+    /// Returns the stops of other trips before the next one of `trip`, and the time until that one in seconds.
+    fn way_to(&self, app: &App, trip: TripId) -> Option<(OtherStops, Option<u32>)> {
+        let mut stops = self.itinerary_with_offer(app, None).stops.into_iter().zip(0..);
+        let (stop, before) = stops.find(|(stop, _)| stop.trip_id == Some(trip))?;
+        let aboard = self.trips.iter().filter(|it| it.progress().stage != Stage::Fetching);
+        let visited = aboard.map(|it| it.pickup.point).collect();
+        Some((OtherStops { before, visited }, stop.eta_sec))
     }
 
     /// Returns the same, and the stops of an offer among them.
@@ -140,6 +153,7 @@ async fn trip_of(app: &App, context: Context, job: &Job) -> Result<Option<Trip>,
     }
 }
 
+access!(itinerary: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver, unmetered);
 /// Returns the remaining stops of all trips of a driver.
 ///
 /// A driver has up to four trips at once if they are all shared rides, or all deliveries. A next ride comes behind
@@ -156,8 +170,7 @@ pub(crate) async fn itinerary(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
-    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app)).into_response())
+    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app, call.reader())?).into_response())
 }
 
 /// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
@@ -167,7 +180,7 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
         DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
     let Some(workload) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
     let (with, without) =
-        (workload.itinerary_with_offer(app, Some(offer.offer_id)), workload.itinerary(app));
+        (workload.itinerary_with_offer(app, Some(offer.offer_id)), workload.itinerary_with_offer(app, None));
     let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
     offer.adds_sec =
         ends(&with).zip(ends(&without)).map(|(with, without)| with.saturating_sub(without));
@@ -177,38 +190,41 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
 /// Returns the itinerary for the response to a driver's step. `None` for a private ride without stops. The step is
 /// committed, so it is `None` as well if the itinerary can't be read in time.
 pub(crate) async fn after_step(
-    app: &App,
+    app: &App, reader: Reader,
     context: Context,
     trip: Option<&Trip>,
 ) -> Option<Itinerary> {
     let driver = trip.filter(|trip| !trip.is_plain())?.driver;
     let read =
         Box::pin(DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), driver));
-    Some(read.await.ok()?.itinerary(app))
+    read.await.ok()?.itinerary(app, reader).ok()
 }
 
 /// Returns how the car comes to the next place of a trip. Of other trips, it tells only the number of stops.
 pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approach {
     let Some(to) = trip.heading() else { return Approach::default() };
-    if (trip.spec.company != Company::Alone || trip.after.is_some())
+    if may_serve_others(trip)
         && let Ok(workload) = Box::pin(DriverTrips::read(
             app,
             context.within_ms(OFFER_DETAILS_TIMEOUT_MS),
             trip.driver,
         ))
         .await
-        && let Some((stop, before)) = workload
-            .itinerary(app)
-            .stops
-            .iter()
-            .zip(0..)
-            .find(|(stop, _)| stop.trip_id == Some(trip.id))
+        && let Some((others, eta_sec)) = workload.way_to(app, trip.id)
     {
-        return Approach { at: workload.car.zip(stop.eta_sec), stops_before: Some(before) };
+        let car = workload.car.map(|position| Car::new(trip, position));
+        return Approach { car, eta_sec, others: Some(others) };
     }
     let car = app.streams.last_position(trip.driver).await;
     let book = app.documents.current().policy.load_full();
     let city = book.cities().at(book.scope_of(trip.id.slot()), trip.pickup.point);
-    let at = car.map(|car| (car, app.streams.eta_s(city, car.point, to)));
-    Approach { at, stops_before: None }
+    let eta_sec = car.map(|car| app.streams.eta_s(city, car.point, to));
+    Approach { car: car.map(|position| Car::new(trip, position)), eta_sec, others: None }
+}
+
+/// Returns the stops of a driver's other trips. `None` if they can't be read in time.
+pub(crate) async fn other_stops(app: &App, (driver, trip): (DriverId, TripId)) -> Option<OtherStops> {
+    let context = app.router.internal_context(OFFER_DETAILS_TIMEOUT_MS);
+    let trips = Box::pin(DriverTrips::read(app, context, driver)).await.ok()?;
+    Some(trips.way_to(app, trip)?.0)
 }

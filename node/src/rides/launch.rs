@@ -3,12 +3,14 @@
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
 //! delays the response only a little, and hides only the parts that need it.
 
+use crate::http::reader::Reader;
 use crate::documents::flags;
+use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, title};
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::input::place;
 use crate::pricing::quotes::{
     CarsQuery, cars_near, check_city_open, price_and_pickup_eta, seats_of, tier_of,
@@ -18,7 +20,6 @@ use crate::rides::views;
 use crate::{App, people};
 use actors::deps::Context;
 use api::{City, Launch, LaunchFlags, RideType, TripToRate};
-use axum::Json;
 use axum::extract::State;
 use axum::http::{HeaderMap, header};
 use axum::response::IntoResponse;
@@ -44,6 +45,9 @@ use tokio::time::timeout;
 const READ_TIMEOUT_MS: u32 = 250;
 /// The time for a part, which may read two records. The whole response takes 400 ms at most.
 const SECTION_TIMEOUT: Duration = Duration::from_millis(350);
+/// The time for finding the nearest car of a ride type. It ends before the time of its part, so a
+/// node that does not respond costs only the pickup time, and not the prices beside it.
+const CAR_SEARCH_TIMEOUT: Duration = SECTION_TIMEOUT.saturating_sub(Duration::from_millis(75));
 /// The number of earlier bookings whose places are shown.
 const RECENT_BOOKINGS: u16 = 10;
 /// How far such a place may be away, in metres.
@@ -54,6 +58,7 @@ const SAME_PLACE_M: u32 = 100;
 /// The rider's record. Several parts wait for it.
 type Record<'a> = Shared<BoxFuture<'a, Result<Rider, Refusal>>>;
 
+access!(launch: RIDER | GATEWAY, Filtered);
 /// Returns what an app shows first: city, ride types, cars, places, flags, and the rider's state.
 ///
 /// Each part is either `ok` or a `problem`. The response takes at most 400 ms.
@@ -81,7 +86,7 @@ pub(crate) async fn launch(
     let record: Record<'_> = record.boxed().shared();
     let (rider, current, places, rides, cars) = tokio::join!(
         with_timeout(record.clone()),
-        with_timeout(active_booking(&app, record.clone(), context)),
+        with_timeout(active_booking(&app, call.reader(), record.clone(), context)),
         with_timeout(recent_places(&app, record.clone(), id, context, here)),
         with_timeout(ride_types(&app, &book, record.clone(), city, here)),
         with_timeout(cars(&app, city, here)),
@@ -102,7 +107,7 @@ pub(crate) async fn launch(
     let subject = RuleInput { tier, pickup: Some(here), ..book.subject_at(city, now) };
     let payment = book.for_subject(&subject).default_payment();
     let can_book =
-        known.map(|rider| people::views::eligibility(rider::can_book(rider, payment, now)));
+        known.map(|rider| people::views::eligibility(call.reader(), rider::can_book(rider, payment, now), rider.ban.as_ref()));
     let city = city.map(|city| city_view(&book, city)).ok_or(Refusal::from(Code::NotServed));
     Ok(Json(Launch {
         city: city.map_err(error_view).into(),
@@ -146,13 +151,13 @@ fn trip_to_rate(rider: &Rider) -> Option<TripToRate> {
 
 /// Returns the rider's booking that has not ended yet.
 async fn active_booking(
-    app: &App,
+    app: &App, reader: Reader,
     record: Record<'_>,
     context: Context,
 ) -> Result<Option<Box<api::Booking>>, Refusal> {
     let Some(booking) = record.await?.active else { return Ok(None) };
     let booking = app.router.send(GetBooking { booking }, context).await.result?;
-    Ok(Some(Box::new(views::booking(booking))))
+    Ok(Some(Box::new(views::booking(reader, booking)?)))
 }
 
 /// Returns the places of the rider's last bookings near this point.
@@ -215,9 +220,9 @@ async fn ride_type(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8
     let need = Need { also: policy.also_vehicles, ..need };
     // The price of no distance is the lowest price.
     let nowhere = Drive { ms: 0, road_m: 0 };
+    let plan = RidePlan::direct(here, here);
     let (Terms { quote, .. }, pickup_s) =
-        price_and_pickup_eta(app, book, &policy, need, (&RidePlan::direct(here, here), nowhere))
-            .await;
+        price_and_pickup_eta(app, book, &policy, need, (&plan, nowhere), CAR_SEARCH_TIMEOUT).await;
     RideType {
         vehicle_type: need.kind,
         seats: seats_of(app, &policy, need.kind),

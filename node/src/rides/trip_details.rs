@@ -1,22 +1,20 @@
 //! Trips during and after the ride: the active trip, its positions, its trail and its receipt.
 
 use crate::App;
-use crate::auth::Identity;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::regions::redirect;
 use crate::rides::itinerary::{self, DriverTrips};
-use crate::rides::privacy::{self, ViewerRole};
+use crate::rides::car::Approach;
 use crate::rides::validate::{ValidPositions, recorded};
-use crate::rides::views::{
-    self, Approach, trip_for, trip_status, with_approach, with_payment_status,
-};
+use crate::rides::views::{self, TripDetails, trip_status};
 use crate::router::Served;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -57,6 +55,8 @@ macro_rules! locate {
     };
 }
 
+access!(locate: DRIVER | GATEWAY, Trip);
+access!(relocate: DRIVER | GATEWAY, Trip);
 locate! {
     locate post "Uploads positions that were recorded during a trip.";
     relocate patch "Does the same as `POST`.";
@@ -78,14 +78,14 @@ async fn add_trail(
     {
         app.pings.apply_without_waiting(current);
     }
-    json_reply(StatusCode::ACCEPTED, served, |trip: Trip| {
+    call.respond(StatusCode::ACCEPTED, served, |_, trip: Trip| {
         let started_at = if trip.state.is_over() { None } else { fare::started_at(&trip) };
         let now = app.clock.wall();
         let counted = |point: &&TrailPoint| {
             started_at.is_some_and(|at| meter::is_within_trip(point, at, now))
         };
         let processed = points.iter().filter(counted).count();
-        api::TrailReceived { processed, trip_status: trip_status(trip.state) }
+        Ok(api::TrailReceived { processed, trip_status: trip_status(trip.state) })
     })
 }
 
@@ -95,6 +95,7 @@ const TRAIL_TIMEOUT_MS: u32 = 2_500;
 /// Maximum number of pieces in a page. With a thousand points each, they fit into a frame.
 const TRAIL_PAGE_SIZE_MAX: u16 = 20;
 
+access!(trail: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip);
 /// Returns the trail of a trip, the latest uploads first.
 #[utoipa::path(
     get,
@@ -112,19 +113,19 @@ pub(crate) async fn trail(
     let before = page.cursor::<u64>()?.map(WallMs);
     let max = page.limit()?.min(TRAIL_PAGE_SIZE_MAX);
     let read = app.router.send(GetTrip { trip }, call.context()).await.and_then(|trip| {
-        let reader = ViewerRole::of(&call, trip.rider, Some(trip.driver));
-        privacy::may_see_trail(reader, &trip, app.clock.wall())?;
-        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+                call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
         Ok(trip)
     });
-    if read.value()?.state.is_over() {
+    let record = read.value()?;
+    if record.state.is_over() {
         eligibility::check_not_banned(&app, &call).await?;
     }
     let request = ReadTrail { trip, before, max };
     let served = app.router.send(request, call.context()).await;
-    json_reply(StatusCode::OK, served, |pieces: Vec<_>| views::trail(&pieces, max))
+    call.respond(StatusCode::OK, served, |reader, pieces: Vec<_>| views::trail(reader, &record, &pieces, max))
 }
 
+access!(receipt: RIDER | DRIVER | GATEWAY | STAFF, Trip);
 /// Returns the receipt of a trip that has ended.
 #[utoipa::path(
     get,
@@ -139,8 +140,7 @@ pub(crate) async fn receipt(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let served = app.router.send(GetTrip { trip }, call.context()).await;
-    let for_rider = call.rider().is_ok();
-    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
+        let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
     let booking = match &served.result {
         Ok(trip) => {
             app.router.send(GetBooking { booking: trip.booking }, call.context()).await.result
@@ -148,22 +148,14 @@ pub(crate) async fn receipt(
         Err(refusal) => Err(refusal.clone()),
     };
     let book = app.documents.current().policy.load_full();
-    let served = served.and_then(|trip| {
-        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+    call.respond(StatusCode::OK, served, |reader, trip| {
+        call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
         redirect::check_receipt_region(&app, &trip)?;
-        let (trip, booking) = (redact(&app, &call, trip), booking?);
-        let receipt = views::receipt(trip, for_rider, paid, (book.cities(), booking.need.city));
-        let reference = booking
-            .reference()
-            .filter(|_| !matches!(call.effective_identity(), Identity::Driver(_)));
-        Ok(api::Receipt {
-            reference: reference.map(str::to_owned),
-            ..receipt.ok_or(Code::TripNotOver)?
-        })
-    });
-    json_reply(StatusCode::OK, served, |receipt| receipt)
+        views::receipt(reader, trip, &booking?, paid, book.cities())
+    })
 }
 
+access!(trip: RIDER | DRIVER | GATEWAY | DISPATCHER | SUPPORT, Trip, unmetered);
 /// Returns a trip.
 ///
 /// Trips of any age can be read. Until the trip ends, the reply has the driver's position and the
@@ -183,7 +175,7 @@ pub(crate) async fn trip(
 ) -> Reply {
     let read = (Key::Trip(trip), GetTrip { trip });
     let may = |trip: &Trip| {
-        call.effective_identity().require_participant(trip.rider, [trip.driver].into_iter())
+        call.identity().require_participant(trip.rider, [trip.driver].into_iter())
     };
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
@@ -193,23 +185,11 @@ pub(crate) async fn trip(
     if served.result.as_ref().is_ok_and(|trip| trip.state.is_over()) {
         eligibility::check_not_banned(&app, &call).await?;
     }
-    let at = car_approach(&app, &call, &served).await;
-    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
-    let view = |trip: Trip| {
-        let authors: Vec<_> = trip.transitions.iter().map(|it| it.staff.clone()).collect();
-        let mut trip = trip_for(call.only_rider(), redact(&app, &call, trip));
-        if call.staff().is_some() {
-            trip.transitions.iter_mut().zip(authors).for_each(|(shown, by)| shown.staff = by);
-        }
-        with_payment_status(paid, with_approach(at, trip))
+    let details = TripDetails {
+        approach: car_approach(&app, &call, &served).await,
+        payment: charges::status_of(&app, &call, served.result.as_ref().ok()).await,
     };
-    stale::with_stale_header(served, old, view)
-}
-
-/// Removes what the caller may not see of a trip.
-fn redact(app: &App, call: &RequestContext, trip: Trip) -> Trip {
-    let reader = ViewerRole::of(call, trip.rider, Some(trip.driver));
-    privacy::redact_trip(reader, trip, app.clock.wall())
+    stale::with_stale_header(&call, served, old, |reader, trip| views::trip_with(reader, trip, &details))
 }
 
 async fn car_approach(app: &App, call: &RequestContext, served: &Served<Trip>) -> Approach {
@@ -219,6 +199,7 @@ async fn car_approach(app: &App, call: &RequestContext, served: &Served<Trip>) -
     }
 }
 
+access!(active: RIDER | DRIVER | GATEWAY | DISPATCHER, Filtered, unmetered);
 /// Returns the trip that a rider or driver is on.
 ///
 /// A driver is on it until they have reported the cash. Of several trips, it is that of the first stop in
@@ -243,10 +224,8 @@ pub(crate) async fn active(State(app): State<App>, call: RequestContext) -> Repl
     let served = app.router.send(GetTrip { trip }, call.context()).await;
     let is_active = |trip: &Trip| !trip.state.is_over() || awaits_cash(trip);
     let served = served.and_then(|trip| or_no_active_trip(Some(trip).filter(is_active)));
-    let at = car_approach(&app, &call, &served).await;
-    // A trip whose cash nobody reports stays the driver's active one for ever.
-    let view = |trip| with_approach(at, trip_for(call.only_rider(), redact(&app, &call, trip)));
-    json_reply(StatusCode::OK, served, view)
+    let details = TripDetails { approach: car_approach(&app, &call, &served).await, payment: None };
+    call.respond(StatusCode::OK, served, |reader, trip| views::trip_with(reader, trip, &details))
 }
 
 /// Returns the trip of the offer that a driver has accepted. Their record names the trip a moment

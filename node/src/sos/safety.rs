@@ -1,9 +1,10 @@
 //! The answers of riders whom the app asks whether they are safe.
 
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
-use crate::http::response::{Reply, json_reply};
+use crate::http::response::Reply;
 use api::{SafetyAnswer, SafetyOutcome};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,6 +14,7 @@ use proto::rpc::AnswerSafetyCheck;
 /// Timeout of an answer, in milliseconds: the cluster looks for the car and stores an incident.
 const REQUEST_TIMEOUT_MS: u32 = 2_000;
 
+access!(respond: RIDER | GATEWAY, Trip);
 /// Takes the answer of a rider whom the app has asked whether they are safe.
 ///
 /// The stream of the booking and a push tell the app to ask (`SAFETY_CHECK`). If the rider is not
@@ -39,5 +41,5 @@ pub(crate) async fn respond(
 ) -> Reply {
     let request = AnswerSafetyCheck { trip, rider: call.rider()?, safe: sent.value.safe };
     let served = app.router.send(request, call.context().within_ms(REQUEST_TIMEOUT_MS)).await;
-    json_reply(StatusCode::OK, served, |incident_id| SafetyOutcome { incident_id })
+    call.respond(StatusCode::OK, served, |_, incident_id| Ok(SafetyOutcome { incident_id }))
 }

@@ -27,8 +27,8 @@ use utoipa::{Modify, OpenApi};
             `service`), `sub` (the id or `external_id` of the rider or driver) and `exp`. An operator \
             can choose other claims for the tokens of your login. Riders and drivers reach only \
             their own records. Gateways and operators act for others: \
-            `X-User-ID` names a rider, and `X-Driver-ID` a driver. They then read and change \
-            only the records that this party may. A node without keys, for development, needs no \
+            `X-User-ID` names a rider, and `X-Driver-ID` a driver. Such a request may do \
+            only what that party may. A node without keys, for development, needs no \
             token and trusts these headers from every client.\n\n\
             **Tracing.** `X-Trace-ID` (32 hex digits) is the trace id of a request. A node chooses \
             one if the header is missing. Its log has the id as `trace_id` for changes by staff and \

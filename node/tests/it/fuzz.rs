@@ -223,7 +223,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     booked["quote"] = "AZ".into();
     let reason = json!({ "reason": "late" });
     let nothing = json!({});
-    // A party registers nobody else, and verifies no driver.
+    // For requests of staff. With a party, the gate would refuse them before their body is read.
     let nobody = ("accept", "*/*".to_owned());
     let eve = json!({ "name": "eve", "phone": "+49 1", "pin": "1234" });
     add("POST", "/v1/riders".into(), &nobody, eve);
@@ -237,9 +237,9 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         add("POST", format!("/v1/drivers/{driver}/{step}"), &d, nothing.clone());
     }
     let details = json!({ "name": "eve", "phone": null, "pin": "1234", "locale": "pt-BR", "quiet_ride": true, "tier": 3 });
-    add("PATCH", format!("/v1/riders/{rider}"), &r, details);
+    add("PATCH", format!("/v1/riders/{rider}"), &nobody, details);
     let details = json!({ "name": "dan", "phone": "+49 1", "vehicle": vehicle, "city_id": 1 });
-    add("PATCH", format!("/v1/drivers/{driver}"), &d, details);
+    add("PATCH", format!("/v1/drivers/{driver}"), &nobody, details);
     add("PUT", format!("/v1/drivers/{driver}/kyc"), &nobody, json!({ "for_s": 3_600 }));
     let mut quoted = booking_body((40.75, -73.98));
     quoted["pickup_at"] = "2030-05-17T06:30".into();
@@ -249,7 +249,7 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     quoted["seats"] = 2.into();
     add("POST", "/v1/quotes".into(), &r, quoted);
     add("POST", "/v1/places/search".into(), &r, json!({ "text": "quay 4", "near": spot }));
-    add("POST", "/v1/search".into(), &r, json!({ "text": "+49 30 555 0142" }));
+    add("POST", "/v1/search".into(), &nobody, json!({ "text": "+49 30 555 0142" }));
     let context = json!({ "context": { "targetingKey": rider, "city": 1 } });
     add("POST", "/ofrep/v1/evaluate/flags".into(), &r, context.clone());
     add("POST", "/ofrep/v1/evaluate/flags/chat".into(), &r, context);
@@ -261,9 +261,9 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         "agreed_minor": 900, "tip_minor": 100,
     });
     add("PATCH", format!("/v1/bookings/{booking}"), &r, changes);
-    add("POST", format!("/v1/bookings/{booking}/search-again"), &r, json!({}));
+    add("POST", format!("/v1/bookings/{booking}/search-again"), &nobody, json!({}));
     add("POST", format!("/v1/bookings/{booking}/cancel"), &r, reason.clone());
-    add("POST", format!("/v1/bookings/{booking}/offers"), &r, json!({ "driver_id": driver }));
+    add("POST", format!("/v1/bookings/{booking}/offers"), &nobody, json!({ "driver_id": driver }));
     add("POST", format!("/v1/offers/{offer}/decline"), &d, reason.clone());
     add("POST", "/v1/trips/accept".into(), &d, accept);
     for method in ["POST", "PATCH"] {
@@ -298,11 +298,11 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     add("POST", format!("/v1/riders/{rider}/card/checkout"), &r, back);
     add("PUT", format!("/v1/riders/{rider}/card"), &r, json!({ "setup": "seti_1" }));
     let refund = json!({ "amount_minor": 5, "reason": "late" });
-    add("POST", format!("/v1/payments/{payment}/refunds"), &r, refund);
+    add("POST", format!("/v1/payments/{payment}/refunds"), &nobody, refund);
     let credit =
         json!({ "kind": "CREDIT", "amount_minor": 5, "currency": "EUR", "reason": "gift" });
-    add("POST", format!("/v1/riders/{rider}/wallet"), &r, credit.clone());
-    add("POST", format!("/v1/drivers/{driver}/adjustments"), &d, credit);
+    add("POST", format!("/v1/riders/{rider}/wallet"), &nobody, credit.clone());
+    add("POST", format!("/v1/drivers/{driver}/adjustments"), &nobody, credit);
     add("POST", format!("/v1/trips/{trip}/split"), &r, json!({ "rider_ids": [rider] }));
     let event = json!({ "data": { "object": { "metadata": { "payment": payment } } } });
     add("POST", "/v1/providers/stripe/events".into(), &r, event);
@@ -315,12 +315,12 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     ]);
     let incident = trip.replace("trp_", "sos_");
     add("POST", format!("/v1/sos/{incident}"), &r, json!({ "entries": entries }));
-    add("POST", format!("/v1/sos/{incident}/notes"), &r, json!({ "text": "on the way" }));
-    add("POST", format!("/v1/sos/{incident}/close"), &r, json!({ "taps": 1, "reason": "safe" }));
+    add("POST", format!("/v1/sos/{incident}/notes"), &nobody, json!({ "text": "on the way" }));
+    add("POST", format!("/v1/sos/{incident}/close"), &nobody, json!({ "taps": 1, "reason": "safe" }));
     add(
         "POST",
         "/v1/sos/anonymous/close".into(),
-        &r,
+        &nobody,
         json!({ "reason": "a flood", "older_than_s": 5 }),
     );
     for (party, by) in [(format!("riders/{rider}"), &r), (format!("drivers/{driver}"), &d)] {
@@ -330,27 +330,27 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         let device = json!({ "kind": "fcm", "token": "token" });
         add("PUT", format!("/v1/{party}/devices/phone"), by, device);
         for method in ["PUT", "DELETE"] {
-            add(method, format!("/v1/{party}/ban"), by, json!({ "for_s": 60, "reason": "rude" }));
+            add(method, format!("/v1/{party}/ban"), &nobody, json!({ "for_s": 60, "reason": "rude" }));
         }
     }
     add(
         "PATCH",
         "/v1/policy".into(),
-        &r,
+        &nobody,
         json!({ "version": 0, "set": { "claim_window_ms": 30, "radii_m": [1_000, 3_000] } }),
     );
     let body = json!({ "base": { "claim_window_ms": 30 }, "rules": [] });
     let document = json!({ "version": 0, "why": "night", "body": body });
-    add("PUT", "/v1/documents/policy?dry_run=true".into(), &r, document.clone());
-    add("PUT", "/v1/documents/policy".into(), &r, document);
-    add("PUT", "/v1/documents/off.surge".into(), &r, json!({ "body": true }));
+    add("PUT", "/v1/documents/policy?dry_run=true".into(), &nobody, document.clone());
+    add("PUT", "/v1/documents/policy".into(), &nobody, document);
+    add("PUT", "/v1/documents/off.surge".into(), &nobody, json!({ "body": true }));
     let corner = |lat: f64, lng: f64| json!({ "lat": lat, "lng": lng });
     let ring = [corner(40.70, -73.98), corner(40.70, -73.97), corner(40.71, -73.97)];
     let airport = json!({ "name": "airport", "ring": ring, "grace_s": 60, "refusals": 2 });
-    add("PUT", "/v1/zones".into(), &r, json!({ "version": 0, "zones": [airport] }));
+    add("PUT", "/v1/zones".into(), &nobody, json!({ "version": 0, "zones": [airport] }));
     let own = json!({ "nodes": ["127.0.0.1:9"], "phones": ["https://one.example.com"] });
     let regions = json!({ "regions": { "1": own }, "cities": { "1": [1] } });
-    add("PUT", "/v1/regions".into(), &r, regions);
+    add("PUT", "/v1/regions".into(), &nobody, regions);
     let device = json!({ "person": rider, "secret": "7".repeat(32), "code": "AAAA" });
     add("POST", "/v1/tokens".into(), &r, device.clone());
     add("POST", "/v1/tokens/revoke".into(), &r, device);
@@ -358,8 +358,8 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     add("POST", "/v1/invitations".into(), &nobody, json!({ "person": rider, "reveal": true }));
     add("POST", "/v1/regions/trips".into(), &r, json!("sealed"));
     add("POST", "/v1/regions/copies".into(), &r, json!("sealed"));
-    add("PUT", "/v1/cluster/backups/last".into(), &r, json!({ "at_ms": 1_700_000_000_000_u64 }));
-    add("PUT", "/v1/sinks/bus/cursor".into(), &r, json!({ "at_ms": 1_700_000_000_000_u64 }));
+    add("PUT", "/v1/cluster/backups/last".into(), &nobody, json!({ "at_ms": 1_700_000_000_000_u64 }));
+    add("PUT", "/v1/sinks/bus/cursor".into(), &nobody, json!({ "at_ms": 1_700_000_000_000_u64 }));
     for path in [
         "/v1/nearby?lat=40.75&lng=-73.98&radius_m=2000&limit=20&vehicle_type=SUV&capabilities=child_seat&seats=2&free_only=true".to_owned(),
         "/v1/supply?lat=40.75&lng=-73.98&radius_m=5000".to_owned(),
@@ -396,15 +396,8 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         "/v1/daybook?city=1&from=2026-12-01&to=2026-12-27&outcome=REFUND&limit=5".to_owned(),
         "/v1/daybook/totals?from=2026-12-01&payment_method=CASH&by=driver".to_owned(),
     ] {
-        // No party sees others.
-        let shows_others = ["/nearby", "/supply", "/zones", "/explain"];
-        let by = if path.starts_with("/v1/riders") {
-            &r
-        } else if shows_others.iter().any(|part| path.contains(part)) {
-            &nobody
-        } else {
-            &d
-        };
+        let needs_rider = ["/v1/riders", "/v1/launch", "/v1/trips/active"];
+        let by = if needs_rider.iter().any(|first| path.starts_with(first)) { &r } else { &nobody };
         add("GET", path, by, json!(null));
     }
     good

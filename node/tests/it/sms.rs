@@ -115,3 +115,21 @@ async fn a_forged_sender_reaches_no_app_user_and_cancels_no_call() {
     assert_eq!(reply(&firm, "SM20", "hello").await, "<Response/>");
     firm.node.stop().await;
 }
+
+#[tokio::test]
+async fn a_forged_sender_books_nothing_for_a_rider_with_a_login() {
+    let firm = firm().await;
+    let ada = firm.rider("Ada", ADA).await;
+    let phone = firm.sign_in(&ada, 1).await;
+    let ban = format!("/v1/riders/{ada}/ban");
+    firm.operator().put(&ban, &json!({ "for_s": 3_600 })).await.ok();
+    assert!(reply(&firm, "SM1", "station to iris").await.contains("Please call us"));
+    firm.operator().delete(&ban).await.ok();
+
+    // The ride, and so any debt, belongs to a second record.
+    assert!(reply(&firm, "SM2", "station to iris").await.contains("in cash"));
+    assert_eq!(bookings(&firm).await.len(), 1);
+    assert_eq!(phone.read(&format!("/v1/riders/{ada}/bookings")).await["bookings"], json!([]));
+    assert!(reply(&firm, "SM3", "cancel ride").await.contains("is cancelled"));
+    firm.node.stop().await;
+}

@@ -53,7 +53,7 @@ fn reference(name: &str) -> String {
     format!("#/components/schemas/{name}")
 }
 
-/// Removes the schemas of ids from the components: plain texts, without a list of values.
+/// Removes the schemas of ids and kinds of text from the components: strings without a list of values.
 /// Generated clients would make a type of each.
 fn take_ids(document: &mut OpenApi) -> IdSchemas {
     let mut ids = IdSchemas::new();

@@ -1,12 +1,9 @@
 //! The limits on connections to the port for gateways.
 
 use crate::auth::Identity;
-use parking_lot::Mutex;
+use domain::quota::{FairPool, Holder, Permit, Shares};
 use prometheus_client::metrics::gauge::Gauge;
-use proto::DriverId;
 use proto::code::{Code, Refusal};
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Maximum number of connections. These are gateways, each with thousands of phones. With 256 KiB
 /// for reading and as much for decoded pings, all of them use 160 MiB.
@@ -23,134 +20,89 @@ const RETRY_AFTER_MS: u32 = 5_000;
 /// The connections of one node.
 #[derive(Debug)]
 pub(super) struct ConnectionLimits {
-    counts: Mutex<ConnectionCounts>,
+    all: FairPool,
+    drivers: FairPool,
     gauge: Gauge,
-}
-
-#[derive(Debug, Default)]
-struct ConnectionCounts {
-    all: usize,
-    /// The number of connections of each driver who has any.
-    by_driver: BTreeMap<DriverId, usize>,
 }
 
 /// The right to one connection, until it is dropped.
 #[derive(Debug)]
 pub(super) struct EdgePermit {
-    limits: Arc<ConnectionLimits>,
-    driver: Option<DriverId>,
+    _permits: (Permit, Option<Permit>),
+    gauge: Gauge,
 }
 
 impl ConnectionLimits {
     /// Starts without connections. `gauge` counts the open ones.
     pub(super) fn new(gauge: Gauge) -> Self {
-        Self { counts: Mutex::default(), gauge }
+        let drivers = Shares::new(DRIVER_CONNECTIONS_MAX)
+            .first_units(CONNECTIONS_PER_DRIVER_MAX)
+            .per_person_max(CONNECTIONS_PER_DRIVER_MAX);
+        Self { all: FairPool::new(CONNECTIONS_MAX), drivers: drivers.into(), gauge }
     }
 
-    /// Reserves a connection for a client, unless a limit is reached.
-    pub(super) fn try_acquire(self: &Arc<Self>, who: Identity) -> Result<EdgePermit, Refusal> {
-        let driver = match who {
+    /// Reserves a connection for a client, unless they have reached their share.
+    pub(super) fn try_acquire(&self, who: Identity, holder: Holder) -> Result<EdgePermit, Refusal> {
+        let full = || {
+            let detail = "too many connections of this client, its tenant or all clients are open";
+            Refusal { retry_after_ms: Some(RETRY_AFTER_MS), ..Refusal::new(Code::Overloaded, detail) }
+        };
+        let as_driver = match who {
             Identity::AuthDisabled | Identity::Gateway | Identity::Operator => None,
-            Identity::Driver(driver) => Some(driver),
+            Identity::Driver(_) => Some(self.drivers.try_acquire(holder).ok_or_else(full)?),
             Identity::Rider(_) | Identity::Staff(_) | Identity::Service | Identity::Backup => {
                 let detail = "only gateways, operators and drivers can use this port";
                 return Err(Refusal::new(Code::Forbidden, detail));
             }
         };
-        let mut counts = self.counts.lock();
-        if counts.all >= CONNECTIONS_MAX {
-            return Err(full(format!("{CONNECTIONS_MAX} connections are open on this node")));
-        }
-        if let Some(driver) = driver {
-            if counts.by_driver.values().sum::<usize>() >= DRIVER_CONNECTIONS_MAX {
-                return Err(full(format!(
-                    "{DRIVER_CONNECTIONS_MAX} drivers' connections are open"
-                )));
-            }
-            let open = counts.by_driver.entry(driver).or_default();
-            if *open >= CONNECTIONS_PER_DRIVER_MAX {
-                return Err(full(format!(
-                    "{CONNECTIONS_PER_DRIVER_MAX} connections of this driver are open"
-                )));
-            }
-            *open += 1;
-        }
-        counts.all += 1;
-        drop(counts);
+        let permit = self.all.try_acquire(holder).ok_or_else(full)?;
         self.gauge.inc();
-        Ok(EdgePermit { limits: Arc::clone(self), driver })
+        Ok(EdgePermit { _permits: (permit, as_driver), gauge: self.gauge.clone() })
     }
 }
 
 impl Drop for EdgePermit {
     fn drop(&mut self) {
-        let mut counts = self.limits.counts.lock();
-        counts.all -= 1;
-        if let Some(driver) = self.driver
-            && let Some(open) = counts.by_driver.get_mut(&driver)
-        {
-            *open -= 1;
-            if *open == 0 {
-                counts.by_driver.remove(&driver);
-            }
-        }
-        drop(counts);
-        self.limits.gauge.dec();
+        self.gauge.dec();
     }
-}
-
-fn full(detail: String) -> Refusal {
-    Refusal { retry_after_ms: Some(RETRY_AFTER_MS), ..Refusal::new(Code::Overloaded, detail) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::RiderId;
-
-    fn new_limits() -> Arc<ConnectionLimits> {
-        Arc::new(ConnectionLimits::new(Gauge::default()))
-    }
-
-    fn code(counts: Result<EdgePermit, Refusal>) -> Code {
-        counts.expect_err("no place").code
-    }
+    use proto::{DriverId, RiderId, Scope, Tenant};
 
     #[test]
-    fn a_connection_over_the_limit_gets_a_retry_delay() {
-        let limits = new_limits();
-        let mut held: Vec<EdgePermit> =
-            (0..CONNECTIONS_MAX).map(|_| limits.try_acquire(Identity::Gateway).unwrap()).collect();
-        assert_eq!(limits.gauge.get(), 256);
-        for late in [Identity::Gateway, Identity::Operator, Identity::AuthDisabled] {
-            let refusal = limits.try_acquire(late).unwrap_err();
-            assert_eq!((refusal.code, refusal.retry_after_ms), (Code::Overloaded, Some(5_000)));
-        }
+    fn the_gateway_of_one_tenant_leaves_connections_for_the_others() {
+        let limits = ConnectionLimits::new(Gauge::default());
+        let connect = |tenant| {
+            let scope = Scope::Tenant(Tenant::new(tenant).unwrap());
+            limits.try_acquire(Identity::Gateway, Holder::named(scope, "gateway"))
+        };
+        let mut held: Vec<_> = std::iter::from_fn(|| connect(1).ok()).collect();
+        assert_eq!(limits.gauge.get(), 168);
+        let refusal = connect(1).unwrap_err();
+        assert_eq!((refusal.code, refusal.retry_after_ms), (Code::Overloaded, Some(5_000)));
+        assert!(connect(2).is_ok());
         held.pop();
-        held.push(limits.try_acquire(Identity::AuthDisabled).unwrap());
-        assert_eq!(code(limits.try_acquire(Identity::Gateway)), Code::Overloaded);
+        assert!(connect(1).is_ok());
     }
 
     #[test]
-    fn drivers_leave_room_for_gateways_and_for_each_other() {
-        let limits = new_limits();
-        let driver = |n| Identity::Driver(DriverId::from_raw(n));
-        let both = [limits.try_acquire(driver(0)).unwrap(), limits.try_acquire(driver(0)).unwrap()];
-        assert_eq!(code(limits.try_acquire(driver(0))), Code::Overloaded);
-        let others: Vec<EdgePermit> =
-            (1..127).map(|n| limits.try_acquire(driver(n)).unwrap()).collect();
-        assert_eq!(code(limits.try_acquire(driver(200))), Code::Overloaded);
-        assert!(limits.try_acquire(Identity::Gateway).is_ok());
-        // A driver without connections is removed from the table.
+    fn drivers_leave_room_for_gateways_and_for_each_other_and_riders_cannot_connect() {
+        let limits = ConnectionLimits::new(Gauge::default());
+        let connect = |who: Identity| {
+            let holder = who.party().map_or(Holder::named(Scope::All, "gateway"), Holder::person);
+            limits.try_acquire(who, holder).map_err(|refusal| refusal.code)
+        };
+        let driver = |n| connect(Identity::Driver(DriverId::from_raw(n)));
+        let both = [driver(0).unwrap(), driver(0).unwrap()];
+        assert_eq!(driver(0).unwrap_err(), Code::Overloaded);
+        let others: Vec<_> = (1..1_000).flat_map(driver).collect();
+        assert_eq!(limits.gauge.get(), 128);
+        assert!(connect(Identity::Gateway).is_ok());
         drop((both, others));
-        assert!(limits.counts.lock().by_driver.is_empty());
-        assert!(limits.try_acquire(driver(0)).is_ok());
         assert_eq!(limits.gauge.get(), 0);
-    }
-
-    #[test]
-    fn riders_cannot_connect() {
-        let rider = Identity::Rider(RiderId::from_raw(1));
-        assert_eq!(code(new_limits().try_acquire(rider)), Code::Forbidden);
+        assert_eq!(connect(Identity::Rider(RiderId::from_raw(1))).unwrap_err(), Code::Forbidden);
     }
 }

@@ -9,7 +9,9 @@
 //! The log keeps events for a day. A client that returns later misses the older ones. The newest
 //! event has the complete state.
 
+use crate::http::reader::Reader;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
@@ -17,7 +19,8 @@ use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::people::eligibility;
 use crate::people::views::initiator;
-use crate::rides::privacy::{self, ViewerRole};
+use crate::rides::car::OtherStops;
+use crate::rides::itinerary;
 use crate::rides::streaming::cursor::Cursor;
 use crate::rides::streams::{Records, RiderUpdate, STREAMS_MAX};
 use crate::rides::views::{self, trip_status};
@@ -31,11 +34,10 @@ use futures_util::{StreamExt, stream};
 use proto::code::{Code, Refusal};
 use proto::record::events::event::{EventKind, OfferCloseReason};
 use proto::rpc::{GetBooking, Mark};
-use proto::{BookingId, RegionId, RiderId, WallMs};
+use proto::{BookingId, MonoMs, RegionId, TripId, WallMs};
 use serde::Deserialize;
 use std::convert::Infallible;
 use std::iter::empty;
-use std::sync::Arc;
 use utoipa::IntoParams;
 
 /// How long riders wait before they reconnect, in milliseconds. It is random, because a node can
@@ -80,13 +82,14 @@ pub(crate) struct LastEventIdHeader {
     id: Option<String>,
 }
 
+access!(follow: RIDER | GATEWAY | DISPATCHER | SUPPORT, Booking, unmetered);
 /// Streams the changes of a booking until it ends, as server-sent events.
 ///
 /// | event | meaning |
 /// |---|---|
 /// | `booking` | the booking changed |
 /// | `trip` | its trip changed |
-/// | `position` | the driver's position and driving time, each second on the way |
+/// | `position` | the driver's position and driving time, each second on the way, but not while the car serves other riders before the pickup |
 /// | `end` | the last event |
 /// | `replaced` | the last event: the driver cancelled, and `booking_id` replaces this booking |
 ///
@@ -130,53 +133,78 @@ pub(crate) async fn follow(
     };
     let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
     // Drivers who only got an offer may read the booking, but not the position of its driver.
-    call.effective_identity().require_participant(booking.rider, empty())?;
+    call.identity().require_participant(booking.rider, empty())?;
     if booking.state.is_over() {
         eligibility::check_not_banned(&app, &call).await?;
     }
     let news = app.streams.open_booking_stream(&booking, after).ok_or_else(|| {
-        let detail = format!("all {STREAMS_MAX} streams of this node are in use, try another node");
+        let detail = format!("your share of this node's {STREAMS_MAX} streams is in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
     let come_back = random_duration(RIDER_RECONNECT_DELAY_MS, app.rng.random());
     let hello = Event::default().comment("following").retry(come_back);
-    let clock = Arc::clone(&app.clock);
-    let rider = call.only_rider();
-    let events = stream::unfold((news, clock), move |(mut news, clock)| async move {
-        let told = news.recv().await?;
-        Some((to_sse_event(told, own, (rider, clock.wall())), (news, clock)))
+    let follower = Follower { app: app.clone(), reader: call.reader(), others: None };
+    let events = stream::unfold((news, follower), move |(mut news, mut follower)| async move {
+        loop {
+            if let Some(event) = follower.event_for(news.recv().await?, own).await {
+                return Some((event, (news, follower)));
+            }
+        }
     });
     let events = stream::iter([hello]).chain(events).map(Ok::<_, Infallible>);
-    let events = events.take_until(Box::pin(wait_for_expiry(app, call.caller())));
+    let events = events.take_until(Box::pin(wait_for_expiry(app, call.principal())));
     Ok(Sse::new(events).keep_alive(KeepAlive::new().interval(HEARTBEAT_INTERVAL)).into_response())
 }
 
-/// The rider for whom the stream is, if the request names one, and the time.
-type Viewer = (Option<RiderId>, WallMs);
+/// How long a stream relies on the other stops of its car, in milliseconds. Reading them takes a request for each trip.
+const OTHER_STOPS_TTL_MS: u64 = 5_000;
 
-/// Converts an update to a server-sent event.
-fn to_sse_event(update: RiderUpdate, own: RegionId, viewer: Viewer) -> Event {
+/// The reader of a stream.
+struct Follower {
+    app: App,
+    reader: Reader,
+    /// The last read of the other stops: for which trip, when, and its result.
+    others: Option<(TripId, MonoMs, Option<OtherStops>)>,
+}
+
+impl Follower {
+    /// Returns the event for an update. `None` for a position that the reader may not see.
+    async fn event_for(&mut self, update: RiderUpdate, own: RegionId) -> Option<Event> {
+        let now = self.app.clock.mono();
+        if let RiderUpdate::Position { car, .. } = &update
+            && let Some((driver, trip)) = car.itinerary_to_read(self.reader)
+            && self.others.as_ref().is_none_or(|(of, at, _)| *of != trip || now.since(*at) >= OTHER_STOPS_TTL_MS)
+        {
+            self.others = Some((trip, now, itinerary::other_stops(&self.app, (driver, trip)).await));
+        }
+        let others = self.others.as_ref().and_then(|(.., others)| others.as_ref());
+        to_sse_event(self.reader.at(self.app.clock.wall()), update, own, others)
+    }
+}
+
+fn to_sse_event(reader: Reader, update: RiderUpdate, own: RegionId, others: Option<&OtherStops>) -> Option<Event> {
     let event = |name: &str, mark: Mark| {
         Event::default().event(name).id(Cursor::new(own, mark).to_string())
     };
-    match update {
+    Some(match update {
         RiderUpdate::Snapshot { mark, now } => {
-            json(event("booking", mark), &event_of(Some(EventName::Snapshot), Some(now), viewer))
+            json(event("booking", mark), &event_of(Some(EventName::Snapshot), Some(now), reader))
         }
         RiderUpdate::End { mark, now } => {
-            json(event("end", mark), &event_of(Some(EventName::End), Some(now), viewer))
+            json(event("end", mark), &event_of(Some(EventName::End), Some(now), reader))
         }
         RiderUpdate::Replaced { mark, by, now } => {
-            let told = event_of(Some(EventName::Replaced), Some(now), viewer);
+            let told = event_of(Some(EventName::Replaced), Some(now), reader);
             let told = BookingEvent { booking_id: Some(by), ..told };
             json(event("replaced", mark), &told)
         }
         RiderUpdate::Event { happened: news, now } => {
             let trip = matches!(news.what, EventKind::TripMoved { .. });
             let name = if trip { "trip" } else { "booking" };
-            json(event(name, news.mark), &log_event_view(news.at, &news.what, now, viewer))
+            json(event(name, news.mark), &log_event_view(news.at, &news.what, now, reader))
         }
-        RiderUpdate::Position { mark, fix, eta_s, sign } => {
+        RiderUpdate::Position { mark, car, eta_s, sign } => {
+            let fix = car.position(reader, others)?;
             let position = DriverPosition {
                 driver_id: fix.driver,
                 lat: fix.point.lat(),
@@ -187,7 +215,7 @@ fn to_sse_event(update: RiderUpdate, own: RegionId, viewer: Viewer) -> Event {
             };
             json(event("position", mark), &position)
         }
-    }
+    })
 }
 
 const fn safety_check(sign: Sign) -> SafetyCheck {
@@ -202,14 +230,13 @@ const fn safety_check(sign: Sign) -> SafetyCheck {
 fn event_of(
     what: Option<EventName>,
     now: Option<Box<Records>>,
-    (rider, wall): Viewer,
+    reader: Reader,
 ) -> BookingEvent {
     let (booking, trip) = now.map(|now| *now).unzip();
-    let shown = |trip| views::trip_for(rider, privacy::redact_trip(ViewerRole::Rider, trip, wall));
-    BookingEvent {
+        BookingEvent {
         what,
-        booking: booking.map(views::booking),
-        trip: trip.flatten().map(shown),
+        booking: booking.and_then(|booking| views::booking(reader, booking).ok()),
+        trip: trip.flatten().and_then(|trip| views::trip(reader, trip).ok()),
         ..BookingEvent::default()
     }
 }
@@ -218,9 +245,9 @@ fn log_event_view(
     at: WallMs,
     what: &EventKind,
     now: Option<Box<Records>>,
-    viewer: Viewer,
+    reader: Reader,
 ) -> BookingEvent {
-    let told = BookingEvent { at_ms: Some(at.0), ..event_of(name(what), now, viewer) };
+    let told = BookingEvent { at_ms: Some(at.0), ..event_of(name(what), now, reader) };
     match *what {
         // The rider does not see the drivers who only got an offer.
         EventKind::OfferMade { offer, .. } => BookingEvent { offer_id: Some(offer), ..told },
@@ -305,6 +332,7 @@ const fn name(what: &EventKind) -> Option<EventName> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::auth::Identity;
     use crate::http::server::IDLE_TIMEOUT;
     use crate::http::sse::STREAM_LIFETIME_MS;
     use proto::record::people::party::Pin;
@@ -317,12 +345,12 @@ mod tests {
         let booking = samples::booking(BookingState::Open);
         let code = Some(StartCode { pin: Pin(42), wrong: 0 });
         let trip = Trip { code, ..samples::trip(&samples::nth_offer(1)) };
-        let code_for = |rider| {
-            let now = Box::new((booking.clone(), Some(trip.clone())));
-            event_of(Some(EventName::Snapshot), Some(now), (rider, WallMs(1))).trip.unwrap().otp
+        let code_for = |identity| {
+let now = Box::new((booking.clone(), Some(trip.clone())));
+            event_of(Some(EventName::Snapshot), Some(now), Reader::new(identity, WallMs(1))).trip.unwrap().otp
         };
-        assert_eq!(code_for(Some(trip.rider)), Some("0042".to_owned()));
-        assert_eq!(code_for(None), None, "for an operator");
+        assert_eq!(code_for(Identity::Rider(trip.rider)), Some("0042".to_owned()));
+        assert_eq!(code_for(Identity::Operator), None, "for an operator");
     }
 
     #[test]

@@ -9,10 +9,13 @@
 
 mod binary;
 
+use crate::http::reader::Reader;
+use crate::auth::Identity;
 use super::cursor;
 use crate::App;
+use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
-use crate::http::identity::Caller;
+use crate::http::Principal;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::server::IDLE_TIMEOUT;
@@ -98,6 +101,7 @@ impl CloseReason {
     }
 }
 
+access!(open: DRIVER | GATEWAY, Driver, unmetered);
 /// Opens the WebSocket of a driver's app.
 ///
 /// **Messages from the app** are JSON texts: `{"type":"ping","lat":..,"lng":..,"ts":..}` with one
@@ -163,7 +167,6 @@ pub(crate) async fn open(
     headers: HeaderMap,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Reply {
-    call.effective_identity().require_driver_access(driver)?;
     let upgrade = upgrade.map_err(|error| Problem::bad_request("WebSocket", error.body_text()))?;
     let place = since.resume_position(&headers)?;
     let own = app.documents.current().region();
@@ -186,10 +189,10 @@ pub(crate) async fn open(
     // The stream opens after the registration. If the rider cancels while the log is read, the end
     // of the offer is then pushed to this node.
     let stream = app.streams.open_driver_stream(driver, after).ok_or_else(|| {
-        let detail = format!("all {SOCKETS_MAX} sockets of this node are in use, try another node");
+        let detail = format!("your share of this node's {SOCKETS_MAX} sockets is in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
-    let caller = call.caller();
+    let caller = call.principal();
     let last_message_at = app.clock.mono();
     let held = OpenSocket {
         app,
@@ -221,7 +224,7 @@ struct OpenSocket {
     connection: Connection,
     stream: DriverStreamHandle,
     /// The caller with the token that opened it.
-    caller: Caller,
+    caller: Principal,
     invalid_messages: u32,
     /// When the last message was complete.
     last_message_at: MonoMs,
@@ -300,7 +303,7 @@ impl OpenSocket {
     }
 
     async fn heartbeat(&mut self, socket: &mut WebSocket, beats: u32) -> Result<(), CloseReason> {
-        if let Err(refusal) = self.caller.check(&self.app) {
+        if let Err(refusal) = self.caller.revalidate(self.app.verifier.as_deref()) {
             return Err(CloseReason::ClosedByServer(close_code::POLICY, refusal.detail));
         }
         let Self { app, driver, city, context, .. } = self;
@@ -331,11 +334,11 @@ impl OpenSocket {
         socket: &mut WebSocket,
         update: DriverUpdate,
     ) -> Result<(), CloseReason> {
-        let now = self.app.clock.wall();
+        let reader = Reader::new(Identity::Driver(self.driver), self.app.clock.wall());
         let from = (self.app.documents.current().region(), self.app.node);
         let Self { app, context, driver, .. } = self;
         let has_trips = matches!(&update.event, DriverEvent::Offer(offer) if offer.placement != Placement::Only);
-        let mut message = message(now, from, *driver, update);
+        let Ok(mut message) = message(reader, from, *driver, update) else { return Ok(()) };
         if let DriverMessage::Offer { offer, .. } = &mut message {
             fares::fetch_ride_details(app, *context, offer).await;
             if has_trips {
@@ -350,7 +353,7 @@ impl OpenSocket {
                     "reconnect with the last cursor".to_owned(),
                 )
             };
-            *itinerary = read.map_err(again)?.itinerary(app);
+            *itinerary = read.and_then(|trips| trips.itinerary(app, reader)).map_err(again)?;
         }
         send_json(socket, &message).await
     }

@@ -1,46 +1,50 @@
 //! What phones need and send in an emergency.
 
-use super::{IncidentPath, SosApp, bearer, body, mark_authenticated};
-use crate::auth::Identity;
+use super::{IncidentPath, SosApp, body};
+use crate::http::Principal;
+use crate::http::access::access;
 use crate::http::openapi;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::net::connections::ClientAddress;
 use crate::sos::{Origin, Sender, SosCaller};
 use api::{SosReceipt, SosSettings, SosUpload};
-use axum::Json;
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use connectors::limiter::Limiter;
 use governor::Quota;
 use proto::Scope;
-use proto::record::people::party::Party;
+use proto::code::{Code, Refusal};
+use domain::quota::{FairPool, Holder};
 use proto::units::Clock;
 use std::num::NonZeroU32;
-use std::str::FromStr;
 use std::sync::Arc;
 
-/// The requests a second of one token, or of one address without tokens. A phone sends two.
+/// The requests a second of one sender from one address. A phone sends two.
 const REQUESTS_PER_SECOND: NonZeroU32 = NonZeroU32::new(32).expect("it is not zero");
 /// The burst size, for a phone that comes back online after a tunnel.
 const REQUESTS_BURST: NonZeroU32 = NonZeroU32::new(256).expect("it is not zero");
+/// Maximum number of requests in progress. The queue of the disk has as many places.
+const IN_FLIGHT_MAX: usize = 1_024;
 const RATE_LIMITED_MESSAGE: &str =
     "too many requests from this sender; call the emergency number yourself";
 
 /// How often senders may come. Reading a request can take milliseconds, so one sender could
 /// otherwise keep the threads of the service busy.
 pub(crate) struct SosRateLimits {
-    parties: Limiter<Party>,
-    addresses: Limiter<ClientAddress>,
+    /// The address is a part of the key, so that the thief of a token cannot use up its owner's rate.
+    senders: Limiter<(Holder, ClientAddress)>,
+    in_flight: FairPool,
 }
 
 impl SosRateLimits {
     pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
         let quota = Quota::per_second(REQUESTS_PER_SECOND).allow_burst(REQUESTS_BURST);
-        Self { parties: Limiter::new(quota, clock), addresses: Limiter::new(quota, clock) }
+        Self { senders: Limiter::new(quota, clock), in_flight: FairPool::new(IN_FLIGHT_MAX) }
     }
 }
 
+access!(settings: public);
 /// Returns what an app needs before an emergency.
 ///
 /// Read it at each start of the app, and keep it: in an emergency, there may be no response.
@@ -56,6 +60,7 @@ pub(crate) async fn settings(State(app): State<SosApp>) -> Reply {
     Ok(Json(app.sos.settings()).into_response())
 }
 
+access!(raise: emergency);
 /// Reports an emergency, and the positions of the caller until support closes it.
 ///
 /// The phone draws the id at random: 128 bits as `sos_` and 26 digits, or as a UUID. It numbers and
@@ -85,49 +90,32 @@ pub(crate) async fn raise(
     IncidentPath(incident): IncidentPath,
     request: Request,
 ) -> Reply {
-    let headers = request.headers();
-    let identity = identity(&app, headers);
-    let caller = identity.and_then(|(identity, scope)| caller(identity, scope, headers));
-    let address = ClientAddress::of(request.extensions(), headers, &app.proxies);
-    match identity.filter(|_| caller.is_some()) {
-        Some((identity, _)) => {
-            mark_authenticated(request.extensions(), identity);
-            identity.party().map_or(Ok(()), |party| {
-                app.rate_limits.parties.admit_one(&party, RATE_LIMITED_MESSAGE)
-            })?;
-        }
-        None => app.rate_limits.addresses.admit_one(&address, RATE_LIMITED_MESSAGE)?,
+    let principal = request.extensions().get::<Principal>();
+    let (caller, token) = (principal.and_then(proven_caller), principal.map(Principal::holder));
+    let address = ClientAddress::of(request.extensions(), request.headers(), &app.proxies);
+    let holder = token.unwrap_or_else(|| address.holder());
+    // A trusted gateway that names nobody sends the requests of many phones.
+    if caller != Some(SosCaller::Trusted(None)) {
+        app.rate_limits.senders.admit_one(&(holder, address), RATE_LIMITED_MESSAGE)?;
     }
     let body = body(request).await;
-    let sender = Sender { caller, origin: Origin::Address(address) };
+    let permit = app.rate_limits.in_flight.try_acquire(holder);
+    let _permit = permit.ok_or_else(|| Refusal::new(Code::Overloaded, RATE_LIMITED_MESSAGE))?;
+    let sender = Sender { caller, origin: Origin::Request { address: address.holder(), token } };
     let (is_new, receipt) = app.sos.upload(incident, &body, sender).await?;
     let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
     Ok((status, Json(receipt)).into_response())
 }
 
-/// Returns the holder of the token of a request. `None` without one that counts in an emergency.
-fn identity(app: &SosApp, headers: &HeaderMap) -> Option<(Identity, Scope)> {
-    match &app.verifier {
-        Some(verifier) => verifier.identify_in_emergency(bearer(headers)?),
-        None => Some((Identity::AuthDisabled, Scope::All)),
+/// Returns the caller whom a principal proves. A tenant can speak only for its own people, so its
+/// token proves nothing unless it names one of them.
+fn proven_caller(principal: &Principal) -> Option<SosCaller> {
+    let party = principal.identity().party();
+    if party.is_some() && !principal.is_forwarded() {
+        party.map(SosCaller::Person)
+    } else if principal.token().is_none_or(|token| token.scope == Scope::All) {
+        Some(SosCaller::Trusted(party))
+    } else {
+        party.map(SosCaller::NamedByTenant)
     }
-}
-
-/// Returns who is behind a phone. `None` if the token is not one that raises emergencies.
-fn caller(identity: Identity, scope: Scope, headers: &HeaderMap) -> Option<SosCaller> {
-    let party = match identity {
-        Identity::Rider(_) | Identity::Driver(_) => identity.party(),
-        // Staff must not write in a caller's name. What they raise, they can confirm as agents.
-        Identity::Service | Identity::Backup | Identity::Staff(_) => return None,
-        Identity::AuthDisabled | Identity::Gateway | Identity::Operator => {
-            let rider = || id_header(headers, "x-user-id").map(Party::Rider);
-            id_header(headers, "x-driver-id").map(Party::Driver).or_else(rider)
-        }
-    };
-    // The incident would get the name, the ride and the contacts of another tenant's person.
-    Some(SosCaller { party: party.filter(|party| scope.owns(party.slot())) })
-}
-
-fn id_header<T: FromStr>(headers: &HeaderMap, name: &str) -> Option<T> {
-    headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }

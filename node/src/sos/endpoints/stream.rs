@@ -1,6 +1,7 @@
 //! The changes of all emergencies as server-sent events, for support.
 
 use super::{Agent, SosApp};
+use crate::http::access::access;
 use crate::http::openapi;
 use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, RECONNECT_DELAY, json};
@@ -21,6 +22,7 @@ const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// cares.
 const INITIAL_INCIDENTS_MAX: usize = 10_000;
 
+access!(follow: DISPATCHER | SUPPORT, Platform);
 /// Streams emergencies as server-sent events.
 ///
 /// For support and operators. Each event `incident` has an `Incident`. The stream begins with all

@@ -2,15 +2,15 @@
 //! its response may lack what another node has accepted in the last two seconds.
 
 use super::{Agent, IncidentPath, SosApp, json, query};
+use crate::http::access::access;
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::response::Reply;
+use crate::http::response::{Json, Reply};
 use crate::sos::ListCursor;
 use api::{
     AnonymousClosed, AnonymousClosing, Incident, IncidentClosing, IncidentDetails, IncidentList,
     IncidentNote, IncidentState, IncidentTrail, NewIncidentNote,
 };
-use axum::Json;
 use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::IntoResponse;
@@ -40,6 +40,7 @@ pub(crate) struct ListQuery {
     limit: Option<usize>,
 }
 
+access!(list: DISPATCHER | SUPPORT, Platform);
 /// Returns emergencies, the newest first.
 ///
 /// For support and operators. Until they are closed, those of callers with a valid token come
@@ -52,7 +53,7 @@ pub(crate) struct ListQuery {
     params(ListQuery),
     responses((status = 200, description = "The incidents", body = IncidentList), openapi::Operations),
 )]
-pub(crate) async fn list(State(app): State<SosApp>, _: Agent, uri: Uri) -> Reply {
+pub(crate) async fn list(State(app): State<SosApp>, uri: Uri) -> Reply {
     let ListQuery { state, cursor, limit } = query(&uri)?;
     let state = match state {
         Some(IncidentState::Open) => Some(incident::State::Open),
@@ -88,6 +89,7 @@ fn parse_cursor(cursor: &str) -> Result<ListCursor, Problem> {
     read().ok_or_else(|| Problem::bad_request("cursor", "must be the next_cursor of a page"))
 }
 
+access!(incident: DISPATCHER | SUPPORT, Platform);
 /// Returns an emergency: its state, the caller, notes, messages and decisions.
 ///
 /// For support and operators.
@@ -101,7 +103,7 @@ fn parse_cursor(cursor: &str) -> Result<ListCursor, Problem> {
 )]
 pub(crate) async fn incident(
     State(app): State<SosApp>,
-    _: Agent,
+   
     IncidentPath(incident): IncidentPath,
 ) -> Reply {
     Ok(Json(app.sos.details(incident).await?).into_response())
@@ -115,6 +117,7 @@ pub(crate) struct TrailQuery {
     cursor: Option<String>,
 }
 
+access!(trail: DISPATCHER | SUPPORT, Platform);
 /// Returns where the caller was, in the order in which the phone recorded it.
 ///
 /// For support and operators.
@@ -128,7 +131,7 @@ pub(crate) struct TrailQuery {
 )]
 pub(crate) async fn trail(
     State(app): State<SosApp>,
-    _: Agent,
+   
     IncidentPath(incident): IncidentPath,
     uri: Uri,
 ) -> Reply {
@@ -141,6 +144,7 @@ pub(crate) async fn trail(
     Ok(Json(IncidentTrail { points, next_cursor }).into_response())
 }
 
+access!(acknowledge: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Takes over an emergency. The cluster informs no further people of the support team.
 ///
 /// For support and operators.
@@ -161,6 +165,7 @@ pub(crate) async fn acknowledge(
     Ok((StatusCode::CREATED, Json(incident)).into_response())
 }
 
+access!(note: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Adds a text to an emergency. If the response is lost, the text may be there twice.
 ///
 /// For support and operators.
@@ -180,18 +185,21 @@ pub(crate) async fn note(
     request: Request,
 ) -> Reply {
     let NewIncidentNote { text } = json(request).await?;
-    if text.trim().is_empty() {
+    let text = text.normalize();
+    if text.is_empty() {
         return Err(Problem::bad_request("text", "must not be empty"));
     }
-    let note = app.sos.note(incident, &agent.name, &text).await?;
+    let note = app.sos.add_note(incident, &agent.name, &text).await?;
     Ok((StatusCode::CREATED, Json(note)).into_response())
 }
 
+access!(finish: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Marks a task of an emergency as done.
 ///
 /// For support and operators. The tasks are calls that an agent must make. 1: check a caller
 /// without a valid token. 2: find a caller whose phone is silent. 3: call the emergency number,
-/// because no dispatch centre has confirmed. A task that does not wait any more stays as it is.
+/// because no dispatch centre has confirmed. 4: call the emergency contacts whose SMS has failed.
+/// A task that does not wait any more stays as it is.
 #[utoipa::path(
     post,
     path = "/v1/sos/{id}/tasks/{task}",
@@ -199,7 +207,7 @@ pub(crate) async fn note(
     tag = "emergencies",
     params(
         ("id" = IncidentId, Path),
-        ("task" = u8, Path, minimum = 1, maximum = 3, description = "The number of the task"),
+        ("task" = u8, Path, minimum = 1, maximum = 4, description = "The number of the task"),
     ),
     responses((status = 201, description = "The incident", body = Incident), openapi::ReadIncident),
 )]
@@ -209,12 +217,13 @@ pub(crate) async fn finish(
     IncidentPath(incident): IncidentPath,
     Path((_, task)): Path<(String, String)>,
 ) -> Reply {
-    let task = task.parse().ok().filter(|task| (1..=3).contains(task));
-    let task = task.ok_or_else(|| Problem::bad_request("task in the path", "must be 1, 2 or 3"))?;
-    let incident = app.sos.finish(incident, &agent.name, task).await?;
+    let task = task.parse().ok().filter(|task| (1..=4).contains(task));
+    let task = task.ok_or_else(|| Problem::bad_request("task in the path", "must be 1 to 4"))?;
+    let incident = app.sos.finish_task(incident, &agent.name, task).await?;
     Ok((StatusCode::CREATED, Json(incident)).into_response())
 }
 
+access!(close: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Closes an emergency.
 ///
 /// For support and operators. `taps` is the number of taps that the agent has seen. If the caller
@@ -239,11 +248,12 @@ pub(crate) async fn close(
     if taps == 0 {
         return Err(Problem::bad_request("taps", "must be 1 or more"));
     }
-    let reason = reason.unwrap_or_default();
+    let reason = reason.unwrap_or_default().normalize();
     let incident = app.sos.close(incident, &agent.name, taps, &reason).await?;
     Ok((StatusCode::CREATED, Json(incident)).into_response())
 }
 
+access!(revoke_links: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Revokes all tracking links of an emergency.
 ///
 /// For support and operators, if a link has reached the wrong person. Other nodes follow within two
@@ -265,6 +275,7 @@ pub(crate) async fn revoke_links(
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
+access!(close_anonymous: DISPATCHER | SUPPORT, Platform, unaudited);
 /// Closes all anonymous emergencies that no agent has taken over.
 ///
 /// For support and operators, after a stranger has raised many. Take over those that may be real
@@ -284,7 +295,7 @@ pub(crate) async fn close_anonymous(
 ) -> Reply {
     let AnonymousClosing { reason, older_than_s } = json(request).await?;
     let older_than_ms = u64::from(older_than_s.unwrap_or(BULK_CLOSE_MIN_AGE_S)) * 1_000;
-    let closed = app.sos.close_anonymous(&agent.name, &reason, older_than_ms).await;
+    let closed = app.sos.close_anonymous(&agent.name, &reason.normalize(), older_than_ms).await;
     tracing::info!(
         author = &*agent.name,
         closed,

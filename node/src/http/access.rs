@@ -1,0 +1,138 @@
+//! What an endpoint declares about its callers: roles, tenancy, limits and auditing.
+//!
+//! The declaration stands above the handler, and [`super::gate`] enforces it before the handler runs:
+//!
+//! ```text
+//! access!(ban_rider: SUPPORT, Rider);
+//! access!(quote: RIDER | GATEWAY | DISPATCHER, Filtered, metered, unaudited);
+//! access!(healthz: public, untraced);
+//! ```
+//!
+//! It has the [`Roles`], the [`Tenancy`], and any of the options of [`Access`]. An endpoint that needs no
+//! token names its [`Authentication`] in place of the first two. `routes!` does not compile for a handler
+//! without a declaration.
+
+use std::ops::BitOr;
+
+/// A set of roles. Operators are in every set, and all other roles are denied unless they are named.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Roles(u8);
+
+pub(crate) const OPERATOR: Roles = Roles(0);
+pub(crate) const RIDER: Roles = Roles(1);
+pub(crate) const DRIVER: Roles = Roles(1 << 1);
+pub(crate) const GATEWAY: Roles = Roles(1 << 2);
+pub(crate) const DISPATCHER: Roles = Roles(1 << 3);
+pub(crate) const SUPPORT: Roles = Roles(1 << 4);
+pub(crate) const ACCOUNTANT: Roles = Roles(1 << 5);
+pub(crate) const SERVICE: Roles = Roles(1 << 6);
+pub(crate) const BACKUP: Roles = Roles(1 << 7);
+pub(crate) const STAFF: Roles = Roles(DISPATCHER.0 | SUPPORT.0 | ACCOUNTANT.0);
+
+impl Roles {
+    pub(super) const fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+}
+
+impl BitOr for Roles {
+    type Output = Self;
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+/// How an endpoint keeps tenants apart.
+///
+/// From `Rider` on, the `{id}` in the path names a record of that kind, and another tenant's record is
+/// refused as if it did not exist. The router checks that again, but stale reads, positions and streams
+/// do not pass the router.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tenancy {
+    /// Tenants may not call it.
+    Platform,
+    /// The handler keeps to the principal's scope.
+    Filtered,
+    /// It shows only what all tenants share.
+    Shared,
+    /// In addition, a rider reaches only their own id.
+    Rider,
+    /// In addition, a driver reaches only their own id.
+    Driver,
+    Booking,
+    Trip,
+    Offer,
+    Payment,
+    Zone,
+}
+
+/// What a caller must show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Authentication {
+    /// A valid token with one of these roles.
+    Token(Roles, Tenancy),
+    /// `signed`: a signature or a secret in the request, which the handler checks.
+    Signed,
+    /// `emergency`: nothing. The request has a principal if its token counts in an emergency.
+    Emergency,
+    /// `public`: nothing. The gate applies no limits either.
+    Public,
+}
+
+/// The declaration of one endpoint. Each flag is an option of `access!`, and is off unless it is named.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Access {
+    pub(crate) authentication: Authentication,
+    /// Served also by a node that has not yet seen enough of its cluster, so that operators can repair it.
+    pub(crate) before_ready: bool,
+    /// Counts against the tenant's limits although it is no `GET`. For work that can wait, such as a quote.
+    pub(crate) metered: bool,
+    /// A `GET` that does not count against them, because a phone needs it for the next step of a trip.
+    pub(crate) unmetered: bool,
+    /// Exempt from load shedding, and served before the node is ready. For monitoring.
+    pub(crate) unlimited: bool,
+    /// No line in the audit log although it is no `GET`. For what changes no record, for positions, and
+    /// for incidents, which record their agents themselves.
+    pub(crate) unaudited: bool,
+    /// No span. For positions, which outnumber all other requests, and for monitoring.
+    pub(crate) untraced: bool,
+}
+
+impl Access {
+    pub(crate) const fn new(authentication: Authentication) -> Self {
+        Self {
+            authentication,
+            before_ready: false,
+            metered: false,
+            unmetered: false,
+            unlimited: false,
+            unaudited: false,
+            untraced: false,
+        }
+    }
+}
+
+/// Declares who may call a handler; see the [module](self). It adds the function `declared_access` to the
+/// type that `#[utoipa::path]` generates for the handler.
+macro_rules! access {
+    ($handler:ident: public $(, $option:ident)*) => { access!(@ $handler [$($option)*] Public); };
+    ($handler:ident: signed) => { access!(@ $handler [] Signed); };
+    ($handler:ident: emergency) => { access!(@ $handler [] Emergency); };
+    ($handler:ident: $($role:ident)|+, $tenancy:ident $(, $option:ident)*) => {
+        access!(@ $handler [$($option)*] Token(
+            $($crate::http::access::$role)|+,
+            $crate::http::access::Tenancy::$tenancy
+        ));
+    };
+    (@ $handler:ident [$($option:ident)*] $($authentication:tt)+) => {
+        utoipa_axum::paste! {
+            impl [<__path_ $handler>] {
+                pub(crate) fn declared_access() -> $crate::http::access::Access {
+                    use $crate::http::access::{Access, Authentication};
+                    Access { $($option: true,)* ..Access::new(Authentication::$($authentication)+) }
+                }
+            }
+        }
+    };
+}
+pub(crate) use access;

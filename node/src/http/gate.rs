@@ -1,0 +1,252 @@
+//! The checks before every handler. The gate makes the request's [`Principal`], and enforces the endpoint's
+//! [`Access`]. Shared limits come last, so that a forbidden request uses up nothing of them.
+
+use super::access::{Access, Authentication, DRIVER, GATEWAY, RIDER, Roles, Tenancy};
+use super::endpoint::{Endpoint, Gate, ResponseFuture};
+use super::extractors::{Trace, parse_path_id};
+use super::principal::{Principal, unauthenticated};
+use super::problem::{Problem, format_trace_id};
+use super::request_trace::Untraced;
+use super::{guard, subprotocol, tenant_limits};
+use crate::App;
+use crate::auth::{TokenError, Verifier};
+use crate::net::connections::{ClientAddress, ConnectionPermit};
+use crate::router::scope::check_visible;
+use axum::RequestExt as _;
+use axum::extract::{MatchedPath, RawPathParams, Request};
+use axum::http::{HeaderMap, header};
+use axum::response::{IntoResponse, Response};
+use proto::code::{Code, Refusal};
+use proto::record::Key;
+use proto::record::people::party::Party;
+use proto::{OfferId, Scope};
+use std::fmt::Display;
+use std::str::FromStr;
+use std::sync::Arc;
+
+impl Gate for App {
+    fn serve(self, endpoint: Arc<Endpoint<Self>>, request: Request) -> ResponseFuture {
+        Box::pin(async move {
+            let mut response = serve(&self, &endpoint, request).await.into_response();
+            if endpoint.access.untraced {
+                response.extensions_mut().insert(Untraced);
+            }
+            response
+        })
+    }
+}
+
+async fn serve(
+    app: &App,
+    endpoint: &Endpoint<App>,
+    mut request: Request,
+) -> Result<Response, Problem> {
+    let access = endpoint.access;
+    let (roles, tenancy) = match access.authentication {
+        Authentication::Token(roles, tenancy) => (roles, tenancy),
+        Authentication::Signed => {
+            guard::check_serving(app)?;
+            // The handler has yet to check the signature.
+            let address = ClientAddress::of(
+                request.extensions(),
+                request.headers(),
+                &app.emergencies.proxies,
+            );
+            let (request, _permit) = guard::admit(app, address.holder(), request).await?;
+            return Ok(endpoint.run(request, app).await);
+        }
+        Authentication::Public | Authentication::Emergency => {
+            return Ok(endpoint.run(request, app).await);
+        }
+    };
+    let offered = subprotocol::take_token(request.headers_mut());
+    let token = offered.as_deref().or(bearer(request.headers()));
+    let sender = authenticate(app, token).await?;
+    let identity = sender.identity();
+    let served = async {
+        let principal = authorize(sender, (roles, tenancy), app.tenancy, &mut request).await?;
+        if access.unlimited {
+            return Ok(endpoint.run(request, app).await);
+        }
+        audit(app, access, &principal, &request);
+        if !access.before_ready {
+            guard::check_serving(app)?;
+        }
+        let _own =
+            principal.token_party().map(|it| app.rate_limits.begin_request(it)).transpose()?;
+        let is_metered =
+            if request.method().is_safe() { !access.unmetered } else { access.metered };
+        let _share =
+            is_metered.then(|| tenant_limits::begin_request(app, &principal)).transpose()?;
+        let (request, _permit) = guard::admit(app, principal.holder(), request).await?;
+        endpoint.check_query(request.uri())?;
+        Ok::<_, Problem>(endpoint.run(request, app).await)
+    };
+    let mut response = served.await.into_response();
+    // For the metrics of app versions.
+    response.extensions_mut().insert(identity);
+    Ok(response)
+}
+
+/// The gate of the emergency service. That service starts before the rest of the node, and has its own
+/// limits, so that no overload refuses a call for help.
+pub(crate) async fn admit_to_emergency_service(
+    verifier: Option<&Verifier>,
+    access: Access,
+    request: &mut Request,
+) -> Result<(), Problem> {
+    let tenants = verifier.map_or(proto::Tenancy::Single, Verifier::tenancy);
+    match access.authentication {
+        Authentication::Token(roles, tenancy) => {
+            let token = bearer(request.headers());
+            let sender = verify(verifier, token).await.map_err(|why| unauthenticated(&why))?;
+            authorize(sender, (roles, tenancy), tenants, request).await?;
+        }
+        Authentication::Emergency => {
+            if let Some(mut principal) = emergency_caller(verifier, request.headers())
+                && principal.narrow_scope(tenants).is_ok()
+            {
+                mark_authenticated(request, &principal);
+                request.extensions_mut().insert(principal);
+            }
+        }
+        Authentication::Signed | Authentication::Public => {}
+    }
+    Ok(())
+}
+
+/// Returns who raises an emergency. It is never refused, so a wrong header is ignored, and a wrong token
+/// counts as none.
+fn emergency_caller(verifier: Option<&Verifier>, headers: &HeaderMap) -> Option<Principal> {
+    let mut principal = match verifier {
+        Some(verifier) => Principal::from_token(verifier.identify_in_emergency(bearer(headers)?)?),
+        None => Principal::AUTH_DISABLED,
+    };
+    for party in named_parties(headers).flatten() {
+        let _ignored = principal.act_for(party);
+    }
+    // Staff must not write in a caller's name. What they raise, they can confirm as agents.
+    principal.has_role(RIDER | DRIVER | GATEWAY).then_some(principal)
+}
+
+/// Returns the token in the header `Authorization`.
+pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, token) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+async fn verify(verifier: Option<&Verifier>, token: Option<&str>) -> Result<Principal, TokenError> {
+    let Some(verifier) = verifier else { return Ok(Principal::AUTH_DISABLED) };
+    let token = verifier.identify_or_refresh_keys(token.ok_or(TokenError::Missing)?).await?;
+    Ok(Principal::from_token(token))
+}
+
+/// Returns the principal of a token that came over any protocol, and counts the request against its own rate.
+pub(crate) async fn authenticate(app: &App, token: Option<&str>) -> Result<Principal, Problem> {
+    let verified = verify(app.verifier.as_deref(), token).await;
+    if matches!(verified, Err(TokenError::UnknownTenant)) {
+        // An app signs out after a 401, so a node that has yet to read the tenants must not send one.
+        app.documents.ready()?;
+    }
+    let principal = verified.map_err(|why| unauthenticated(&why))?;
+    app.rate_limits.admit(&principal)?;
+    Ok(principal)
+}
+
+/// Returns the principal of a request to a public endpoint, if it has a valid one.
+pub(crate) async fn optional_principal(app: &App, headers: &HeaderMap) -> Option<Principal> {
+    let mut principal = authenticate(app, bearer(headers)).await.ok()?;
+    for party in named_parties(headers) {
+        principal.act_for(party.ok()?).ok()?;
+    }
+    principal.narrow_scope(app.tenancy).ok().map(|()| principal)
+}
+
+/// Completes the principal from the headers, checks its role and its tenant, and adds it to the request.
+async fn authorize(
+    mut principal: Principal,
+    (roles, tenancy): (Roles, Tenancy),
+    tenants: proto::Tenancy,
+    request: &mut Request,
+) -> Result<Principal, Problem> {
+    mark_authenticated(request, &principal);
+    for party in named_parties(request.headers()) {
+        principal.act_for(party?)?;
+    }
+    let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    principal.require_role(roles, format_args!("{} {route}", request.method()))?;
+    principal.narrow_scope(tenants)?;
+    // These are percent-decoded, as the handler gets them.
+    let parameters = request.extract_parts::<RawPathParams>().await.ok();
+    let id = parameters.iter().flatten().find(|(name, _)| *name == "id");
+    check_tenancy(&principal, tenancy, id.map_or("", |(_, id)| id))?;
+    request.extensions_mut().insert(principal.clone());
+    Ok(principal)
+}
+
+/// Returns the rider and the driver in the headers. The driver comes last, and counts if there are both.
+fn named_parties(headers: &HeaderMap) -> impl Iterator<Item = Result<Party, Problem>> {
+    let rider = party_header(headers, "x-user-id", Party::Rider);
+    rider.into_iter().chain(party_header(headers, "x-driver-id", Party::Driver))
+}
+
+fn party_header<T: FromStr<Err: Display>>(
+    headers: &HeaderMap,
+    name: &str,
+    party: fn(T) -> Party,
+) -> Option<Result<Party, Problem>> {
+    let id = String::from_utf8_lossy(headers.get(name)?.as_bytes()).trim().parse();
+    Some(id.map(party).map_err(|error| Problem::bad_request(&format!("header {name}"), error)))
+}
+
+fn check_tenancy(principal: &Principal, tenancy: Tenancy, id: &str) -> Result<(), Problem> {
+    let scope = principal.scope();
+    let checked = match tenancy {
+        Tenancy::Platform if scope != Scope::All => Err(platform_only()),
+        Tenancy::Offer if !scope.owns(parse_path_id::<OfferId>(id)?.slot()) => {
+            Err(Code::OfferNotFound.into())
+        }
+        Tenancy::Platform | Tenancy::Offer | Tenancy::Filtered | Tenancy::Shared => Ok(()),
+        Tenancy::Rider => {
+            let rider = parse_path_id(id)?;
+            check_visible(scope, Key::Rider(rider))?;
+            principal.identity().require_rider_access(rider)
+        }
+        Tenancy::Driver => {
+            let driver = parse_path_id(id)?;
+            check_visible(scope, Key::Driver(driver))?;
+            principal.identity().require_driver_access(driver)
+        }
+        Tenancy::Booking => check_visible(scope, Key::Booking(parse_path_id(id)?)),
+        Tenancy::Trip => check_visible(scope, Key::Trip(parse_path_id(id)?)),
+        Tenancy::Payment => check_visible(scope, Key::Payment(parse_path_id(id)?)),
+        Tenancy::Zone => check_visible(scope, Key::Queue(parse_path_id(id)?)),
+    };
+    Ok(checked?)
+}
+
+/// Returns the refusal of what no tenant may do.
+pub(crate) fn platform_only() -> Refusal {
+    Refusal::new(Code::Forbidden, "only the platform may do this; the token is that of a tenant")
+}
+
+/// Logs who requests a change. The line comes before the work, because a client that disconnects ends the
+/// request.
+fn audit(app: &App, access: Access, principal: &Principal, request: &Request) {
+    let (method, path) = (request.method(), request.uri().path());
+    let is_audited = !method.is_safe() && !access.unaudited;
+    let Some(role) = principal.audited_role().filter(|_| is_audited) else { return };
+    let author = principal.name().unwrap_or("unnamed");
+    let trace_id = format_trace_id(request.extensions().get().map_or(0, |Trace(trace)| *trace));
+    let tenants = app.documents.current().tenants();
+    // A name is unique only within the author's own tenant.
+    let tenant = principal.token().and_then(|token| tenants.name(token.scope));
+    tracing::info!(author, tenant, role, %method, path, trace_id, "audit: change requested by staff");
+}
+
+/// Marks the request's connection as authenticated, which protects it from eviction.
+fn mark_authenticated(request: &Request, principal: &Principal) {
+    if let Some(connection) = request.extensions().get::<Arc<ConnectionPermit>>() {
+        connection.mark_authenticated(principal.holder());
+    }
+}
