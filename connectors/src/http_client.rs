@@ -13,7 +13,7 @@
 //! | all others | | unknown |
 //!
 //! What clients can cause at a service has a budget, which its caller checks with a
-//! `limiter::Limiter` before the call.
+//! `domain::quota::FairRate` or `FairPool` before the call.
 
 use reqwest::header::{DATE, HeaderMap, HeaderName, RETRY_AFTER};
 use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, Url, redirect};

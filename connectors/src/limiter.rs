@@ -1,5 +1,7 @@
 //! A rate limiter with a separate budget for each key: the generic cell rate algorithm of the crate
 //! `governor`, by the node's clock. Each node counts for itself.
+//!
+//! For a budget that several clients share, use [`domain::quota::FairRate`].
 
 use governor::clock::{Clock as _, Reference};
 use governor::middleware::NoOpMiddleware;

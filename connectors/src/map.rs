@@ -4,10 +4,10 @@
 
 use crate::http_client::{ServiceClient, builder};
 use api::{FoundPlace, LatLng, PlaceKind};
+use domain::quota::{FairPool, Holder};
 use reqwest::{Client, Url};
 use serde_json::Value;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 
 /// How long a search may take. The user is typing.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ pub struct Photon {
     url: Url,
     http: Client,
     caller: ServiceClient,
-    permits: Semaphore,
+    permits: FairPool,
 }
 
 impl Photon {
@@ -34,7 +34,7 @@ impl Photon {
     pub fn new(url: Url) -> reqwest::Result<Self> {
         let http = builder(&url, REQUEST_TIMEOUT).build()?;
         let caller = ServiceClient::new(BODY_MAX, RETRY_AFTER_MAX);
-        Ok(Self { url, http, caller, permits: Semaphore::new(IN_PROGRESS_MAX) })
+        Ok(Self { url, http, caller, permits: FairPool::new(IN_PROGRESS_MAX) })
     }
 
     /// Returns the places that fit a text, the best first. Without a text, it returns those at `near`.
@@ -42,10 +42,11 @@ impl Photon {
     /// The error says why there is no result.
     pub async fn search(
         &self,
+        holder: Holder,
         text: Option<&str>,
         near: LatLng,
     ) -> Result<Vec<(FoundPlace, Vec<String>)>, String> {
-        let _permit = self.permits.try_acquire().map_err(|_| "too many searches wait for it")?;
+        let _permit = self.permits.try_acquire(holder).ok_or("too many searches wait for it")?;
         let mut url = self.url.clone();
         let endpoint = if text.is_some() { "api" } else { "reverse" };
         url.set_path(&format!("{}/{endpoint}", self.url.path().trim_end_matches('/')));

@@ -97,7 +97,7 @@ mod tests {
         let (url, taken) = centre(&[201, 503, 429, 404, 422]).await;
         let centre = Centre::new("city", url, Some(Secret::new("t"))).unwrap();
         let mut notification =
-            Notification::new(Recipient::Centre("city".into()), "en", String::new(), WallMs(1));
+            Notification::new(Recipient::Centre("city".into()), crate::notifications::Budget::Unlimited, "en", String::new(), WallMs(1));
         notification.incident = Some(json!({ "incident_id": "sos_1" }));
         let deliver = async || centre.deliver("sos_1/0", &notification).await;
         assert_eq!(deliver().await, Ok(Delivered::Confirmed));

@@ -4,6 +4,7 @@
 
 import { get, sleep } from './api.js';
 import { sentence, words } from './format.js';
+import { url } from './url.js';
 
 /** How often the tab reads them, in milliseconds. The request is short, so it keeps no connection. */
 const AGAIN_MS = 1_000;
@@ -57,7 +58,7 @@ export async function watchIncidents(begun) {
         try {
             /** @type {Incident[]} */
             const incidents = (
-                await get('/v1/sos', { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
+                await get(url`/v1/sos`, { retry_timeout_ms: 0, response_timeout_ms: RESPONSE_TIMEOUT_MS })
             ).incidents;
             const before = new Set(known.map(({ incident_id }) => incident_id));
             known = byUrgency(incidents);
@@ -95,6 +96,7 @@ const TASKS = {
     CHECK_CALLER: 'find out whether the caller needs help',
     FIND_CALLER: 'find the caller, whose phone is silent',
     CALL_CENTRE: 'call the emergency number',
+    CALL_CONTACTS: 'call the emergency contacts who got no SMS',
 };
 
 /**

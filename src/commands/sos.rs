@@ -99,8 +99,9 @@ enum SosCommand {
     Done {
         /// Emergency (sos_...).
         incident: IncidentId,
-        /// Number of the task: 1 check the caller, 2 find the caller, 3 call the emergency number.
-        #[arg(value_parser = clap::value_parser!(u8).range(1..=3))]
+        /// Number of the task: 1 check the caller, 2 find the caller, 3 call the emergency number,
+        /// 4 call the emergency contacts.
+        #[arg(value_parser = clap::value_parser!(u8).range(1..=4))]
         task: u8,
     },
     /// Close an emergency, once the caller needs no more help.
@@ -154,7 +155,7 @@ impl RaiseArgs {
     }
 
     fn tap(&self) -> SosRaised {
-        let plate = self.plate.clone();
+        let plate = self.plate.as_str().into();
         let caller = SosCaller { plate, ..SosCaller::named(&self.name, &self.phone) };
         SosRaised { silent: self.silent, caller: Some(caller), ..SosRaised::at(self.at) }
     }

@@ -1,5 +1,6 @@
 //! The emergency service: what phones send and get, and what support sees and does.
 
+use crate::input::{SosDetail, SosNote, SosPhone};
 use crate::place::{LastPosition, LatLng};
 use crate::schema::api_enum;
 use crate::text;
@@ -61,8 +62,7 @@ pub struct SosEntry {
     pub position: Option<SosPosition>,
     /// A text of the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(max_length = 1024)]
-    pub note: Option<String>,
+    pub note: Option<SosNote>,
     /// True if the caller says that they are safe. Support still closes the incident.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub safe: bool,
@@ -140,36 +140,28 @@ impl SosRaised {
 pub struct SosCaller {
     /// The name of the caller.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub name: String,
+    pub name: SosDetail,
     /// The phone number of the caller.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub phone: String,
+    pub phone: SosPhone,
     /// The name of the other party of the trip. Nobody informs that party.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub other_name: String,
+    pub other_name: SosDetail,
     /// The trip.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub trip_id: String,
+    pub trip_id: SosDetail,
     /// Colour and model of the car.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub vehicle: String,
+    pub vehicle: SosDetail,
     /// The number plate.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub plate: String,
+    pub plate: SosDetail,
     /// The address of the destination.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub destination: String,
+    pub destination: SosDetail,
     /// The language of the caller, such as `pt-BR`.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub language: String,
+    pub language: SosDetail,
     /// The people to inform.
     #[serde(default)]
     #[schema(max_items = 5)]
@@ -179,7 +171,7 @@ pub struct SosCaller {
 impl SosCaller {
     /// Returns a caller with a name and a phone number.
     pub fn named(name: &str, phone: &str) -> Self {
-        Self { name: name.to_owned(), phone: phone.to_owned(), ..Self::default() }
+        Self { name: name.into(), phone: phone.into(), ..Self::default() }
     }
 }
 
@@ -188,12 +180,10 @@ impl SosCaller {
 pub struct SosContact {
     /// The name.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub name: String,
+    pub name: SosDetail,
     /// The phone number.
     #[serde(default)]
-    #[schema(max_length = 200)]
-    pub phone: String,
+    pub phone: SosPhone,
 }
 
 /// The response to a phone.
@@ -297,7 +287,7 @@ pub struct Incident {
 #[serde(deny_unknown_fields)]
 pub struct AnonymousClosing {
     /// The reason. Each of the incidents gets it.
-    pub reason: String,
+    pub reason: SosDetail,
     /// Only those that this node has known for so many seconds, so that none is closed unseen; 10 by
     /// default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -315,8 +305,9 @@ pub struct AnonymousClosed {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IncidentTask {
     /// 1: check a caller without a valid token. 2: find a caller whose phone is silent. 3: call the
-    /// emergency number, because no dispatch centre has confirmed.
-    #[schema(minimum = 1, maximum = 3)]
+    /// emergency number, because no dispatch centre has confirmed. 4: call the emergency contacts
+    /// whose SMS has failed.
+    #[schema(minimum = 1, maximum = 4)]
     pub task: u8,
     /// The number to call. Empty if it is unknown, or if nobody may call it.
     pub dial: String,
@@ -391,6 +382,8 @@ api_enum! {
         FindCaller,
         /// Task 3 of agents.
         CallCentre,
+        /// Task 4 of agents.
+        CallContacts,
         /// An action that this version does not know.
         #[serde(other, skip_serializing)]
         Unknown,
@@ -432,9 +425,8 @@ pub struct IncidentDecision {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewIncidentNote {
-    /// The text.
-    #[schema(min_length = 1, max_length = 1024)]
-    pub text: String,
+    /// The text. It must not be empty.
+    pub text: SosNote,
 }
 
 /// The end of an incident.
@@ -446,8 +438,7 @@ pub struct IncidentClosing {
     #[schema(minimum = 1)]
     pub taps: u32,
     /// The reason.
-    #[schema(max_length = 200)]
-    pub reason: Option<String>,
+    pub reason: Option<SosDetail>,
 }
 
 /// A part of the trail of an incident.

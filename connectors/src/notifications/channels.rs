@@ -1,5 +1,6 @@
 //! The services in the table `channels` of the configuration.
 
+use domain::quota::Shares;
 use super::apns::Apns;
 use super::fcm::Fcm;
 use super::inbound::{Form, InboundSms};
@@ -74,7 +75,8 @@ struct Adapters {
 }
 
 impl Adapters {
-    fn new(settings: ChannelSettings, clock: &Arc<dyn Clock>) -> Result<Self, BadChannels> {
+    /// `shares` divides a budget of the given size among those who use these services.
+    fn new(settings: ChannelSettings, clock: &Arc<dyn Clock>, shares: fn(usize) -> Shares) -> Result<Self, BadChannels> {
         let ChannelSettings { apns, fcm, web_push, sms, mail, tenants } = settings;
         let of_tenant = |(name, settings): (String, ChannelSettings)| {
             let within = format!("tenants.{name}.");
@@ -85,7 +87,8 @@ impl Adapters {
                     problem: "cannot be nested",
                 });
             }
-            Ok((name, Self::new(settings, clock).map_err(|bad| BadChannels { within, ..bad })?))
+            let own = Self::new(settings, clock, |size| Shares::new(size).for_one_tenant());
+            Ok((name, own.map_err(|bad| BadChannels { within, ..bad })?))
         };
         let bad = |service: Service| {
             move |problem| BadChannels { within: String::new(), service: service.name(), problem }
@@ -94,7 +97,7 @@ impl Adapters {
             apns: apns.map(Apns::new).transpose().map_err(bad(Service::Apns))?,
             fcm: fcm.map(Fcm::new).transpose().map_err(bad(Service::Fcm))?,
             web_push: web_push.map(WebPush::new).transpose().map_err(bad(Service::WebPush))?,
-            sms: sms.map(|sms| Sms::new(sms, clock)).transpose().map_err(bad(Service::Sms))?,
+            sms: sms.map(|sms| Sms::new(sms, clock, shares)).transpose().map_err(bad(Service::Sms))?,
             mail: mail.map(Mail::new).transpose().map_err(bad(Service::Mail))?,
             tenants: tenants.into_iter().map(of_tenant).collect::<Result<_, _>>()?,
         })
@@ -188,7 +191,7 @@ impl Channels {
         &self,
         settings: ChannelSettings,
     ) -> Result<impl FnOnce() + use<'_>, BadChannels> {
-        let adapters = Adapters::new(settings, &self.clock)?;
+        let adapters = Adapters::new(settings, &self.clock, Shares::new)?;
         Ok(move || self.adapters.store(Arc::new(adapters)))
     }
 

@@ -25,6 +25,7 @@ pub use inbound::InboundSms;
 pub use mail::SmtpError;
 pub use settings::{BadChannels, ChannelSettings};
 
+use domain::quota::Holder;
 use futures_util::future::BoxFuture;
 use proto::WallMs;
 use proto::record::Phone;
@@ -105,11 +106,14 @@ pub enum Recipient {
 pub enum Budget {
     /// Messages about the rides of a rider or driver.
     Rides(Party),
-    /// Messages to the passengers of the desk and of accounts. Each number has the budget of a rider.
-    Passengers,
-    /// Messages to the emergency contacts of all callers.
-    Contacts,
-    /// Messages to the operator's own staff.
+    /// Messages that a holder causes to other people, such as the passengers of a hotel. Each number
+    /// also has the budget of a rider.
+    ThirdParties(Holder),
+    /// Messages to the emergency contacts in a caller's record.
+    StoredContacts(Holder),
+    /// Messages to emergency contacts that only a request has named.
+    ClaimedContacts(Holder),
+    /// Messages to the people whom the node's configuration names. No client chooses their numbers.
     Unlimited,
 }
 
@@ -140,7 +144,7 @@ pub struct Notification {
 
 impl Notification {
     /// Returns a notification with a text only.
-    pub fn new(recipient: Recipient, language: &str, text: String, valid_until: WallMs) -> Self {
+    pub fn new(recipient: Recipient, budget: Budget, language: &str, text: String, valid_until: WallMs) -> Self {
         Self {
             recipient,
             language: language.to_owned(),
@@ -150,7 +154,7 @@ impl Notification {
             topic: None,
             data: BTreeMap::new(),
             incident: None,
-            budget: Budget::Unlimited,
+            budget,
             tenant: None,
         }
     }

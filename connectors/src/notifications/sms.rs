@@ -11,7 +11,10 @@ use crate::http_client::ServiceClient;
 use crate::limiter::Limiter;
 use crate::notifications::phone_numbers::{InternationalNumber, is_calling_code};
 use crate::secret::Secret;
+use domain::quota::{FairRate, Holder, Shares};
 use governor::Quota;
+use parking_lot::Mutex;
+use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::Phone;
 use proto::record::people::party::Party;
 use proto::units::Clock;
@@ -24,11 +27,15 @@ use std::time::Duration;
 const URL: &str = "https://api.twilio.com";
 /// The longest time that the service may keep an SMS, in seconds.
 const VALID_MAX_S: u64 = 14_400;
-/// The default budget of a rider or driver for an hour. A ride has up to four SMS.
+const HOUR_MS: u64 = 3_600_000;
+/// The most SMS of one ride.
+const PER_RIDE: usize = 4;
+/// The default budget of a rider or driver for an hour: three rides.
 const PER_PARTY_HOUR: NonZeroU32 = NonZeroU32::new(12).expect("it is not zero");
 /// The default budget of a node for an hour: one SMS a second.
 const PER_HOUR: NonZeroU32 = NonZeroU32::new(3_600).expect("it is not zero");
 /// The default budget of a node for emergency contacts in an hour: 120 callers with five each.
+/// Stored contacts and those that only a request names each have a budget of this size.
 const CONTACTS_PER_HOUR: NonZeroU32 = NonZeroU32::new(600).expect("it is not zero");
 /// The longest pause after `Retry-After`. Messages about emergencies wait for it too.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
@@ -44,15 +51,17 @@ pub(super) struct Sms {
     default_calling_code: Option<u16>,
     countries: Option<Vec<u16>>,
     party_limiter: Limiter<Party>,
-    passenger_limiter: Limiter<String>,
-    node_limiter: Limiter<()>,
-    contact_limiter: Limiter<()>,
+    number_limiter: Limiter<String>,
+    rides: Mutex<FairRate>,
+    stored_contacts: Mutex<FairRate>,
+    claimed_contacts: Mutex<FairRate>,
+    clock: Arc<dyn Clock>,
     /// The URL of the webhook, and the centre of the city, if riders can book by SMS.
     bookings: Option<(String, Point)>,
 }
 
 impl Sms {
-    pub(super) fn new(settings: SmsSettings, clock: &Arc<dyn Clock>) -> Result<Self, &'static str> {
+    pub(super) fn new(settings: SmsSettings, clock: &Arc<dyn Clock>, shares: fn(usize) -> Shares) -> Result<Self, &'static str> {
         let SmsSettings { account, auth_token, from, country_code, countries, url, .. } = settings;
         let url = address(url.as_deref().unwrap_or(URL))?;
         // The account becomes a part of URLs.
@@ -63,7 +72,11 @@ impl Sms {
             let code = text.parse().ok().filter(|code| is_calling_code(*code));
             code.ok_or("country_code and countries must be calling codes, such as 351")
         };
-        let budget = |own: Option<NonZeroU32>, default| Quota::per_hour(own.unwrap_or(default));
+        let per_party = Quota::per_hour(settings.per_party_hour.unwrap_or(PER_PARTY_HOUR));
+        let contacts = settings.contacts_per_hour.unwrap_or(CONTACTS_PER_HOUR);
+        let hourly = |size: NonZeroU32, first_units| {
+            Mutex::new(FairRate::new(shares(size.get() as usize).first_units(first_units), HOUR_MS))
+        };
         let bookings = settings.bookings.map(|SmsBookings { url, near }| {
             near.point().map(|near| (url, near)).map_err(|_| "bookings.near is not on the globe")
         });
@@ -77,18 +90,17 @@ impl Sms {
             from,
             default_calling_code: country_code.as_ref().map(code).transpose()?,
             countries: countries.map(|all| all.iter().map(code).collect()).transpose()?,
-            party_limiter: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
-            passenger_limiter: Limiter::new(budget(settings.per_party_hour, PER_PARTY_HOUR), clock),
-            node_limiter: Limiter::new(budget(settings.per_hour, PER_HOUR), clock),
-            contact_limiter: Limiter::new(
-                budget(settings.contacts_per_hour, CONTACTS_PER_HOUR),
-                clock,
-            ),
+            party_limiter: Limiter::new(per_party, clock),
+            number_limiter: Limiter::new(per_party, clock),
+            rides: hourly(settings.per_hour.unwrap_or(PER_HOUR), PER_RIDE),
+            stored_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
+            claimed_contacts: hourly(contacts, EMERGENCY_CONTACTS_MAX),
+            clock: Arc::clone(clock),
         })
     }
 
     /// Returns the number to send to, and counts the SMS. The error says why none is sent.
-    fn admit(&self, phone: &Phone, budget: Budget) -> Result<InternationalNumber, String> {
+    fn admit(&self, key: &str, phone: &Phone, budget: Budget) -> Result<InternationalNumber, String> {
         let to = InternationalNumber::parse(&phone.0, self.default_calling_code);
         let to = to.ok_or("the number is not valid, or has no country code")?;
         let is_allowed = match &self.countries {
@@ -101,21 +113,28 @@ impl Sms {
         if to.is_premium() {
             return Err("the number has a premium rate".to_owned());
         }
+        let now = self.clock.mono();
+        let for_rides = |of_recipient: Result<(), _>, holder| {
+            of_recipient.map_err(|_| "the recipient has used up per_party_hour")?;
+            let spent = self.rides.lock().try_spend(holder, now);
+            spent.map_err(|_| "this client or tenant has used up their share of per_hour")
+        };
+        // These are retried every few seconds while the service is down.
+        let for_contacts = |rate: &Mutex<FairRate>, holder| {
+            let spent = rate.lock().try_spend_once(holder, key, now);
+            spent.map_err(|_| "this caller or tenant has used up their share of contacts_per_hour")
+        };
         match budget {
-            Budget::Rides(party) => self
-                .party_limiter
-                .admit_one(&party, "the recipient has used up per_party_hour")
-                .and_then(|()| self.node_limiter.admit_one(&(), "this node has used up per_hour")),
-            Budget::Passengers => self
-                .passenger_limiter
-                .admit_one(&to.to_string(), "the passenger has used up per_party_hour")
-                .and_then(|()| self.node_limiter.admit_one(&(), "this node has used up per_hour")),
-            Budget::Contacts => {
-                self.contact_limiter.admit_one(&(), "this node has used up contacts_per_hour")
+            Budget::Rides(party) => {
+                for_rides(self.party_limiter.admit_one(&party, ""), Holder::person(party))?;
             }
-            Budget::Unlimited => Ok(()),
+            Budget::ThirdParties(holder) => {
+                for_rides(self.number_limiter.admit_one(&to.to_string(), ""), holder)?;
+            }
+            Budget::StoredContacts(holder) => for_contacts(&self.stored_contacts, holder)?,
+            Budget::ClaimedContacts(holder) => for_contacts(&self.claimed_contacts, holder)?,
+            Budget::Unlimited => {}
         }
-        .map_err(|refusal| refusal.detail)?;
         Ok(to)
     }
 
@@ -126,12 +145,13 @@ impl Sms {
             return None;
         }
         let from = form.get("From").to_owned();
+        let budget = Budget::ThirdParties(Holder::stranger(from.as_bytes()));
         Some(InboundSms {
             id: form.get("MessageSid").to_owned(),
             text: form.get("Body").to_owned(),
             near: *near,
             home: self.default_calling_code,
-            may_reply: self.admit(&Phone(from.clone()), Budget::Passengers).is_ok(),
+            may_reply: self.admit("", &Phone(from.clone()), budget).is_ok(),
             from,
         })
     }
@@ -143,7 +163,7 @@ impl Sms {
         notification: &Notification,
         now: WallMs,
     ) -> Result<Delivered, Failed> {
-        let to = self.admit(phone, notification.budget).map_err(Failed::Refused)?;
+        let to = self.admit(key, phone, notification.budget).map_err(Failed::Refused)?;
         let valid_s = http::seconds_left(notification, now).min(VALID_MAX_S);
         let form = [
             ("To", to.to_string()),
@@ -153,8 +173,9 @@ impl Sms {
         ];
         let Self { account, auth_token, .. } = self;
         let base = self.url.as_str().trim_end_matches('/');
+        let path = api::url_path!("/2010-04-01/Accounts/{}/Messages.json", account);
         let request =
-            self.client.post(format!("{base}/2010-04-01/Accounts/{account}/Messages.json"));
+            self.client.post(format!("{base}{path}"));
         let request =
             request.basic_auth(account, Some(&auth_token.0)).header(http::KEY_HEADER, key);
         let response = self.caller.call(request.form(&form)).await?;
@@ -170,7 +191,7 @@ impl Sms {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::RiderId;
+    use proto::{RiderId, Scope, Tenant};
     use samples::ManualClock;
     use serde_json::{Value, json};
 
@@ -179,13 +200,13 @@ mod tests {
             settings[field] = json!("x");
         }
         let clock: Arc<dyn Clock> = Arc::new(ManualClock::default());
-        Sms::new(serde_json::from_value(settings).unwrap(), &clock).unwrap()
+        Sms::new(serde_json::from_value(settings).unwrap(), &clock, Shares::new).unwrap()
     }
 
     #[test]
     fn only_the_allowed_countries_get_sms() {
         let gets = |sms: &Sms, number: &str| {
-            sms.admit(&Phone(number.to_owned()), Budget::Unlimited).is_ok()
+            sms.admit("", &Phone(number.to_owned()), Budget::Unlimited).is_ok()
         };
         let all = sms(json!({}));
         assert!(gets(&all, "+447700900123"));
@@ -194,16 +215,38 @@ mod tests {
         assert!(gets(&some, "912 345 678") && !gets(&some, "+447700900123"));
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn rides_use_up_budgets_and_emergencies_do_not_need_them() {
-        let sms = sms(json!({ "per_hour": 20, "contacts_per_hour": 30 }));
+    /// Tries to send some SMS, and returns how many the budget allows.
+    fn count_admitted(sms: &Sms, budget: Budget, tries: usize) -> usize {
         let phone = Phone("+351912345678".to_owned());
-        let sent = |party| (0..50).filter(|_| sms.admit(&phone, party).is_ok()).count();
-        let rider = |n| Budget::Rides(Party::Rider(RiderId::from_raw(n)));
-        assert_eq!(
-            [sent(rider(1)), sent(rider(2)), sent(rider(3)), sent(Budget::Unlimited)],
-            [12, 8, 0, 50]
-        );
-        assert_eq!(sent(Budget::Contacts), 30);
+        (0..tries).filter(|n| sms.admit(&n.to_string(), &phone, budget).is_ok()).count()
+    }
+
+    fn rider(tenant: u8, number: u32) -> Party {
+        let scope = Scope::Tenant(Tenant::new(tenant).unwrap());
+        Party::Rider(RiderId::of_name_in(scope, &number.to_string()))
+    }
+
+    #[test]
+    fn rides_use_up_the_share_of_their_tenant_and_emergencies_do_not_need_it() {
+        let sms = sms(json!({ "per_hour": 100 }));
+        let sent = |tenant, n| count_admitted(&sms, Budget::Rides(rider(tenant, n)), 50);
+        assert_eq!(sent(1, 0), 12);
+        assert_eq!((1..50).map(|n| sent(1, n)).sum::<usize>(), 75 - 12);
+        assert_eq!(sent(2, 0), PER_RIDE);
+        assert_eq!(count_admitted(&sms, Budget::Unlimited, 50), 50);
+        assert_eq!(count_admitted(&sms, Budget::StoredContacts(Holder::person(rider(1, 0))), 5), 5);
+    }
+
+    #[test]
+    fn fake_emergencies_leave_a_real_caller_the_messages_to_their_contacts() {
+        let sms = sms(json!({}));
+        for budget in [Budget::ClaimedContacts, Budget::StoredContacts] {
+            let sent = |tenant, n, tries| count_admitted(&sms, budget(Holder::person(rider(tenant, n))), tries);
+            let flood = |riders: std::ops::Range<u32>| riders.map(|n| sent(1, n, 20)).sum::<usize>();
+            let by_few = flood(1..34);
+            assert_eq!(sent(1, 0, 5), 5, "a caller of the same tenant");
+            assert_eq!(by_few + 5 + flood(34..300), 450);
+            assert_eq!([0, 1, 2].map(|n| sent(2, n, 5)), [5; 3], "callers of another tenant");
+        }
     }
 }

@@ -220,13 +220,28 @@ fn is_centre_informed(incident: &Incident) -> bool {
     incident.deliveries.iter().any(is_confirmed)
 }
 
+/// Returns the phone numbers of the emergency contacts whose message of this round has failed.
+pub fn unreached_contacts(incident: &Incident) -> Vec<&str> {
+    let failed = incident.deliveries.iter().filter(|((action, _), progress)| {
+        *action == Action::InformContact
+            && progress.turn.round == incident.closed.taps
+            && progress.outcome == DeliveryOutcome::Failed
+    });
+    failed.map(|((_, phone), _)| phone.as_str()).collect()
+}
+
+/// Returns true if a contact is in the caller's record, and not only in a request of their phone.
+pub fn is_stored_contact(incident: &Incident, phone: &str) -> bool {
+    incident.records.iter().flat_map(|it| &it.value.contacts).any(|it| it.phone.0 == phone)
+}
+
 /// Returns the voice tasks that wait for an agent, the most urgent first, each with its delivery.
 pub fn tasks(incident: &Incident) -> Vec<(Action, &Progress)> {
     if state(incident) == State::Closed {
         return Vec::new();
     }
     let last = last_of_phone(incident);
-    let all = [Action::CallCentre, Action::FindCaller, Action::CheckCaller];
+    let all = [Action::CallCentre, Action::FindCaller, Action::CheckCaller, Action::CallContacts];
     let waiting = all.into_iter().filter_map(|action| {
         let progress = progress(incident, action, "")?;
         let is_needed = match action {
@@ -234,6 +249,7 @@ pub fn tasks(incident: &Incident) -> Vec<(Action, &Progress)> {
             // The phone has sent something since.
             Action::FindCaller => Some(progress.turn.number) >= last && !is_safe(incident),
             Action::CheckCaller => !incident.verified,
+            Action::CallContacts => !unreached_contacts(incident).is_empty(),
             Action::InformCentre | Action::InformContact | Action::InformSupport => false,
         };
         (is_needed && progress.outcome == DeliveryOutcome::Sent).then_some((action, progress))

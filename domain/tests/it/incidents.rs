@@ -30,7 +30,7 @@ fn kind() -> impl Strategy<Value = EntryKind> {
             ..Raised::default()
         }))
     });
-    let delivery = (1_u64..4, 0_usize..6, 0_u32..3, 0_u32..3, 0_usize..3, any::<bool>());
+    let delivery = (1_u64..4, 0..Action::ALL.len(), 0_u32..3, 0_u32..3, 0_usize..3, any::<bool>());
     let delivery = delivery.prop_map(|(node, action, round, number, outcome, centre)| {
         let outcomes = [DeliveryOutcome::Failed, DeliveryOutcome::Sent, DeliveryOutcome::Confirmed];
         EntryKind::Delivery(Delivery {

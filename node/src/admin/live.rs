@@ -15,6 +15,9 @@ mod jobs;
 mod merge;
 mod nodes;
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::{Code, Refusal};
+use domain::quota::{FairPool, Holder, Permit};
 use crate::admin::cluster::ClusterInfo;
 use crate::admin::cluster::state::ClusterState;
 use api::{LiveExtent, LiveJobs};
@@ -40,14 +43,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OnceCell, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 /// Maximum number of open tabs.
-pub(crate) const TABS_MAX: usize = 64;
+const TABS_MAX: usize = 64;
 /// Maximum number of those that show a map. Each box costs queries of its own, four times a second.
-pub(crate) const MAPS_MAX: usize = 8;
+const MAPS_MAX: usize = 10;
 /// How long a partition has for its jobs, in milliseconds. Its leader first confirms that it leads.
 const JOBS_TIMEOUT_MS: u32 = 900;
 /// How long the members have for their responses, in milliseconds.
@@ -91,8 +94,8 @@ pub struct LiveMap {
     /// Returns how long work waits in this node, in milliseconds.
     lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
     seeded_bugs: SeededBugs,
-    tab_permits: Arc<Semaphore>,
-    map_permits: Arc<Semaphore>,
+    tab_permits: FairPool,
+    map_permits: FairPool,
     /// The running tasks.
     feeds: Mutex<BTreeMap<(Scope, Topic), Arc<Feed>>>,
     extent: tokio::sync::Mutex<BTreeMap<Scope, (MonoMs, LiveExtent)>>,
@@ -147,7 +150,7 @@ pub(crate) struct Tab {
     cells: Option<watch::Receiver<EventText>>,
     nodes: Option<watch::Receiver<EventText>>,
     jobs: Option<watch::Receiver<EventText>>,
-    _permits: (OwnedSemaphorePermit, Option<OwnedSemaphorePermit>),
+    _permits: (Permit, Option<Permit>),
 }
 
 impl Tab {
@@ -192,8 +195,8 @@ impl LiveMap {
         lag_ms: Box<dyn Fn() -> u32 + Send + Sync>,
         seeded_bugs: SeededBugs,
     ) -> Arc<Self> {
-        let tab_permits = Arc::new(Semaphore::new(TABS_MAX));
-        let map_permits = Arc::new(Semaphore::new(MAPS_MAX));
+        let tab_permits = FairPool::new(TABS_MAX);
+        let map_permits = FairPool::new(MAPS_MAX);
         let feeds = Mutex::default();
         let extent = tokio::sync::Mutex::default();
         Arc::new(Self {
@@ -209,19 +212,30 @@ impl LiveMap {
         })
     }
 
-    /// Opens a tab. Without a box it shows no map, and without a city the jobs of all. Returns
-    /// `None` if it would exceed [`TABS_MAX`] or [`MAPS_MAX`].
+    /// Opens a tab. Without a box it shows no map, and without a city the jobs of all. All tabs get the same
+    /// JSON, so other readers than the office get `FORBIDDEN`. Fails with `OVERLOADED` beyond the holder's share of
+    /// [`TABS_MAX`] or [`MAPS_MAX`].
     pub(crate) fn open(
         self: &Arc<Self>,
+        reader: Reader,
+        holder: Holder,
         scope: Scope,
         within: Option<MapBox>,
         city: Option<CityId>,
         layers: Layers,
-    ) -> Option<Tab> {
+    ) -> Result<Tab, Refusal> {
+        reader.require_office(DataKind::Dispatch)?;
+        let too_many = || {
+            let detail = "you or your firm have too many live maps or streams open at this node; \
+                          close one, or use another node";
+            Refusal::new(Code::Overloaded, detail)
+        };
         let within = within.filter(|_| layers.cars || layers.bookings || layers.cells);
-        let place = Arc::clone(&self.tab_permits).try_acquire_owned().ok()?;
-        let map_place = within.map(|_| Arc::clone(&self.map_permits).try_acquire_owned());
-        let places = (place, map_place.transpose().ok()?);
+        let tab_permit = self.tab_permits.try_acquire(holder).ok_or_else(too_many)?;
+        let map_permit = match within {
+            Some(_) => Some(self.map_permits.try_acquire(holder).ok_or_else(too_many)?),
+            None => None,
+        };
         let mut feeds = self.feeds.lock();
         let mut feed = |shows: Topic| {
             let feed = feeds.entry((scope, shows)).or_insert_with(|| {
@@ -239,13 +253,13 @@ impl LiveMap {
         let cluster = layers.nodes.then(|| feed(Topic::Cluster));
         let desk = layers.jobs.then(|| feed(Topic::Jobs(city)));
         let on_map = |wanted: bool| map.as_ref().filter(|_| wanted);
-        Some(Tab {
+        Ok(Tab {
             cars: on_map(layers.cars).map(|feed| subscribe_from_latest(&feed.cars)),
             bookings: on_map(layers.bookings).map(|feed| subscribe_from_latest(&feed.bookings)),
             cells: on_map(layers.cells).map(|feed| subscribe_from_latest(&feed.cells)),
             nodes: cluster.map(|feed| subscribe_from_latest(&feed.nodes)),
             jobs: desk.map(|feed| subscribe_from_latest(&feed.jobs)),
-            _permits: places,
+            _permits: (tab_permit, map_permit),
         })
     }
 

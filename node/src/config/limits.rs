@@ -26,8 +26,8 @@ pub struct Limits {
     #[arg(long, env = "HANSOM_HTTP_BODY_MAX_BYTES", default_value_t = 256 << 10, value_name = "BYTES")]
     pub http_body_max_bytes: usize,
 
-    /// Most client connections at once, HTTP and WebSocket. Further ones wait until they are
-    /// accepted.
+    /// Most client connections at once, HTTP and WebSocket. A further one replaces one that has
+    /// shown no token, or whose client has more than their share.
     #[arg(long, env = "HANSOM_CONNECTIONS_MAX", default_value_t = 16_384, value_name = "N")]
     pub connections_max: usize,
 
@@ -72,7 +72,7 @@ impl Limits {
         let Self { connections_max, in_flight_max, .. } = self;
         let counts = [("--connections-max", connections_max), ("--in-flight-max", in_flight_max)];
         for (flag, value) in counts {
-            if !(1..=tokio::sync::Semaphore::MAX_PERMITS).contains(&value) {
+            if value == 0 {
                 return Err(ConfigError::new(format!("{flag} must be 1 or more")));
             }
         }

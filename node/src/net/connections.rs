@@ -4,21 +4,27 @@
 //! for these, nobody would get through. So a new connection replaces one whose client has not
 //! proven who they are: the oldest one, of the address that has the most. A caller at another
 //! address then loses nothing, and one at the stranger's address has the time of a whole turn.
+//!
+//! A token protects only its holder's share of the connections, so there is always one to evict.
 
 use axum::http::{Extensions, HeaderMap};
+use domain::quota::{FairPool, Holder, Permit, Shares};
 use ipnet::IpNet;
 use parking_lot::Mutex;
-use proto::record::people::party::Party;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
 /// Maximum number of connections of a port for peers or gateways whose handshake is under way. Each
 /// has a buffer of 4 KiB. At 20,000 new connections a second, each still has 50 ms.
 pub(crate) const HANDSHAKES_MAX: usize = 1_024;
 /// Maximum number of connections that the token of one rider or driver protects. An app has a few.
 const PROTECTED_PER_PARTY_MAX: usize = 32;
+/// The connections of a phone that are protected even on a crowded listener: a socket and two others.
+const PROTECTED_PER_PARTY_MIN: usize = 3;
+/// One in this many connections is never protected, so that a new client can show their token.
+const UNPROTECTED_DIVISOR: usize = 32;
 
 /// Where a client comes from: an IPv4 address, or the /64 of an IPv6 address, because a single
 /// phone or home has all of that.
@@ -35,6 +41,14 @@ impl From<IpAddr> for ClientAddress {
 }
 
 impl ClientAddress {
+    /// Returns whom a request without a token counts against.
+    pub(crate) fn holder(self) -> Holder {
+        match self.0 {
+            IpAddr::V4(address) => Holder::stranger(&address.octets()),
+            IpAddr::V6(address) => Holder::stranger(&address.octets()),
+        }
+    }
+
     /// Returns the source of a request, by its connection and its headers.
     pub(crate) fn of(request: &Extensions, headers: &HeaderMap, proxies: &[IpNet]) -> Self {
         let peer = request
@@ -74,8 +88,7 @@ fn hop_address(text: &str) -> Option<IpAddr> {
 pub(crate) struct Connections {
     max: usize,
     table: Mutex<Table>,
-    /// Wakes the listener when a connection has ended.
-    freed: Notify,
+    protected: FairPool,
 }
 
 #[derive(Debug, Default)]
@@ -87,9 +100,8 @@ struct Table {
     unauthenticated: BTreeMap<ClientAddress, BTreeMap<u64, oneshot::Sender<()>>>,
     /// The sources in `unauthenticated`, by their number of connections.
     sources_by_count: BTreeSet<(usize, ClientAddress)>,
-    /// The connections that have presented a valid token, with its rider or driver if it has one.
-    authenticated: BTreeMap<u64, (Option<Party>, oneshot::Sender<()>)>,
-    count_by_party: BTreeMap<Party, usize>,
+    /// The connections that a valid token protects.
+    authenticated: BTreeMap<u64, (Permit, oneshot::Sender<()>)>,
     open: usize,
 }
 
@@ -126,27 +138,18 @@ pub(crate) struct ConnectionPermit {
 impl Connections {
     /// Returns a table with room for `max` connections.
     pub(crate) fn new(max: usize) -> Arc<Self> {
-        Arc::new(Self { max, table: Mutex::default(), freed: Notify::new() })
+        let protected = Shares::new(max - max.div_ceil(UNPROTECTED_DIVISOR))
+            .first_units(PROTECTED_PER_PARTY_MIN)
+            .per_person_max(PROTECTED_PER_PARTY_MAX);
+        Arc::new(Self { max, table: Mutex::default(), protected: protected.into() })
     }
 
-    /// Returns a permit for a new connection, evicting another if needed. Waits only if all others
-    /// are authenticated.
-    pub(crate) async fn acquire(
-        self: &Arc<Self>,
-        peer: IpAddr,
-    ) -> (ConnectionPermit, EvictionSignal) {
-        loop {
-            if let Some(entered) = self.try_acquire(peer) {
-                return entered;
-            }
-            self.freed.notified().await;
-        }
-    }
-
-    fn try_acquire(self: &Arc<Self>, peer: IpAddr) -> Option<(ConnectionPermit, EvictionSignal)> {
+    /// Returns a permit for a new connection, evicting another if needed.
+    pub(crate) fn acquire(self: &Arc<Self>, peer: IpAddr) -> (ConnectionPermit, EvictionSignal) {
         let mut table = self.table.lock();
-        if table.open >= self.max {
-            let (_, source) = *table.sources_by_count.last()?;
+        if table.open >= self.max
+            && let Some(&(_, source)) = table.sources_by_count.last()
+        {
             table.update_unauthenticated(source, BTreeMap::pop_first);
         } else {
             table.open += 1;
@@ -155,24 +158,21 @@ impl Connections {
         table.next += 1;
         let (ends, replaced) = oneshot::channel();
         table.update_unauthenticated(peer.into(), |own| own.insert(number, ends));
-        Some((ConnectionPermit { connections: Arc::clone(self), number, peer }, replaced))
+        (ConnectionPermit { connections: Arc::clone(self), number, peer }, replaced)
     }
 }
 
 impl ConnectionPermit {
     /// Records that the client has shown a valid token, so that no new connection replaces this
-    /// one. `party` is `None` for staff and gateways.
-    pub(crate) fn mark_authenticated(&self, party: Option<Party>) {
+    /// one. Does nothing if the holder has reached their share.
+    pub(crate) fn mark_authenticated(&self, holder: Holder) {
         let mut table = self.connections.table.lock();
-        let count = party.and_then(|party| table.count_by_party.get(&party).copied()).unwrap_or(0);
-        if table.authenticated.contains_key(&self.number) || count >= PROTECTED_PER_PARTY_MAX {
-            return;
-        }
-        if let Some(ends) =
-            table.update_unauthenticated(self.peer.into(), |own| own.remove(&self.number))
+        if !table.authenticated.contains_key(&self.number)
+            && let Some(permit) = self.connections.protected.try_acquire(holder)
+            && let Some(ends) =
+                table.update_unauthenticated(self.peer.into(), |own| own.remove(&self.number))
         {
-            table.authenticated.insert(self.number, (party, ends));
-            table.count_by_party.extend(party.map(|party| (party, count + 1)));
+            table.authenticated.insert(self.number, (permit, ends));
         }
     }
 }
@@ -180,26 +180,20 @@ impl ConnectionPermit {
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut table = self.connections.table.lock();
-        if let Some((party, _)) = table.authenticated.remove(&self.number) {
-            let count = party.and_then(|party| table.count_by_party.remove(&party)).unwrap_or(0);
-            table
-                .count_by_party
-                .extend(party.filter(|_| count > 1).map(|party| (party, count - 1)));
-        } else if table
-            .update_unauthenticated(self.peer.into(), |own| own.remove(&self.number))
-            .is_none()
+        // An evicted connection is in neither list, and a new one has its place.
+        if table.authenticated.remove(&self.number).is_some()
+            || table.update_unauthenticated(self.peer.into(), |own| own.remove(&self.number)).is_some()
         {
-            return; // a new connection has this place
+            table.open -= 1;
         }
-        table.open -= 1;
-        self.connections.freed.notify_one();
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::RiderId;
+    use proto::record::people::party::Party;
+    use proto::{RiderId, Scope};
     use tokio::sync::oneshot::error::TryRecvError;
 
     fn ip(text: &str) -> IpAddr {
@@ -213,8 +207,8 @@ mod tests {
     #[test]
     fn a_new_connection_replaces_the_oldest_one_of_the_address_with_the_most() {
         let all = Connections::new(4);
-        let mut caller = all.try_acquire(ip("192.0.2.1")).unwrap();
-        let flood = |n| all.try_acquire(ip(&format!("2001:db8::{n}"))).unwrap();
+        let mut caller = all.acquire(ip("192.0.2.1"));
+        let flood = |n| all.acquire(ip(&format!("2001:db8::{n}")));
         let mut flood: Vec<_> = (0..100).map(flood).collect();
         assert!(!is_evicted(&mut caller));
         let open: Vec<usize> = (0..100).filter(|n| !is_evicted(&mut flood[*n])).collect();
@@ -229,19 +223,20 @@ mod tests {
 
     #[test]
     fn a_token_protects_a_connection_but_not_all_of_them() {
-        let all = Connections::new(PROTECTED_PER_PARTY_MAX + 1);
-        let enter = |party| {
-            let entered = all.try_acquire(ip("192.0.2.1"))?;
-            entered.0.mark_authenticated(party);
-            Some(entered)
+        let all = Connections::new(256);
+        let connect = |holder| {
+            let entered = all.acquire(ip("192.0.2.1"));
+            entered.0.mark_authenticated(holder);
+            entered
         };
-        let ada = Some(Party::Rider(RiderId::from_raw(1)));
-        let mut of_ada: Vec<_> = (0..=PROTECTED_PER_PARTY_MAX).filter_map(|_| enter(ada)).collect();
-        let gateway = enter(None).unwrap();
+        let ada = Holder::person(Party::Rider(RiderId::from_raw(1)));
+        let gateway = Holder::named(Scope::All, "gateway");
+        let mut of_ada: Vec<_> = (0..=PROTECTED_PER_PARTY_MAX).map(|_| connect(ada)).collect();
+        let mut flood: Vec<_> = (0..300).map(|_| connect(gateway)).collect();
+        let mut of_support = connect(Holder::named(Scope::All, "sam"));
+        flood.extend((0..300).map(|_| connect(gateway)));
         assert!(is_evicted(&mut of_ada[PROTECTED_PER_PARTY_MAX]) && !is_evicted(&mut of_ada[0]));
-        assert!(enter(None).is_none(), "all others have proof");
-        drop((of_ada, gateway));
-        assert!(all.table.lock().count_by_party.is_empty() && enter(None).is_some());
+        assert!(!is_evicted(&mut of_support) && all.table.lock().open == 256);
     }
 
     #[test]

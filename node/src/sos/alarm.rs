@@ -4,20 +4,34 @@
 use super::table::StoredIncident;
 use super::{Origin, Sender, Sos, SosCaller, records};
 use actors::deps::{Alarm, Alarms};
+use domain::quota::{FairPool, Holder, Permit};
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::notifications::Private;
 use proto::record::people::party::Party;
 use proto::record::sos::incident::{Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised};
-use proto::slot::frozen_hash;
 use proto::{IncidentId, TripId};
+use std::collections::BTreeMap;
 
 /// The author of notes about the answers of riders.
 const AUTHOR: &str = "safety check";
-/// While this node has reported more riders who do not answer, it reports no further ones. In a
-/// blocked city there may be thousands, and real callers need the quota.
-const PENDING_MAX: usize = 100;
+/// Maximum number of open incidents of riders who do not answer that this node begins. In a blocked
+/// city there may be thousands, and support must still find the real callers.
+const UNANSWERED_MAX: usize = 100;
+
+/// The open incidents that alarms have begun at this node.
+pub(super) struct OpenAlarms {
+    /// By trip, and by whether the rider has asked for help. Those who have need no permit.
+    incidents: BTreeMap<(TripId, bool), (IncidentId, Option<Permit>)>,
+    unanswered: FairPool,
+}
+
+impl Default for OpenAlarms {
+    fn default() -> Self {
+        Self { incidents: BTreeMap::new(), unanswered: FairPool::new(UNANSWERED_MAX) }
+    }
+}
 
 impl Alarms for Sos {
     fn raise(&self, alarm: Alarm) -> BoxFuture<'_, Result<IncidentId, Refusal>> {
@@ -27,8 +41,9 @@ impl Alarms for Sos {
     fn is_safe(&self, trip: TripId) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             // Most riders answer in time, and have no incident.
-            let (Some(id), _) = self.incidents_of(trip, false) else { return };
-            let noted = self.note(id, AUTHOR, "The rider answers that they are safe.").await;
+            let open = self.alarms.lock().incidents.get(&(trip, false)).map(|(id, _)| *id);
+            let Some(id) = open else { return };
+            let noted = self.add_note(id, AUTHOR, "The rider answers that they are safe.").await;
             if let Err(refusal) = noted {
                 tracing::warn!(
                     incident = %id, error = %refusal,
@@ -40,57 +55,45 @@ impl Alarms for Sos {
 }
 
 impl Sos {
-    /// Returns the last incident of alarms about a trip, if there was any, and the id of the next
-    /// one. The driver cannot guess them, because only nodes know the source.
-    fn incidents_of(&self, trip: TripId, wants_help: bool) -> (Option<IncidentId>, IncidentId) {
-        let source = self.store.source().to_be_bytes();
-        let trip = trip.to_raw().to_be_bytes();
+    /// Returns the open incident of an alarm, or a new id. That is random, so nobody can write to
+    /// the incident before the alarm does.
+    fn incident_of(&self, alarm: &Alarm) -> Result<IncidentId, Refusal> {
         let table = self.store.table();
-        let mut last = None;
-        let mut number = 0_u32;
-        loop {
-            let half = |part: u8| {
-                let rest = [&[u8::from(wants_help), part][..], &number.to_be_bytes()].concat();
-                u128::from(frozen_hash(&[&source[..], &trip, &rest].concat()))
-            };
-            let id = IncidentId::from_raw(half(0) << 64 | half(1));
-            if table.get(id).is_none() {
-                return (last, id);
-            }
-            last = Some(id);
-            number += 1;
+        let mut alarms = self.alarms.lock();
+        // An incident that is not in the table is being written.
+        alarms.incidents.retain(|_, (id, _)| table.get(*id).is_none_or(StoredIncident::is_open));
+        let key = (alarm.trip.id, alarm.wants_help);
+        if let Some((id, _)) = alarms.incidents.get(&key) {
+            return Ok(*id);
         }
-    }
-
-    /// Records that a rider does not answer. Returns false if too many such incidents are open.
-    fn may_report(&self, id: IncidentId) -> bool {
-        let table = self.store.table();
-        let mut pending = self.pending.lock();
-        pending.retain(|id| table.get(*id).is_some_and(StoredIncident::is_open));
-        pending.len() < PENDING_MAX && pending.insert(id)
+        let permit = (!alarm.wants_help).then(|| {
+            let detail = "too many incidents of riders who do not answer are open";
+            let rider = Holder::person(Party::Rider(alarm.trip.rider));
+            alarms.unanswered.try_acquire(rider).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
+        });
+        let mut bytes = [0; 16];
+        self.rng.fill_secret(&mut bytes);
+        let id = IncidentId::from_raw(u128::from_be_bytes(bytes));
+        alarms.incidents.insert(key, (id, permit.transpose()?));
+        Ok(id)
     }
 
     /// Begins an incident, as if the phone had sent a tap. If the rider does not answer, it counts
     /// as one without a valid token: an agent then decides whom to inform. Repeats at this node get
-    /// the same incident until an agent has closed it.
+    /// the same incident until an agent has closed it. Each repeat also waits until a disk has the tap.
     async fn report(&self, alarm: Alarm) -> Result<IncidentId, Refusal> {
-        let (last, id) = self.incidents_of(alarm.trip.id, alarm.wants_help);
-        let is_open =
-            |id: &IncidentId| self.store.table().get(*id).is_some_and(StoredIncident::is_open);
-        if let Some(open) = last.filter(is_open) {
-            return Ok(open);
-        }
-        let rider = Party::Rider(alarm.trip.rider);
-        let caller = alarm.wants_help.then_some(SosCaller { party: Some(rider) });
-        if caller.is_none() && !self.may_report(id) {
-            let detail = "too many incidents of riders who do not answer are open";
-            return Err(Refusal::new(Code::RateLimited, detail));
-        }
+        let id = self.incident_of(&alarm)?;
+        let alarm_key = (alarm.trip.id, alarm.wants_help);
+        let caller = alarm.wants_help.then_some(SosCaller::Person(Party::Rider(alarm.trip.rider)));
         let key = EntryKey { incident: id, source: PHONE, n: 0 };
         let (raised, records) = initial_entries(alarm);
         let entry = Entry { key, at: self.clock.wall(), kind: EntryKind::Raised(Box::new(raised)) };
         let sender = Sender { caller, origin: Origin::Cluster(Box::new(records)) };
-        match self.accept_entries(id, vec![entry], sender).await? {
+        let copies = self.accept_entries(id, vec![entry], sender).await;
+        if self.summary(id).is_none() {
+            self.alarms.lock().incidents.remove(&alarm_key);
+        }
+        match copies? {
             0 => Err(Refusal::new(Code::Retry, "no disk has confirmed it in time")),
             _ => Ok(id),
         }

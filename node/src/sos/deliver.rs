@@ -1,10 +1,11 @@
 //! Informs dispatch centres, contacts and support, and creates voice tasks for agents. The core
 //! decides what is due. Each message has a task of its own, so that none waits for another.
 
+use domain::quota::Holder;
 use super::Sos;
 use super::settings::ContactMethod;
 use super::table::{StoredIncident, Table};
-use connectors::notifications::{Channel, Delivered, Failed, Notification, Recipient, Service};
+use connectors::notifications::{Budget, Channel, Delivered, Failed, Notification, Recipient, Service};
 use connectors::sos::RESPONSE_TIMEOUT;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident::contacts::InformedContacts;
@@ -14,7 +15,7 @@ use proto::record::Phone;
 use proto::record::sos::incident::{
     Action, DETAIL_MAX, Delivery, DeliveryOutcome, DeliverySequence, EntryKind, Incident, cut,
 };
-use proto::{IncidentId, MonoMs, WallMs};
+use proto::{IncidentId, MonoMs, Scope, WallMs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -179,7 +180,7 @@ fn within_limits(
         }
     }
     let admitted = all.iter().map(move |(id, due)| {
-        due.action != Action::InformContact || informed.admit(*id, party(*id), &due.recipient)
+        due.action != Action::InformContact || table.get(*id).is_some_and(|known| informed.admit(*id, &known.incident, &due.recipient))
     });
     let admitted: Vec<bool> = admitted.collect();
     let all = all.into_iter().zip(admitted);
@@ -264,11 +265,11 @@ async fn send_message(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered,
         }
         (Action::InformSupport, None) => return Err(gone()),
         (
-            Action::InformCentre | Action::CheckCaller | Action::FindCaller | Action::CallCentre,
+            Action::InformCentre | Action::CheckCaller | Action::FindCaller | Action::CallCentre | Action::CallContacts,
             _,
         ) => (Recipient::Centre(due.recipient.clone()), own),
     };
-    let notification = notification(sos, id, &incident, due.action, recipient);
+    let notification = notification(sos, id, &incident, due, recipient);
     let key = due.key(id);
     let sending = match (&sos.simulated, own) {
         (Some(all), _) => all.deliver(&key, &notification),
@@ -284,17 +285,22 @@ fn notification(
     sos: &Sos,
     id: IncidentId,
     incident: &Incident,
-    action: Action,
+    due: &Due,
     recipient: Recipient,
 ) -> Notification {
     let language = incident::caller(incident).map(|caller| caller.language).unwrap_or_default();
     let language = if language.is_empty() { "en" } else { &language };
-    let text = sos.text(id, incident, action);
-    let mut notification =
-        Notification::new(recipient, language, text, sos.clock.wall().plus_ms(MESSAGE_TTL_MS));
-    if action == Action::InformContact {
-        notification.budget = connectors::notifications::Budget::Contacts;
-    }
+    let text = sos.message_text(id, incident, due.action);
+    let caller = incident.party.map_or_else(|| Holder::named(Scope::All, "gateway"), Holder::person);
+    let budget = if due.action != Action::InformContact {
+        Budget::Unlimited
+    } else if incident::is_stored_contact(incident, &due.recipient) {
+        Budget::StoredContacts(caller)
+    } else {
+        Budget::ClaimedContacts(caller)
+    };
+    let valid_until = sos.clock.wall().plus_ms(MESSAGE_TTL_MS);
+    let mut notification = Notification::new(recipient, budget, language, text, valid_until);
     notification.title = "Emergency".to_owned();
     notification.data =
         [("notice", "emergency".to_owned()), ("incident_id", id.to_string())].into();

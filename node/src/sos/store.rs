@@ -204,11 +204,6 @@ impl IncidentStore {
         Self { table, queue, journal, source: source.max(UNVERIFIED + 1), clock, seeded_bugs }
     }
 
-    /// Returns the random number that names the entries of this node.
-    pub(crate) const fn source(&self) -> u64 {
-        self.source
-    }
-
     pub(crate) fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock()
     }
@@ -287,7 +282,7 @@ impl IncidentStore {
         let place = self.reserve_queue_slot().await?;
         let mut table = self.table();
         let known = table.get(id).map(|known| &known.incident);
-        let quota_key = match limits::opens_incident(known, &entries) {
+        let holder = match limits::opens_incident(known, &entries) {
             true => limits::admit(&table, &sender, self.seeded_bugs)?,
             false => None,
         };
@@ -298,20 +293,22 @@ impl IncidentStore {
                 .collect();
         }
         let mut own = Vec::new();
-        if let Some(SosCaller { party }) = sender.caller
-            && limits::may_identify(&table, known, &entries, party)
+        if let Some(caller) = sender.caller
+            && limits::may_identify(&table, known, &entries, caller)
         {
-            own.push(EntryKind::Identified { party });
+            own.push(EntryKind::Identified { party: caller.party() });
         }
-        if let Origin::Cluster(caller) = sender.origin {
+        if let Origin::Cluster(caller) = sender.origin
+            && known.is_none_or(|incident| incident.records.is_none())
+        {
             own.push(EntryKind::Records { taps: 1, caller });
         }
         entries.extend(
             (self.next_number(known)..).zip(own).map(|(n, kind)| self.local_entry(id, n, kind)),
         );
         self.commit(&mut table, place, &entries, true, on_synced);
-        if let Some(quota_key) = quota_key {
-            table.charge_quota(id, quota_key);
+        if let Some(holder) = holder {
+            table.charge_quota(id, holder);
         }
         Ok(entries)
     }
@@ -509,7 +506,7 @@ mod tests {
     use crate::clock::SystemClock;
     use ledger::MemoryDisk;
     use proto::WallMs;
-    use std::net::IpAddr;
+    use domain::quota::Holder;
 
     pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -526,7 +523,7 @@ mod tests {
 
     /// Returns a phone on this machine.
     pub(super) fn sender(caller: Option<SosCaller>) -> Sender {
-        Sender { caller, origin: Origin::Address(IpAddr::from([127, 0, 0, 1]).into()) }
+        Sender { caller, origin: Origin::Request { address: Holder::stranger(b"localhost"), token: None } }
     }
 
     pub(super) fn ignore_sync() -> OnSynced {

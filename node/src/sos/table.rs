@@ -1,7 +1,7 @@
 //! The summaries of all incidents in memory, with what this node has seen by its own clock. An
 //! incident takes about 1 KB.
 
-use crate::net::connections::ClientAddress;
+use domain::quota::Holder;
 use domain::sos::incident::escalation::{Ages, open_for_ms};
 use domain::sos::incident::{self, State};
 use proto::record::people::party::Party;
@@ -45,16 +45,7 @@ pub(crate) struct StoredIncident {
     pub(crate) incident: Incident,
     pub(crate) local_times: LocalTimes,
     /// Whose quota it uses, if it is anonymous and began at this node. It is never stored or sent.
-    quota_key: Option<QuotaKey>,
-}
-
-/// Whom an anonymous incident counts against.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum QuotaKey {
-    /// A rider or driver with a valid token, who has too many open incidents.
-    Party(Party),
-    /// The address of any other request.
-    Address(ClientAddress),
+    holder: Option<Holder>,
 }
 
 impl StoredIncident {
@@ -69,7 +60,7 @@ impl StoredIncident {
             last_contact_at: now,
             accepted: false,
         };
-        Self { incident, local_times, quota_key: None }
+        Self { incident, local_times, holder: None }
     }
 
     /// Continues from the last message that support got, if another node has sent it later.
@@ -201,9 +192,9 @@ impl Table {
         }
     }
 
-    /// Returns how many open incidents a party has.
-    pub(crate) fn count_open_by(&self, party: Party) -> usize {
-        self.open().filter(|(_, known)| known.incident.party == Some(party)).count()
+    /// Returns the caller of each open incident that has a proven one.
+    pub(crate) fn open_callers(&self) -> impl Iterator<Item = Party> {
+        self.open().filter_map(|(_, known)| known.incident.party)
     }
 
     /// Returns how many open incidents are anonymous.
@@ -212,18 +203,16 @@ impl Table {
     }
 
     /// Records who has begun an incident at this node.
-    pub(crate) fn charge_quota(&mut self, id: IncidentId, quota_key: QuotaKey) {
+    pub(crate) fn charge_quota(&mut self, id: IncidentId, holder: Holder) {
         if let Some(known) = self.incidents.get_mut(&id) {
-            known.quota_key = Some(quota_key);
+            known.holder = Some(holder);
         }
     }
 
-    /// Returns how many open anonymous incidents a sender has begun at this node since its start.
-    pub(crate) fn count_anonymous_by(&self, quota_key: QuotaKey) -> usize {
-        let is_theirs = |known: &StoredIncident| {
-            known.quota_key == Some(quota_key) && incident::is_anonymous(&known.incident)
-        };
-        self.open().filter(|(_, known)| is_theirs(known)).count()
+    /// Returns the holder of each open anonymous incident that began at this node since its start.
+    pub(crate) fn anonymous_holders(&self) -> impl Iterator<Item = Holder> {
+        let anonymous = self.open().filter(|(_, known)| incident::is_anonymous(&known.incident));
+        anonymous.filter_map(|(_, known)| known.holder)
     }
 }
 

@@ -93,6 +93,15 @@ impl<'a> TextContext<'a> {
                 );
                 (self.phone().to_owned(), read)
             }
+            Action::CallContacts => {
+                let phones = incident::unreached_contacts(self.incident);
+                let read = format!(
+                    "These emergency contacts got no SMS: {}. Tell them that {who} needs help at \
+                     {place}.{quiet}",
+                    phones.join(", ")
+                );
+                (phones.first().copied().unwrap_or_default().to_owned(), read)
+            }
             Action::CheckCaller
             | Action::InformCentre
             | Action::InformContact

@@ -35,6 +35,7 @@ const fn action(action: Action) -> api::IncidentAction {
         Action::CheckCaller => api::IncidentAction::CheckCaller,
         Action::FindCaller => api::IncidentAction::FindCaller,
         Action::CallCentre => api::IncidentAction::CallCentre,
+        Action::CallContacts => api::IncidentAction::CallContacts,
     }
 }
 
@@ -158,18 +159,18 @@ fn keep_last<T>(mut all: Vec<T>) -> Vec<T> {
 
 fn caller(caller: &Caller) -> api::SosCaller {
     let contacts = caller.contacts.iter().map(|contact| api::SosContact {
-        name: contact.name.0.clone(),
-        phone: contact.phone.0.clone(),
+        name: contact.name.0.as_str().into(),
+        phone: contact.phone.0.as_str().into(),
     });
     api::SosCaller {
-        name: caller.name.0.clone(),
-        phone: caller.phone.0.clone(),
-        other_name: caller.other_name.0.clone(),
-        trip_id: caller.trip.clone(),
-        vehicle: caller.vehicle.clone(),
-        plate: caller.plate.clone(),
-        destination: caller.destination.0.clone(),
-        language: caller.language.clone(),
+        name: caller.name.0.as_str().into(),
+        phone: caller.phone.0.as_str().into(),
+        other_name: caller.other_name.0.as_str().into(),
+        trip_id: caller.trip.as_str().into(),
+        vehicle: caller.vehicle.as_str().into(),
+        plate: caller.plate.as_str().into(),
+        destination: caller.destination.0.as_str().into(),
+        language: caller.language.as_str().into(),
         contacts: contacts.collect(),
     }
 }

@@ -19,7 +19,7 @@ pub(crate) struct Firm {
     /// The number and the text of each SMS.
     pub(crate) sent: Arc<Mutex<Vec<(String, String)>>>,
     /// They sign tokens and seal links. With one key for both, only their purposes keep them apart.
-    keys: Keys,
+    pub(crate) keys: Keys,
 }
 
 impl Firm {

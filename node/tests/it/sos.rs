@@ -68,7 +68,7 @@ async fn support_reads_the_whole_trail_and_bad_requests_change_nothing() {
         ("GET /v1/sos?limit=0", json!(null), 400),
         ("GET /v1/sos?cursor=x", json!(null), 400),
         ("GET /v1/sos/7/trail?cursor=x", json!(null), 400),
-        ("POST /v1/sos/7/tasks/4", json!({}), 400),
+        ("POST /v1/sos/7/tasks/5", json!({}), 400),
         ("POST /v1/sos/7/notes", json!({ "text": " " }), 400),
         ("POST /v1/sos/7/notes", json!({ "txt": "on the way" }), 400),
         ("POST /v1/sos/7/close", json!({ "taps": 0 }), 400),

@@ -10,7 +10,7 @@ use node::print::{list, one_line, record};
 use proto::WallMs;
 
 /// The tasks of agents, from number 1.
-const TASKS: [&str; 3] = ["check the caller", "find the caller", "call the emergency number"];
+const TASKS: [&str; 4] = ["check the caller", "find the caller", "call the emergency number", "call the emergency contacts"];
 
 /// Joins lines. What a caller has written adds no further ones.
 fn join_lines(lines: impl IntoIterator<Item = String>) -> String {
@@ -110,6 +110,7 @@ fn task_number(action: IncidentAction) -> Option<u8> {
         IncidentAction::CheckCaller => Some(1),
         IncidentAction::FindCaller => Some(2),
         IncidentAction::CallCentre => Some(3),
+        IncidentAction::CallContacts => Some(4),
         IncidentAction::InformCentre
         | IncidentAction::InformContact
         | IncidentAction::InformSupport
@@ -165,13 +166,13 @@ pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> 
     });
     let quiet = incident.silent.then(|| "do not call: a sound could endanger them".to_owned());
     let table = record([
-        ("phone", filled(caller.phone)),
+        ("phone", filled(caller.phone.normalize().0)),
         ("silent", quiet),
         ("battery", battery_pct.map(|pct| format!("{pct} %"))),
-        ("car", filled([caller.vehicle, caller.plate].join(" ").trim().to_owned())),
-        ("other party", filled(caller.other_name)),
-        ("trip", filled(caller.trip_id)),
-        ("destination", filled(caller.destination)),
+        ("car", filled([caller.vehicle.normalize(), caller.plate.normalize()].join(" ").trim().to_owned())),
+        ("other party", filled(caller.other_name.normalize())),
+        ("trip", filled(caller.trip_id.normalize())),
+        ("destination", filled(caller.destination.normalize())),
         ("notes", filled(join_lines(notes))),
         ("informed", Some(informed)),
         ("tasks", filled(tasks)),

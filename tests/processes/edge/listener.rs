@@ -82,7 +82,8 @@ async fn a_driver_has_two_connections_and_sends_what_a_phone_sends() {
 
 #[tokio::test]
 async fn unauthenticated_connections_evict_no_gateway_and_a_full_listener_refuses() {
-    const PLACES: usize = 256;
+    /// One client's share of the 256 connections.
+    const PLACES: usize = 224;
     let cluster = Cluster::start(1, &[]).await;
     let to = cluster.edge(1);
     let open = async |count: usize| {

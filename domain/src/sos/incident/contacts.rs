@@ -1,6 +1,7 @@
 //! Limits how many people a caller can have informed. Each tap may name other emergency contacts,
 //! and each of them gets a message.
 
+use super::is_stored_contact;
 use super::retention::is_past_retention;
 use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::people::party::Party;
@@ -51,10 +52,14 @@ impl<'a> InformedContacts<'a> {
 
     /// Returns true if a contact may be informed, and counts it then. Those who were informed
     /// of this incident may always be informed again.
-    pub fn admit(&mut self, id: IncidentId, party: Option<Party>, phone: &'a str) -> bool {
+    ///
+    /// Stored contacts have twice the limits, so those that requests have named cannot use them up.
+    pub fn admit(&mut self, id: IncidentId, incident: &Incident, phone: &'a str) -> bool {
+        let party = incident.party;
+        let factor = if is_stored_contact(incident, phone) { 2 } else { 1 };
         let of_caller = party.and_then(|party| self.by_caller.get(&party));
-        let is_admitted = has_capacity(self.by_incident.get(&id), &phone, PER_INCIDENT_MAX)
-            && has_capacity(of_caller, &(id, phone), PER_CALLER_MAX);
+        let is_admitted = has_capacity(self.by_incident.get(&id), &phone, factor * PER_INCIDENT_MAX)
+            && has_capacity(of_caller, &(id, phone), factor * PER_CALLER_MAX);
         if is_admitted {
             self.add(id, party, phone);
         }
@@ -79,7 +84,8 @@ mod tests {
         let mut informed = InformedContacts::default();
         let mut count = |incident, party, first: usize| {
             let id = IncidentId::from_raw(incident);
-            let admitted = phones[first..].iter().map(|phone| informed.admit(id, party, phone));
+            let incident = Incident { party, ..Incident::default() };
+            let admitted = phones[first..].iter().map(|phone| informed.admit(id, &incident, phone));
             admitted.filter(|is_admitted| *is_admitted).count()
         };
         assert_eq!(count(1, ada, 0), 10);
@@ -116,7 +122,7 @@ mod tests {
         let admits = |now| {
             let mut informed = InformedContacts::default();
             informed.add_incident(id, &incident, WallMs(now));
-            informed.admit(id, None, "another")
+            informed.admit(id, &incident, "another")
         };
         assert!(!admits(QUOTA_WINDOW_MS) && admits(5 + QUOTA_WINDOW_MS));
     }

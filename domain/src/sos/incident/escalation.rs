@@ -8,9 +8,10 @@
 //! | 0, 15, 30, 45 s | not taken over | inform the next tier of support |
 //! | 60 s, and each minute | not taken over | inform all tiers, 100 times at most |
 //! | 5 s | valid token, no centre has confirmed | task: call the emergency number |
+//! | 5 s | the message to a contact has failed | task: call the contacts |
 //! | 60 s without a position | caller not safe | task: find the caller |
 
-use super::{State, caller, is_centre_informed, is_safe, last_of_phone, progress, state};
+use super::{State, caller, is_centre_informed, is_safe, last_of_phone, progress, state, unreached_contacts};
 use proto::record::sos::incident::{Action, DeliveryOutcome, DeliverySequence, Incident};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, NodeId};
@@ -97,6 +98,9 @@ pub fn due(incident: &Incident, recipients: &Recipients, ages: Ages) -> Vec<Due>
         let contacts = caller(incident).into_iter().flat_map(|caller| caller.contacts);
         for contact in contacts.filter(|contact| !contact.phone.0.is_empty()) {
             add(Action::InformContact, &contact.phone.0, 0, verified_ms);
+        }
+        if verified_ms >= CONFIRM_TIMEOUT_MS && !unreached_contacts(incident).is_empty() {
+            add(Action::CallContacts, "", 0, verified_ms - CONFIRM_TIMEOUT_MS);
         }
     } else {
         add(Action::CheckCaller, "", 0, ages.open_ms);

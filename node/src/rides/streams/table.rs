@@ -1,6 +1,8 @@
 //! The table of open streams: the client of each, its next queries, and the messages that wait
 //! for its reader.
 
+use proto::record::people::party::Party;
+use domain::quota::{FairPool, Holder, Permit, Shares};
 use proto::Slot;
 use proto::record::Key;
 use proto::rpc::{FollowTarget, Followed, Following};
@@ -16,6 +18,8 @@ pub(super) const QUEUE_MAX: usize = 256;
 /// leaves connections behind that look alive for a minute. Beyond this limit, the oldest one is
 /// closed.
 pub(super) const STREAMS_PER_CLIENT_MAX: usize = 8;
+/// The streams that a client gets even on a crowded node: the current one, and two left behind.
+const STREAMS_PER_CLIENT_MIN: usize = 3;
 
 /// An idle stream is polled once in this many turns. That finds events whose push was lost, or
 /// that a stuck replica on this node lacks: a
@@ -26,8 +30,8 @@ const IDLE_POLL_TURNS: u64 = 4;
 pub(super) trait StreamState {
     /// A message of the stream.
     type Update;
-    /// Returns a number for the client of the stream. It is unique within a table.
-    fn client_key(&self) -> u64;
+    /// Returns the client of the stream. A table has only riders, or only drivers.
+    fn client(&self) -> Party;
     /// Returns the queries for the leaders, a few at most.
     fn queries(&self) -> Vec<Following>;
     /// Returns true if every expected event will also be pushed. Then the leaders are polled less
@@ -71,6 +75,7 @@ fn subjects(of: FollowTarget) -> impl Iterator<Item = Key> {
 struct OpenStream<S: StreamState> {
     state: S,
     queue: mpsc::Sender<S::Update>,
+    _permit: Permit,
 }
 
 /// The open streams. Thousands of phones reconnect at once after a node dies, so neither opening a
@@ -84,42 +89,45 @@ pub(super) struct Table<S: StreamState> {
     /// The latest turn.
     turn: u64,
     last_id: u64,
-    max: usize,
+    permits: FairPool,
 }
 
 impl<S: StreamState> Table<S> {
     /// Creates a table for at most `max` streams.
-    pub(super) const fn new(max: usize) -> Self {
+    pub(super) fn new(max: usize) -> Self {
         Self {
             streams: BTreeMap::new(),
             due: BTreeSet::new(),
             followed: BTreeMap::new(),
             turn: 0,
             last_id: 0,
-            max,
+            permits: Shares::new(max).first_units(STREAMS_PER_CLIENT_MIN).into(),
         }
     }
 
     /// Opens a stream, which is polled at once. Returns `None` if there are too many. Dropping the
     /// receiver closes the stream.
     pub(super) fn open(&mut self, state: S) -> Option<(StreamId, mpsc::Receiver<S::Update>)> {
-        let client_key = state.client_key();
+        let client = state.client();
+        let client_key = match client {
+            Party::Rider(rider) => rider.to_raw(),
+            Party::Driver(driver) => driver.to_raw(),
+        };
         let same_owner = self.streams.range((client_key, 0)..=(client_key, u64::MAX));
         let living = same_owner.filter(|(_, open)| !open.queue.is_closed());
         let living: Vec<StreamId> = living.map(|(id, _)| *id).collect();
         if living.len() >= STREAMS_PER_CLIENT_MAX {
             self.streams.remove(&living[0]);
         }
-        if self.streams.len() >= self.max {
+        let holder = Holder::person(client);
+        let permit = self.permits.try_acquire(holder).or_else(|| {
             self.sweep();
-        }
-        if self.streams.len() >= self.max {
-            return None;
-        }
+            self.permits.try_acquire(holder)
+        })?;
         let (queue, news) = mpsc::channel(QUEUE_MAX);
         self.last_id += 1;
         let id = (client_key, self.last_id);
-        self.streams.insert(id, OpenStream { state, queue });
+        self.streams.insert(id, OpenStream { state, queue, _permit: permit });
         self.due.insert(id);
         Some((id, news))
     }
@@ -263,8 +271,8 @@ mod tests {
 
     impl StreamState for Echo {
         type Update = u64;
-        fn client_key(&self) -> u64 {
-            self.0
+        fn client(&self) -> Party {
+            Party::Driver(DriverId::from_raw(self.0))
         }
         fn queries(&self) -> Vec<Following> {
             vec![query()]
@@ -303,15 +311,21 @@ mod tests {
 
     #[test]
     fn a_stream_over_the_limit_evicts_the_clients_oldest() {
-        let mut table = Table::new(STREAMS_PER_CLIENT_MAX + 1);
+        let mut table = Table::new(100);
         let (_, other) = table.open(Echo(2)).unwrap();
         let mut same_owner: Vec<_> =
             (0..STREAMS_PER_CLIENT_MAX).map(|_| table.open(Echo(1)).unwrap().1).collect();
-        assert!(table.open(Echo(3)).is_none(), "the table is full");
         same_owner.push(table.open(Echo(1)).unwrap().1);
         let closed: Vec<bool> = same_owner.iter().map(mpsc::Receiver::is_closed).collect();
         assert_eq!(closed.iter().filter(|closed| **closed).count(), 1);
         assert!(closed[0] && !other.is_closed());
+    }
+
+    #[test]
+    fn a_full_table_refuses_a_stream_until_one_is_closed() {
+        let mut table = Table::new(1);
+        let other = table.open(Echo(2)).unwrap();
+        assert!(table.open(Echo(3)).is_none());
         drop(other);
         assert!(table.open(Echo(3)).is_some(), "a closed stream makes room");
     }
@@ -345,9 +359,9 @@ mod tests {
 
     impl StreamState for CountingStream {
         type Update = ();
-        fn client_key(&self) -> u64 {
+        fn client(&self) -> Party {
             self.1.update(|reads| reads + 1);
-            self.0
+            Party::Driver(DriverId::from_raw(self.0))
         }
         fn queries(&self) -> Vec<Following> {
             Vec::new()
@@ -361,7 +375,7 @@ mod tests {
     fn thousands_of_phones_that_reconnect_at_once_do_not_pass_over_each_others_streams() {
         const PHONES: usize = 2_000;
         let reads = Rc::new(Cell::new(0));
-        let mut table = Table::new(PHONES);
+        let mut table = Table::new(2 * PHONES);
         let open = |phone| table.open(CountingStream(phone, Rc::clone(&reads))).unwrap();
         let _news: Vec<_> = (1..).take(PHONES).map(open).collect();
         assert_eq!(reads.get(), PHONES);

@@ -3,34 +3,46 @@
 //! * A token may be stolen, so each rider or driver has a limit. The caller who comes after it may
 //!   be the honest one: their emergency is accepted as one without a valid token, and an agent
 //!   checks it.
+//! * Each verified incident calls the dispatch centre, and a tenant can invent any number of people.
+//!   So each tenant has limits too, which nobody outside it can use up. Most of that room is
+//!   reserved for people without an open incident.
 //! * An anonymous emergency needs no proof, so each address has a few places. Many phones share
 //!   an address, so its limit never refuses a caller with a valid token. Nothing refuses an alarm
 //!   of the cluster itself.
 //! * Strangers could fill the disk, which ends the node. What has no room is dropped, and the phone
 //!   still gets a response. There is room for a further tap when there is none for other entries.
 
-use super::super::table::QuotaKey;
 use super::{Origin, Sender, SosCaller, Table};
+use domain::quota::{Holder, Shares};
+use proto::Tenant;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, State, retention};
 use proto::code::{Code, Refusal};
-use proto::record::people::party::Party;
 use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED};
 
 /// Maximum number of open incidents of one rider or driver that count as verified. It limits the
 /// harm of a stolen token.
 const OPEN_PER_PARTY_MAX: usize = 8;
-/// Maximum number of open incidents that are anonymous.
-const ANONYMOUS_MAX: usize = 1_000;
-/// The higher limit on open anonymous incidents for callers with a valid token. Others cannot use
-/// this reserve.
-const ANONYMOUS_WITH_TOKEN_MAX: usize = 2 * ANONYMOUS_MAX;
+/// With this many open verified incidents in a tenant, only a person's first one is verified.
+const TENANT_REPEATS_MAX: usize = 16;
+/// With this many, the word of the tenant's gateway or operator verifies none.
+const TENANT_NAMED_MAX: usize = 50;
+/// With this many, not even a person's own token does. It is twice the load target of a cluster.
+const TENANT_MAX: usize = 200;
+/// Maximum number of open anonymous incidents that began at this node and count against tokens.
+const ANONYMOUS_BY_TOKENS_MAX: usize = 512;
+/// The same for those that count against addresses.
+const ANONYMOUS_BY_ADDRESSES_MAX: usize = 1_000;
+/// Maximum number of open anonymous incidents of all nodes, also from before a restart.
+const ANONYMOUS_MAX: usize = 4_000;
+/// The higher limit for senders with a valid token. Others cannot use this reserve.
+const ANONYMOUS_WITH_TOKEN_MAX: usize = 5_000;
 /// Maximum number of anonymous incidents that one address, or one token beyond its limit, can open
 /// at one node.
 const ANONYMOUS_PER_SENDER_MAX: usize = 16;
-/// From this many open anonymous incidents on, each address may open only one. It then takes over
+/// From this many open incidents of addresses on, each address may open only one. It then takes over
 /// 500 addresses to fill the rest.
-const STRICT_QUOTA_THRESHOLD: usize = ANONYMOUS_MAX / 2;
+const STRICT_QUOTA_THRESHOLD: usize = ANONYMOUS_BY_ADDRESSES_MAX / 2;
 /// Maximum number of entries of senders who are not the caller: positions for a quarter of an hour.
 const UNVERIFIED_ENTRIES_MAX: u32 = 2_000;
 
@@ -58,8 +70,7 @@ struct Quota {
 const AUTHENTICATED_QUOTA: Quota =
     Quota { positions: 90_000, others: OTHER_ENTRIES_MAX, sources: 500, bytes: 256 << 10 };
 /// Without one: positions for one hour. It is 530 KB at most: 7,200 positions of 60 bytes, and the
-/// texts with one more request. So the open ones have 0.5 GB, or 1 GB with those of callers who are
-/// beyond their limit.
+/// texts with one more request. So the open ones have 2.7 GB at most.
 const ANONYMOUS_QUOTA: Quota =
     Quota { positions: 7_200, others: 100, sources: 100, bytes: 32 << 10 };
 
@@ -131,32 +142,46 @@ pub(super) fn admit(
     table: &Table,
     sender: &Sender,
     seeded_bugs: SeededBugs,
-) -> Result<Option<QuotaKey>, Refusal> {
-    let Origin::Address(address) = sender.origin else { return Ok(None) };
-    let address = QuotaKey::Address(address);
-    let caller = sender.caller.filter(|_| !seeded_bugs.has(SeededBug::SosOneLimit));
-    let (own, max) = match caller {
-        Some(SosCaller { party }) if is_below_open_limit(table, party) => return Ok(None),
-        Some(SosCaller { party }) => (party.map(QuotaKey::Party), ANONYMOUS_WITH_TOKEN_MAX),
-        None => (None, ANONYMOUS_MAX),
-    };
-    let open = table.count_anonymous();
-    let places = if open < STRICT_QUOTA_THRESHOLD { ANONYMOUS_PER_SENDER_MAX } else { 1 };
-    // The thief of a token may have used up its places, but not those of the owner's address.
-    let mut quota_keys = own.into_iter().chain([address]);
-    match quota_keys.find(|quota_key| open < max && table.count_anonymous_by(*quota_key) < places) {
-        Some(quota_key) => Ok(Some(quota_key)),
-        None => {
-            let detail = "too many incidents are open; call the emergency number yourself";
-            Err(Refusal::new(Code::RateLimited, detail))
-        }
+) -> Result<Option<Holder>, Refusal> {
+    let Origin::Request { address, token } = sender.origin else { return Ok(None) };
+    let tokens_count = !seeded_bugs.has(SeededBug::SosOneLimit);
+    if tokens_count && sender.caller.is_some_and(|caller| is_below_open_limit(table, caller)) {
+        return Ok(None);
     }
+    let token = token.filter(|_| tokens_count);
+    let open = table.count_anonymous();
+    let has_share = |token: &Holder| {
+        let mut shares = Shares::new(ANONYMOUS_BY_TOKENS_MAX).per_person_max(ANONYMOUS_PER_SENDER_MAX);
+        table.anonymous_holders().filter(|it| !it.is_stranger()).for_each(|it| shares.add(it));
+        shares.admits(*token)
+    };
+    // The thief of a token may have used up its share, but not the quota of the owner's address.
+    let holder = token.filter(has_share).or_else(|| {
+        let quota = match table.anonymous_holders().filter(|it| it.is_stranger()).count() {
+            ..STRICT_QUOTA_THRESHOLD => ANONYMOUS_PER_SENDER_MAX,
+            STRICT_QUOTA_THRESHOLD..ANONYMOUS_BY_ADDRESSES_MAX => 1,
+            _ => 0,
+        };
+        (table.anonymous_holders().filter(|it| *it == address).count() < quota).then_some(address)
+    });
+    let max = if token.is_some() { ANONYMOUS_WITH_TOKEN_MAX } else { ANONYMOUS_MAX };
+    let detail = "too many incidents are open; call the emergency number yourself";
+    holder.filter(|_| open < max).map(Some).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
 }
 
-/// Returns true if one more open incident of a party may count as verified. A gateway that names
-/// nobody has no limit.
-fn is_below_open_limit(table: &Table, party: Option<Party>) -> bool {
-    party.is_none_or(|party| table.count_open_by(party) < OPEN_PER_PARTY_MAX)
+/// Returns true if one more open incident of a caller may count as verified. A cluster without
+/// tenants has the limits of a tenant for each of 64 groups of people.
+fn is_below_open_limit(table: &Table, caller: SosCaller) -> bool {
+    let Some(party) = caller.party() else { return true };
+    let own = table.open_callers().filter(|it| *it == party).count();
+    let tenant = Tenant::of(party.slot());
+    let of_tenant = table.open_callers().filter(|it| Tenant::of(it.slot()) == tenant).count();
+    match caller {
+        _ if own > 0 => own < OPEN_PER_PARTY_MAX && of_tenant < TENANT_REPEATS_MAX,
+        SosCaller::NamedByTenant(_) => of_tenant < TENANT_NAMED_MAX,
+        SosCaller::Person(_) => of_tenant < TENANT_MAX,
+        SosCaller::Trusted(_) => true,
+    }
 }
 
 /// Returns true if a valid token says more about an incident than is known, and may do so. An
@@ -166,11 +191,11 @@ pub(super) fn may_identify(
     table: &Table,
     known: Option<&Incident>,
     entries: &[Entry],
-    party: Option<Party>,
+    caller: SosCaller,
 ) -> bool {
     let says_more = known
-        .is_none_or(|incident| !incident.verified || incident.party.is_none() && party.is_some());
-    says_more && is_below_open_limit(table, party) && is_open_with(known, entries)
+        .is_none_or(|incident| !incident.verified || incident.party.is_none() && caller.party().is_some());
+    says_more && is_below_open_limit(table, caller) && is_open_with(known, entries)
 }
 
 /// Returns true if entries begin an incident, or open an anonymous one again.
@@ -198,7 +223,7 @@ mod tests {
     use proto::record::notifications::Private;
     use proto::record::sos::incident::{EntryKey, Fix, Raised};
     use proto::{IncidentId, MonoMs, Point, RiderId, WallMs};
-    use std::net::IpAddr;
+    use proto::record::people::party::Party;
 
     fn ada() -> Option<Party> {
         Some(Party::Rider(RiderId::from_raw(1)))
@@ -224,7 +249,7 @@ mod tests {
     #[tokio::test]
     async fn a_token_that_comes_later_does_not_evade_the_limit_and_no_emergency_is_refused() {
         let store = start(&MemoryDisk::default(), 7, 0);
-        let by_ada = Some(SosCaller { party: ada() });
+        let by_ada = ada().map(SosCaller::Person);
         let press = async |id, n, caller| {
             let tap = vec![entry(id, PHONE, n, tap())];
             store
@@ -259,10 +284,10 @@ mod tests {
     /// Lets a sender begin incidents until they are refused. Returns how many they have begun.
     fn flood(table: &mut Table, sender: &Sender) -> usize {
         let mut begun = 0;
-        while let Ok(Some(quota_key)) = admit(table, sender, SeededBugs::default()) {
+        while let Ok(Some(holder)) = admit(table, sender, SeededBugs::default()) {
             let tap = entry(table.iter().count() as u128, PHONE, 0, tap());
             table.add(&tap, true, MonoMs(0));
-            table.charge_quota(tap.key.incident, quota_key);
+            table.charge_quota(tap.key.incident, holder);
             begun += 1;
         }
         begun
@@ -274,8 +299,8 @@ mod tests {
         let of_ada = (10_000..10_008).map(|id| (IncidentId::from_raw(id), of_ada.clone()));
         let mut table = Table::new(of_ada.collect(), MonoMs(0));
         let from = |address: u32, party: Option<Party>| Sender {
-            caller: party.map(|party| SosCaller { party: Some(party) }),
-            origin: Origin::Address(IpAddr::from(address.to_be_bytes()).into()),
+            caller: party.map(SosCaller::Person),
+            origin: Origin::Request { address: Holder::stranger(&address.to_be_bytes()), token: party.map(Holder::person) },
         };
         assert_eq!(flood(&mut table, &from(0, None)), 16);
         assert_eq!(flood(&mut table, &from(0, ada())), 16, "an agent checks the ninth one");

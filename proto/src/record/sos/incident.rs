@@ -177,17 +177,20 @@ pub enum Action {
     FindCaller,
     /// Asks an agent to call the emergency number, because no dispatch centre has confirmed.
     CallCentre,
+    /// Asks an agent to call the emergency contacts whose message has failed.
+    CallContacts,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::InformCentre,
         Self::InformContact,
         Self::InformSupport,
         Self::CheckCaller,
         Self::FindCaller,
         Self::CallCentre,
+        Self::CallContacts,
     ];
 
     /// Returns the name, for metrics and idempotency keys.
@@ -199,6 +202,7 @@ impl Action {
             Self::CheckCaller => "check_caller",
             Self::FindCaller => "find_caller",
             Self::CallCentre => "call_centre",
+            Self::CallContacts => "call_contacts",
         }
     }
 
@@ -209,6 +213,7 @@ impl Action {
             Self::CheckCaller => Some(1),
             Self::FindCaller => Some(2),
             Self::CallCentre => Some(3),
+            Self::CallContacts => Some(4),
         }
     }
 }
