@@ -1,5 +1,6 @@
 //! Bookings that carry goods. Their rider is the sender, who pays.
 
+use crate::input::{Name, Note, PhoneNumber};
 use crate::schema::api_enum;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -10,29 +11,36 @@ use utoipa::ToSchema;
 pub struct NewDelivery {
     /// The person who takes the goods. A booking needs one, a quote does not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recipient: Option<Recipient>,
+    pub recipient: Option<NewRecipient>,
     /// The room that the goods take in the vehicle.
     #[schema(minimum = 1, maximum = 8)]
     pub boxes: u8,
     /// A note for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(max_length = 280)]
-    pub note: Option<String>,
+    pub note: Option<Note>,
     /// What the driver needs to end the trip. Without it, they need nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proof: Option<Proof>,
 }
 
-/// The person who takes a delivery.
+/// The person who will take a delivery.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Recipient {
+pub struct NewRecipient {
     /// The name.
-    #[schema(max_length = 256)]
-    pub name: String,
+    pub name: Name,
     /// The phone number. A new booking needs it. The driver sees it in the trip, until half an hour after its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
+    pub phone: Option<PhoneNumber>,
+}
+
+/// The person who takes a delivery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Recipient {
+    /// The name.
+    pub name: String,
+    /// The phone number. The driver sees it in the trip, until half an hour after its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phone: Option<String>,
 }
 

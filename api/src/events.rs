@@ -343,7 +343,7 @@ api_enum! {
     }
 }
 
-/// The content of `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
+/// The content of `payment.in_review`, `payment.processing`, `payment.failed`, `payment.paid`, `payment.written_off`,
 /// `payment.refunded` and `payment.corrected`. The last one says that the payment service has other
 /// sums than the cluster had: a refund has failed, one was made there, or a dispute began or ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]

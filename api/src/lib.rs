@@ -9,6 +9,7 @@
 //!   node.
 //! * Give a field that is added later `#[serde(default)]`, so that a client can read the responses
 //!   of an older node.
+//! * In a request, text that a person types has a type from [`input`], and is never a `String`.
 //! * A missing `Option` and `null` mean the same.
 
 // The comments are the descriptions in the OpenAPI document.
@@ -21,6 +22,7 @@ pub mod client;
 mod delivery;
 mod empty;
 mod events;
+pub mod input;
 mod map;
 mod matching;
 mod millis;
@@ -81,3 +83,4 @@ pub use rides::trip::*;
 pub use route::*;
 pub use sos::incident::*;
 pub use sos::safety::*;
+pub use text::url_path::UrlPath;

@@ -1,5 +1,6 @@
 //! The map: its tiles, the search for places, and the line of a route.
 
+use crate::input::PlaceQuery;
 use crate::place::LatLng;
 use crate::schema::api_enum;
 use serde::{Deserialize, Serialize};
@@ -64,8 +65,7 @@ pub struct MapShape {
 pub struct NewPlaceSearch {
     /// The beginnings of the words of a name or an address, in any order. Without it, the result is the
     /// name of `near`.
-    #[schema(max_length = 100)]
-    pub text: Option<String>,
+    pub text: Option<PlaceQuery>,
     /// The position of the user, or the middle of their map.
     pub near: LatLng,
 }

@@ -1,5 +1,6 @@
 //! How riders and drivers are reached outside the app.
 
+use crate::input::{Mail, Name, PhoneNumber};
 use super::schema::api_enum;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -9,22 +10,28 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 pub struct NewContact {
     /// The mail address, for receipts.
-    #[schema(max_length = 254)]
-    pub mail: Option<String>,
+    pub mail: Option<Mail>,
     /// The people to inform in an emergency.
     #[serde(default)]
     #[schema(max_items = 5)]
-    pub emergency_contacts: Vec<EmergencyContact>,
+    pub emergency_contacts: Vec<NewEmergencyContact>,
+}
+
+/// A person to inform in future emergencies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct NewEmergencyContact {
+    /// The name.
+    pub name: Name,
+    /// The phone number.
+    pub phone: PhoneNumber,
 }
 
 /// A person to inform in an emergency.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EmergencyContact {
     /// The name.
-    #[schema(min_length = 1, max_length = 128)]
     pub name: String,
     /// The phone number.
-    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
     pub phone: String,
 }
 

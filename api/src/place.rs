@@ -1,5 +1,6 @@
 //! Places on the map.
 
+use crate::input::Line;
 use proto::units::{OutOfRange, Point};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -48,8 +49,7 @@ pub struct NewPlace {
     #[schema(minimum = -180, maximum = 180)]
     pub lng: f64,
     /// The address, for people.
-    #[schema(max_length = 256)]
-    pub address: Option<String>,
+    pub address: Option<Line>,
 }
 
 impl From<Point> for NewPlace {

@@ -1,5 +1,7 @@
 //! Serialises ids and vehicle types as JSON strings, for `#[serde(with = "text")]`.
 
+pub(crate) mod url_path;
+
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt::Display;

@@ -2,6 +2,8 @@
 
 /** @import { Problem, Config } from './dev/types' */
 
+import { Url, url } from './url.js';
+
 const TOKEN = 'hansom.token';
 /** How long a request is repeated, in milliseconds. A partition has a new leader after a second. */
 const RETRY_TIMEOUT_MS = 12_000;
@@ -31,7 +33,7 @@ export const config = { build: '', tokens: false, demo: false };
 /** Reads the configuration. Returns true if the node has another build of this page. */
 export async function readConfig() {
     const known = config.build;
-    Object.assign(config, await get('config.json', { anonymous: true }));
+    Object.assign(config, await get(url`config.json`, { anonymous: true }));
     return known !== '' && known !== config.build;
 }
 
@@ -118,9 +120,10 @@ function limited(ms, signal) {
 }
 
 /**
- * An `anonymous` request has no token, and does not wait for one.
+ * An `anonymous` request has no token, and does not wait for one. `origin` names another node than the page's.
  * @typedef {{ body?: unknown, headers?: Record<string, string>, signal?: AbortSignal,
- *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string, anonymous?: boolean }} Options
+ *     retry_timeout_ms?: number, response_timeout_ms?: number, key?: string, anonymous?: boolean,
+ *     origin?: string }} Options
  */
 
 /**
@@ -128,7 +131,7 @@ function limited(ms, signal) {
  * with exponential backoff and the same idempotency key. After 401 it waits for a new token. Throws
  * a {@link Refusal}.
  * @param {string} method
- * @param {string} path
+ * @param {Url} path
  * @param {Options} [options]
  * @returns {Promise<any>}
  */
@@ -141,6 +144,7 @@ export async function request(method, path, options = {}) {
     } = options;
     /** @type {Record<string, string>} */
     const key = method === 'GET' ? {} : { 'Idempotency-Key': options.key ?? newKey() };
+    const address = (options.origin ?? '') + Url.text(path);
     const until = performance.now() + retry_timeout_ms;
     for (let pause = PAUSE_MS; ; pause = Math.min(2 * pause, PAUSE_MAX_MS)) {
         /** @type {Partial<Problem>} */
@@ -148,7 +152,7 @@ export async function request(method, path, options = {}) {
         const held = token();
         const limit = limited(response_timeout_ms, signal);
         try {
-            const response = await fetch(path, {
+            const response = await fetch(address, {
                 method,
                 headers: {
                     ...(options.anonymous ? {} : authorization()),
@@ -186,7 +190,7 @@ export function newKey() {
         .join('');
 }
 
-/** @param {string} path @param {Options} [options] */
+/** @param {Url} path @param {Options} [options] */
 export const get = (path, options) => request('GET', path, options);
 
 /** Returns the headers that say who sends a request. @returns {Record<string, string>} */
@@ -268,15 +272,15 @@ export class EventReader {
 /**
  * Opens a stream of server-sent events. `EventSource` cannot send the token. After 401 it calls
  * `refused`, and waits for a new token. Ends with the stream. Fails if no data comes for a while.
- * @param {string} path
- * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number }} options
+ * @param {Url} path
+ * @param {{ signal: AbortSignal, refused?: () => void, silence_ms?: number, origin?: string }} options
  * @returns {AsyncGenerator<{ event: string, data: any, id?: string }>}
  */
-export async function* events(path, { signal, refused, silence_ms = STREAM_MS }) {
+export async function* events(path, { signal, refused, silence_ms = STREAM_MS, origin = '' }) {
     const held = token();
     const headers = { Accept: 'text/event-stream', ...authorization() };
     const limit = limited(silence_ms, signal);
-    const pending = fetch(path, { headers, cache: 'no-store', signal: limit.signal });
+    const pending = fetch(origin + Url.text(path), { headers, cache: 'no-store', signal: limit.signal });
     const response = await pending.finally(limit.stop);
     if (response.status === 401) {
         refused?.();
@@ -306,7 +310,7 @@ const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 /**
  * Returns a request as a `curl` command, without the token.
  * @param {string} method
- * @param {string} path
+ * @param {Url} path
  * @param {Options} [options]
  */
 export function curl(method, path, { body, headers = {} } = {}) {
@@ -317,5 +321,5 @@ export function curl(method, path, { body, headers = {} } = {}) {
     if (body !== undefined) {
         parts.push('-H', quoted('Content-Type: application/json'), '-d', quoted(JSON.stringify(body)));
     }
-    return [...parts, quoted(location.origin + path)].join(' ');
+    return [...parts, quoted(location.origin + Url.text(path))].join(' ');
 }

@@ -1,5 +1,6 @@
 // The frame of the console: address, navigation, search field and sign-in.
 
+/** @import { Url } from './url.js' */
 /** @import { Visit } from './ui.js' */
 
 import {
@@ -23,6 +24,7 @@ import { currentLogin, renewToken, resumeSession, signOut } from './session.js';
 import { failure, head, say, showDialog } from './ui.js';
 import * as map from './pages/map.js';
 import * as search from './pages/search.js';
+import { url } from './url.js';
 
 /** @typedef {{ open: (visit: Visit) => void | Promise<void> }} Page */
 
@@ -67,14 +69,14 @@ const tabs = h('nav', { class: 'tabs', 'aria-label': 'Pages' });
 const account = h('div', { class: 'account' });
 const cluster = h('span', { class: 'cluster' });
 let visit = new AbortController();
-/** A request for each page that some staff may not open. @type {Record<string, string>} */
+/** A request for each page that some staff may not open. @type {Record<string, Url>} */
 const GUARDED = {
-    map: '/v1/zones',
-    desk: '/v1/bookings?limit=1',
-    emergencies: '/v1/sos?limit=1',
-    holds: '/v1/holds?limit=1',
-    settings: '/v1/books',
-    cluster: '/v1/cluster/partitions',
+    map: url`/v1/zones`,
+    desk: url`/v1/bookings?limit=1`,
+    emergencies: url`/v1/sos?limit=1`,
+    holds: url`/v1/holds?limit=1`,
+    settings: url`/v1/books`,
+    cluster: url`/v1/cluster/partitions`,
 };
 /** The pages that the user's token does not open. @type {Set<string>} */
 let closed = new Set();
@@ -260,20 +262,20 @@ function signIn(why) {
 
 /** Keeps a token if it belongs to staff. @param {string} text */
 async function check(text) {
-    const response = await probe('/v1/cluster', text);
+    const response = await probe(url`/v1/cluster`, text);
     if (response.status === 401) throw new Refusal(await response.json());
     await readRole(text);
     if (['desk', 'emergencies', 'holds'].every((name) => closed.has(name))) {
-        const problem = await (await probe('/v1/sos', text)).json();
+        const problem = await (await probe(url`/v1/sos`, text)).json();
         closed = new Set();
         throw new Refusal({ ...problem, detail: 'The token does not belong to staff.' });
     }
     setToken(text);
 }
 
-/** @param {string} path @param {string} text a token */
+/** @param {Url} path @param {string} text a token */
 const probe = (path, text) =>
-    fetch(path, { headers: { Authorization: `Bearer ${text}` }, cache: 'no-store' });
+    fetch(String(path), { headers: { Authorization: `Bearer ${text}` }, cache: 'no-store' });
 
 /**
  * Finds the pages that a token does not open. Its claims do not say, because each login has its own
@@ -281,14 +283,14 @@ const probe = (path, text) =>
  * @param {string} text
  */
 async function readRole(text) {
-    const isClosed = async (/** @type {[string, string]} */ [name, path]) =>
+    const isClosed = async (/** @type {[string, Url]} */ [name, path]) =>
         (await probe(path, text)).status === 403 ? [name] : [];
     closed = new Set((await Promise.all(Object.entries(GUARDED).map(isClosed))).flat());
 }
 
 /** Shows the name of the cluster, so that no operator changes the wrong one. */
 async function nameCluster() {
-    const { cluster: name } = await get('/v1/cluster');
+    const { cluster: name } = await get(url`/v1/cluster`);
     cluster.textContent = name;
     cluster.hidden = name === 'hansom';
 }
@@ -297,7 +299,7 @@ async function nameCluster() {
 async function isFirstDay() {
     if (currentLogin()?.role !== 'operator' || location.hash.length > '#/'.length) return false;
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get('/v1/documents');
+    const { documents } = await get(url`/v1/documents`);
     return !documents.some(({ name }) => name.startsWith('city.'));
 }
 

@@ -1,6 +1,7 @@
 // The ground of every map: water, parks, buildings and streets from the node's tiles, or the pictures of
 // the tile server in the setting `map.tiles`. It needs no token.
 
+/** @import { Url } from './url.js' */
 /** @import { MapView } from './view.js' */
 /** @import { Placed, Square } from './tiles.js' */
 /** @import { Label } from './labels.js' */
@@ -11,6 +12,7 @@ import { h } from './dom.js';
 import { labelsOf, writeLabels } from './labels.js';
 import { palette, size } from './palette.js';
 import { Tiles } from './tiles.js';
+import { url } from './url.js';
 
 /** The side of a tile in its own coordinates. */
 const EXTENT = 4_096;
@@ -47,9 +49,9 @@ const BAND_M = 400;
 /** @typedef {(context: CanvasRenderingContext2D, view: MapView) => void} Painter */
 /** @typedef {{ loaded: () => void, belowNames: Painter, signal: AbortSignal }} Parts */
 
-/** @param {string} path @param {AbortSignal} signal */
+/** @param {Url} path @param {AbortSignal} signal */
 async function read(path, signal) {
-    const response = await fetch(path, {
+    const response = await fetch(String(path), {
         signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
     });
     if (!response.ok) throw new Error(`${path} has status ${response.status}`);
@@ -76,7 +78,7 @@ export class BaseMap {
         this.#paint = belowNames;
         this.info = new Promise((resolve) => {
             const ask = () =>
-                read('/v1/map', signal).then(resolve, () => signal.aborted || setTimeout(ask, RETRY_MS));
+                read(url`/v1/map`, signal).then(resolve, () => signal.aborted || setTimeout(ask, RETRY_MS));
             void ask();
         });
         void this.info.then(({ raster_url, credit, credit_url }) => {
@@ -141,7 +143,7 @@ function pictures(template, { loaded, belowNames, signal }) {
 /** Returns a painter for the node's tiles. @param {Parts} parts @returns {Painter} */
 function drawings({ loaded, belowNames, signal }) {
     const load = async (/** @type {Square} */ { z, x, y }) =>
-        prepare(await read(`/v1/map/${z}/${x}/${y}`, signal));
+        prepare(await read(url`/v1/map/${z}/${x}/${y}`, signal));
     const tiles = new Tiles({ pixels: 512, zoomMax: 16, load, loaded, signal });
     return (context, view) => {
         const placed = tiles.cover(view);

@@ -3,14 +3,19 @@
 /** An amount or a count. It stays a number in a spreadsheet, also if it is negative. @typedef {{ number: string }} Figure */
 /** @typedef {string | number | Figure | null | undefined} Cell */
 
+/**
+ * Riders choose their names and addresses, and a spreadsheet would run one that looks like a formula (CSV injection).
+ * Quotes do not help if it splits at another separator than ours, so each separator may begin a cell. A plain number
+ * after the last comma stays, as in `41.15, -8.61`.
+ */
+const BEFORE_FORMULA = /(?<=^|[;\t\r\n]|,(?! ?[+-][\d. ]+$))(?=[\s"]*[=+\-@＝＋－＠])/g;
+
 /** @param {Cell} cell */
 function encoded(cell) {
     if (cell === null || cell === undefined) return '';
     if (typeof cell === 'number') return String(cell);
     if (typeof cell === 'object') return cell.number;
-    // Riders choose their names, and a spreadsheet would run one that looks like a formula (CSV injection).
-    const text = /^(\s*[=+\-@]|[\t\r])/.test(cell) ? `'${cell}` : cell;
-    // Some spreadsheets also split at semicolons and tabs, which would begin a new cell with a formula.
+    const text = cell.replace(BEFORE_FORMULA, "'");
     return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
 }
 

@@ -7,6 +7,7 @@
 import { events, Refusal, sleep } from './api.js';
 import { Box } from './geo.js';
 import { isSeen, seen, whileSeen } from './sight.js';
+import { url } from './url.js';
 
 /** Without an event for this time, the data counts as old. */
 export const SILENCE_MS = 3_000;
@@ -78,7 +79,7 @@ export async function readWarnings() {
     if (!isSeen() || performance.now() - warnings.at < WARNINGS_MS) return;
     warnings.at = performance.now();
     const { signal } = new AbortController();
-    for await (const { event, data } of events('/v1/live?layers=nodes', { signal, silence_ms: LOST_MS })) {
+    for await (const { event, data } of events(url`/v1/live?layers=nodes`, { signal, silence_ms: LOST_MS })) {
         if (event !== 'nodes') continue;
         countWarnings(data);
         return;
@@ -183,9 +184,9 @@ export class Live {
     /** Reads one stream. Returns true if the cluster has no cars. @param {AbortSignal} signal */
     async #follow(signal) {
         const { box, layers, city } = this.#view;
-        const place = (box ? `&box=${box.text()}` : '') + (city ? `&city=${city}` : '');
+        const place = url`${box ? url`&box=${box.text()}` : ''}${city ? url`&city=${city}` : ''}`;
         const refused = () => this.#change('refused');
-        const path = `/v1/live?layers=${layers.join(',')}${place}`;
+        const path = url`/v1/live?layers=${layers.join(',')}${place}`;
         for await (const { event, data } of events(path, { signal, refused, silence_ms: LOST_MS })) {
             if (signal.aborted) return false;
             this.heard = performance.now();

@@ -1,6 +1,7 @@
 // Names of people and cities for pages that get only ids, and the time zones of cities.
 
 import { get } from './api.js';
+import { url } from './url.js';
 
 /** Names that the tab keeps. */
 const KEPT_MAX = 5_000;
@@ -24,8 +25,8 @@ let documents = null;
 async function read(id, signal) {
     const options = { signal, retry_timeout_ms: 0 };
     const kind = { drv: 'drivers', rdr: 'riders' }[id.slice(0, 3)];
-    if (kind) return (await get(`/v1/${kind}/${id}?stale_ok=true`, options)).name;
-    documents ??= get('/v1/documents').then((list) =>
+    if (kind) return (await get(url`/v1/${kind}/${id}?stale_ok=true`, options)).name;
+    documents ??= get(url`/v1/documents`).then((list) =>
         list.documents.map((/** @type {{ name: string }} */ { name }) => name),
     );
     const city = `city.${id}`;
@@ -34,7 +35,7 @@ async function read(id, signal) {
         throw error;
     });
     if (!names.includes(city)) return '';
-    const { name, time_zone } = (await get(`/v1/documents/${city}`, options)).body;
+    const { name, time_zone } = (await get(url`/v1/documents/${city}`, options)).body;
     if (isZone(time_zone)) zones.set(id, time_zone);
     return name;
 }
@@ -80,7 +81,7 @@ export function signOf(driver, loaded) {
     const entry = { text, at: now };
     signs.set(driver, entry);
     signsPending += 1;
-    void get(`/v1/drivers/${driver}?stale_ok=true`)
+    void get(url`/v1/drivers/${driver}?stale_ok=true`)
         .then(({ vehicle }) => (entry.text = vehicle.call_sign ?? ''))
         .catch(() => {})
         .finally(() => {

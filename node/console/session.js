@@ -1,8 +1,20 @@
 // Sign-in by invitation, for the console and the pages of riders and drivers. The browser redeems the code
 // of a link with a secret of its own, keeps that secret, and exchanges it for the tokens that `api.js` sends.
 
-import { config, get, newKey, readConfig, Refusal, request, session, setToken, sleep } from './api.js';
+import {
+    authorization,
+    config,
+    get,
+    newKey,
+    readConfig,
+    Refusal,
+    request,
+    session,
+    setToken,
+    sleep,
+} from './api.js';
 import { h, mark } from './dom.js';
+import { url } from './url.js';
 
 /** @import { Child } from './dom.js' */
 /** @import { IssuedToken } from './dev/types' */
@@ -32,7 +44,13 @@ let renewedAt = 0;
 /** @type {Promise<void> | null} */
 let renewing = null;
 
+/** The headers of the last token before a lock-out. @type {Record<string, string> | null} */
+let lockedOut = null;
+
 export const currentLogin = () => login;
+
+/** Returns the headers that name the caller of an emergency. A revoked token still does that. */
+export const emergencyAuthorization = () => lockedOut ?? authorization();
 
 /** @param {string} key @returns {any} */
 function stored(key) {
@@ -56,7 +74,7 @@ function keep(next) {
 /** Gets a token, and keeps it. Throws a refusal with status 401 for an unknown device. @param {Device} device */
 async function exchange(device) {
     /** @type {IssuedToken} */
-    const { person, role, name, token } = await request('POST', '/v1/tokens', {
+    const { person, role, name, token } = await request('POST', url`/v1/tokens`, {
         body: device,
         anonymous: true,
     });
@@ -77,6 +95,7 @@ export function renewToken() {
         if (Math.abs(Date.now() - renewedAt) < PAUSE_MS) await sleep(PAUSE_MS);
         await exchange({ person, secret, code }).catch((error) => {
             if (!has(error, 401)) throw error;
+            lockedOut = authorization();
             keep(null);
         });
         if (login && login.role !== role) location.reload();
@@ -95,7 +114,7 @@ export async function signOut() {
     keep(null);
     setToken(null);
     const options = { body, anonymous: true, retry_timeout_ms: 0, response_timeout_ms: 3_000 };
-    if (body.secret) await request('POST', '/v1/tokens/revoke', options).catch(() => {});
+    if (body.secret) await request('POST', url`/v1/tokens/revoke`, options).catch(() => {});
     location.replace(location.pathname);
 }
 
@@ -150,7 +169,7 @@ function offer(title, invitation, before) {
                 localStorage.removeItem(PENDING);
                 const body = { person: before?.person, secret: before?.secret };
                 if (body.secret)
-                    request('POST', '/v1/tokens/revoke', { body, anonymous: true }).catch(() => {});
+                    request('POST', url`/v1/tokens/revoke`, { body, anonymous: true }).catch(() => {});
                 close();
             } catch (error) {
                 welcome.hidden = button.hidden = has(error, 401);
@@ -183,12 +202,15 @@ function askForLink(title) {
         else input.setCustomValidity('This is not the link of an invitation.');
         input.reportValidity();
     };
+    // The form covers the emergency button of a page whose person has just been locked out.
+    const sos = () => /** @type {HTMLElement | null} */ (document.querySelector('button.sos'));
     cover(
         title,
         open,
         h('p', 'To sign in, open the link of your invitation. The taxi firm sends it to your phone.'),
         h('label', 'Or paste the link here', input),
         h('button', { type: 'submit' }, 'Continue'),
+        sos() && h('button', { type: 'button', onclick: () => sos()?.click() }, 'Emergency'),
     );
     return /** @type {Promise<never>} */ (new Promise(() => {})); // the link loads the page again
 }
@@ -222,7 +244,7 @@ export async function resumeSession(title, ask) {
 async function actAs(person) {
     const role = person.startsWith('drv_') ? 'driver' : 'rider';
     try {
-        keep({ person, role, name: (await get(`/v1/${role}s/${encodeURIComponent(person)}`)).name });
+        keep({ person, role, name: (await get(url`/v1/${role}s/${person}`)).name });
     } catch (error) {
         // Each run of the demo begins with no people.
         if (has(error, 404) || has(error, 400)) keep(null);

@@ -1,5 +1,6 @@
 // Parts that several pages use: links, states, tables, errors, and dialogs for changes.
 
+/** @import { Url } from './url.js' */
 /** @import { Child } from './dom.js' */
 
 import { curl, newKey, Refusal } from './api.js';
@@ -104,7 +105,7 @@ export async function copied(text) {
     say(done ? 'Copied.' : 'The browser does not allow the page to copy.');
 }
 
-/** Returns the button that copies the page's request. @param {string[]} paths */
+/** Returns the button that copies the page's request. @param {Url[]} paths */
 export const asCurl = (...paths) =>
     copy('Copy as curl', () => paths.map((path) => curl('GET', path)).join('\n'), 'terminal');
 
@@ -396,8 +397,13 @@ function field({ name, label, value = '', hint, optional = false, options, rows,
     );
 }
 
-/** Returns a link that calls a number; `null` without one. @param {string | null | undefined} phone */
-export const call = (phone) => (phone ? h('a', { href: `tel:${phone}` }, phone) : null);
+/**
+ * Returns a link that calls a number; `null` without one. An emergency accepts any text as a number, so codes
+ * for the dialler such as `*21*` lose their signs.
+ * @param {string | null | undefined} phone
+ */
+export const call = (phone) =>
+    phone ? h('a', { href: `tel:${phone.replace(/[^\d+() .-]/g, '')}` }, phone) : null;
 
 /** The field for the reason of a change, which the record keeps. @type {Field} */
 export const REASON = { name: 'reason', label: 'Reason', optional: true, hint: 'The record keeps it.' };

@@ -3,6 +3,7 @@
 
 mod border;
 
+use api::url_path;
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use node::clock::SystemClock;
 use node::documents::endpoints::{
@@ -151,7 +152,7 @@ pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
         }
         Some(DocumentsAction::Get { name, options }) => {
             let found: Result<DocumentView, _> =
-                request(&options.target, &format!("{PATH}/{name}"), &[]).await;
+                request(&options.target, url_path!("/v1/documents/{}", name), &[]).await;
             if let Ok(DocumentView { version, .. }) = &found
                 && !options.json
             {
@@ -181,7 +182,7 @@ pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
 /// `hansom off` and `hansom on`.
 pub(crate) async fn switch(args: SwitchArgs, off: bool) -> ExitCode {
     let SwitchArgs { name, reason, options } = args;
-    let change = DocumentIn { version: None, why: reason.why, body: Value::Bool(off) };
+    let change = DocumentIn { version: None, why: reason.why.into(), body: Value::Bool(off) };
     let set = put(&options, &format!("off.{name}"), change, false).await;
     let word = if off { "off" } else { "on" };
     finish(&format!("hansom {word}"), &options, set, |view| {
@@ -195,7 +196,7 @@ async fn put(
     change: DocumentIn,
     dry_run: bool,
 ) -> Result<DocumentView, ToolError> {
-    let path = format!("{PATH}/{name}");
+    let path = url_path!("/v1/documents/{}", name);
     let query = [("dry_run", if dry_run { "true" } else { "false" })];
     let body = serde_json::to_value(change).unwrap_or_default();
     exchange(&options.target, Method::PUT, &path, &query, Some(body)).await
@@ -268,7 +269,7 @@ async fn set_file(
         Some(version) => version,
         None => version(options, name, is_file && !dry_run).await?,
     };
-    Ok(put(options, name, DocumentIn { version: Some(version), why, body }, dry_run).await?)
+    Ok(put(options, name, DocumentIn { version: Some(version), why: why.into(), body }, dry_run).await?)
 }
 
 async fn history(
@@ -281,7 +282,7 @@ async fn history(
     let max = max.to_string();
     let mut query = vec![("limit", &*max)];
     query.extend(before.as_deref().map(|version| ("cursor", version)));
-    request(&options.target, &format!("{PATH}/{name}/history"), &query).await
+    request(&options.target, url_path!("/v1/documents/{}/history", name), &query).await
 }
 
 async fn restore(
@@ -295,7 +296,7 @@ async fn restore(
     let body = old.ok_or_else(no_version)?.body;
     let why = format!("version {version} again");
     let current = self::version(options, name, false).await?;
-    Ok(put(options, name, DocumentIn { version: Some(current), why, body }, false).await?)
+    Ok(put(options, name, DocumentIn { version: Some(current), why: why.into(), body }, false).await?)
 }
 
 pub(super) fn now() -> WallMs {

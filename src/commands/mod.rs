@@ -28,6 +28,7 @@ pub(crate) use region::{RegionArgs, region};
 pub(crate) use sos::{SosArgs, sos};
 pub(crate) use zones::{ZonesArgs, zones};
 
+use api::UrlPath;
 use api::{Cluster, Lookup, Problem};
 use connectors::secret::{Secret, SecretFile};
 use hints::hint;
@@ -230,28 +231,28 @@ pub(crate) async fn lookup(args: LookupArgs) -> ExitCode {
 
 async fn request<T: DeserializeOwned>(
     target: &NodeOption,
-    path: &str,
+    path: impl Into<UrlPath>,
     query: &[(&str, &str)],
 ) -> Result<T, ToolError> {
     exchange(target, reqwest::Method::GET, path, query, None).await
 }
 
-async fn post<T: DeserializeOwned>(target: &NodeOption, path: &str) -> Result<T, ToolError> {
+async fn post<T: DeserializeOwned>(target: &NodeOption, path: impl Into<UrlPath>) -> Result<T, ToolError> {
     exchange(target, reqwest::Method::POST, path, &[], None).await
 }
 
 /// Returns the name of the queried node, and the URL of a path there.
-fn address(target: &NodeOption, path: &str) -> (String, String) {
+fn address(target: &NodeOption, path: impl Into<UrlPath>) -> (String, String) {
     let node = target.node.split(',').next().unwrap_or_default().trim().to_owned();
     let scheme = if node.contains("://") { "" } else { "http://" };
-    let url = format!("{scheme}{}{path}", node.trim_end_matches('/'));
+    let url = format!("{scheme}{}{}", node.trim_end_matches('/'), path.into());
     (node, url)
 }
 
 async fn exchange<T: DeserializeOwned>(
     target: &NodeOption,
     method: reqwest::Method,
-    path: &str,
+    path: impl Into<UrlPath>,
     query: &[(&str, &str)],
     body: Option<serde_json::Value>,
 ) -> Result<T, ToolError> {
@@ -272,7 +273,7 @@ fn read<T: DeserializeOwned>(node: String, text: &[u8]) -> Result<T, ToolError> 
 async fn open(
     target: &NodeOption,
     method: reqwest::Method,
-    path: &str,
+    path: impl Into<UrlPath>,
     query: &[(&str, &str)],
     body: Option<serde_json::Value>,
 ) -> Result<(String, reqwest::Response), ToolError> {
@@ -335,12 +336,13 @@ impl<'a> Session<'a> {
     async fn request<T: DeserializeOwned>(
         &self,
         method: reqwest::Method,
-        path: &str,
+        path: impl Into<UrlPath>,
         complete: impl Fn(reqwest::RequestBuilder) -> reqwest::RequestBuilder,
     ) -> Result<T, ToolError> {
+        let path: UrlPath = path.into();
         let mut pauses = Self::RETRY_DELAYS_S.into_iter();
         loop {
-            let (node, url) = address(self.target, path);
+            let (node, url) = address(self.target, &path);
             let request = complete(self.client.request(method.clone(), url));
             let error = match send(self.target, node, request).await {
                 Ok((node, response)) => match response.bytes().await {

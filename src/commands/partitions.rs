@@ -1,5 +1,6 @@
 //! `hansom ring --partitions` and the subcommands of `hansom node`.
 
+use api::url_path;
 use super::{NodeOption, QueryOptions, ToolError, exchange, post, request, status_name};
 use api::{Cluster, NodeStatus, Partition, Partitions};
 use node::print;
@@ -120,7 +121,7 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
     match action {
         Action::Drain(args) => print::finish("hansom node drain", run_drain(args).await),
         Action::Remove(RemoveArgs { id, target }) => {
-            let path = format!("/v1/cluster/nodes/{id}");
+            let path = url_path!("/v1/cluster/nodes/{}", id);
             let removed = exchange(&target, reqwest::Method::DELETE, &path, &[], None).await;
             let removed = removed.map(|_: Partitions| format!("{id} is removed"));
             print::finish("hansom node remove", removed)
@@ -135,7 +136,7 @@ pub(crate) async fn change_nodes(action: Action) -> ExitCode {
 
 async fn run_drain(args: DrainArgs) -> Result<String, DrainError> {
     let verb = if args.undo { "activate" } else { "drain" };
-    let path = format!("/v1/cluster/nodes/{}/{verb}", args.id);
+    let path = url_path!("/v1/cluster/nodes/{}/{}", args.id, verb);
     let told: Partitions = post(&args.target, &path).await?;
     let name = args.id;
     if args.undo || args.no_wait {

@@ -1,6 +1,7 @@
 //! `hansom payments`: compares the payments of the cluster with those of the payment services, and
 //! emulates such a service.
 
+use api::{UrlPath, url_path};
 use super::{NodeOption, QueryOptions, ToolError, address, finish, status_name};
 use api::{Payment, PaymentStatus, Problem};
 use connectors::payments::{BadSettings, Providers};
@@ -333,13 +334,13 @@ impl<'a> Cluster<'a> {
         line: StatementLine,
         check: Check,
     ) -> Result<Option<String>, ToolError> {
-        let path = format!("/v1/payments/{payment}");
+        let path = url_path!("/v1/payments/{}", payment);
         let missing = || Some("the cluster does not have this payment".to_owned());
         let Some(known) = self.payment(Method::GET, &path).await? else { return Ok(missing()) };
         if matches!(check, Check::Agrees(differs) if differs(&line, &known).is_none()) {
             return Ok(None);
         }
-        let looked_up = self.payment(Method::POST, &format!("{path}/look-up")).await?;
+        let looked_up = self.payment(Method::POST, &path.join("look-up")).await?;
         Ok(looked_up.map_or_else(missing, |now| match check {
             Check::Agrees(differs) => differs(&line, &now),
             Check::Stays => describe_correction(&known, &now),
@@ -347,7 +348,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// Requests a payment. Returns `None` if the cluster does not have it.
-    async fn payment(&self, method: Method, path: &str) -> Result<Option<Payment>, ToolError> {
+    async fn payment(&self, method: Method, path: &UrlPath) -> Result<Option<Payment>, ToolError> {
         let (node, url) = address(self.target, path);
         let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
         let mut tries = 1;

@@ -1,7 +1,8 @@
 //! `hansom person`: a rider's or driver's rights of access and of erasure (GDPR, Articles 15, 17 and 20).
 
+use api::{UrlPath, url_path};
 use super::{NodeOption, Session, ToolError};
-use api::Erasure;
+use api::{Eligibility, Erasure};
 use indicatif::{ProgressBar, ProgressIterator as _};
 use node::print;
 use proto::record::people::party::Party;
@@ -49,10 +50,10 @@ fn party(text: &str) -> Result<Party, &'static str> {
 }
 
 impl Person {
-    fn path(&self) -> String {
+    fn path(&self) -> UrlPath {
         match self.id {
-            Party::Rider(id) => format!("/v1/riders/{id}"),
-            Party::Driver(id) => format!("/v1/drivers/{id}"),
+            Party::Rider(id) => url_path!("/v1/riders/{}", id),
+            Party::Driver(id) => url_path!("/v1/drivers/{}", id),
         }
     }
 }
@@ -80,14 +81,14 @@ async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError>
     Ok(format!("Erased. What remains:\n* {}", remains.join("\n* ")))
 }
 
-/// Returns a response, or null if the cluster has no such thing, such as the receipt of a cancelled trip.
+/// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the receipt of a cancelled trip.
 async fn optional(
-    session: &Session<'_>,
-    path: &str,
+    session: &Session<'_>, reader: Party,
+    path: &UrlPath,
     cursor: Option<&str>,
 ) -> Result<Value, ToolError> {
     let query: Vec<_> = cursor.map(|cursor| ("cursor", cursor)).into_iter().collect();
-    match session.request(Method::GET, path, |it| it.query(&query)).await {
+    match session.request(Method::GET, path, |it| it.query(&query).header("x-view-as", reader.to_string())).await {
         Err(ToolError::Refused {
             status: Some(StatusCode::NOT_FOUND | StatusCode::CONFLICT),
             ..
@@ -97,11 +98,11 @@ async fn optional(
 }
 
 /// Returns the entries of all pages of a list.
-async fn list(session: &Session<'_>, path: &str, member: &str) -> Result<Vec<Value>, ToolError> {
+async fn list(session: &Session<'_>, reader: Party, path: &UrlPath, member: &str) -> Result<Vec<Value>, ToolError> {
     let mut all = Vec::new();
     let mut cursor = None;
     loop {
-        let page = optional(session, path, cursor.as_deref()).await?;
+        let page = optional(session, reader, path, cursor.as_deref()).await?;
         all.extend(page[member].as_array().into_iter().flatten().cloned());
         let Some(next) = page["next_cursor"].as_str() else { return Ok(all) };
         cursor = Some(next.to_owned());
@@ -113,19 +114,26 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
     let path = person.path();
     let mut all = Map::new();
     all.insert("record".into(), session.request(Method::GET, &path, |it| it).await?);
-    all.insert("contact".into(), optional(&session, &format!("{path}/contact"), None).await?);
-    let logins = format!("/v1/logins/{}", person.id);
-    all.insert("logins".into(), optional(&session, &logins, None).await?);
-    let mut rides = list(&session, &format!("{path}/bookings"), "bookings").await?;
+    all.insert("contact".into(), optional(&session, person.id, &path.join("contact"), None).await?);
+    // Apps do not show the reason of a ban, but it is data about the person.
+    let eligibility = match person.id {
+        Party::Rider(_) => path.join("can_book"),
+        Party::Driver(_) => path.join("can_accept_bookings"),
+    };
+    let eligibility: Eligibility = session.request(Method::GET, &eligibility, |it| it).await?;
+    all.insert("ban_reason".into(), eligibility.ban_reason.into());
+    let logins = url_path!("/v1/logins/{}", person.id);
+    all.insert("logins".into(), optional(&session, person.id, &logins, None).await?);
+    let mut rides = list(&session, person.id, &path.join("bookings"), "bookings").await?;
     if let Party::Driver(_) = person.id {
-        let adjustments = list(&session, &format!("{path}/adjustments"), "adjustments").await?;
+        let adjustments = list(&session, person.id, &path.join("adjustments"), "adjustments").await?;
         all.insert("adjustments".into(), adjustments.into());
     } else {
-        let wallet = list(&session, &format!("{path}/wallet"), "entries").await?;
+        let wallet = list(&session, person.id, &path.join("wallet"), "entries").await?;
         all.insert("wallet".into(), wallet.into());
         let progress = ProgressBar::new(rides.len() as u64);
         for ride in rides.iter_mut().progress_with(progress) {
-            *ride = with_trip(&session, ride.take()).await?;
+            *ride = with_trip(&session, person.id, ride.take()).await?;
         }
     }
     all.insert("rides".into(), rides.into());
@@ -133,16 +141,16 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
 }
 
 /// Adds to a booking what is known of its trip.
-async fn with_trip(session: &Session<'_>, booking: Value) -> Result<Value, ToolError> {
+async fn with_trip(session: &Session<'_>, reader: Party, booking: Value) -> Result<Value, ToolError> {
     let Some(trip) = booking["trip_id"].as_str().and_then(|id| id.parse::<TripId>().ok()) else {
         return Ok(json!({ "booking": booking }));
     };
-    let path = format!("/v1/trips/{trip}");
+    let path = url_path!("/v1/trips/{}", trip);
     Ok(json!({
         "booking": booking,
-        "trip": optional(session, &path, None).await?,
-        "receipt": optional(session, &format!("{path}/receipt"), None).await?,
-        "trail": list(session, &format!("{path}/trail"), "points").await?,
-        "payment": optional(session, &format!("/v1/payments/{}", PaymentId::of(trip)), None).await?,
+        "trip": optional(session, reader, &path, None).await?,
+        "receipt": optional(session, reader, &path.join("receipt"), None).await?,
+        "trail": list(session, reader, &path.join("trail"), "points").await?,
+        "payment": optional(session, reader, &url_path!("/v1/payments/{}", PaymentId::of(trip)), None).await?,
     }))
 }

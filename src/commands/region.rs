@@ -1,5 +1,6 @@
 //! `hansom region`: shows and moves cities between regions, and runs the drill.
 
+use api::{UrlPath, url_path};
 use super::documents::{ago, now};
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
@@ -117,7 +118,7 @@ pub(crate) async fn region(args: RegionArgs) -> ExitCode {
             finish("hansom region status", &options, found, |view| status(view, now()))
         }
         RegionAction::Status { driver: Some(driver), options } => {
-            let path = format!("/v1/drivers/{driver}/backup");
+            let path = url_path!("/v1/drivers/{}/backup", driver);
             let found: Result<PhoneBackup, _> = request(&options.target, &path, &[]).await;
             finish("hansom region status", &options, found, |phone| copies(phone, now()))
         }
@@ -126,7 +127,7 @@ pub(crate) async fn region(args: RegionArgs) -> ExitCode {
             finish("hansom region set", &options, set, |view| status(view, now()))
         }
         RegionAction::Take { city, options } => {
-            let path = format!("{PATH}/cities/{city}/take");
+            let path = url_path!("/v1/regions/cities/{}/take", city);
             let taken: Result<Regions, _> =
                 exchange(&options.target, Method::POST, &path, &[], None).await;
             finish("hansom region take", &options, taken, |view| takeover_message(view, city))
@@ -155,7 +156,7 @@ async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError
 /// Starts a drill and waits for its result.
 async fn drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionError> {
     let target = &options.target;
-    let path = format!("{PATH}/drill");
+    let path = UrlPath::from(PATH).join("drill");
     let seconds = within_s.to_string();
     let query = [("within_s", seconds.as_str())];
     let begun: Regions = exchange(target, Method::POST, &path, &query, None).await?;

@@ -186,8 +186,8 @@ pub(super) fn new_key(path: &Path, kid: String) -> Result<String, TokenError> {
         return Err(TokenError::DuplicateKeyId { path: path.to_owned(), kid });
     }
     let mut secret = [0; SECRET_BYTES];
-    let chance = SeededRandom::from_os().map_err(|error| TokenError::Random(error.to_string()))?;
-    chance.fill(&mut secret);
+    let rng = SeededRandom::from_os().map_err(|error| TokenError::Random(error.to_string()))?;
+    rng.fill_secret(&mut secret);
     let new = Jwk {
         common: CommonParameters {
             key_id: Some(kid.clone()),

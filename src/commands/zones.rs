@@ -1,5 +1,6 @@
 //! `hansom zones`: shows or sets the queue zones, or shows the queue of one.
 
+use api::url_path;
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{LatLng, NewZone, NewZones, Queue, Zone, Zones};
 use node::print;
@@ -77,7 +78,7 @@ pub(crate) async fn zones(args: ZonesArgs) -> ExitCode {
         },
         Some(Action::Queue { zone, options }) => {
             let id = zone.parse().unwrap_or_else(|_| ZoneId::of_name(&zone));
-            let found = request(&options.target, &format!("/v1/zones/{id}/queue"), &[]).await;
+            let found = request(&options.target, url_path!("/v1/zones/{}/queue", id), &[]).await;
             finish("hansom zones queue", &options, found, queue_table)
         }
     }

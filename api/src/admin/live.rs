@@ -4,6 +4,7 @@
 //! `x` and `y` run from 0 (west, south) to 9,999 (east, north) inside the box of the request. They
 //! are lower or higher for points outside the box.
 
+use crate::input::SearchQuery;
 use crate::schema::api_enum;
 use crate::text;
 use proto::ids::NodeId;
@@ -227,8 +228,7 @@ pub struct Takeover {
 pub struct NewSearch {
     /// An id, an external id, the beginning of a name, a plate, or at least the last four digits of
     /// a phone number. It needs four characters, or two in Chinese, Japanese and Korean.
-    #[schema(min_length = 2, max_length = 256)]
-    pub text: String,
+    pub text: SearchQuery,
 }
 
 /// The results of a search.

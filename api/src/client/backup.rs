@@ -8,6 +8,7 @@ mod files;
 
 pub use files::Files;
 
+use crate::url_path;
 use super::Client;
 use super::call::{Party, Request};
 use crate::client::error::{Failure, Unreadable};
@@ -198,7 +199,7 @@ impl Client {
         let mut done = BackedUp::default();
         while !done.complete && done.exchanges < REQUESTS_MAX {
             let body = exchange.request(app, store)?;
-            let request = Request::change(format!("/v1/drivers/{driver}/backup"), &body);
+            let request = Request::change(url_path!("/v1/drivers/{}/backup", driver), &body);
             let request = request.of(driver.slot()).by(Party::Driver(driver));
             let orders: BackupOrders = self.call(request).send().await?;
             done.exchanges += 1;

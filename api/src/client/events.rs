@@ -2,7 +2,7 @@
 
 use super::Client;
 use super::call::{Call, Request};
-use crate::EventsPage;
+use crate::{EventsPage, UrlPath};
 use proto::ids::EventId;
 
 /// Requests of consumers.
@@ -11,7 +11,7 @@ impl Client {
     /// none, the response comes after a second. A program that reads a topic from a broker fetches
     /// missing messages with this, see [`classify`](proto::consumer::classify).
     pub fn events(&self, after: EventId, topic: Option<&str>) -> Call<'_, EventsPage> {
-        let topic = topic.map_or_else(String::new, |topic| format!("&topic={topic}"));
-        self.call(Request::read(format!("/v1/events?after={after}&wait_s=1{topic}")))
+        let path = UrlPath::from("/v1/events?wait_s=1").query("after", Some(after));
+        self.call(Request::read(path.query("topic", topic)))
     }
 }

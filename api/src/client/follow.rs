@@ -1,5 +1,6 @@
 //! Follows a booking until it ends, across failures of nodes.
 
+use crate::url_path;
 use super::Client;
 use super::call::{Party, Request};
 use super::event_stream::{EventStream, field, parse_data};
@@ -108,8 +109,7 @@ impl Follow {
 
 /// Returns the request for the stream of a booking, from its beginning or after a cursor.
 fn stream_request(client: &Client, booking: BookingId, cursor: Option<&str>) -> Request {
-    let cursor = cursor.map(|cursor| format!("?cursor={cursor}"));
-    let path = format!("/v1/bookings/{booking}/stream{}", cursor.unwrap_or_default());
+    let path = url_path!("/v1/bookings/{}/stream", booking).query("cursor", cursor);
     let request = Request::follow(path).of(booking.slot());
     Request { key: client.new_key(), ..request }
 }

@@ -2,6 +2,7 @@
 
 use proto::ids::IdError;
 use proto::slot::frozen_hash;
+use sha2::{Digest, Sha256};
 use std::fmt;
 use std::str::FromStr;
 
@@ -12,6 +13,13 @@ use std::str::FromStr;
 pub struct Key(pub u128);
 
 impl Key {
+    /// Returns the key of a client's `n`-th call. Keys appear in errors and logs, and a repeated key
+    /// gets the stored response. So the hash is cryptographic: one key does not reveal the others.
+    pub(super) fn derive(secret: u128, n: u64) -> Self {
+        let hash = Sha256::digest([&secret.to_be_bytes()[..], &n.to_be_bytes()].concat());
+        Self(u128::from_be_bytes(std::array::from_fn(|at| hash[at])))
+    }
+
     /// Returns the call's `n`-th random number.
     pub(super) fn random(self, n: u32) -> u64 {
         frozen_hash(&[&self.0.to_be_bytes()[..], &n.to_be_bytes()].concat())

@@ -1,8 +1,8 @@
 //! The parameters of a search for nearby drivers.
 
+use crate::UrlPath;
 use proto::record::VehicleType;
 use proto::units::Point;
-use std::fmt::Write as _;
 
 /// The parameters of a search for nearby drivers.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -25,21 +25,13 @@ impl NearbyQuery {
         Self { center, radius_m: None, limit: None, vehicle_type: None, within_s: None }
     }
 
-    pub(super) fn query(&self) -> String {
-        let mut query = format!("lat={:.7}&lng={:.7}", self.center.lat(), self.center.lng());
-        // Writing to a string cannot fail.
-        if let Some(radius_m) = self.radius_m {
-            let _infallible = write!(query, "&radius_m={radius_m}");
-        }
-        if let Some(limit) = self.limit {
-            let _infallible = write!(query, "&limit={limit}");
-        }
-        if let Some(within_s) = self.within_s {
-            let _infallible = write!(query, "&within_s={within_s}");
-        }
-        if let Some(kind) = self.vehicle_type {
-            let _infallible = write!(query, "&vehicle_type={kind}");
-        }
-        query
+    pub(super) fn path(&self) -> UrlPath {
+        UrlPath::from("/v1/nearby")
+            .query("lat", Some(format!("{:.7}", self.center.lat())))
+            .query("lng", Some(format!("{:.7}", self.center.lng())))
+            .query("radius_m", self.radius_m)
+            .query("limit", self.limit)
+            .query("within_s", self.within_s)
+            .query("vehicle_type", self.vehicle_type)
     }
 }

@@ -9,6 +9,7 @@
 
 pub(crate) mod support;
 
+use crate::url_path;
 use super::call::{Party, Request};
 use super::http_transport::{BuildError, HttpTransport, Token};
 use super::{Verdict, read};
@@ -164,7 +165,7 @@ impl SosLog {
 
     /// Adds a text of the caller.
     pub fn note(&mut self, at: WallMs, text: &str) -> &SosEntry {
-        let note = Some(cut(text, TEXT_MAX).to_owned());
+        let note = Some(cut(text, TEXT_MAX).into());
         self.add(SosEntry { at_ms: at.0, note, ..SosEntry::default() })
     }
 
@@ -361,7 +362,7 @@ impl SosSender {
 
     fn spawn(&mut self, incident: IncidentId, request: SosRequest) {
         let Some(to) = self.listeners.get(request.listener).cloned() else { return };
-        let call = Request::change(format!("/v1/sos/{incident}"), &request.upload);
+        let call = Request::change(url_path!("/v1/sos/{}", incident), &request.upload);
         let call = Request { party: self.party, ..call };
         let http = Arc::clone(&self.http);
         self.responses.spawn(async move {

@@ -1,5 +1,6 @@
 //! Queue zones, in which drivers get offers in queue order.
 
+use crate::input::ZoneName;
 use crate::place::LatLng;
 use crate::text;
 use proto::ids::{DriverId, ZoneId};
@@ -11,8 +12,7 @@ use utoipa::ToSchema;
 #[serde(deny_unknown_fields)]
 pub struct NewZone {
     /// The name of the zone. Its queue belongs to this name.
-    #[schema(min_length = 1, max_length = 64)]
-    pub name: String,
+    pub name: ZoneName,
     /// The corners, in order along the border. With a queue, each is at most 6 km from the centre.
     #[schema(min_items = 3, max_items = 32)]
     pub ring: Vec<LatLng>,

@@ -1,5 +1,6 @@
 //! Riders and drivers.
 
+use crate::input::{CallSign, ExternalId, Line, Name, PhoneNumber, PinCode};
 use crate::payments::{Balance, Card};
 use crate::place::LatLng;
 use crate::schema::api_enum;
@@ -29,20 +30,16 @@ api_enum! {
 #[serde(deny_unknown_fields)]
 pub struct NewRider {
     /// The name that drivers see, without control characters. Several riders may have the same.
-    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
-    pub name: String,
+    pub name: Name,
     /// Your own key for this person, such as the subject of their login. It is unique in the
     /// cluster, and the rider's id follows from it. Use an opaque key, never a phone number.
     /// Without it, the id is random, and only gateways and operators can register the rider.
-    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
-    pub external_id: Option<String>,
+    pub external_id: Option<ExternalId>,
     /// Shown to the driver of the rider's trip.
-    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
-    pub phone: Option<String>,
+    pub phone: Option<PhoneNumber>,
     /// Four digits that the rider chooses. The driver needs them to start a trip, if the policy
     /// requires it.
-    #[schema(pattern = "^[0-9]{4}$")]
-    pub pin: Option<String>,
+    pub pin: Option<PinCode>,
     /// The language of messages to the rider, such as `pt-BR`.
     #[schema(pattern = "^[A-Za-z0-9-]{2,35}$")]
     pub locale: Option<String>,
@@ -61,16 +58,15 @@ pub struct NewRider {
 pub struct RiderChanges {
     /// The name that drivers see.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 128)]
-    pub name: Option<String>,
+    pub name: Option<Name>,
     /// The phone number.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, pattern = "^[0-9+() .-]{1,32}$")]
-    pub phone: Option<Option<String>>,
+    #[schema(value_type = Option<PhoneNumber>)]
+    pub phone: Option<Option<PhoneNumber>>,
     /// The four digits that start a trip.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, pattern = "^[0-9]{4}$")]
-    pub pin: Option<Option<String>>,
+    #[schema(value_type = Option<PinCode>)]
+    pub pin: Option<Option<PinCode>>,
     /// The language of messages to the rider.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9-]{2,35}$")]
@@ -94,12 +90,11 @@ pub struct RiderChanges {
 pub struct DriverChanges {
     /// The name that riders see.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(min_length = 1, max_length = 128)]
-    pub name: Option<String>,
+    pub name: Option<Name>,
     /// The phone number.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, pattern = "^[0-9+() .-]{1,32}$")]
-    pub phone: Option<Option<String>>,
+    #[schema(value_type = Option<PhoneNumber>)]
+    pub phone: Option<Option<PhoneNumber>>,
     /// The language of messages to the driver.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, pattern = "^[A-Za-z0-9-]{2,35}$")]
@@ -187,20 +182,15 @@ pub struct NewVehicle {
     #[schema(value_type = Vec<Capability>)]
     pub capabilities: Vec<String>,
     /// The number plate.
-    #[schema(max_length = 256)]
-    pub plate: Option<String>,
+    pub plate: Option<Line>,
     /// The manufacturer.
-    #[schema(max_length = 256)]
-    pub make: Option<String>,
+    pub make: Option<Line>,
     /// The model.
-    #[schema(max_length = 256)]
-    pub model: Option<String>,
+    pub model: Option<Line>,
     /// The colour.
-    #[schema(max_length = 256)]
-    pub color: Option<String>,
+    pub color: Option<Line>,
     /// The short name by which dispatchers know the car, such as `42`. Maps show it.
-    #[schema(max_length = 8)]
-    pub call_sign: Option<String>,
+    pub call_sign: Option<CallSign>,
 }
 
 impl NewVehicle {
@@ -252,13 +242,11 @@ pub struct Vehicle {
 #[serde(deny_unknown_fields)]
 pub struct NewDriver {
     /// The name that riders see, without control characters. Several drivers may have the same.
-    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
-    pub name: String,
+    pub name: Name,
     /// Your own key for this person, such as the subject of their login. It is unique in the
     /// cluster, and the driver's id follows from it. Use an opaque key, never a phone number.
     /// Without it, the id is random, and only gateways and operators can register the driver.
-    #[schema(min_length = 1, max_length = 128, pattern = "^[^\\x00-\\x1f\\x7f-\\x9f]*$")]
-    pub external_id: Option<String>,
+    pub external_id: Option<ExternalId>,
     /// The city in which the driver works; 1 by default.
     #[serde(default = "city_one")]
     pub city_id: u16,
@@ -269,8 +257,7 @@ pub struct NewDriver {
     #[serde(default)]
     pub kyc_verified: bool,
     /// Shown to the riders of the driver's trips.
-    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
-    pub phone: Option<String>,
+    pub phone: Option<PhoneNumber>,
     /// The language of messages to the driver, such as `pt-BR`.
     #[schema(pattern = "^[A-Za-z0-9-]{2,35}$")]
     pub locale: Option<String>,
@@ -284,8 +271,8 @@ impl NewDriver {
     /// Returns a verified driver in city 1, whose name is their external id too.
     pub fn new(name: &str, vehicle: NewVehicle) -> Self {
         Self {
-            name: name.to_owned(),
-            external_id: Some(name.to_owned()),
+            name: name.into(),
+            external_id: Some(name.into()),
             city_id: 1,
             vehicle,
             kyc_verified: true,
@@ -418,8 +405,7 @@ pub struct NewBan {
     #[schema(minimum = 1, maximum = 315_360_000)]
     pub for_s: u32,
     /// The reason.
-    #[schema(max_length = 256)]
-    pub reason: Option<String>,
+    pub reason: Option<Line>,
 }
 
 /// A person who was erased.

@@ -1,5 +1,6 @@
 //! Bookings, with the search for their drivers.
 
+use crate::input::{Line, Name, Note, PhoneNumber, Reference};
 use crate::delivery::{Delivery, NewDelivery};
 use crate::people::party::Initiator;
 use crate::place::{NewPlace, Place};
@@ -64,15 +65,13 @@ pub struct NewBooking {
     pub delivery: Option<NewDelivery>,
     /// Who travels, if that is not the rider. The driver sees this person, who also gets the SMS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub passenger: Option<Passenger>,
+    pub passenger: Option<NewPassenger>,
     /// A note for the driver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(max_length = 280)]
-    pub note: Option<String>,
+    pub note: Option<Note>,
     /// The rider's own reference, such as a room number. Reports have it, and drivers do not see it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(max_length = 40)]
-    pub reference: Option<String>,
+    pub reference: Option<Reference>,
     /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at most ten
     /// times the price by the tariff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -115,15 +114,22 @@ impl NewBooking {
     }
 }
 
-/// A person for whom a rider books.
+/// The person who will travel, if that is not the rider.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+pub struct NewPassenger {
+    /// The name that the driver sees.
+    pub name: Name,
+    /// The phone number.
+    pub phone: Option<PhoneNumber>,
+}
+
+/// A person for whom a rider books.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Passenger {
     /// The name that the driver sees.
-    #[schema(min_length = 1, max_length = 128)]
     pub name: String,
     /// The phone number.
-    #[schema(pattern = "^[0-9+() .-]{1,32}$")]
     pub phone: Option<String>,
 }
 
@@ -133,16 +139,16 @@ pub struct Passenger {
 pub struct BookingChanges {
     /// Who travels, if that is not the rider. The driver sees this person, who also gets the SMS.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Passenger>)]
-    pub passenger: Option<Option<Passenger>>,
+    #[schema(value_type = Option<NewPassenger>)]
+    pub passenger: Option<Option<NewPassenger>>,
     /// A note for the driver.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, max_length = 280)]
-    pub note: Option<Option<String>>,
+    #[schema(value_type = Option<Note>)]
+    pub note: Option<Option<Note>>,
     /// The rider's own reference, such as a room number. Reports have it, and drivers do not see it.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, max_length = 40)]
-    pub reference: Option<Option<String>>,
+    #[schema(value_type = Option<Reference>)]
+    pub reference: Option<Option<Reference>>,
     /// A price that replaces any other, tax included, in minor units. Only staff set it. It is at most ten
     /// times the price by the tariff.
     #[serde(default, deserialize_with = "text::given", skip_serializing_if = "Option::is_none")]
@@ -159,8 +165,7 @@ pub struct BookingChanges {
 #[serde(deny_unknown_fields)]
 pub struct BookingCancellation {
     /// The reason.
-    #[schema(max_length = 256)]
-    pub reason: Option<String>,
+    pub reason: Option<Line>,
 }
 
 api_enum! {
@@ -352,12 +357,16 @@ pub struct BookingOffer {
     pub rank: u16,
     /// The status.
     pub status: OfferStatus,
-    /// Straight-line distance from the driver to the pickup, in metres.
-    pub distance_m: u32,
+    /// Straight-line distance from the driver to the pickup, in metres. Riders and other drivers get neither this
+    /// nor `eta_sec` and `score`, because three distances reveal where a car is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distance_m: Option<u32>,
     /// Estimated driving time to the pickup, in seconds.
-    pub eta_sec: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub eta_sec: Option<u32>,
     /// The cost by which candidates are ordered, in milliseconds. The lowest is the best.
-    pub score: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub score: Option<i64>,
     /// When the offer was made, in milliseconds since 1970.
     pub created_at_ms: u64,
     /// When its time runs out, in milliseconds since 1970.

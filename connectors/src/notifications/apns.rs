@@ -64,7 +64,8 @@ impl Apns {
         for (name, value) in &notification.data {
             body[*name] = value.as_str().into();
         }
-        let request = self.client.post(format!("{base}/3/device/{}", device.token.0));
+        let path = api::url_path!("/3/device/{}", device.token.0);
+        let request = self.client.post(format!("{base}{path}"));
         let mut request = request
             .bearer_auth(self.token(now)?)
             .header("apns-id", uuid(key))

@@ -13,6 +13,7 @@
 //! | 5xx with an error of the service | it has failed, and repeats this response for the same idempotency key |
 //! | other 5xx | a proxy has given up; the service may still be executing the request |
 
+use api::{UrlPath, url_path};
 use super::seconds;
 use super::settings::Settings;
 use crate::http_client::{self, NoResponse, Response, ResponseClass, ServiceClient};
@@ -282,16 +283,16 @@ impl Stripe {
         Ok(Self { settings, client, caller: ServiceClient::new(RESPONSE_MAX, RETRY_AFTER_MAX) })
     }
 
-    fn at(&self, path: &str) -> String {
+    fn url(&self, path: &UrlPath) -> String {
         format!("{}/v1/{path}", self.settings.url.as_str().trim_end_matches('/'))
     }
 
-    fn get(&self, path: &str, query: &[(&str, String)]) -> RequestBuilder {
-        self.client.get(self.at(path)).query(query)
+    fn get(&self, path: impl Into<UrlPath>, query: &[(&str, String)]) -> RequestBuilder {
+        self.client.get(self.url(&path.into())).query(query)
     }
 
-    fn post(&self, path: &str, form: &[(&str, String)]) -> RequestBuilder {
-        self.client.post(self.at(path)).form(form)
+    fn post(&self, path: impl Into<UrlPath>, form: &[(&str, String)]) -> RequestBuilder {
+        self.client.post(self.url(&path.into())).form(form)
     }
 
     /// Sends a request and reads its response.
@@ -374,14 +375,14 @@ impl Stripe {
 
     pub(super) async fn set_card(&self, id: &str, card: &Card) -> Result<Intent, ProviderError> {
         let form = [("payment_method", card.method.clone())];
-        let request = self.post(&format!("payment_intents/{id}"), &form);
+        let request = self.post(url_path!("payment_intents/{}", id), &form);
         Ok(self.change(request, is_immutable).await?)
     }
 
     pub(super) async fn confirm(&self, id: &str, payer: Payer) -> Result<Intent, ProviderError> {
         let off_session = payer == Payer::Absent && self.settings.off_session;
         let form = off_session.then(|| ("off_session", "true".to_owned()));
-        let request = self.post(&format!("payment_intents/{id}/confirm"), form.as_slice());
+        let request = self.post(url_path!("payment_intents/{}/confirm", id), form.as_slice());
         match self.change(request, |state| *state != IntentState::Ready).await {
             Ok(intent) => Ok(intent),
             // Not every service adds the intent to the response.
@@ -396,11 +397,11 @@ impl Stripe {
         if self.settings.closed {
             return Ok(Intent { reference: id.to_owned(), state: IntentState::Cancelled });
         }
-        intent(self.send(self.get(&format!("payment_intents/{id}"), &[])).await?)
+        intent(self.send(self.get(url_path!("payment_intents/{}", id), &[])).await?)
     }
 
     pub(super) async fn cancel(&self, id: &str) -> Result<Intent, ProviderError> {
-        let request = self.post(&format!("payment_intents/{id}/cancel"), &[]);
+        let request = self.post(url_path!("payment_intents/{}/cancel", id), &[]);
         match self.change(request, is_immutable).await {
             Ok(intent) => Ok(intent),
             // An intent that does not exist can't be charged.
@@ -451,7 +452,7 @@ impl Stripe {
     }
 
     /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
-    async fn sum(&self, list: &str, id: &str, statuses: &[&str]) -> Result<u64, StripeError> {
+    async fn sum(&self, list: &'static str, id: &str, statuses: &[&str]) -> Result<u64, StripeError> {
         let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         if all.has_more {
@@ -464,7 +465,7 @@ impl Stripe {
     }
 
     pub(super) async fn payment_of(&self, id: &str) -> Result<Option<PaymentId>, ProviderError> {
-        match self.send::<IntentBody>(self.get(&format!("payment_intents/{id}"), &[])).await {
+        match self.send::<IntentBody>(self.get(url_path!("payment_intents/{}", id), &[])).await {
             Ok(intent) => Ok(intent.metadata.payment.and_then(|payment| payment.parse().ok())),
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
             Err(denied) => Err(denied.into()),
@@ -520,7 +521,7 @@ impl Stripe {
         if !reference.starts_with("cs_") {
             return Ok(Some(reference.to_owned()));
         }
-        let request = self.get(&format!("checkout/sessions/{reference}"), &[]);
+        let request = self.get(url_path!("checkout/sessions/{}", reference), &[]);
         match self.send::<SessionBody>(request).await {
             Ok(session) => Ok(session.setup_intent.filter(|id| is_reference(id))),
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => Ok(None),
@@ -556,7 +557,7 @@ impl Stripe {
     ) -> Result<Option<Card>, ProviderError> {
         let Some(setup) = self.setup_intent(setup).await? else { return Ok(None) };
         let query = [("expand[]", "payment_method".to_owned())];
-        let request = self.get(&format!("setup_intents/{setup}"), &query);
+        let request = self.get(url_path!("setup_intents/{}", setup), &query);
         let body: serde_json::Value = match self.send(request).await {
             Ok(body) => body,
             Err(StripeError { status: Some(StatusCode::NOT_FOUND), .. }) => return Ok(None),

@@ -1,6 +1,7 @@
 // The form for a booking. Its fields keep their order whatever the node has responded so far, so a
 // dispatcher can type ahead. Enter leads to the next field.
 
+/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Booking, Quotes, Vehicles } from '../dev/types' */
 /** @import { Draft, Place } from './draft.js' */
@@ -11,6 +12,7 @@ import { distance, duration, money, sentence, words } from '../format.js';
 import { zoneOf } from '../names.js';
 import { placeInput } from '../place-input.js';
 import { single } from '../ui.js';
+import { url } from '../url.js';
 import { Caller } from './caller.js';
 import { detailsOf, Mistake, repeated, rideOf } from './draft.js';
 import { addressOf } from './jobs.js';
@@ -196,7 +198,7 @@ export class BookingForm {
             label,
             name,
             placeholder: 'Address or place',
-            search: (body, signal) => request('POST', '/v1/places/search', { body, signal }),
+            search: (body, signal) => request('POST', url`/v1/places/search`, { body, signal }),
             near: () => this.#desk.near(),
             suggestions: () => this.#caller.places(),
             onchange: () => {
@@ -303,7 +305,7 @@ export class BookingForm {
         const body = rideOf(this.#draft(), this.#desk.now(), zoneOf(this.#city));
         const options = { body, headers: this.#headers(), ...(signal && { signal }) };
         /** @type {Quotes} */
-        const quotes = await request('POST', '/v1/quotes', options);
+        const quotes = await request('POST', url`/v1/quotes`, options);
         this.#quoted = { of, quotes, at: performance.now() };
         return quotes;
     }
@@ -382,7 +384,7 @@ export class BookingForm {
 
     /** Registers the caller if they are new, and books. @returns {Promise<Booking>} */
     async #book() {
-        if (this.#unconfirmed.has('/v1/bookings')) return this.#post('/v1/bookings', null);
+        if (this.#unconfirmed.has('/v1/bookings')) return this.#post(url`/v1/bookings`, null);
         await this.#caller.settled();
         const { rider, newNumber: phone, isAmbiguous } = this.#caller;
         if (isAmbiguous) throw new Mistake('caller', 'Choose one of the riders.');
@@ -398,12 +400,12 @@ export class BookingForm {
             ((!values.phone && values.name) || `Caller ${phone?.replace(/\D/g, '').slice(-4)}`);
         // A ride that is refused registers no rider.
         const details = detailsOf(values, (await this.#quote()).currency, name);
-        if (!rider) this.#caller.registered(await this.#post('/v1/riders', { name, phone }));
+        if (!rider) this.#caller.registered(await this.#post(url`/v1/riders`, { name, phone }));
         const { pickup_at_ms } = await this.#quote();
         this.#draw();
         const ride = this.#ride();
         if (!ride) throw new Mistake('class', 'This class does not serve this ride.');
-        return this.#post('/v1/bookings', {
+        return this.#post(url`/v1/bookings`, {
             ...rideOf(draft, this.#desk.now(), zoneOf(this.#city)),
             ...details,
             // "+45" has become later since the quote.
@@ -414,14 +416,15 @@ export class BookingForm {
         });
     }
 
-    /** Sends a change, or repeats the one whose result is not known. @param {string} path @param {unknown} body */
+    /** Sends a change, or repeats the one whose result is not known. @param {Url} path @param {unknown} body */
     async #post(path, body) {
-        const sent = this.#unconfirmed.get(path) ?? { body, key: newKey() };
-        this.#unconfirmed.delete(path);
+        const sent = this.#unconfirmed.get(String(path)) ?? { body, key: newKey() };
+        this.#unconfirmed.delete(String(path));
         try {
             return await request('POST', path, { ...sent, headers: this.#headers() });
         } catch (error) {
-            if (error instanceof Refusal && error.problem.retryable) this.#unconfirmed.set(path, sent);
+            if (error instanceof Refusal && error.problem.retryable)
+                this.#unconfirmed.set(String(path), sent);
             throw error;
         }
     }

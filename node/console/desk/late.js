@@ -5,6 +5,7 @@
 import { get } from '../api.js';
 import { whyNoCar } from '../reasons.js';
 import { say } from '../ui.js';
+import { url } from '../url.js';
 import { isLate, nameIn } from './jobs.js';
 
 /** How long a reason is shown before it is read again, in milliseconds. */
@@ -60,7 +61,7 @@ export class LateJobs {
         this.#isReading = true;
         const options = { signal: this.#signal, retry_timeout_ms: 0 };
         for (const id of due.slice(0, READS_MAX)) {
-            const paths = [`/v1/bookings/${id}`, `/v1/bookings/${id}/explain`];
+            const paths = [url`/v1/bookings/${id}`, url`/v1/bookings/${id}/explain`];
             const text = await Promise.all(paths.map((path) => get(path, options))).then(
                 ([booking, explanation]) => whyNoCar(booking, explanation),
                 // The last reason stays, and the next round tries again.

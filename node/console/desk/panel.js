@@ -1,5 +1,6 @@
 // The chosen job: its details, and what a dispatcher can do with it. Each change has a key.
 
+/** @import { Url } from '../url.js' */
 /** @import { Booking, Itinerary, LiveJob, RouteLine, Trip } from '../dev/types' */
 /** @import { Change } from '../pages/booking-actions.js' */
 /** @import { Jobs } from './jobs.js' */
@@ -12,6 +13,7 @@ import { zoneOf } from '../names.js';
 import { ask, changes } from '../pages/booking-actions.js';
 import { reasonText } from '../reasons.js';
 import { call, change, facts, failure, link } from '../ui.js';
+import { url } from '../url.js';
 import { addressOf, isLate, labelOf, nameIn, STATUSES } from './jobs.js';
 import { clock, dayOf } from './when.js';
 
@@ -121,7 +123,7 @@ export class JobPanel {
                 button: 'Cancel and rebook',
                 danger: true,
                 run: async (_, key) => {
-                    await request('POST', `/v1/bookings/${booking.booking_id}/cancel`, { body, key });
+                    await request('POST', url`/v1/bookings/${booking.booking_id}/cancel`, { body, key });
                     isCancelled = true;
                 },
             });
@@ -174,13 +176,13 @@ export class JobPanel {
 async function details({ booking_id, car, status }, signal) {
     const isDriven = car && ['ASSIGNED', 'ARRIVED', 'IN_PROGRESS'].includes(status);
     // The job can be handled without these two.
-    const optional = (/** @type {string} */ path) =>
+    const optional = (/** @type {Url} */ path) =>
         get(path, { signal, retry_timeout_ms: 0 }).catch(() => null);
     const [booking, trip, route, itinerary] = await Promise.all([
-        get(`/v1/bookings/${booking_id}`, { signal }),
-        car ? get(`/v1/trips/${car.trip_id}`, { signal }) : null,
-        optional(`/v1/bookings/${booking_id}/route`),
-        isDriven ? optional(`/v1/drivers/${car.driver_id}/itinerary`) : null,
+        get(url`/v1/bookings/${booking_id}`, { signal }),
+        car ? get(url`/v1/trips/${car.trip_id}`, { signal }) : null,
+        optional(url`/v1/bookings/${booking_id}/route`),
+        isDriven ? optional(url`/v1/drivers/${car.driver_id}/itinerary`) : null,
     ]);
     signal.throwIfAborted();
     /** @type {Itinerary['stops']} */

@@ -75,7 +75,10 @@ async function send(method, url, body) {
  * this text, or else the first whose text begins so. An open dialog hides the rest of the page.
  */
 function locate(name, isField) {
-    const root = [...document.querySelectorAll('dialog:modal')].at(-1) ?? document;
+    const root =
+        document.activeElement?.closest('dialog:modal') ??
+        [...document.querySelectorAll('dialog:modal')].at(-1) ??
+        document;
     const usable = (css) =>
         [...root.querySelectorAll(css)].filter(
             (it) => (it.checkVisibility() || it.type === 'file') && !it.matches(':disabled'),

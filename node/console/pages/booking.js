@@ -1,6 +1,7 @@
 // A booking and its trip: what happened, why this driver came, the way, the receipt, and what an
 // operator can do.
 
+/** @import { Url } from '../url.js' */
 /** @import { Visit } from '../ui.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Point } from '../geo.js' */
@@ -30,6 +31,7 @@ import { amountRow, fareRows } from '../receipt.js';
 import { smallMap } from '../small-map.js';
 import { chart, foundAt, rideBars, searchBars } from '../timeline.js';
 import { asCurl, call, card, copy, facts, head, link, nodeLink, outdated, state, table } from '../ui.js';
+import { url } from '../url.js';
 import { actions } from './booking-actions.js';
 
 /** Changes that come together lead to one update. */
@@ -49,7 +51,7 @@ const TRAIL_PAGES = 10;
 /** @param {Visit} visit */
 export async function open({ main, signal, id }) {
     const map = smallMap('Way of the trip', signal);
-    const booking_id = id.startsWith('trp_') ? (await get(`/v1/trips/${id}`, { signal })).booking_id : id;
+    const booking_id = id.startsWith('trp_') ? (await get(url`/v1/trips/${id}`, { signal })).booking_id : id;
     let known = /** @type {Known | null} */ (null);
     /** Why the last request had no response. @type {unknown} */
     let failed = null;
@@ -93,7 +95,7 @@ export async function open({ main, signal, id }) {
     }, 1_000);
     signal.addEventListener('abort', () => clearInterval(timer));
     let late = 0;
-    const path = `/v1/bookings/${booking_id}/stream`;
+    const path = url`/v1/bookings/${booking_id}/stream`;
     while (known && !ended(known)) {
         await seen(signal);
         try {
@@ -145,12 +147,12 @@ async function read(id, signal, car) {
             throw error;
         });
     /** @type {Booking} */
-    const booking = await get(`/v1/bookings/${id}`, { signal });
+    const booking = await get(url`/v1/bookings/${id}`, { signal });
     const { trip_id } = booking;
     const [rider, explanation, trip, trail] = await Promise.all([
-        maybe(get(`/v1/riders/${booking.rider_id}?stale_ok=true`, { signal, retry_timeout_ms: 0 })),
-        maybe(get(`/v1/bookings/${id}/explain`, { signal, retry_timeout_ms: 2_000 })),
-        trip_id ? get(`/v1/trips/${trip_id}`, { signal }) : null,
+        maybe(get(url`/v1/riders/${booking.rider_id}?stale_ok=true`, { signal, retry_timeout_ms: 0 })),
+        maybe(get(url`/v1/bookings/${id}/explain`, { signal, retry_timeout_ms: 2_000 })),
+        trip_id ? get(url`/v1/trips/${trip_id}`, { signal }) : null,
         trip_id ? way(trip_id, signal) : [],
     ]);
     if (trip) {
@@ -158,8 +160,8 @@ async function read(id, signal, car) {
     }
     if (rider) remember(booking.rider_id, rider.name);
     const [receipt, payment] = await Promise.all([
-        trip && over(trip) ? maybe(get(`/v1/trips/${trip_id}/receipt`, { signal })) : null,
-        trip?.payment_id ? maybe(get(`/v1/payments/${trip.payment_id}`, { signal })) : null,
+        trip && over(trip) ? maybe(get(url`/v1/trips/${trip_id}/receipt`, { signal })) : null,
+        trip?.payment_id ? maybe(get(url`/v1/payments/${trip.payment_id}`, { signal })) : null,
     ]);
     const last = trip?.current_location;
     const phone = rider?.phone ?? null;
@@ -174,14 +176,15 @@ async function read(id, signal, car) {
  */
 async function way(trip, signal) {
     const points = [];
+    /** @type {'' | Url} */
     let cursor = '';
     for (let page = 0; page < TRAIL_PAGES; page += 1) {
         /** @type {Trail | null} */
-        const part = await get(`/v1/trips/${trip}/trail?limit=50${cursor}`, { signal }).catch(() => null);
+        const part = await get(url`/v1/trips/${trip}/trail?limit=50${cursor}`, { signal }).catch(() => null);
         if (!part) break;
         points.push(...part.points);
         if (!part.next_cursor) break;
-        cursor = `&cursor=${part.next_cursor}`;
+        cursor = url`&cursor=${part.next_cursor}`;
     }
     return points.sort((a, b) => a.recorded_at_ms - b.recorded_at_ms).map(pointOf);
 }
@@ -216,9 +219,9 @@ function page(known, map, again) {
             actions: [
                 ...actions(known, again),
                 asCurl(
-                    `/v1/bookings/${booking_id}`,
-                    `/v1/bookings/${booking_id}/explain`,
-                    ...(trip ? [`/v1/trips/${trip.trip_id}`] : []),
+                    url`/v1/bookings/${booking_id}`,
+                    url`/v1/bookings/${booking_id}/explain`,
+                    ...(trip ? [url`/v1/trips/${trip.trip_id}`] : []),
                 ),
             ],
         }),

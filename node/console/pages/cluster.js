@@ -10,6 +10,7 @@ import { nodeColour } from '../draw.js';
 import { ago, duration, milliseconds, number, percent, some } from '../format.js';
 import { Live } from '../live.js';
 import { asCurl, change, head, isUrgent, table } from '../ui.js';
+import { url } from '../url.js';
 
 /** A replica that is this far behind has a warning colour. The node warns at the same number. */
 const LATE = 128;
@@ -62,7 +63,10 @@ export function open({ main, signal, query }) {
     };
     const agreed = async () => {
         /** @type {Partitions} */
-        const { nodes, level: common } = await get('/v1/cluster/partitions', { signal, retry_timeout_ms: 0 });
+        const { nodes, level: common } = await get(url`/v1/cluster/partitions`, {
+            signal,
+            retry_timeout_ms: 0,
+        });
         statuses = new Map(nodes.map(({ node, standing }) => [node, standing]));
         level = common;
         draw();
@@ -86,7 +90,7 @@ export function open({ main, signal, query }) {
             head({
                 title: 'Cluster',
                 below: `${up} of ${some(counted.length, 'node')} live${removed ? `, ${removed} removed` : ''}, ${some(event.partitions.length - 1, 'partition')} and one for the cluster itself`,
-                actions: [asCurl('/v1/cluster', '/v1/cluster/partitions')],
+                actions: [asCurl(url`/v1/cluster`, url`/v1/cluster/partitions`)],
             }),
             old
                 ? h(
@@ -286,7 +290,7 @@ function action(node, status, again) {
                         text: 'All its replicas move to other nodes. Then it can be stopped for good. Rides continue.',
                         button: 'Drain',
                         danger: true,
-                        run: () => request('POST', `/v1/cluster/nodes/${node}/drain`),
+                        run: () => request('POST', url`/v1/cluster/nodes/${node}/drain`),
                     }),
             },
             'Drain',
@@ -303,7 +307,7 @@ function action(node, status, again) {
                         title: `Put ${node} back into service?`,
                         text: 'It gets replicas again.',
                         button: 'Activate',
-                        run: () => request('POST', `/v1/cluster/nodes/${node}/activate`),
+                        run: () => request('POST', url`/v1/cluster/nodes/${node}/activate`),
                     }),
             },
             'Activate',

@@ -8,6 +8,7 @@ import { duration, milliseconds, number } from '../format.js';
 import { follow, losses, nodesOf, regionOf, spans } from '../run.js';
 import { ticks } from '../timeline.js';
 import { asCurl, card, empty, head, table } from '../ui.js';
+import { url } from '../url.js';
 import { bar, invitation } from './demo-strip.js';
 
 /** The least width of the time line, so that a young run does not fill it. */
@@ -41,7 +42,7 @@ function page(run) {
     return [
         head({
             title: 'Demo',
-            actions: [asCurl('/demo/events')],
+            actions: [asCurl(url`/demo/events`)],
             below: `${start?.text ?? ''}, at ${start?.speed ?? 1} times the speed of a real city`,
         }),
         end

@@ -15,6 +15,7 @@ import { h, icon, show } from '../dom.js';
 import { duration } from '../format.js';
 import { Live } from '../live.js';
 import { loadNames, nameOf } from '../names.js';
+import { url } from '../url.js';
 
 /** Without an event for this time, the jobs count as old, in milliseconds. They come every two seconds. */
 const SILENCE_MS = 6_000;
@@ -29,7 +30,7 @@ export async function open({ main, signal, query }) {
     const city =
         cities.find((id) => id === Number(query.get('city') ?? localStorage.getItem(CITY))) ?? cities[0] ?? 0;
     localStorage.setItem(CITY, String(city));
-    const vehicles = await get(`/v1/vehicles${city ? `?city_id=${city}` : ''}`, { signal });
+    const vehicles = await get(url`/v1/vehicles${city ? url`?city_id=${city}` : ''}`, { signal });
     learnLabels(vehicles);
     const desk = new Desk(main, { cities, city, mayBook }, signal);
     desk.form.serve(city, vehicles);
@@ -41,7 +42,7 @@ export async function open({ main, signal, query }) {
 /** Returns the numbers of the cities, once their names and time zones are known. @param {AbortSignal} signal */
 async function readCities(signal) {
     /** @type {{ documents: { name: string }[] }} */
-    const { documents } = await get('/v1/documents', { signal });
+    const { documents } = await get(url`/v1/documents`, { signal });
     const cities = documents.flatMap(({ name }) => (name.startsWith('city.') ? [Number(name.slice(5))] : []));
     await loadNames(cities, signal);
     return cities.sort((a, b) => a - b);
@@ -49,7 +50,7 @@ async function readCities(signal) {
 
 /** Returns false for support, who see the jobs but take no bookings. @param {AbortSignal} signal */
 const isDispatcher = (signal) =>
-    get('/v1/supply', { signal, retry_timeout_ms: 0 }).then(
+    get(url`/v1/supply`, { signal, retry_timeout_ms: 0 }).then(
         () => true,
         (error) => !(error instanceof Refusal && error.problem.status === 403),
     );

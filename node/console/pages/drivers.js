@@ -1,5 +1,6 @@
 // The list of drivers, by state. It follows changes by itself.
 
+/** @import { Url } from '../url.js' */
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { ListedDriver } from '../dev/types' */
 
@@ -9,6 +10,7 @@ import { duration, some, words } from '../format.js';
 import { loadNames, nameOf } from '../names.js';
 import { seen } from '../sight.js';
 import { asCurl, empty, head, link, outdated, state, stateText, table, toSettings } from '../ui.js';
+import { url } from '../url.js';
 
 /** The states, in the order of the list, with the heading of the column of times. */
 const STATES = new Map([
@@ -25,7 +27,7 @@ const ROWS_MAX = 1_000;
 /** @param {Visit} visit */
 export async function open({ main, signal, query }) {
     const wanted = query.get('state') ?? 'all';
-    const path = `/v1/drivers?limit=200${wanted === 'all' ? '' : `&state=${encodeURIComponent(wanted)}`}`;
+    const path = url`/v1/drivers?limit=200${wanted === 'all' ? '' : url`&state=${wanted}`}`;
     const note = h('div');
     const content = h('div', { class: 'list' });
     const choice = (/** @type {string} */ status) =>
@@ -59,7 +61,7 @@ export async function open({ main, signal, query }) {
 
 /**
  * Reads the drivers. In each state, those who have had it for longest come first.
- * @param {string} path
+ * @param {Url} path
  * @param {AbortSignal} signal
  */
 async function read(path, signal) {
@@ -67,7 +69,7 @@ async function read(path, signal) {
     const rows = [];
     let [cursor, partial] = ['', false];
     do {
-        const page = await get(cursor ? `${path}&cursor=${cursor}` : path, { signal });
+        const page = await get(cursor ? url`${path}&cursor=${cursor}` : path, { signal });
         rows.push(...page.drivers);
         cursor = page.next_cursor ?? '';
         partial ||= page.partial;

@@ -1,5 +1,6 @@
 // The list of emergencies.
 
+/** @import { Url } from '../url.js' */
 /** @import { Visit, Column } from '../ui.js' */
 /** @import { Incident } from '../dev/types' */
 
@@ -8,6 +9,7 @@ import { h, show } from '../dom.js';
 import { ago } from '../format.js';
 import { callerOf, onIncidents, openIncidents, placeOf } from '../incidents.js';
 import { asCurl, change, empty, failure, head, link, REASON, say, single, state, table } from '../ui.js';
+import { url } from '../url.js';
 
 /** @type {Column<Incident>[]} */
 const COLUMNS = [
@@ -39,7 +41,7 @@ function closeAnonymous() {
             fields: [REASON],
             run: async ({ reason }) => {
                 const body = { reason: reason || 'a flood' };
-                say(`${(await request('POST', '/v1/sos/anonymous/close', { body })).closed} were closed.`);
+                say(`${(await request('POST', url`/v1/sos/anonymous/close`, { body })).closed} were closed.`);
             },
         });
     return h('p', h('button', { type: 'button', onclick }, 'Close anonymous ones'));
@@ -52,7 +54,10 @@ export function open({ main, signal, query }) {
     const choice = (/** @type {string} */ label, /** @type {string} */ href, /** @type {boolean} */ is) =>
         h('a', { href, 'aria-current': is ? 'true' : null }, label);
     main.append(
-        head({ title: 'Emergencies', actions: [asCurl(isClosed ? '/v1/sos?state=CLOSED' : '/v1/sos')] }),
+        head({
+            title: 'Emergencies',
+            actions: [asCurl(isClosed ? url`/v1/sos?state=CLOSED` : url`/v1/sos`)],
+        }),
         h(
             'div',
             { class: 'filters' },
@@ -86,12 +91,13 @@ export function open({ main, signal, query }) {
 function closed(place, signal) {
     /** @type {Incident[]} */
     const rows = [];
+    /** @type {'' | Url} */
     let cursor = '';
     const more = single(async () => {
         try {
-            const page = await get(`/v1/sos?state=CLOSED&limit=50${cursor}`, { signal });
+            const page = await get(url`/v1/sos?state=CLOSED&limit=50${cursor}`, { signal });
             rows.push(...page.incidents);
-            cursor = page.next_cursor ? `&cursor=${page.next_cursor}` : '';
+            cursor = page.next_cursor ? url`&cursor=${page.next_cursor}` : '';
             show(
                 place,
                 rows.length

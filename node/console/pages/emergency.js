@@ -1,5 +1,6 @@
 // One emergency: who needs help where, the calls to make, who was informed, and what support can do.
 
+/** @import { Url } from '../url.js' */
 /** @import { Visit } from '../ui.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Point } from '../geo.js' */
@@ -11,7 +12,22 @@ import { ago, short, time } from '../format.js';
 import { pointOf } from '../geo.js';
 import { RESPONSE_TIMEOUT_MS, callerOf, delivered, placeOf } from '../incidents.js';
 import { smallMap } from '../small-map.js';
-import { asCurl, card, change, copy, facts, head, link, outdated, REASON, say, state, table } from '../ui.js';
+import {
+    asCurl,
+    call,
+    card,
+    change,
+    copy,
+    facts,
+    head,
+    link,
+    outdated,
+    REASON,
+    say,
+    state,
+    table,
+} from '../ui.js';
+import { url } from '../url.js';
 
 /** How often the page reads the emergency, in milliseconds. */
 const AGAIN_MS = 1_000;
@@ -24,7 +40,7 @@ const CALL_CENTRE = 3;
 
 /** @param {Visit} visit */
 export async function open({ main, signal, id }) {
-    const path = `/v1/sos/${id}`;
+    const path = url`/v1/sos/${id}`;
     const map = smallMap('Way of the caller', signal);
     const trail = await way(path, signal);
     let last = 0;
@@ -62,25 +78,26 @@ export async function open({ main, signal, id }) {
 
 /**
  * Returns the recorded way.
- * @param {string} path
+ * @param {Url} path
  * @param {AbortSignal} signal
  * @returns {Promise<Point[]>}
  */
 async function way(path, signal) {
     const points = [];
+    /** @type {'' | Url} */
     let cursor = '';
     for (let page = 0; page < TRAIL_PAGES; page += 1) {
-        const part = await get(`${path}/trail${cursor}`, { signal });
+        const part = await get(url`${path}/trail${cursor}`, { signal });
         points.push(...part.points.map(pointOf));
         if (!part.next_cursor) break;
-        cursor = `?cursor=${part.next_cursor}`;
+        cursor = url`?cursor=${part.next_cursor}`;
     }
     return points;
 }
 
 /**
  * @param {IncidentDetails} known
- * @param {string} path
+ * @param {Url} path
  * @param {Element} map
  * @param {() => void} again
  * @returns {Child[]}
@@ -88,9 +105,9 @@ async function way(path, signal) {
 function page(known, path, map, again) {
     const { incident_id, position, address, agent, tasks, silent, safe } = known;
     /** Makes a change at once, because time counts. */
-    const act = (/** @type {string} */ step, /** @type {string} */ done) => async () => {
+    const act = (/** @type {Url} */ step, /** @type {string} */ done) => async () => {
         try {
-            await request('POST', `${path}/${step}`, { body: {} });
+            await request('POST', url`${path}/${step}`, { body: {} });
             say(done);
             again();
         } catch (error) {
@@ -99,7 +116,7 @@ function page(known, path, map, again) {
     };
     const takeOver = h(
         'button',
-        { type: 'button', class: 'primary', onclick: act('acknowledge', 'You have taken it over.') },
+        { type: 'button', class: 'primary', onclick: act(url`acknowledge`, 'You have taken it over.') },
         'Take over',
     );
     return [
@@ -115,10 +132,10 @@ function page(known, path, map, again) {
             actions: [
                 known.state === 'OPEN' ? takeOver : null,
                 ...(known.state === 'CLOSED' ? [] : changes(known, path, again)),
-                asCurl(path, `${path}/trail`),
+                asCurl(path, url`${path}/trail`),
             ],
         }),
-        ...tasks.map((task) => call(task, act(`tasks/${task.task}`, 'The call is marked as made.'))),
+        ...tasks.map((task) => callTask(task, act(url`tasks/${task.task}`, 'The call is marked as made.'))),
         h(
             'div',
             { class: 'columns' },
@@ -158,7 +175,7 @@ const unverified = ({ unverified_position: at }) =>
         : null;
 
 /** Returns a call that only a person can make. @param {IncidentTask} task @param {() => void} done */
-const call = ({ task, dial, read }, done) =>
+const callTask = ({ task, dial, read }, done) =>
     h(
         'section',
         { class: 'note call', key: `task ${task}` },
@@ -183,7 +200,7 @@ function caller({ caller, silent, rider_id, driver_id, taps, raised_at_ms, verif
     return facts([
         ['Pressed it', `${taps === 1 ? 'once' : `${taps} times`}, first at ${time(raised_at_ms)}`],
         ['Signed in', verified ? 'yes' : h('strong', { class: 'bad' }, 'no')],
-        ['Phone', phone ? (silent ? phone : h('a', { href: `tel:${phone}` }, phone)) : 'unknown'],
+        ['Phone', phone ? (silent ? phone : call(phone)) : 'unknown'],
         ['Record', rider_id ? link(rider_id) : driver_id ? link(driver_id) : null],
         ['Car', [caller?.vehicle, caller?.plate].filter(Boolean).join(', ')],
         ['With', caller?.other_name],
@@ -193,8 +210,8 @@ function caller({ caller, silent, rider_id, driver_id, taps, raised_at_ms, verif
     ]);
 }
 
-/** Returns the buttons for changes that need a text. @param {IncidentDetails} known @param {string} path @param {() => void} again */
-function changes({ taps, link: url }, path, again) {
+/** Returns the buttons for changes that need a text. @param {IncidentDetails} known @param {Url} path @param {() => void} again */
+function changes({ taps, link: address }, path, again) {
     const act = (/** @type {Parameters<typeof change>[0]} */ wanted) => async () => {
         if (await change(wanted)) again();
     };
@@ -203,7 +220,7 @@ function changes({ taps, link: url }, path, again) {
         text: 'All who handle the emergency see it.',
         button: 'Add',
         fields: [{ name: 'text', label: 'Note' }],
-        run: ({ text }) => request('POST', `${path}/notes`, { body: { text } }),
+        run: ({ text }) => request('POST', url`${path}/notes`, { body: { text } }),
     });
     const close = act({
         title: 'Close this emergency?',
@@ -211,18 +228,18 @@ function changes({ taps, link: url }, path, again) {
         button: 'Close the emergency',
         danger: true,
         fields: [REASON],
-        run: ({ reason }) => request('POST', `${path}/close`, { body: { taps, reason: reason || null } }),
+        run: ({ reason }) => request('POST', url`${path}/close`, { body: { taps, reason: reason || null } }),
     });
     const revoke = act({
         title: 'Revoke the tracking link?',
         text: 'Contacts and the dispatch centre no longer see where the caller is. You can then copy a new link.',
         button: 'Revoke',
         danger: true,
-        run: () => request('DELETE', `${path}/link`),
+        run: () => request('DELETE', url`${path}/link`),
     });
     return [
-        url ? copy('Tracking link', () => url) : null,
-        url ? h('button', { type: 'button', onclick: revoke }, 'Revoke link') : null,
+        address ? copy('Tracking link', () => address) : null,
+        address ? h('button', { type: 'button', onclick: revoke }, 'Revoke link') : null,
         h('button', { type: 'button', onclick: note }, 'Add a note'),
         h('button', { type: 'button', onclick: close }, 'Close emergency'),
     ];

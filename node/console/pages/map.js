@@ -28,6 +28,7 @@ import { boxFor, Live } from '../live.js';
 import { Tracks } from '../tracks.js';
 import { copied, isUrgent } from '../ui.js';
 import { MapView, still } from '../view.js';
+import { url } from '../url.js';
 import { demoStrip } from './demo-strip.js';
 import { detail } from './map-detail.js';
 import { tables } from './map-tables.js';
@@ -403,7 +404,7 @@ export function open({ main, signal, query }) {
                         void copied(
                             curl(
                                 'GET',
-                                `/v1/live?layers=${layers().join(',')}${box ? `&box=${box.text()}` : ''}`,
+                                url`/v1/live?layers=${layers().join(',')}${box ? url`&box=${box.text()}` : ''}`,
                             ),
                         ),
                 ),

@@ -16,6 +16,7 @@ import { h } from '../dom.js';
 import { dateAndTime, money, short, some } from '../format.js';
 import { amountRow, letterhead, receiptView } from '../receipt.js';
 import { empty, head, table } from '../ui.js';
+import { url } from '../url.js';
 import * as parts from './report-parts.js';
 
 const { byCurrency, METHODS, periodText, readPages, sum } = parts;
@@ -60,7 +61,7 @@ function statementSums(entries, currency) {
 
 /** @type {Paper} */
 async function statement(driver, query, _, signal) {
-    const path = `/v1/drivers/${driver}/statement?from=${query.get('from')}&to=${query.get('to')}&limit=50`;
+    const path = url`/v1/drivers/${driver}/statement?from=${query.get('from')}&to=${query.get('to')}&limit=50`;
     /** @type {Statement} */
     const found = await readPages(path, 'entries', signal);
     const entries = found.entries.reverse();
@@ -108,7 +109,7 @@ async function statement(driver, query, _, signal) {
 /** @type {Paper} */
 async function bill(rider_id, query, city, signal) {
     const filters = new URLSearchParams({ rider_id, city: city.id, payment_method: 'ACCOUNT', limit: '500' });
-    const path = `/v1/daybook?${filters}&from=${query.get('from')}&to=${query.get('to')}`;
+    const path = url`/v1/daybook?${filters}&from=${query.get('from')}&to=${query.get('to')}`;
     /** @type {{ rows: DaybookRow[], time_zone: string }} */
     const { rows: all, time_zone } = await readPages(path, 'rows', signal);
     const charged = all.filter((row) => row.total_minor !== 0).reverse();
@@ -164,12 +165,12 @@ const PAPERS = { statement: ['Statement', statement], bill: ['Bill', bill] };
 
 /** Opens an address such as `#/reports/statement/DRIVER`. @param {Visit} visit */
 export async function open({ main, signal, id: kind, query }) {
-    const id = encodeURIComponent(location.hash.split(/[/?]/)[3] ?? '');
+    const id = location.hash.split(/[/?]/)[3] ?? '';
     const above = h('a', { href: '#/reports' }, 'Reports');
     const print = h('button', { type: 'button', class: 'primary', onclick: () => window.print() }, 'Print');
     const paper = PAPERS[kind];
     if (!paper) {
-        const receipt = await get(`/v1/trips/${id}/receipt`, { signal });
+        const receipt = await get(url`/v1/trips/${id}/receipt`, { signal });
         main.replaceChildren(head({ title: 'Receipt', above, actions: [print] }), receiptView(receipt));
         return;
     }

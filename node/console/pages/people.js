@@ -1,5 +1,6 @@
 // A rider or a driver: details, ban, verification, and history.
 
+/** @import { Url } from '../url.js' */
 /** @import { Visit } from '../ui.js' */
 /** @import { Child } from '../dom.js' */
 /**
@@ -31,6 +32,7 @@ import {
     table,
     toSettings,
 } from '../ui.js';
+import { url } from '../url.js';
 import { amountOf } from './booking-actions.js';
 
 /** How often the position of a driver is read, in milliseconds. */
@@ -53,7 +55,7 @@ const BANS = [
 
 /**
  * Returns the buttons for a ban.
- * @param {string} path of the person
+ * @param {Url} path of the person
  * @param {Rider | Driver} person
  * @param {() => void} again
  */
@@ -71,7 +73,7 @@ function ban(path, { name, banned_until_ms }, again) {
                         title: `Lift the ban of ${name}?`,
                         text: `${name} can take part in rides again at once.`,
                         button: 'Lift the ban',
-                        run: () => request('DELETE', `${path}/ban`),
+                        run: () => request('DELETE', url`${path}/ban`),
                     }),
             },
             'Lift ban',
@@ -92,7 +94,7 @@ function ban(path, { name, banned_until_ms }, again) {
                         REASON,
                     ],
                     run: ({ for_s, reason }) =>
-                        request('PUT', `${path}/ban`, {
+                        request('PUT', url`${path}/ban`, {
                             body: { for_s: Number(for_s), reason: reason || null },
                         }),
                 }),
@@ -109,7 +111,7 @@ const WALLET_CHANGES = [
 
 /**
  * Returns the button that credits or debits a wallet. `null` for roles that may not.
- * @param {string} path of the rider
+ * @param {Url} path of the rider
  * @param {Rider} rider
  * @param {() => void} again
  */
@@ -131,7 +133,7 @@ function fund(path, { name, balances }, again) {
                 if (!/^[A-Z]{3}$/.test(currency))
                     throw new Refusal({ detail: 'Enter a currency such as EUR.' });
                 const body = { kind, amount_minor: amountOf(amount, currency), currency, reason };
-                return request('POST', `${path}/wallet`, { body, key });
+                return request('POST', url`${path}/wallet`, { body, key });
             },
         });
         if (done) again();
@@ -152,7 +154,7 @@ const walletText = ({ balances = [] }) =>
 
 /**
  * Returns the button that verifies a driver.
- * @param {string} path of the driver
+ * @param {Url} path of the driver
  * @param {Driver} driver
  * @param {() => void} again
  */
@@ -162,7 +164,7 @@ function verify(path, { name }, again) {
             title: `Verify ${name}?`,
             text: 'Do this after you have checked their papers and vehicle. They can then go on duty.',
             button: 'Verify',
-            run: () => request('PUT', `${path}/kyc`, { body: {} }),
+            run: () => request('PUT', url`${path}/kyc`, { body: {} }),
         });
         if (done) again();
     };
@@ -231,19 +233,20 @@ const unnamed = ({ driver_id, city_id }) => [driver_id, city_id];
 /**
  * Reads a history page by page.
  * @template T
- * @param {string} path @param {AbortSignal} signal @param {(rows: T[]) => Child} draw
+ * @param {Url} path @param {AbortSignal} signal @param {(rows: T[]) => Child} draw
  */
 function history(path, signal, draw) {
     const place = h('div');
     /** @type {T[]} */
     const rows = [];
+    /** @type {'' | Url} */
     let cursor = '';
     const more = single(async () => {
         try {
-            const page = await get(`${path}?limit=20${cursor}`, { signal });
+            const page = await get(url`${path}?limit=20${cursor}`, { signal });
             rows.push(...page.bookings);
             await loadNames(page.bookings.flatMap(unnamed), signal);
-            cursor = page.next_cursor ? `&cursor=${page.next_cursor}` : '';
+            cursor = page.next_cursor ? url`&cursor=${page.next_cursor}` : '';
             show(
                 place,
                 rows.length ? draw(rows) : h('p', { class: 'faint' }, 'There is none yet.'),
@@ -275,8 +278,8 @@ const owed = (payment) => [
 
 /** @param {Visit} visit */
 async function rider({ main, signal, id }) {
-    const path = `/v1/riders/${id}`;
-    const rides = history(`${path}/bookings`, signal, (/** @type {BookingsPage['bookings']} */ rows) =>
+    const path = url`/v1/riders/${id}`;
+    const rides = history(url`${path}/bookings`, signal, (/** @type {BookingsPage['bookings']} */ rows) =>
         table(
             'Bookings',
             [
@@ -312,14 +315,14 @@ async function rider({ main, signal, id }) {
         /** @type {[Rider, Eligibility]} */
         const [person, eligibility] = await Promise.all([
             get(path, { signal }),
-            get(`${path}/can_book`, { signal }),
+            get(url`${path}/can_book`, { signal }),
         ]);
         const { rider_id, name, active_booking_id } = person;
         remember(rider_id, name);
         /** @type {(Payment | null)[]} */
         const unpaid = await Promise.all(
             (person.unpaid_payment_ids ?? []).map((id) =>
-                get(`/v1/payments/${id}`, { signal, retry_timeout_ms: 0 }).catch(() => null),
+                get(url`/v1/payments/${id}`, { signal, retry_timeout_ms: 0 }).catch(() => null),
             ),
         );
         show(
@@ -336,7 +339,7 @@ async function rider({ main, signal, id }) {
                     toSettings(`accounts?edit=${id}`, 'Edit or invite'),
                     fund(path, person, () => void draw()),
                     ban(path, person, () => void draw()),
-                    asCurl(path, `${path}/bookings`),
+                    asCurl(path, url`${path}/bookings`),
                 ],
             }),
             h(
@@ -373,12 +376,12 @@ async function rider({ main, signal, id }) {
 
 /** @param {Visit} visit */
 async function driver({ main, signal, id }) {
-    const path = `/v1/drivers/${id}`;
+    const path = url`/v1/drivers/${id}`;
     const map = smallMap('Position of the driver', signal);
     /** @type {Driver} */
     const { city_id: city } = await get(path, { signal });
     await loadNames([city], signal);
-    const trips = history(`${path}/bookings`, signal, (/** @type {TripsPage['bookings']} */ rows) =>
+    const trips = history(url`${path}/bookings`, signal, (/** @type {TripsPage['bookings']} */ rows) =>
         table(
             'Trips',
             [
@@ -413,9 +416,9 @@ async function driver({ main, signal, id }) {
         /** @type {Known} */
         const next = await Promise.all([
             get(path, { signal }),
-            get(`${path}/can_accept_bookings`, { signal }),
+            get(url`${path}/can_accept_bookings`, { signal }),
             // It is missing for drivers off duty.
-            get(`${path}/meta`, { signal, retry_timeout_ms: 0 }).catch((error) =>
+            get(url`${path}/meta`, { signal, retry_timeout_ms: 0 }).catch((error) =>
                 error instanceof Refusal && error.problem.code === 'DRIVER_NOT_SEEN' ? 'silent' : null,
             ),
         ]);
@@ -447,7 +450,7 @@ async function driver({ main, signal, id }) {
                     toSettings(`drivers?edit=${id}`, 'Edit or invite'),
                     ...(isVerified(person) ? [] : [verify(path, person, () => void load().catch(draw))]),
                     ban(path, person, () => void load().catch(draw)),
-                    asCurl(path, `${path}/can_accept_bookings`, `${path}/meta`),
+                    asCurl(path, url`${path}/can_accept_bookings`, url`${path}/meta`),
                 ],
             }),
             outdated(failed),

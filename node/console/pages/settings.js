@@ -1,6 +1,7 @@
 // The settings of a firm. `#/settings/NAME` lists a section, `?new` and `?edit=ID` open its form, and
 // `#/settings` shows what is still missing.
 
+/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Section } from '../settings/store.js' */
 /** @import { Visit } from '../ui.js' */
@@ -14,6 +15,7 @@ import { cities, places, zones } from '../settings/geography.js';
 import { accounts, drivers, payouts, staff } from '../settings/people.js';
 import { extras, fixedPrices, tariffs } from '../settings/prices.js';
 import { failure, head } from '../ui.js';
+import { url } from '../url.js';
 
 /** The sections by their addresses, under the headings of the menu. @type {Record<string, Record<string, Section>>} */
 const MENU = {
@@ -32,7 +34,7 @@ const START = {
 const TENANT_MENU = { People: { drivers, accounts, payouts } };
 
 /** Returns whether the user may read a path. Each login has its own names for claims, so a request decides. */
-const mayRead = (/** @type {string} */ path) =>
+const mayRead = (/** @type {Url} */ path) =>
     get(path, { retry_timeout_ms: 0 }).then(
         () => true,
         (error) => error.problem?.status !== 403,
@@ -40,8 +42,8 @@ const mayRead = (/** @type {string} */ path) =>
 
 /** Returns the sections of an operator; `null` for accountants, who may open the payouts only. */
 async function sectionsOfUser() {
-    if (await mayRead('/v1/cluster/partitions')) return MENU;
-    return (await mayRead('/v1/events?wait_s=0&max=1')) ? TENANT_MENU : null;
+    if (await mayRead(url`/v1/cluster/partitions`)) return MENU;
+    return (await mayRead(url`/v1/events?wait_s=0&max=1`)) ? TENANT_MENU : null;
 }
 
 /** @param {typeof MENU} all @param {string} current */

@@ -3,6 +3,7 @@
 import { newKey } from '../api.js';
 import { h } from '../dom.js';
 import { signOut, startSession } from '../session.js';
+import { url } from '../url.js';
 import { send } from './commands.js';
 import { startEmergencies } from './incident.js';
 import { background, call, patiently, startNetwork } from './network.js';
@@ -14,7 +15,7 @@ import { forget, openStore, recall, remember } from './store.js';
 /** @import { Contacts } from '../dev/types' */
 
 /** The signed-in person. `path` is that of their record in the API. */
-export const me = { id: '', name: '', path: '' };
+export const me = { id: '', name: '', path: url`` };
 
 /** @type {Contacts | undefined} */
 let contacts;
@@ -30,7 +31,7 @@ let hasPush = false;
 export async function startAccount(collection, options) {
     const installing = installWorker().catch(() => {});
     const { person, name } = await startSession(options);
-    Object.assign(me, { id: person, name, path: `/v1/${collection}/${person}` });
+    Object.assign(me, { id: person, name, path: url`/v1/${collection}/${person}` });
     await openStore(person);
     await startNetwork();
     await startEmergencies();
@@ -48,7 +49,7 @@ async function installWorker() {
 
 /** Reads the contacts. A push service may have renewed the subscription, so it is registered again. */
 export const readContacts = background(async () => {
-    await remember('contacts', (contacts = await call('GET', `${me.path}/contact`)));
+    await remember('contacts', (contacts = await call('GET', url`${me.path}/contact`)));
     const subscription = await worker?.pushManager?.getSubscription();
     if (subscription && !hasPush) await register(subscription);
     render();
@@ -61,7 +62,7 @@ export const emergencyContacts = () => contacts?.emergency_contacts ?? [];
 async function devicePath() {
     const device = (await recall('device')) ?? `web-${newKey().slice(0, 16)}`;
     await remember('device', device);
-    return `${me.path}/devices/${device}`;
+    return url`${me.path}/devices/${device}`;
 }
 
 /** @param {PushSubscription} subscription */
@@ -80,7 +81,7 @@ async function subscribe() {
 
 async function editContacts() {
     /** @type {Contacts} */
-    const { mail, emergency_contacts: known } = await patiently('GET', `${me.path}/contact`);
+    const { mail, emergency_contacts: known } = await patiently('GET', url`${me.path}/contact`);
     // A person has at most five.
     const places = [...Array(Math.min(known.length + 1, 5)).keys()];
     const fields = () => [
@@ -102,7 +103,7 @@ async function editContacts() {
         mail: answer.mail || null,
         emergency_contacts: people.filter(({ name, phone }) => name || phone),
     };
-    await send('contacts', 'PUT', `${me.path}/contact`, body);
+    await send('contacts', 'PUT', url`${me.path}/contact`, body);
 }
 
 async function leave() {

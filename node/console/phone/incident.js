@@ -1,7 +1,9 @@
 // The phone's part of an emergency, by the rules of docs/guides/apps/emergencies.md. Entries are numbered and
 // stored, and are sent until a listener has them, however long the phone is without a network.
 
-import { authorization, newKey, sleep } from '../api.js';
+import { newKey, sleep } from '../api.js';
+import { emergencyAuthorization } from '../session.js';
+import { url } from '../url.js';
 import { background, call, originOf } from './network.js';
 import { here } from './position.js';
 import { render, say } from './shell.js';
@@ -33,7 +35,9 @@ export async function startEmergencies() {
     emergency.settings = (await recall('sos')) ?? emergency.settings;
     const stored = await table.get('incident');
     if (stored) new Incident(stored.id, stored.first, await table.values(IDBKeyRange.bound(0, Infinity)));
-    background(async () => remember('sos', (emergency.settings = await call('GET', '/v1/sos/settings'))))();
+    background(async () =>
+        remember('sos', (emergency.settings = await call('GET', url`/v1/sos/settings`))),
+    )();
 }
 
 /** The open emergency of this phone. It runs from its creation until support closes it. */
@@ -133,9 +137,9 @@ export class Incident {
         const tries = listeners.map(async (_, place) => {
             const listener = (this.#listener + place) % listeners.length;
             await sleep(place * NEXT_AFTER_MS, responded.signal);
-            const response = await fetch(`${listeners[listener]}/v1/sos/${this.#id}`, {
+            const response = await fetch(`${listeners[listener]}${url`/v1/sos/${this.#id}`}`, {
                 method: 'POST',
-                headers: { ...authorization(), 'Content-Type': 'application/json' },
+                headers: { ...emergencyAuthorization(), 'Content-Type': 'application/json' },
                 body: JSON.stringify({ entries }),
                 signal: AbortSignal.timeout(RESPONSE_MS),
             });

@@ -2,8 +2,10 @@
 // are those of docs/guides/apps/phone-backup.md, "Choose the region".
 
 import { Refusal, request, sleep } from '../api.js';
+import { url } from '../url.js';
 import { recall, remember } from './store.js';
 
+/** @import { Url } from '../url.js' */
 /** @import { Options } from '../api.js' */
 /** @import { Regions } from '../dev/types' */
 
@@ -14,7 +16,7 @@ const PROBE_MS = 3_000;
 /** How long `patiently` repeats a request. A partition has a new leader after a second. */
 const PATIENCE_MS = 12_000;
 /** Paths about one trip, booking, offer or payment. These stay in the region where they began. */
-const OF_ONE_RIDE = /\/(trp|bkg|ofr|pay)_/;
+const OF_ONE_RIDE = /\/(trp|bkg|off|pay)_/;
 
 /** Sends `change` when the cluster falls silent or responds again, and `move` in a new region. */
 export const network = new EventTarget();
@@ -49,7 +51,7 @@ export async function startNetwork() {
     known = (await recall('regions')) ?? known;
     region = known.this;
     const renew = async () => {
-        const regions = await request('GET', '/v1/regions');
+        const regions = await request('GET', url`/v1/regions`);
         if (region === known.this) region = regions.this;
         await remember('regions', (known = regions));
     };
@@ -90,8 +92,8 @@ function move(number) {
 
 /** @param {number} number */
 function responds(number) {
-    const options = { retry_timeout_ms: 0, response_timeout_ms: PROBE_MS };
-    return request('GET', `${origin(number)}/v1/regions`, options).then(
+    const options = { retry_timeout_ms: 0, response_timeout_ms: PROBE_MS, origin: origin(number) };
+    return request('GET', url`/v1/regions`, options).then(
         () => true,
         (error) => !isNoResponse(error),
     );
@@ -116,14 +118,14 @@ async function lookAround() {
  * Sends a request once, and returns the JSON of its response. After a move to another region it
  * throws a retryable {@link Refusal}, because a driver's page must bring its trips there first.
  * @param {string} method
- * @param {string} path
+ * @param {Url} path
  * @param {Options} [options]
  * @returns {Promise<any>}
  */
 export async function call(method, path, options) {
     const asked = region;
     const send = (number = region) =>
-        request(method, origin(number) + path, { ...options, retry_timeout_ms: 0 });
+        request(method, path, { ...options, origin: origin(number), retry_timeout_ms: 0 });
     try {
         const response = await send();
         if (asked === region) heard(false);
@@ -134,7 +136,7 @@ export async function call(method, path, options) {
         void lookAround();
         const named = error.problem.code === 'WRONG_REGION' ? error.problem.region : null;
         if (!named || !origin(named)) throw error;
-        if (OF_ONE_RIDE.test(path)) return send(named);
+        if (OF_ONE_RIDE.test(String(path))) return send(named);
         if (asked === region) move(named);
         throw new Refusal({ ...error.problem, retryable: true });
     }

@@ -5,9 +5,11 @@ import { Refusal } from '../api.js';
 import { h, show } from '../dom.js';
 import { sentence } from '../format.js';
 import { StreetMap } from '../street-map.js';
+import { url } from '../url.js';
 import { isSilent, network, patiently } from './network.js';
 import { button, progress, roundButton, warning } from './parts.js';
 
+/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @typedef {{ lat: number, lng: number }} Point */
 /**
@@ -188,12 +190,11 @@ export function openWhenRead(title, reading, view) {
 /**
  * Opens a panel that shows a list of the API, and reads a further page when the person asks for it.
  * @param {string} title
- * @param {string} path
+ * @param {Url} path
  * @param {(pages: any[]) => Child[]} view
  */
 export function openPages(title, path, view) {
-    const read = (cursor = '') =>
-        patiently('GET', cursor ? `${path}?cursor=${encodeURIComponent(cursor)}` : path);
+    const read = (cursor = '') => patiently('GET', cursor ? url`${path}?cursor=${cursor}` : path);
     openWhenRead(title, Promise.all([read()]), (/** @type {any[]} */ pages) => {
         const { length } = pages;
         const cursor = pages.at(-1).next_cursor;

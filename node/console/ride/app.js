@@ -10,6 +10,7 @@ import { actions, button, firstName, icon, lead, roundButton, row, rows } from '
 import { here, located, point } from '../phone/position.js';
 import { emergencyButton } from '../phone/safety.js';
 import { complain, mount, openPanel, render, say } from '../phone/shell.js';
+import { url } from '../url.js';
 import { draft, readPrices, setDraft, startDraft } from './draft.js';
 import { carOf, journeyScreen } from './following.js';
 import { bookingRow, openHistory } from './history.js';
@@ -38,7 +39,7 @@ const HOME_MS = 10_000;
 let cars = [];
 
 const readCars = background(async () => {
-    if (here.last) ({ cars } = await call('GET', `/v1/cars?lat=${here.last.lat}&lng=${here.last.lng}`));
+    if (here.last) ({ cars } = await call('GET', url`/v1/cars?lat=${here.last.lat}&lng=${here.last.lng}`));
     render();
 });
 
@@ -151,7 +152,7 @@ function refreshHome() {
 }
 
 /** A cluster without tokens, such as the demo, registers its visitors. */
-const guest = async () => (await request('POST', '/v1/riders', { body: { name: 'Visitor' } })).rider_id;
+const guest = async () => (await request('POST', url`/v1/riders`, { body: { name: 'Visitor' } })).rider_id;
 
 await startAccount('riders', { title: 'Hansom', guest });
 await startDraft();

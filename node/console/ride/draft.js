@@ -6,6 +6,7 @@ import { send } from '../phone/commands.js';
 import { background, call, isRetryable } from '../phone/network.js';
 import { reasonOf, render } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { url } from '../url.js';
 import { rider } from './rider.js';
 
 /** @import { NewDelivery, Place, Quotes, RideQuote, Vehicles } from '../dev/types' */
@@ -90,8 +91,8 @@ export const readPrices = background(async () => {
     if (own?.step !== 'prices') return;
     try {
         /** @type {Quotes} */
-        const quotes = await call('POST', '/v1/quotes', { body: requestOf(own) });
-        prices.vehicles = await call('GET', `/v1/vehicles?city_id=${quotes.city_id}`);
+        const quotes = await call('POST', url`/v1/quotes`, { body: requestOf(own) });
+        prices.vehicles = await call('GET', url`/v1/vehicles?city_id=${quotes.city_id}`);
         if (own === draft) prices.quotes = quotes;
     } catch (error) {
         if (!(error instanceof Refusal) || isRetryable(error)) throw error;
@@ -141,5 +142,5 @@ export function book(draft, ride) {
         payment_method: chosenMethod(ride),
         note: draft.note || undefined,
     };
-    return send('book', 'POST', '/v1/bookings', body, BOOK_MS);
+    return send('book', 'POST', url`/v1/bookings`, body, BOOK_MS);
 }

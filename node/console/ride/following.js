@@ -28,6 +28,7 @@ import {
 } from '../phone/parts.js';
 import { openEmergency } from '../phone/safety.js';
 import { ask, closePanel, complain, openPanel, openWhenRead, say } from '../phone/shell.js';
+import { url } from '../url.js';
 import { setDraft } from './draft.js';
 import { openReceipt } from './history.js';
 import { follow, isLost, isOpen, update } from './journey.js';
@@ -52,18 +53,18 @@ export const carOf = ({ driver: { vehicle } }) =>
 
 /** Names the fee before it cancels. @param {Journey} journey */
 async function cancel({ booking, trip }) {
-    const query = `trip_id=${trip?.trip_id}&cancelled_by=RIDER`;
-    const fee = trip && (await patiently('GET', `/v1/policies/cancellation-fee?${query}`));
+    const query = url`trip_id=${trip?.trip_id}&cancelled_by=RIDER`;
+    const fee = trip && (await patiently('GET', url`/v1/policies/cancellation-fee?${query}`));
     const cost = fee?.fee_minor
         ? `Your driver is on the way, so this costs ${money(fee.fee_minor, fee.currency)}.`
         : 'This is free of charge.';
     if (await ask('Cancel this booking?', () => [h('p', cost)], 'Yes, cancel', 'bad'))
-        await send('cancel', 'POST', `/v1/bookings/${booking.booking_id}/cancel`);
+        await send('cancel', 'POST', url`/v1/bookings/${booking.booking_id}/cancel`);
 }
 
 /** @param {Booking} booking */
 function share({ booking_id }) {
-    const path = `/v1/bookings/${booking_id}/link`;
+    const path = url`/v1/bookings/${booking_id}/link`;
     const copy = (/** @type {string} */ url) =>
         navigator.clipboard.writeText(url).then(() => say('The link is copied.'));
     const pass = (/** @type {string} */ url) =>
@@ -83,7 +84,9 @@ function askTip({ booking_id, estimated_fare_minor, fixed_minor, tip_minor, curr
     );
     const option = (/** @type {number} */ minor) => {
         const onclick = () =>
-            send('tip', 'PATCH', `/v1/bookings/${booking_id}`, { tip_minor: minor || null }).then(closePanel);
+            send('tip', 'PATCH', url`/v1/bookings/${booking_id}`, { tip_minor: minor || null }).then(
+                closePanel,
+            );
         return row({
             title: minor ? money(minor, currency) : 'No tip',
             chosen: minor === (tip_minor ?? 0),
@@ -173,7 +176,8 @@ function searching(journey) {
 /** @param {Journey} journey @param {Trip} trip */
 function headline({ car, stops_before }, trip) {
     const name = firstName(trip.driver.name);
-    const eta = typeof car?.eta_sec === 'number' && minutes(car.eta_sec);
+    const seconds = car?.eta_sec ?? trip.eta_sec;
+    const eta = typeof seconds === 'number' && minutes(seconds);
     const others = !!stops_before && `${some(stops_before, 'other stop')} first`;
     const [stop] = stopsAhead(trip);
     if (trip.status === 'DRIVER_ASSIGNED')
@@ -197,7 +201,7 @@ function headline({ car, stops_before }, trip) {
 function safetyQuestion({ trip_id }, caller) {
     const answer = (/** @type {boolean} */ safe) => {
         void update({ safety: 'answered' });
-        void send('safety', 'POST', `/v1/trips/${trip_id}/safety-check`, { safe });
+        void send('safety', 'POST', url`/v1/trips/${trip_id}/safety-check`, { safe });
         if (!safe) openEmergency(caller);
     };
     return h(
@@ -238,6 +242,7 @@ function paymentText({ payment_status, payment_method }) {
     if (payment_status === 'PENDING')
         return payment_method === 'CASH' ? 'Please pay your driver in cash' : '';
     if (payment_status === 'FAILED') return 'Not paid yet';
+    if (payment_status === 'IN_REVIEW') return 'We check this amount before you are charged';
     if (payment_status !== 'PAID') return '';
     if (payment_method === 'WALLET') return 'Paid from your wallet';
     return payment_method === 'ACCOUNT'
@@ -266,7 +271,7 @@ function completed({ stars: given = 0, was_unpaid }, trip) {
         : 'You have arrived';
     const rate = (/** @type {number} */ count) => {
         void update({ stars: count });
-        return send('rating', 'POST', `/v1/trips/${trip_id}/rating`, { stars: count });
+        return send('rating', 'POST', url`/v1/trips/${trip_id}/rating`, { stars: count });
     };
     return [
         lead(title, nameOf(delivery?.returned ? trip.pickup : trip.destination)),

@@ -6,6 +6,7 @@ import { patiently } from '../phone/network.js';
 import { button, dotted, nameOf, row, rows, when } from '../phone/parts.js';
 import { closePanel, openPages, openWhenRead } from '../phone/shell.js';
 import { receiptView } from '../receipt.js';
+import { url } from '../url.js';
 import { follow, isOpen } from './journey.js';
 
 /** @import { Booking } from '../dev/types' */
@@ -21,7 +22,7 @@ const STATES = {
 
 /** @param {string} trip */
 export function openReceipt(trip) {
-    const reading = patiently('GET', `/v1/trips/${trip}/receipt`);
+    const reading = patiently('GET', url`/v1/trips/${trip}/receipt`);
     openWhenRead('Receipt', reading, (receipt) => [
         receiptView(receipt),
         button('Print or save', () => print()),
@@ -42,7 +43,7 @@ export function bookingRow(booking) {
 }
 
 export function openHistory() {
-    openPages('Your rides', `${me.path}/bookings`, (pages) => {
+    openPages('Your rides', url`${me.path}/bookings`, (pages) => {
         /** @type {Booking[]} */
         const bookings = pages.flatMap((page) => page.bookings);
         return [

@@ -5,6 +5,7 @@ import { events } from '../api.js';
 import { background, backoff, call, codeOf, network, origin } from '../phone/network.js';
 import { render, say } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { url } from '../url.js';
 import { readRider } from './rider.js';
 
 /** @import { Booking, BookingEvent, LatLng, Trip } from '../dev/types' */
@@ -86,9 +87,10 @@ export function take({ booking, trip }) {
 /** @param {Journey} own @param {AbortSignal} signal */
 async function listen(own, signal) {
     for (let failures = 0; !signal.aborted && isOpen(own.booking); await backoff(failures++)) {
-        const query = own.cursor ? `?cursor=${encodeURIComponent(own.cursor)}` : '';
+        const query = own.cursor ? url`?cursor=${own.cursor}` : '';
         try {
-            const stream = events(`${origin()}/v1/bookings/${own.booking.booking_id}/stream${query}`, {
+            const stream = events(url`/v1/bookings/${own.booking.booking_id}/stream${query}`, {
+                origin: origin(),
                 signal,
             });
             for await (const { event, data, id } of stream) {
@@ -136,25 +138,26 @@ export const readJourney = background(async () => {
 
 /** @param {Journey} own */
 async function read(own) {
-    const path = `/v1/bookings/${own.booking.booking_id}`;
+    const path = url`/v1/bookings/${own.booking.booking_id}`;
     /** @type {Booking} */
     const booking = await call('GET', path);
     if (booking.replaced_by) {
-        const next = await call('GET', `/v1/bookings/${booking.replaced_by}`);
+        const next = await call('GET', url`/v1/bookings/${booking.replaced_by}`);
         if (own !== journey) return;
         if (booking.trip_id) say('Your driver cannot come. We are finding you another one.');
         return void follow(next);
     }
     /** @type {Trip | null} */
-    const trip = booking.trip_id ? await call('GET', `/v1/trips/${booking.trip_id}`) : null;
+    const trip = booking.trip_id ? await call('GET', url`/v1/trips/${booking.trip_id}`) : null;
     if (own !== journey) return;
     delete own.missing_since_ms;
     take({ booking, trip });
     own.stops_before = trip?.stops_before ?? null;
     if (trip?.current_location) own.car = { ...trip.current_location, eta_sec: trip.eta_sec ?? null };
+    else if (typeof trip?.eta_sec === 'number') delete own.car; // It is hidden while it serves other riders.
     if (trip?.payment_status === 'FAILED') {
         own.was_unpaid = true;
         readRider();
     }
-    own.line = isOpen(booking) ? (await call('GET', `${path}/route`)).line : [];
+    own.line = isOpen(booking) ? (await call('GET', url`${path}/route`)).line : [];
 }

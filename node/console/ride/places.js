@@ -7,6 +7,7 @@ import { actions, button, icon, lead, roundButton } from '../phone/parts.js';
 import { here, point } from '../phone/position.js';
 import { map, render } from '../phone/shell.js';
 import { placeInput } from '../place-input.js';
+import { url } from '../url.js';
 import { choose, draft, revise, setDraft, wayOf } from './draft.js';
 import { rider } from './rider.js';
 
@@ -34,7 +35,7 @@ function fieldFor(label, place) {
     const field = placeInput({
         label,
         placeholder: label === 'Destination' ? 'Where to?' : 'Street and number, or a place',
-        search: (body, signal) => patiently('POST', '/v1/places/search', { body, signal }),
+        search: (body, signal) => patiently('POST', url`/v1/places/search`, { body, signal }),
         near: () => point(fields[0]?.value ?? here.last ?? map.centre()),
         suggestions: recentPlaces,
         onchange: () => fields.includes(field) && changed(field),
@@ -94,7 +95,7 @@ function save(draft) {
     if (!draft.change) return revise({ step: 'prices' });
     const { stops, destination } = wayOf(draft);
     const { trip_id, stops_version } = draft.change;
-    return send('stops', 'PUT', `/v1/trips/${trip_id}/stops`, { stops, destination, stops_version });
+    return send('stops', 'PUT', url`/v1/trips/${trip_id}/stops`, { stops, destination, stops_version });
 }
 
 /** @param {Draft} draft @returns {Screen} */

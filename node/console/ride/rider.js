@@ -8,6 +8,7 @@ import { background, call, patiently } from '../phone/network.js';
 import { actions, button, row, rows, warning } from '../phone/parts.js';
 import { complain, openPanel, render } from '../phone/shell.js';
 import { recall, remember } from '../phone/store.js';
+import { url } from '../url.js';
 
 /** @import { Booking, CardCheckout, Payment, Rider } from '../dev/types' */
 
@@ -31,10 +32,14 @@ export const riderChanges = new EventTarget();
 export const readRider = background(async () => {
     const [record, { bookings }] = await Promise.all([
         call('GET', me.path),
-        call('GET', `${me.path}/bookings?limit=${BOOKINGS}`),
+        call('GET', url`${me.path}/bookings?limit=${BOOKINGS}`),
     ]);
     const [unpaid] = record.unpaid_payment_ids ?? [];
-    Object.assign(rider, { record, bookings, debt: unpaid && (await call('GET', `/v1/payments/${unpaid}`)) });
+    Object.assign(rider, {
+        record,
+        bookings,
+        debt: unpaid && (await call('GET', url`/v1/payments/${unpaid}`)),
+    });
     void remember('rider', rider);
     riderChanges.dispatchEvent(new Event('change'));
     render();
@@ -44,7 +49,7 @@ export const readRider = background(async () => {
 export async function startRider() {
     Object.assign(rider, await recall('rider'));
     const setup = await recall('checkout');
-    if (setup) await send('card', 'PUT', `${me.path}/card`, { setup }, PAYMENT_MS);
+    if (setup) await send('card', 'PUT', url`${me.path}/card`, { setup }, PAYMENT_MS);
     await remember('checkout', null);
     readRider();
 }
@@ -53,7 +58,7 @@ export async function startRider() {
 export async function addCard() {
     const body = { return_url: location.origin + location.pathname };
     /** @type {CardCheckout | void} */
-    const checkout = await patiently('POST', `${me.path}/card/checkout`, { body }).catch(complain);
+    const checkout = await patiently('POST', url`${me.path}/card/checkout`, { body }).catch(complain);
     if (!checkout) return;
     await remember('checkout', checkout.setup);
     // After the button "Back", a browser shows this page again without starting it.
@@ -71,7 +76,7 @@ export function openWallet() {
     openPanel('Payment', () => {
         const card = cardName();
         const remove = () =>
-            button('Remove', () => send('card', 'DELETE', `${me.path}/card`), 'bad', {
+            button('Remove', () => send('card', 'DELETE', url`${me.path}/card`), 'bad', {
                 disabled: isPending('card'),
             });
         return [
@@ -114,7 +119,7 @@ const FAILURES = {
 export function debtNote() {
     const { debt } = rider;
     if (!debt) return null;
-    const pay = () => send('pay', 'POST', `/v1/payments/${debt.payment_id}/pay`, {}, PAYMENT_MS);
+    const pay = () => send('pay', 'POST', url`/v1/payments/${debt.payment_id}/pay`, {}, PAYMENT_MS);
     const card = cardName();
     return h(
         'div',

@@ -5,6 +5,7 @@
 import { get } from '../api.js';
 import { glyph, h } from '../dom.js';
 import { some } from '../format.js';
+import { url } from '../url.js';
 import { notice } from './form.js';
 import { readMapFrame } from './map-fields.js';
 import { readStaff } from './people.js';
@@ -24,9 +25,9 @@ async function readSteps(signal) {
     const [prices, staff, drivers] = await Promise.all([readPrices(), readStaff(), readDrivers(signal)]);
     const sample = await readEach(drivers.slice(0, SAMPLE), async ({ driver_id: id }) => ({
         id,
-        isVerified: (await get(`/v1/drivers/${id}`, { signal })).kyc_verified,
-        hasDevice: (await get(`/v1/logins/${id}`, { signal })).devices.length > 0,
-        hasDriven: (await get(`/v1/drivers/${id}/bookings?limit=1`, { signal })).bookings.length > 0,
+        isVerified: (await get(url`/v1/drivers/${id}`, { signal })).kyc_verified,
+        hasDevice: (await get(url`/v1/logins/${id}`, { signal })).devices.length > 0,
+        hasDriven: (await get(url`/v1/drivers/${id}/bookings?limit=1`, { signal })).bookings.length > 0,
     }));
     const verified = sample.find(({ isVerified }) => isVerified);
     const hasDriven = sample.some((driver) => driver.hasDriven);

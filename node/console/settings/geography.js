@@ -7,6 +7,7 @@
 import { get, request } from '../api.js';
 import { some } from '../format.js';
 import { empty, table } from '../ui.js';
+import { url } from '../url.js';
 import { choice, Invalid, quantity, text, texts, tick, ticks } from './fields.js';
 import { border, position } from './map-fields.js';
 import {
@@ -114,7 +115,7 @@ export const cities = {
         const [all, vehicles, { policy }] = await Promise.all([
             readCities(),
             readVehicles(),
-            get('/v1/policy'),
+            get(url`/v1/policy`),
         ]);
         const old = entryOf(all, id, (city) => city.id);
         const fresh = {
@@ -154,7 +155,7 @@ export const cities = {
 /** @typedef {{ zone_id: string, name: string, ring: Ring, queue: boolean }} Zone */
 
 /** @returns {Promise<{ version: number, zones: Zone[] }>} */
-export const readZones = () => get('/v1/zones');
+export const readZones = () => get(url`/v1/zones`);
 
 /** @type {Section} */
 export const zones = {
@@ -183,7 +184,7 @@ export const zones = {
         const others = old ? without(zones, old) : zones;
         const save = async (/** @type {Values[]} */ all) => {
             const body = { version, zones: all.map(({ zone_id: _, ...zone }) => zone) };
-            await request('PUT', '/v1/zones', { body });
+            await request('PUT', url`/v1/zones`, { body });
         };
         const when = (/** @type {Values} */ { queue }) => queue;
         const fields = [

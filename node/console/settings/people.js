@@ -1,5 +1,6 @@
 // Drivers with their cars, customers with an account, staff, and payouts.
 
+/** @import { Url } from '../url.js' */
 /** @import { Child } from '../dom.js' */
 /** @import { Driver, Rider } from '../dev/types' */
 /** @import { Option, Values } from './fields.js' */
@@ -9,6 +10,7 @@ import { claims, get, request } from '../api.js';
 import { h } from '../dom.js';
 import { money } from '../format.js';
 import { card, empty, filled, state, table } from '../ui.js';
+import { url } from '../url.js';
 import { amount, choice, day, Invalid, phone, quantity, text, tick, ticks } from './fields.js';
 import { conflict, same } from './form.js';
 import { signInCard } from './sign-in.js';
@@ -31,13 +33,13 @@ import {
 const DAY_MS = 86_400_000;
 /** A verification without an end lasts this long, and none lasts longer. */
 const VERIFIED_MAX_MS = 10 * 365 * DAY_MS;
-const PHONE_HINT = 'With its country code: +351 912 345 678';
+const PHONE_HINT = 'With its country code: +351 912 345 678. A new number needs a new invitation.';
 
 /**
  * Fails if a person is no longer as the form has read them. Their records have no version, so a change
  * between this request and the next one can still be lost.
  * @template T
- * @param {string} path @param {T} read @param {(person: T) => Values} valuesOf
+ * @param {Url} path @param {T} read @param {(person: T) => Values} valuesOf
  */
 async function requireUnchanged(path, read, valuesOf) {
     if (!same(valuesOf(await get(path)), valuesOf(read))) throw conflict();
@@ -151,12 +153,12 @@ async function saveDriver(old, { name, phone = null, city_id, verified, until, .
     const left_ms = until ? new Date(`${until}T23:59:59`).getTime() - Date.now() : VERIFIED_MAX_MS;
     if (left_ms < 1_000) throw new Invalid('This day has passed.', 'until');
     const body = { name, phone, city_id, vehicle };
-    if (old) await requireUnchanged(`/v1/drivers/${old.driver_id}`, old, driverValues);
+    if (old) await requireUnchanged(url`/v1/drivers/${old.driver_id}`, old, driverValues);
     /** @type {Driver} */
     const driver = await (old
-        ? request('PATCH', `/v1/drivers/${old.driver_id}`, { body, key })
-        : request('POST', '/v1/drivers', { body, key }));
-    const [path, now] = [`/v1/drivers/${driver.driver_id}/kyc`, driverValues(driver)];
+        ? request('PATCH', url`/v1/drivers/${old.driver_id}`, { body, key })
+        : request('POST', url`/v1/drivers`, { body, key }));
+    const [path, now] = [url`/v1/drivers/${driver.driver_id}/kyc`, driverValues(driver)];
     const for_s = Math.floor(Math.min(left_ms, VERIFIED_MAX_MS) / 1_000);
     if (verified && !(now.verified && now.until === until)) await request('PUT', path, { body: { for_s } });
     if (!verified && now.verified) await request('DELETE', path);
@@ -187,7 +189,7 @@ export const drivers = {
     },
     async form(id, signal) {
         /** @type {Driver | null} */
-        const old = id ? await get(`/v1/drivers/${id}`) : null;
+        const old = id ? await get(url`/v1/drivers/${id}`) : null;
         const [cities, vehicles] = await Promise.all([readCities(), readVehicles()]);
         const city_id = old?.city_id ?? cities[0]?.id;
         const type = cities[0]?.body.classes?.[0] ?? 'SEDAN';
@@ -231,14 +233,14 @@ const opened = new Set();
 /** Returns the ids of the riders that match a text, or without one those that rode on account lately. */
 async function findAccounts(/** @type {string} */ text, /** @type {AbortSignal} */ signal) {
     if (text) {
-        const { results } = await request('POST', '/v1/search', { body: { text }, signal });
+        const { results } = await request('POST', url`/v1/search`, { body: { text }, signal });
         return results.flatMap((/** @type {{ id: string }} */ { id }) => (id.startsWith('rdr_') ? [id] : []));
     }
     // It may be tomorrow in the city.
-    const days = `from=${dayOf(Date.now() - 29 * DAY_MS)}&to=${dayOf(Date.now() + DAY_MS)}`;
+    const days = url`from=${dayOf(Date.now() - 29 * DAY_MS)}&to=${dayOf(Date.now() + DAY_MS)}`;
     const cities = await readCities();
     const reports = await readEach(cities, ({ id }) =>
-        get(`/v1/daybook/totals?by=account&city=${id}&${days}`, { signal }),
+        get(url`/v1/daybook/totals?by=account&city=${id}&${days}`, { signal }),
     );
     return [
         ...new Set([
@@ -265,7 +267,7 @@ export const accounts = {
             /** @type {(Rider | null)[]} */
             const read = await readEach(await findAccounts(text, signal), (id) =>
                 // A rider who has been erased is still in the daybook.
-                get(`/v1/riders/${id}`, { signal }).catch((error) =>
+                get(url`/v1/riders/${id}`, { signal }).catch((error) =>
                     error.problem?.status === 404 ? null : Promise.reject(error),
                 ),
             );
@@ -305,7 +307,7 @@ export const accounts = {
         return h('div', h('form', { class: 'lookup', onsubmit }, input, h('button', 'Find')), found);
     },
     async form(id, signal) {
-        const path = `/v1/riders/${id}`;
+        const path = url`/v1/riders/${id}`;
         /** @type {Rider | null} */
         const old = id ? await get(path) : null;
         const fields = [
@@ -314,7 +316,7 @@ export const accounts = {
                 name: 'phone',
                 label: 'Phone',
                 optional: true,
-                hint: 'The desk finds the account by this number.',
+                hint: 'The desk finds the account by this number. A new number needs a new invitation.',
             }),
             tick({
                 name: 'account',
@@ -331,7 +333,7 @@ export const accounts = {
                 const options = { body: { ...values, phone: values.phone ?? null }, key };
                 const rider = await (old
                     ? request('PATCH', path, options)
-                    : request('POST', '/v1/riders', options));
+                    : request('POST', url`/v1/riders`, options));
                 opened.add(rider.rider_id);
             },
             beside:
@@ -388,7 +390,7 @@ export const staff = {
         const old = entryOf(members, id, (member) => member.id);
         // An operator who gave up their own role could not take it back.
         const isSelf = old?.id === claims().sub && id !== null;
-        const { documents } = await get('/v1/documents', { signal });
+        const { documents } = await get(url`/v1/documents`, { signal });
         const hasTenants = documents.some((/** @type {any} */ { name }) => name === 'tenants');
         const tenants = hasTenants ? Object.keys((await readDocument('tenants')).body) : [];
         /** @type {Option[]} */
@@ -427,7 +429,7 @@ export const staff = {
                           text: 'They are signed out at once, on all their devices.',
                           run: async () => {
                               // A later member may get the same id, and must not inherit the devices.
-                              await request('DELETE', `/v1/logins/${id}`);
+                              await request('DELETE', url`/v1/logins/${id}`);
                               await save({ ...body, members: without(members, old) });
                           },
                       }
@@ -458,7 +460,7 @@ export const payouts = {
     async list({ signal, link }) {
         /** @type {Driver[]} */
         const all = await readEach(await readDrivers(signal), ({ driver_id }) =>
-            get(`/v1/drivers/${driver_id}`, { signal }),
+            get(url`/v1/drivers/${driver_id}`, { signal }),
         );
         if (!all.length) return empty('There is no driver yet.');
         const column = (/** @type {string} */ name, /** @type {(balance: any) => number} */ part) => ({
@@ -487,10 +489,10 @@ export const payouts = {
         return withLimit(list, all);
     },
     async form(id) {
-        const path = `/v1/drivers/${id}`;
+        const path = url`/v1/drivers/${id}`;
         /** @type {Driver} */
         const { name, city_id, balances = [] } = await get(path);
-        const city = await readDocument(`city.${city_id}`, (await get('/v1/policy')).policy.tariff);
+        const city = await readDocument(`city.${city_id}`, (await get(url`/v1/policy`)).policy.tariff);
         const all = [...new Set([...balances.map(({ currency }) => currency), city.body.currency])];
         const currency = (/** @type {Values} */ values) => values.currency ?? all[0];
         const balance = (/** @type {Values} */ values) =>
@@ -539,7 +541,7 @@ export const payouts = {
                 return `Now: ${owing(balance(values), currency(values))}. Afterwards: ${owing(after, currency(values))}.`;
             },
             async save(values, key) {
-                await request('POST', `${path}/adjustments`, {
+                await request('POST', url`${path}/adjustments`, {
                     body: { ...values, currency: currency(values) },
                     key,
                 });

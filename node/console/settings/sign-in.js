@@ -3,7 +3,8 @@
 import { get, Refusal, request } from '../api.js';
 import { h } from '../dom.js';
 import { time } from '../format.js';
-import { card, change, copy, failure, filled, say } from '../ui.js';
+import { card, change, copy, facts, failure, filled, say } from '../ui.js';
+import { url } from '../url.js';
 import { notice } from './form.js';
 
 /**
@@ -15,7 +16,7 @@ export function signInCard({ id, name, phone }, signal) {
     const invite = async (/** @type {HTMLButtonElement} */ button, /** @type {boolean} */ reveal) => {
         button.disabled = true;
         try {
-            const { link } = await request('POST', '/v1/invitations', { body: { person: id, reveal } });
+            const { link } = await request('POST', url`/v1/invitations`, { body: { person: id, reveal } });
             if (!link) say(`The invitation is on its way to ${phone}.`);
             result.replaceChildren(...(link ? linkView(link, name) : []));
             await again();
@@ -30,19 +31,19 @@ export function signInCard({ id, name, phone }, signal) {
     const remove = async () => {
         const done = await change({
             title: `Remove the devices of ${name}?`,
-            text: 'Do this if a phone is lost. They are signed out at once, and need a new invitation.',
+            text: 'Do this if a phone is lost. They are signed out at once, their tracking links end, and they need a new invitation.',
             button: 'Remove devices',
             danger: true,
-            run: () => request('DELETE', `/v1/logins/${id}`),
+            run: () => request('DELETE', url`/v1/logins/${id}`),
         });
-        if (done) result.replaceChildren();
+        if (done) result.replaceChildren(...detailsToCheck(id, signal));
         await again();
     };
     /** @type {(label: string, onclick: (event: any) => void, isNext?: boolean) => HTMLElement} */
     const button = (label, onclick, isNext) =>
         h('button', { type: 'button', class: isNext && 'primary', key: label, onclick }, label);
     const again = filled(status, signal, async () => {
-        const { devices, invited_until_ms } = await get(`/v1/logins/${id}`, { signal });
+        const { devices, invited_until_ms } = await get(url`/v1/logins/${id}`, { signal });
         const isNew = !devices.length && !invited_until_ms;
         const lines = [
             ...devices.map((/** @type {any} */ it) => `A device signed in: ${time(it.signed_in_at_ms)}`),
@@ -65,6 +66,47 @@ export function signInCard({ id, name, phone }, signal) {
         ];
     });
     return card('Sign-in', status, result);
+}
+
+/**
+ * Shows what a thief may have changed. It is read after the lock-out, because they could change it until then.
+ * Members of staff have no such details.
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+function detailsToCheck(id, signal) {
+    if (!/^(rdr|drv)_/.test(id)) return [];
+    const path = url`/v1/${id.startsWith('rdr_') ? 'riders' : 'drivers'}/${id}`;
+    const place = h('div');
+    const clear = async () => {
+        await change({
+            title: 'Delete the mail address and the emergency contacts?',
+            text: 'The person can enter theirs again once they have signed in.',
+            button: 'Delete',
+            danger: true,
+            run: (_, key) => request('DELETE', url`${path}/contact`, { key }),
+        });
+        await again();
+    };
+    const again = filled(place, signal, async () => {
+        const [{ name, phone }, { mail, emergency_contacts }] = await Promise.all([
+            get(path, { signal }),
+            get(url`${path}/contact`, { signal }),
+        ]);
+        const contacts = emergency_contacts.map((/** @type {any} */ it) => `${it.name}, ${it.phone}`);
+        return [
+            h('p', h('strong', 'Check these details with the person.'), ' A thief may have changed them.'),
+            facts([
+                ['Name', name],
+                ['Phone', phone ?? 'none'],
+                ['Mail', mail ?? 'none'],
+                ['Emergency contacts', contacts.join('; ') || 'none'],
+            ]),
+            (mail || contacts.length > 0) &&
+                h('button', { type: 'button', onclick: clear }, 'Delete mail and contacts'),
+        ];
+    });
+    return [place];
 }
 
 /** @param {string} link @param {string} name */

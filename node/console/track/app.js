@@ -4,6 +4,7 @@ import { get, Refusal, sleep } from '../api.js';
 import { h, show } from '../dom.js';
 import { duration } from '../format.js';
 import { StreetMap } from '../street-map.js';
+import { url } from '../url.js';
 
 /** @import { Child } from '../dom.js' */
 /** @import { Tracking } from '../dev/types' */
@@ -150,7 +151,7 @@ async function follow() {
     for (;;) {
         try {
             const next = (ride = /** @type {Tracking} */ (
-                await get('/v1/track', { ...options, retry_timeout_ms: POLL_MS })
+                await get(url`/v1/track`, { ...options, retry_timeout_ms: POLL_MS })
             ));
             show(sheet, ...details(next));
             draw(next);

@@ -11,7 +11,7 @@ use crate::documents::retention::{self, Retention};
 use crate::documents::texts::{self, Texts, notifications};
 use crate::documents::vehicles::{self, Catalog};
 use crate::input::language::Language;
-use crate::input::text;
+use api::input::{Check, Name, PhoneNumber};
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use domain::policy::city::{Cities, City};
 use domain::policy::flags::{Flag, Flags};
@@ -579,13 +579,17 @@ fn apply_tenants(
     current.set_tenants(next.map_err(serde_json::Error::custom)?)
 }
 
-fn check_staff(current: &CurrentDocuments, _: &str, body: Value) -> Result<Value, Refusal> {
+fn check_staff(current: &CurrentDocuments, _: &str, mut body: Value) -> Result<Value, Refusal> {
     let staff: Staff = policy_document::read(body.clone())?;
     staff.check(&current.tenants()).map_err(bad_request)?;
     for (n, member) in staff.members.into_iter().enumerate() {
-        let checked = text::name(member.name).and_then(|_| text::phone(member.phone));
-        checked
-            .map_err(|problem| bad_request(format!("members[{n}].{}", problem.refusal.detail)))?;
+        let name = Name::from(member.name).check(&format!("members[{n}].name"))?;
+        let phone = member.phone.map(PhoneNumber::from).check(&format!("members[{n}].phone"))?;
+        for (field, text) in [("name", Some(name)), ("phone", phone.map(|phone| phone.0))] {
+            if let Some(stored) = body.pointer_mut(&format!("/members/{n}/{field}")) {
+                *stored = text.into();
+            }
+        }
     }
     Ok(body)
 }

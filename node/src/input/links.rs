@@ -3,12 +3,6 @@
 
 use linkify::{LinkFinder, LinkKind};
 
-/// Returns true if a text has what can only be meant as a link: `https://...` or `www....`. Names
-/// such as `R.Kumar` look like a host too, so [`defang_links`] deals with the rest.
-pub(crate) fn contains_link(text: &str) -> bool {
-    text.contains("://") || text.to_ascii_lowercase().contains("www.")
-}
-
 /// Returns a text in which phones find no link. Each dot in one gets a space after it, which leaves
 /// a name readable: `R. Kumar`.
 pub(crate) fn defang_links(text: &str) -> String {
@@ -39,10 +33,5 @@ mod tests {
         for text in ["Ada Lovelace", "12.50 EUR", "Musterstr. 5", "41.14960,-8.61100", "AB-12-CD"] {
             assert_eq!(defang_links(text), text);
         }
-        assert!(
-            contains_link("WWW.evil.example")
-                && contains_link("see http://x")
-                && !contains_link("K.S.Rao")
-        );
     }
 }

@@ -1,9 +1,10 @@
 //! Validates places and positions.
 
+use api::input::Check;
 use crate::http::problem::Problem;
 use crate::input::position::PositionError;
 use crate::input::ride::{capabilities, seats};
-use crate::input::{position, text};
+use crate::input::position;
 use api::Fix;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::Need;
@@ -15,7 +16,7 @@ use utoipa::IntoParams;
 
 pub(crate) fn place(field: &str, new: api::NewPlace) -> Result<Place, Problem> {
     let point = point(field, new.lat, new.lng)?;
-    Ok(Place { point, address: text::line(&format!("{field}.address"), new.address)? })
+    Ok(Place { point, address: new.address.unwrap_or_default().check(&format!("{field}.address"))? })
 }
 
 /// Checks the stops between a pickup and a destination.

@@ -1,15 +1,12 @@
 //! Checks of mail addresses, emergency contacts and devices. No error repeats the value.
 
 use crate::http::problem::Problem;
-use crate::input::text;
+use api::input::Check;
 use connectors::notifications::{BadDevice, checked_device};
-use email_address::EmailAddress;
 use proto::record::notifications::{
     Contact, Device, EMERGENCY_CONTACTS_MAX, EmergencyContact, Private,
 };
 
-/// The longest mail address, in bytes (RFC 5321).
-const MAIL_LEN_MAX: usize = 254;
 /// The longest name of a device, in bytes.
 const DEVICE_NAME_LEN_MAX: usize = 64;
 
@@ -20,22 +17,12 @@ pub(crate) fn contact(new: api::NewContact) -> Result<Contact, Problem> {
         let what = format!("may have at most {EMERGENCY_CONTACTS_MAX} people");
         return Err(Problem::bad_request("emergency_contacts", what));
     }
-    let person = |person: api::EmergencyContact| {
-        let phone = text::phone(Some(person.phone))?.unwrap_or_default();
-        Ok(EmergencyContact { name: Private(text::name(person.name)?), phone })
+    let person = |person: api::NewEmergencyContact| {
+        let phone = person.phone.check("emergency_contacts.phone")?;
+        Ok(EmergencyContact { name: Private(person.name.check("emergency_contacts.name")?), phone })
     };
     let emergency: Result<Vec<_>, Problem> = emergency_contacts.into_iter().map(person).collect();
-    Ok(Contact { mail: mail.map(self::mail).transpose()?, emergency: emergency? })
-}
-
-fn mail(text: String) -> Result<Private, Problem> {
-    // The parser also accepts a name beside the address.
-    let is_plain = |address: EmailAddress| address.email() == text;
-    if text.len() <= MAIL_LEN_MAX && text.parse().is_ok_and(is_plain) {
-        Ok(Private(text))
-    } else {
-        Err(Problem::bad_request("mail", "must be a mail address, as in ada@example.com"))
-    }
+    Ok(Contact { mail: mail.check("mail")?.map(Private), emergency: emergency? })
 }
 
 /// Checks the name of a device in the path.
@@ -58,19 +45,6 @@ pub(crate) fn device(id: Private, new: api::NewDevice) -> Result<Device, Problem
 mod tests {
     use super::*;
     use serde_json::{Value, json};
-
-    #[test]
-    fn a_mail_address_has_no_name_beside_it() {
-        for good in ["ada@example.com", "ada+rides@mail.example.com"] {
-            assert_eq!(mail(good.to_owned()).unwrap().0, good);
-        }
-        let long = format!("{}@{}.com", "a".repeat(60), "b.".repeat(100));
-        for bad in ["", "ada", "ada@", "Ada <ada@example.com>", "a@example.com\r\nBcc: b@b", &long]
-        {
-            let problem = mail(bad.to_owned()).unwrap_err();
-            assert!(!problem.refusal.detail.contains("Bcc"), "{bad}");
-        }
-    }
 
     #[test]
     fn a_token_fits_its_service() {

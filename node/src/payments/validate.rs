@@ -1,7 +1,7 @@
 //! Checks of refunds, adjustments and changes of wallets.
 
 use crate::http::problem::Problem;
-use crate::input::text;
+use api::input::Check;
 use api::{NewAdjustment, NewRefund, WalletChangeKind};
 use proto::record::payments::{Adjustment, AdjustmentKind, BalanceChange};
 use proto::record::pricing::fare::Currency;
@@ -21,7 +21,7 @@ fn amount(minor: u64) -> Result<u64, Problem> {
 /// Checks a refund. Returns its amount and the reason.
 pub(crate) fn refund(new: NewRefund) -> Result<(Option<u64>, String), Problem> {
     let NewRefund { amount_minor, reason } = new;
-    Ok((amount_minor.map(amount).transpose()?, text::line("reason", Some(reason))?))
+    Ok((amount_minor.map(amount).transpose()?, reason.check("reason")?))
 }
 
 /// Checks an adjustment. Returns it with the reason.
@@ -51,7 +51,7 @@ pub(crate) fn adjustment(new: NewAdjustment) -> Result<(BalanceChange, String), 
         api::AdjustmentKind::Release => BalanceChange::Release(trip()?),
         api::AdjustmentKind::Withhold => BalanceChange::Withhold(trip()?),
     };
-    Ok((change, text::line("reason", Some(reason))?))
+    Ok((change, reason.check("reason")?))
 }
 
 /// Checks a change of a wallet. Returns it with its currency and the reason.
@@ -75,7 +75,7 @@ pub(crate) fn wallet_change(
     };
     let currency = domain::policy::city::currency(&currency)
         .map_err(|why| Problem::bad_request("currency", why))?;
-    Ok((change, currency, text::line("reason", reason)?))
+    Ok((change, currency, reason.unwrap_or_default().check("reason")?))
 }
 
 fn missing(field: &str) -> Problem {

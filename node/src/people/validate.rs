@@ -4,11 +4,11 @@ use crate::App;
 use crate::documents::vehicles;
 use crate::http::problem::Problem;
 use crate::input::ride::{self, capabilities, seats};
-use crate::input::text::{self, reason};
+use crate::input::language::Language;
+use api::input::Check;
 use api::NewRating;
 use proto::WallMs;
 use proto::record::command::{DriverChanges, RiderChanges};
-use proto::record::people::party::Pin;
 use proto::record::rides::driver::Kyc;
 use proto::record::{Ban, CityId, Profile, Vehicle};
 
@@ -23,28 +23,31 @@ pub(crate) struct NewPerson {
 pub(crate) fn rider(new: api::NewRider) -> Result<NewPerson, Problem> {
     let api::NewRider { name, external_id, phone, pin, locale, quiet_ride, account } = new;
     let profile = Profile {
-        phone: text::phone(phone)?,
-        pin: pin.as_deref().map(parse_pin).transpose()?,
-        locale: text::locale(locale)?,
+        phone: phone.check("phone")?,
+        pin: pin.check("pin")?,
+        locale: language_tag(locale)?,
         quiet_ride,
         account,
     };
-    let external_id = text::external_id(external_id)?;
-    Ok(NewPerson { external_id, name: text::name(name)?, profile })
+    let external_id = external_id.check("external_id")?;
+    Ok(NewPerson { external_id, name: name.check("name")?, profile })
 }
 
-fn parse_pin(text: &str) -> Result<Pin, Problem> {
-    text::pin(text).map_err(|error| Problem::bad_request("pin", error))
+/// Normalises the locale of a phone to the tag of a language (RFC 5646).
+fn language_tag(locale: Option<String>) -> Result<Option<String>, Problem> {
+    let Some(text) = locale else { return Ok(None) };
+    let wrong = || Problem::bad_request("locale", "must be the tag of a language, such as pt-BR");
+    Ok(Some(Language::parse(&text).ok_or_else(wrong)?.to_string()))
 }
 
 /// Checks new details of a rider.
 pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Problem> {
     let api::RiderChanges { name, phone, pin, locale, quiet_ride, tier, account } = new;
     Ok(RiderChanges {
-        name: name.map(text::name).transpose()?,
-        phone: phone.map(text::phone).transpose()?,
-        pin: pin.map(|pin| pin.as_deref().map(parse_pin).transpose()).transpose()?,
-        locale: locale.map(text::locale).transpose()?,
+        name: name.check("name")?,
+        phone: phone.check("phone")?,
+        pin: pin.check("pin")?,
+        locale: locale.map(language_tag).transpose()?,
         quiet_ride,
         tier: tier.map(ride::tier).transpose()?,
         account,
@@ -55,9 +58,9 @@ pub(crate) fn rider_changes(new: api::RiderChanges) -> Result<RiderChanges, Prob
 pub(crate) fn driver_changes(app: &App, new: api::DriverChanges) -> Result<DriverChanges, Problem> {
     let api::DriverChanges { name, phone, locale, vehicle: new, city_id } = new;
     Ok(DriverChanges {
-        name: name.map(text::name).transpose()?,
-        phone: phone.map(text::phone).transpose()?,
-        locale: locale.map(text::locale).transpose()?,
+        name: name.check("name")?,
+        phone: phone.check("phone")?,
+        locale: locale.map(language_tag).transpose()?,
         vehicle: new.map(|new| vehicle(app, new)).transpose()?,
         city: city_id.map(CityId),
     })
@@ -66,13 +69,13 @@ pub(crate) fn driver_changes(app: &App, new: api::DriverChanges) -> Result<Drive
 /// Checks a new driver.
 pub(crate) fn driver(app: &App, new: api::NewDriver) -> Result<(NewPerson, Vehicle), Problem> {
     let profile = Profile {
-        phone: text::phone(new.phone)?,
-        locale: text::locale(new.locale)?,
+        phone: new.phone.check("phone")?,
+        locale: language_tag(new.locale)?,
         ..Profile::default()
     };
-    let external_id = text::external_id(new.external_id)?;
+    let external_id = new.external_id.check("external_id")?;
     Ok((
-        NewPerson { external_id, name: text::name(new.name)?, profile },
+        NewPerson { external_id, name: new.name.check("name")?, profile },
         vehicle(app, new.vehicle)?,
     ))
 }
@@ -102,28 +105,12 @@ fn vehicle(app: &App, new: api::NewVehicle) -> Result<Vehicle, Problem> {
         seats: seats("vehicle.seats", n)?,
         boxes,
         capabilities: capabilities("vehicle.capabilities", &names)?,
-        plate: text::line("vehicle.plate", plate)?,
-        make: text::line("vehicle.make", make)?,
-        model: text::line("vehicle.model", model)?,
-        color: text::line("vehicle.color", color)?,
-        call_sign: parse_call_sign(call_sign)?,
+        plate: plate.unwrap_or_default().check("vehicle.plate")?,
+        make: make.unwrap_or_default().check("vehicle.make")?,
+        model: model.unwrap_or_default().check("vehicle.model")?,
+        color: color.unwrap_or_default().check("vehicle.color")?,
+        call_sign: call_sign.check("vehicle.call_sign")?.filter(|sign| !sign.is_empty()),
     })
-}
-
-/// The longest call sign, in characters. It must fit beside a car on the map.
-const CALL_SIGN_LEN_MAX: usize = 8;
-
-/// Checks a call sign. An empty one is none.
-fn parse_call_sign(given: Option<String>) -> Result<Option<String>, Problem> {
-    const FIELD: &str = "vehicle.call_sign";
-    let sign = text::line(FIELD, given)?;
-    if sign.chars().count() > CALL_SIGN_LEN_MAX {
-        return Err(Problem::bad_request(
-            FIELD,
-            format!("must have at most {CALL_SIGN_LEN_MAX} characters"),
-        ));
-    }
-    Ok((!sign.is_empty()).then_some(sign))
 }
 
 /// The longest verification, in seconds: ten years.
@@ -151,7 +138,7 @@ pub(crate) fn ban(new: api::NewBan, now: WallMs) -> Result<Ban, Problem> {
         return Err(Problem::bad_request("for_s", format!("must be 1 to {BAN_MAX_S}")));
     }
     let until = now.plus_ms(u64::from(new.for_s) * 1_000);
-    Ok(Ban { until, reason: reason(new.reason)? })
+    Ok(Ban { until, reason: new.reason.unwrap_or_default().check("reason")? })
 }
 
 /// Returns the stars of a rating.

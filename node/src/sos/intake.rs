@@ -3,13 +3,12 @@
 //! count once.
 
 use super::lenient;
-use crate::input::card_numbers;
+use api::input::{SosDetail, SosNote};
 use api::{SosCaller, SosEntry, SosPosition, SosRaised};
 use domain::sos::incident::State;
 use proto::record::notifications::{EMERGENCY_CONTACTS_MAX, EmergencyContact, Private};
-use proto::record::people::party::Phone;
 use proto::record::sos::incident::{
-    Caller, DETAIL_MAX, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, TEXT_MAX, UNVERIFIED, cut,
+    Caller, Entry, EntryKey, EntryKind, Fix, PHONE, Raised, UNVERIFIED,
 };
 use proto::slot::frozen_hash;
 use proto::{IncidentId, Point, WallMs};
@@ -56,7 +55,7 @@ pub(crate) fn entries(
 /// inform the centres and the contacts again.
 pub(crate) fn mark_unverified(entry: Entry) -> Entry {
     let Entry { key, at, kind } = entry;
-    let marked = |text: &str| mask_card_numbers(&format!("Unverified sender: {text}"), DETAIL_MAX);
+    let marked = |text: &str| Private(SosDetail::from(format!("Unverified sender: {text}")).normalize());
     let note = |text: &str| EntryKind::Note { agent: None, text: marked(text) };
     let kind = if let EntryKind::Raised(raised) = kind {
         raised.fix.map_or_else(|| note("has pressed the emergency button."), EntryKind::Position)
@@ -93,7 +92,7 @@ fn has_field(item: &Value, field: &str) -> bool {
 /// Returns the entry of a text without a valid number.
 fn unnumbered_entry(incident: IncidentId, text: &str, at: WallMs, is_tap: bool) -> Entry {
     let source = frozen_hash(&[&[u8::from(!is_tap)], text.as_bytes()].concat()).max(UNVERIFIED + 1);
-    let text = mask_card_numbers(text, TEXT_MAX);
+    let text = Private(SosNote::from(text).normalize());
     let kind = match is_tap {
         true => EntryKind::Raised(Box::new(Raised { text, ..Raised::default() })),
         false => EntryKind::Note { agent: None, text },
@@ -109,7 +108,7 @@ fn entry(incident: IncidentId, item: &Value, now: WallMs) -> Option<Entry> {
     let (read, is_complete) = lenient::read::<SosEntry>(&trim_contacts(item)).unwrap_or_default();
     let at = if read.at_ms > 0 { WallMs(read.at_ms) } else { now };
     // Support reads what the node cannot.
-    let text = || mask_card_numbers(&item.to_string(), TEXT_MAX);
+    let text = || Private(SosNote::from(item.to_string()).normalize());
     let kind = match kind(read) {
         Some(EntryKind::Raised(raised)) if !is_complete => {
             EntryKind::Raised(Box::new(Raised { text: text(), ..*raised }))
@@ -144,7 +143,7 @@ fn kind(entry: SosEntry) -> Option<EntryKind> {
         return Some(parse_position(position).map_or_else(nowhere, EntryKind::Position));
     }
     if let Some(text) = note {
-        return Some(EntryKind::Note { agent: None, text: mask_card_numbers(&text, TEXT_MAX) });
+        return Some(EntryKind::Note { agent: None, text: Private(text.normalize()) });
     }
     safe.then_some(EntryKind::Safe)
 }
@@ -156,7 +155,7 @@ fn parse_tap(raised: SosRaised) -> Raised {
         silent,
         battery_pct,
         fix: position.and_then(parse_position),
-        caller: caller.map(details),
+        caller: caller.as_ref().map(details),
         text: Private::default(),
     }
 }
@@ -173,46 +172,28 @@ fn parse_position(position: SosPosition) -> Option<Fix> {
     Some(Fix { point, accuracy_m })
 }
 
-fn details(caller: SosCaller) -> Caller {
-    let SosCaller {
-        name,
-        phone,
-        other_name,
-        trip_id,
-        vehicle,
-        plate,
-        destination,
-        language,
-        contacts,
-    } = caller;
-    let detail = |text: &str| mask_card_numbers(text, DETAIL_MAX).0;
-    // A long number with a dialling prefix can look like a card's. Masked, nobody could call it.
-    let number = |text: &str| Phone(cut(text, DETAIL_MAX).to_owned());
-    let contacts = contacts.iter().take(EMERGENCY_CONTACTS_MAX).map(|contact| EmergencyContact {
-        name: mask_card_numbers(&contact.name, DETAIL_MAX),
-        phone: number(&contact.phone),
+fn details(caller: &SosCaller) -> Caller {
+    let contacts = caller.contacts.iter().take(EMERGENCY_CONTACTS_MAX).map(|it| EmergencyContact {
+        name: Private(it.name.normalize()),
+        phone: it.phone.normalize(),
     });
     Caller {
-        name: mask_card_numbers(&name, DETAIL_MAX),
-        phone: number(&phone),
-        other_name: mask_card_numbers(&other_name, DETAIL_MAX),
-        trip: detail(&trip_id),
-        vehicle: detail(&vehicle),
-        plate: detail(&plate),
-        destination: mask_card_numbers(&destination, DETAIL_MAX),
-        language: detail(&language),
+        name: Private(caller.name.normalize()),
+        phone: caller.phone.normalize(),
+        other_name: Private(caller.other_name.normalize()),
+        trip: caller.trip_id.normalize(),
+        vehicle: caller.vehicle.normalize(),
+        plate: caller.plate.normalize(),
+        destination: Private(caller.destination.normalize()),
+        language: caller.language.normalize(),
         contacts: contacts.collect(),
     }
-}
-
-/// An emergency is never refused, so numbers of payment cards are masked in it.
-fn mask_card_numbers(text: &str, max: usize) -> Private {
-    Private(cut(&card_numbers::mask_card_numbers(text), max).to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::record::sos::incident::TEXT_MAX;
 
     const NOW: WallMs = WallMs(1_700_000_000_000);
 

@@ -1,5 +1,6 @@
 //! Pulls a backup from a running cluster, and deletes old backups.
 
+use api::UrlPath;
 use super::repository::{FORMAT, Manifest, Repository, StoredFile, name_of};
 use super::{BackupError, CONCURRENCY, RepositoryArgs, progress};
 use crate::commands::{NodeOption, Session};
@@ -85,7 +86,7 @@ async fn back_up(
         format!("{name}: {count} objects with {}, of which {sent} are new.", HumanBytes(bytes));
     let after =
         |error: BackupError| BackupError::Failed(format!("{name} is complete, but then: {error}"));
-    let path = format!("{PATH}/last");
+    let path = UrlPath::from(PATH).join("last");
     let recorded =
         session.request::<Empty>(Method::PUT, &path, |it| it.json(&BackupStored { at_ms }));
     recorded.await.map_err(|error| after(error.into()))?;
@@ -108,7 +109,7 @@ async fn pull(
     roots: Vec<BackupLink>,
     known: &BTreeMap<String, StoredFile>,
 ) -> Result<(Vec<String>, u64), BackupError> {
-    let path = format!("{PATH}/object");
+    let path = UrlPath::from(PATH).join("object");
     let store = async |BackupLink { name, handle }| {
         let read = session.request(Method::GET, &path, |it| it.query(&[("handle", &handle)]));
         let BackupObject { content, objects } = read.await?;

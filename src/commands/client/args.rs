@@ -3,7 +3,7 @@
 use super::error::CommandError;
 use crate::commands::Credentials;
 use api::client::{Key, Party, Token};
-use api::{NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewVehicle, Proof, Recipient};
+use api::{NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewVehicle, NewRecipient, Proof};
 use clap::builder::{StringValueParser, TypedValueParser};
 use proto::record::VehicleType;
 use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
@@ -357,8 +357,8 @@ impl BookingArgs {
             recipient: self
                 .recipient
                 .clone()
-                .map(|name| Recipient { name, phone: self.recipient_phone.clone() }),
-            note: self.note.clone(),
+                .map(|name| NewRecipient { name: name.into(), phone: self.recipient_phone.as_ref().map(Into::into) }),
+            note: self.note.as_ref().map(Into::into),
             proof: self
                 .proof
                 .as_ref()
@@ -451,7 +451,7 @@ impl NewDriverArgs {
         let vehicle = NewVehicle {
             seats: self.seats,
             capabilities: self.capability.clone(),
-            plate: Some(self.plate.clone()),
+            plate: Some(self.plate.as_str().into()),
             boxes: self.boxes,
             ..NewVehicle::new(self.vehicle)
         };

@@ -103,6 +103,7 @@ pub(super) async fn run(
         }
         Command::Resume(args) => step(context, args, Client::resume).await,
         Command::End(EndArgs { step: args, odometer, otp, reference }) => {
+            let (otp, reference) = (otp.map(Into::into), reference.map(Into::into));
             let end = TripEnd { odometer_km: odometer, otp, reference, ..TripEnd::default() };
             step(context, args, |client, driver, trip| client.end_with(driver, trip, &end)).await
         }
@@ -160,7 +161,7 @@ async fn reroute(
     let route = NewRoute {
         stops: via.into_iter().map(Into::into).collect(),
         destination: to
-            .map_or(NewPlace { lat: at.lat, lng: at.lng, address: Some(address) }, Into::into),
+            .map_or(NewPlace { lat: at.lat, lng: at.lng, address: Some(address.into()) }, Into::into),
         stops_version: trip.stops_version,
     };
     context.show(context.client.reroute(rider, trip.trip_id, &route), tables::trip).await

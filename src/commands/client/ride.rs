@@ -67,14 +67,13 @@ impl PrintedState {
             let status = status_name(&made.status);
             let driver = made.driver_id.map(|driver| driver.to_string());
             let to = driver.as_ref().map_or("a driver", |driver| driver);
-            let away = format!("{} m and {} s away", made.distance_m, made.eta_sec);
-            news.push(ClientEvent {
+                        news.push(ClientEvent {
                 event: "offer",
                 about: json!({
                     "offer_id": made.offer_id.to_string(), "driver_id": driver,
                     "status": status,
                 }),
-                text: format!("offer to {to}, {away}: {status}"),
+                text: format!("offer to {to}: {status}"),
             });
         }
         if self.status != Some(booking.status) {
@@ -362,7 +361,7 @@ mod tests {
         assert_eq!(seen.new_events(&booking("PENDING", 1, &[])), []);
         let requested = texts(seen.new_events(&booking("PENDING", 1, &[(1, "PENDING")])));
         assert!(
-            requested.len() == 1 && requested[0].ends_with("30 m and 7 s away: PENDING"),
+            requested.len() == 1 && requested[0].ends_with(": PENDING"),
             "{requested:?}"
         );
         // Between two polls, one driver declined and the next one accepted.

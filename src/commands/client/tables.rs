@@ -63,6 +63,10 @@ pub(super) fn rider(rider: &Rider, _: WallMs) -> String {
     ])
 }
 
+pub(super) fn rider_balances(rider: &api::RiderBalances, _: WallMs) -> String {
+    record([("rider", Some(rider.rider_id.to_string())), ("wallet", balances(&rider.balances))])
+}
+
 pub(super) fn driver(driver: &Driver, _: WallMs) -> String {
     record([
         ("driver", Some(driver.driver_id.to_string())),
@@ -144,7 +148,8 @@ pub(super) fn booking(booking: &Booking, now: WallMs) -> String {
         let BookingOffer { offer_id, driver_id, attempt, distance_m, .. } = made;
         let status = status_name(&made.status);
         let driver = optional_cell(*driver_id).unwrap_or_else(|| "a driver".to_owned());
-        format!("{status} {offer_id} to {driver}, {distance_m} m away, attempt {attempt}")
+        let away = distance_m.map_or_else(String::new, |metres| format!(", {metres} m away"));
+        format!("{status} {offer_id} to {driver}{away}, attempt {attempt}")
     };
     let offers: Vec<String> = booking.offers.iter().map(requested).collect();
     record([

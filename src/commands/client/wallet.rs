@@ -70,8 +70,9 @@ pub(super) async fn run(
 ) -> Result<String, CommandError> {
     let client = &context.client;
     let change = |kind, AmountArgs { rider, minor, currency, reason, idempotency }| {
+        let reason = reason.map(Into::into);
         let change = WalletChange { kind, amount_minor: Some(minor), currency, reason };
-        context.change(client.change_wallet(rider, &change), idempotency, tables::rider)
+        context.change(client.change_wallet(rider, &change), idempotency, tables::rider_balances)
     };
     match command {
         WalletCommand::Show { rider } => context.show(client.wallet(rider), statement).await,

@@ -6,7 +6,7 @@ use crate::client::error::Failure;
 use crate::client::event_stream::{EventStream, field, parse_data};
 use crate::{
     Empty, Incident, IncidentClosing, IncidentDetails, IncidentList, IncidentNote, IncidentState,
-    IncidentTrail, NewIncidentNote, SosSettings,
+    IncidentTrail, NewIncidentNote, SosSettings, UrlPath, url_path,
 };
 use proto::ids::IncidentId;
 use std::time::Duration;
@@ -28,17 +28,16 @@ impl Client {
         cursor: Option<&str>,
     ) -> Call<'_, IncidentList> {
         let state = match state {
-            Some(IncidentState::Open) => "?state=OPEN",
-            Some(IncidentState::Acknowledged) => "?state=ACKNOWLEDGED",
-            Some(IncidentState::Closed) => "?state=CLOSED",
-            Some(IncidentState::Unknown) | None => "?",
+            Some(IncidentState::Open) => Some("OPEN"),
+            Some(IncidentState::Acknowledged) => Some("ACKNOWLEDGED"),
+            Some(IncidentState::Closed) => Some("CLOSED"),
+            Some(IncidentState::Unknown) | None => None,
         };
-        let cursor = cursor.map_or(String::new(), |cursor| format!("&cursor={cursor}"));
-        self.call(Request::read(format!("/v1/sos{state}{cursor}")))
+        self.call(Request::read(UrlPath::from("/v1/sos").query("state", state).query("cursor", cursor)))
     }
     /// Reads an incident.
     pub fn incident(&self, incident: IncidentId) -> Call<'_, IncidentDetails> {
-        self.call(Request::read(format!("/v1/sos/{incident}")))
+        self.call(Request::read(url_path!("/v1/sos/{}", incident)))
     }
     /// Reads the trail of an incident: the first page, or the page of a cursor.
     pub fn incident_trail(
@@ -46,21 +45,20 @@ impl Client {
         incident: IncidentId,
         cursor: Option<&str>,
     ) -> Call<'_, IncidentTrail> {
-        let cursor = cursor.map_or(String::new(), |cursor| format!("?cursor={cursor}"));
-        self.call(Request::read(format!("/v1/sos/{incident}/trail{cursor}")))
+        self.call(Request::read(url_path!("/v1/sos/{}/trail", incident).query("cursor", cursor)))
     }
     /// Takes over an incident.
     pub fn acknowledge(&self, incident: IncidentId) -> Call<'_, Incident> {
-        self.call(Request::change(format!("/v1/sos/{incident}/acknowledge"), &Empty {}))
+        self.call(Request::change(url_path!("/v1/sos/{}/acknowledge", incident), &Empty {}))
     }
     /// Adds a text to an incident. After a lost response, it may be there twice.
     pub fn note_incident(&self, incident: IncidentId, text: &str) -> Call<'_, IncidentNote> {
-        let note = NewIncidentNote { text: text.to_owned() };
-        self.call(Request::change(format!("/v1/sos/{incident}/notes"), &note))
+        let note = NewIncidentNote { text: text.into() };
+        self.call(Request::change(url_path!("/v1/sos/{}/notes", incident), &note))
     }
     /// Marks a task of agents as done.
     pub fn finish_task(&self, incident: IncidentId, task: u8) -> Call<'_, Incident> {
-        self.call(Request::change(format!("/v1/sos/{incident}/tasks/{task}"), &Empty {}))
+        self.call(Request::change(url_path!("/v1/sos/{}/tasks/{}", incident, task), &Empty {}))
     }
     /// Closes an incident. `taps` is the number of taps that the agent has seen.
     pub fn close_incident(
@@ -69,8 +67,8 @@ impl Client {
         taps: u32,
         reason: &str,
     ) -> Call<'_, Incident> {
-        let closing = IncidentClosing { taps, reason: Some(reason.to_owned()) };
-        self.call(Request::change(format!("/v1/sos/{incident}/close"), &closing))
+        let closing = IncidentClosing { taps, reason: Some(reason.into()) };
+        self.call(Request::change(url_path!("/v1/sos/{}/close", incident), &closing))
     }
     /// Follows all incidents. Nothing is sent before [`IncidentWatch::next`].
     pub fn watch_incidents(&self) -> IncidentWatch {

@@ -81,6 +81,9 @@ await scenario({ nodes: 3, city: false, roads: false, settings: { policy: PATIEN
     await page.see('Ban', 'dialog');
     await page.click('Ban');
     await page.see('Lift ban');
+    // With this link, "Lift ban" would erase the rider if the `#` could cut `/ban` off the path.
+    await page.open(`/console/#/riders/${bo.id}%23`);
+    await page.see('must have 13 digits');
 
     // With cars in many cells, the map also names an owner that does not serve the page.
     const nameOf = async (node) => (await stage.api('GET', '/v1/cluster', undefined, { node })).node;

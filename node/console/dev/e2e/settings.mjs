@@ -192,10 +192,17 @@ await scenario({ settings: { policy: { payment_methods: ['CASH'] } } }, async (s
     await page.resize(360, 800);
     await page.audit('settings-narrow');
     await page.resize(1440, 900);
+    await stage.api('PUT', `/v1/drivers/${dee.id}/contact`, { mail: 'thief@example.com' });
     await page.click('Remove devices');
     await page.see('Go back', 'dialog');
     await page.click('Remove devices');
     await eventually('the device is removed', async () => (await signIn()).status === 401);
+    await page.see('thief@example.com');
+    await page.audit('settings-locked-out');
+    await page.click('Delete mail and contacts');
+    await page.see('Go back', 'dialog');
+    await page.click('Delete');
+    await eventually('the address is gone', async () => !(await page.text()).includes('thief@'));
     await save();
     const { name, vehicle, kyc_verified } = await driver();
     assert.deepEqual(

@@ -94,6 +94,15 @@ await scenario({ city: false, sms: true, settings }, async (stage) => {
     assert.equal(await devices(), 1);
 
     await stage.api('DELETE', `/v1/logins/${rider.id}`);
+    // The page learns of it at its next request, and can still raise an emergency in the rider's name.
+    await winner.run(`fetch('config.json').then((it) => it.json())
+        .then(({ build }) => import('/ride/' + build + '/phone/account.js')).then((it) => it.readContacts())`);
+    await winner.see('open the link of your invitation');
+    await winner.click('Emergency');
+    await winner.click('Alert silently');
+    await eventually('support knows the caller', async () =>
+        JSON.stringify(await stage.api('GET', '/v1/sos')).includes(rider.id),
+    );
     await winner.reload();
     await winner.see('open the link of your invitation');
 

@@ -88,7 +88,7 @@ impl BenchCluster {
         BenchError::Failed { source: Box::new(error), log_tails: self.cluster.lock().log_tails() }
     }
 
-    async fn text_of(&self, node_index: usize, path: &str) -> Option<String> {
+    async fn text_of(&self, node_index: usize, path: &'static str) -> Option<String> {
         let address = self.cluster.lock().addresses().at(node_index).to_string();
         let response =
             tokio::time::timeout(POLL_TIMEOUT, self.client.text_of(&address, path)).await;

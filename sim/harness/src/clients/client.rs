@@ -138,6 +138,7 @@ impl Client {
         address: SocketAddr,
         path: &str,
     ) -> Result<String, String> {
+        let path = api::UrlPath::from_encoded(path.to_owned());
         let read = self.api.text_of(&address.to_string(), path).await;
         match read.map_err(|none| none.to_string())? {
             (200, text) => Ok(text),

@@ -219,6 +219,7 @@ impl Payments {
                     | PaymentStatus::NothingToPay
                     | PaymentStatus::Paid
                     | PaymentStatus::WrittenOff
+                    | PaymentStatus::InReview
                     | PaymentStatus::Unknown,
                 )
                 | Err(Failure::Refused(_) | Failure::Unreadable(_)) => {

@@ -15,7 +15,7 @@ const TOP_UP_MINOR: u64 = 10_000_000;
 
 /// A driver with an ordinary car.
 pub(crate) fn sedan(name: &str) -> NewDriver {
-    let plate = Some(format!("H {name}"));
+    let plate = Some(format!("H {name}").into());
     NewDriver::new(name, NewVehicle { plate, ..NewVehicle::new(VehicleType::SEDAN) })
 }
 

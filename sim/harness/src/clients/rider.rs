@@ -182,7 +182,7 @@ async fn book(
 ) -> Result<BookingId, RideOutcome> {
     let region = context.region.number();
     let mut new_booking = NewBooking::sedan(request.pickup, request.dropoff);
-    let address = |place| Some(context.roads.roads()?.name_of(place)?.name);
+    let address = |place| Some(context.roads.roads()?.name_of(place)?.name.into());
     new_booking.pickup.address = address(request.pickup);
     new_booking.destination.address = address(request.dropoff);
     new_booking.payment_method = context.payments.as_ref().and_then(|it| it.method(rider, rng));

@@ -219,7 +219,7 @@ impl Workload {
             .vehicle
             .capabilities
             .extend((self.habits.sharing > 0.0).then(|| "shared".to_owned()));
-        driver.vehicle.call_sign = Some((number + 1).to_string());
+        driver.vehicle.call_sign = Some((number + 1).to_string().into());
         let call = self.client.api.register_driver(&driver);
         let id = send_expecting_success(&self.client, call, &mut rng).await?.driver_id;
         let _on_duty =
@@ -235,9 +235,9 @@ impl Workload {
     async fn register_rider(&self, number: usize) -> Result<RiderId, WorkloadError> {
         let name = format!("rider {number}");
         let mut rng = SeededRng::of(self.seed, &format!("register {name}"));
-        let phone = self.is_notified.then(|| format!("+1555{number:07}"));
-        let external_id = Some(name.clone());
-        let rider = NewRider { name, external_id, phone, ..NewRider::default() };
+        let phone = self.is_notified.then(|| format!("+1555{number:07}").into());
+        let external_id = Some(name.as_str().into());
+        let rider = NewRider { name: name.into(), external_id, phone, ..NewRider::default() };
         let call = self.client.api.register_rider_with(&rider);
         let id = send_expecting_success(&self.client, call, &mut rng).await?.rider_id;
         if let Some(payments) = &self.payments {

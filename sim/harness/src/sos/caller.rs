@@ -172,7 +172,7 @@ impl Caller {
 
     fn tap(&mut self, now: MonoMs, wall: WallMs) {
         let caller = SosCaller {
-            trip_id: self.trip.map_or_else(String::new, |trip| trip.to_string()),
+            trip_id: self.trip.map_or_else(String::new, |trip| trip.to_string()).into(),
             ..SosCaller::named("a simulated caller", CALLER_PHONE)
         };
         let raised = SosRaised { caller: Some(caller), ..SosRaised::at(self.at) };
