@@ -30,6 +30,9 @@ const CORNERS_MAX: usize = 10;
 /// cell.
 const FLAT_LAT_MAX_DEG: f64 = 85.0;
 
+/// An upper bound of the distance by which [`blur_position`] moves a point, in metres.
+pub const BLUR_MAX_M: u32 = 250;
+
 /// Returns a car's position as strangers may know it: the centre of its H3 cell of resolution 9, which is up to 200 m
 /// away.
 pub fn blur_position(point: Point) -> Point {

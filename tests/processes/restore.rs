@@ -232,12 +232,17 @@ async fn an_erased_rider_is_not_in_the_restore_of_an_older_backup_and_no_file_ha
     assert!(refused.status == 409 && refused.text.contains(&booking), "{}", refused.text);
     cluster.step(&driver, &trip, &["start", "end"]).await;
     cluster.wait_for_field(&format!("/v1/drivers/{driver}"), "current_trip_id", Value::Null).await;
+    let ban = json!({ "for_s": 600, "reason": "rude" });
+    cluster.request(1, &format!("PUT /v1/riders/{rider}/ban")).json(&ban).send().await.expect(200);
     let export: Value =
         serde_json::from_str(&fixture.at(&cluster, &["person", "export", &rider]).await).unwrap();
     assert_eq!(
         (&export["record"]["name"], &export["rides"][0]["receipt"]["trip_id"]),
         (&json!(NAME), &json!(trip))
     );
+    assert_eq!(export["ban_reason"], "rude");
+    assert_eq!(export["rides"][0]["receipt"]["driver_minor"], Value::Null, "the rider's view");
+    cluster.request(1, &format!("DELETE /v1/riders/{rider}/ban")).send().await.expect(200);
     assert!(!contains(&cluster.data(1), NAME) && !contains(Path::new(&folder), NAME));
 
     assert!(fixture.at(&cluster, &["person", "erase", &rider]).await.contains(NAME));

@@ -117,6 +117,11 @@ const RESTRICTED_WORDS: &[(&str, &[&str], &str)] = &[
         ],
         "one folder knows the consensus library; go through `raft::replica`",
     ),
+    (
+        "axum::Json",
+        &["node/src/http/response.rs", "node/src/http/problem.rs", "node/tests/", "api/", "sim/"],
+        "take `http::response::Json`, which refuses a stored record without a view",
+    ),
     ("Instant::now", &["node/src/clock.rs", "api/examples/"], "take a proto::units::Clock"),
     ("SystemTime::now", &["node/src/clock.rs"], "take a proto::units::Clock"),
 ];

@@ -1,12 +1,15 @@
 //! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
 use crate::payments::views::{doubt, payment};
 use crate::people::views::driver_status;
 use crate::rides::views::{booking_status, place, trip_status};
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
 use proto::rpc::PaymentReply;
 
-pub(crate) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBooking> {
+pub(crate) fn listed_bookings(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedBooking>, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
     let booking = |row: BookingRow| api::ListedBooking {
         booking_id: row.id,
         pickup_at_ms: row.pickup_at.map(|at| at.0),
@@ -22,10 +25,11 @@ pub(crate) fn listed_bookings(rows: Vec<ListRow>) -> Vec<api::ListedBooking> {
         destination: place(row.destination),
     };
     let of_kind = |row| if let ListRow::Booking(row) = row { Some(booking(row)) } else { None };
-    rows.into_iter().filter_map(of_kind).collect()
+    Ok(rows.into_iter().filter_map(of_kind).collect())
 }
 
-pub(crate) fn listed_trips(rows: Vec<ListRow>) -> Vec<api::ListedTrip> {
+pub(crate) fn listed_trips(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedTrip>, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
     let trip = |row: TripRow| api::ListedTrip {
         trip_id: row.id,
         booking_id: row.booking,
@@ -40,10 +44,11 @@ pub(crate) fn listed_trips(rows: Vec<ListRow>) -> Vec<api::ListedTrip> {
         destination: place(row.destination),
     };
     let of_kind = |row| if let ListRow::Trip(row) = row { Some(trip(row)) } else { None };
-    rows.into_iter().filter_map(of_kind).collect()
+    Ok(rows.into_iter().filter_map(of_kind).collect())
 }
 
-pub(crate) fn listed_drivers(rows: Vec<ListRow>) -> Vec<api::ListedDriver> {
+pub(crate) fn listed_drivers(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedDriver>, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
     let driver = |row: DriverRow| api::ListedDriver {
         driver_id: row.id,
         name: row.name,
@@ -58,10 +63,11 @@ pub(crate) fn listed_drivers(rows: Vec<ListRow>) -> Vec<api::ListedDriver> {
         trip_id: row.trip,
     };
     let of_kind = |row| if let ListRow::Driver(row) = row { Some(driver(row)) } else { None };
-    rows.into_iter().filter_map(of_kind).collect()
+    Ok(rows.into_iter().filter_map(of_kind).collect())
 }
 
-pub(crate) fn listed_holds(rows: Vec<ListRow>) -> Vec<api::Hold> {
+pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::Hold>, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
     let holds = |HoldsRow { driver, name, holds }| {
         holds.into_iter().map(move |hold| api::Hold {
             driver_id: driver,
@@ -72,15 +78,19 @@ pub(crate) fn listed_holds(rows: Vec<ListRow>) -> Vec<api::Hold> {
             collected: hold.is_collected,
             doubt: hold.doubt.map(doubt),
             since_ms: hold.since.0,
+            total_minor: hold.bill.map(|bill| bill.total_minor),
+            approved_minor: hold.bill.and_then(|bill| bill.approved_minor),
+            blocks_charge: hold.blocks_charge(),
+            cash_paid: hold.is_cash(),
         })
     };
     let of_kind = |row| if let ListRow::Holds(row) = row { Some(holds(row)) } else { None };
-    rows.into_iter().filter_map(of_kind).flatten().collect()
+    Ok(rows.into_iter().filter_map(of_kind).flatten().collect())
 }
 
-pub(crate) fn listed_payments(rows: Vec<ListRow>) -> Vec<api::Payment> {
+pub(crate) fn listed_payments(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::Payment>, Refusal> {
     let unpaid =
-        |unpaid| payment(PaymentReply { payment: unpaid, refunds: None, client_secret: None });
+        |unpaid| payment(reader, PaymentReply { payment: unpaid, refunds: None, client_secret: None });
     let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }

@@ -1,10 +1,14 @@
 //! Converts how a party is reached. Tokens of devices stay here.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
+use proto::record::people::party::Party;
 use api::PushService;
 use proto::record::Phone;
 use proto::record::notifications::{Contact, Contacts, Device, DeviceKind, EmergencyContact};
 
-pub(crate) fn contacts(contacts: Contacts, web_push_key: Option<String>) -> api::Contacts {
+pub(crate) fn contacts(reader: Reader, owner: Party, contacts: Contacts, web_push_key: Option<String>) -> Result<api::Contacts, Refusal> {
+    reader.require_owner(DataKind::Dispatch, owner)?;
     let Contacts { contact: Contact { mail, emergency }, devices } = contacts;
     let person = |person: EmergencyContact| {
         let EmergencyContact { name, phone: Phone(phone) } = person;
@@ -18,10 +22,10 @@ pub(crate) fn contacts(contacts: Contacts, web_push_key: Option<String>) -> api:
             DeviceKind::Web => PushService::Web,
         },
     };
-    api::Contacts {
+    Ok(api::Contacts {
         mail: mail.map(|mail| mail.0),
         emergency_contacts: emergency.into_iter().map(person).collect(),
         devices: devices.into_iter().map(device).collect(),
         web_push_key,
-    }
+    })
 }

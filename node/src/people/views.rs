@@ -1,17 +1,24 @@
 //! Converts riders, drivers and vehicles to JSON.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
 use domain::payments::wallet::reserved_amount;
 use proto::record::payments::Card;
-use proto::record::people::party::Rating;
+use proto::record::people::party::{Party, Rating, is_banned};
 use proto::record::people::vehicle::Capabilities;
 use proto::record::pricing::fare::{Currency, ONE_BP};
 use proto::record::rides::driver::DriverStatus;
 use proto::record::wallet::Wallet;
-use proto::record::{Driver, Initiator, Phone, Rider, Vehicle};
+use proto::record::{Ban, Driver, Initiator, Phone, Rider, Vehicle};
 use proto::rpc::LastPosition;
-use proto::{Code, WallMs};
+use proto::Code;
 
-pub(crate) fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
+pub(crate) fn rider_balances(reader: Reader, rider: Rider) -> Result<api::RiderBalances, Refusal> {
+    reader.require_owner(DataKind::Accounts, Party::Rider(rider.id))?;
+    Ok(api::RiderBalances { rider_id: rider.id, balances: wallet_balances(&rider.wallet) })
+}
+
+fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
     let balance = |(currency, minor): (&Currency, &i64)| api::WalletBalance {
         currency: currency.to_string(),
         balance_minor: *minor,
@@ -20,11 +27,12 @@ pub(crate) fn wallet_balances(wallet: &Wallet) -> Vec<api::WalletBalance> {
     wallet.balances.iter().map(balance).collect()
 }
 
-pub(crate) fn rider(rider: Rider) -> api::Rider {
+pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal> {
+    reader.require_owner(DataKind::Dispatch, Party::Rider(rider.id))?;
     let balances = wallet_balances(&rider.wallet);
     let Rider { id, external_id, name, active, profile, ban, tier, rating, card, unpaid, .. } =
         rider;
-    api::Rider {
+    Ok(api::Rider {
         rider_id: id,
         external_id,
         name,
@@ -37,9 +45,9 @@ pub(crate) fn rider(rider: Rider) -> api::Rider {
         banned_until_ms: ban.map(|ban| ban.until.0),
         active_booking_id: active,
         card: card.map(self::card),
-        unpaid_payment_ids: unpaid.iter().map(|unpaid| unpaid.payment).collect(),
+        unpaid_payment_ids: unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).map(|unpaid| unpaid.payment).collect(),
         balances,
-    }
+    })
 }
 
 /// Returns the mean of ratings. With fewer than five, single ratings could be recognised.
@@ -73,7 +81,8 @@ pub(crate) fn vehicle(vehicle: Vehicle) -> api::Vehicle {
     }
 }
 
-pub(crate) fn driver(driver: Driver) -> api::Driver {
+pub(crate) fn driver(reader: Reader, driver: Driver) -> Result<api::Driver, Refusal> {
+    reader.require_owner(DataKind::Accounts, Party::Driver(driver.id))?;
     let (next, current): (Vec<_>, Vec<_>) = driver.accepted().partition(|job| driver.is_next(job));
     let (booking, trip) = current.first().map(|job| (job.offer.booking, job.trip())).unzip();
     let next_booking = next.first().map(|job| job.offer.booking);
@@ -82,8 +91,8 @@ pub(crate) fn driver(driver: Driver) -> api::Driver {
     let is_free = driver.status() == DriverStatus::Free;
     let rate = driver.acceptance_bp();
     let verified = driver.kyc.is_some();
-    api::Driver {
-        balances: balances_of(&driver),
+    Ok(api::Driver {
+        balances: balances_of(reader, &driver)?,
         acceptance_rate: rate.map(|bp| f64::from(bp) / f64::from(ONE_BP)),
         phone: driver.profile.phone.map(|Phone(number)| number),
         banned_until_ms: driver.ban.map(|ban| ban.until.0),
@@ -102,7 +111,7 @@ pub(crate) fn driver(driver: Driver) -> api::Driver {
         current_booking_id: booking,
         current_trip_id: trip.flatten(),
         next_booking_id: next_booking,
-    }
+    })
 }
 
 pub(crate) const fn initiator(initiator: Initiator) -> api::Initiator {
@@ -122,8 +131,9 @@ pub(crate) const fn driver_status(status: DriverStatus) -> api::DriverStatus {
 }
 
 /// Shows a driver with the last position.
-pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api::DriverMeta {
-    let trip_count_today = domain::rides::driver::trips_today(&known, now);
+pub(crate) fn driver_meta(reader: Reader, (known, fix): (Driver, LastPosition)) -> Result<api::DriverMeta, Refusal> {
+    reader.require_owner(DataKind::Dispatch, Party::Driver(known.id))?;
+    let trip_count_today = domain::rides::driver::trips_today(&known, reader.now());
     let api::Driver {
         driver_id,
         city_id,
@@ -133,8 +143,8 @@ pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api:
         current_booking_id,
         rating,
         ..
-    } = driver(known);
-    api::DriverMeta {
+    } = driver(reader, known)?;
+    Ok(api::DriverMeta {
         driver_id,
         city_id,
         status,
@@ -145,16 +155,18 @@ pub(crate) fn driver_meta(known: Driver, fix: LastPosition, now: WallMs) -> api:
         last_updated_ms: fix.at.0,
         rating,
         current_booking_id,
-    }
+    })
 }
 
-pub(crate) fn eligibility(may: Result<(), Code>) -> api::Eligibility {
+/// Only staff see the reason of a ban, because it may name the person who complained.
+pub(crate) fn eligibility(reader: Reader, may: Result<(), Code>, ban: Option<&Ban>) -> api::Eligibility {
+    let ban = ban.filter(|_| reader.is_staff() && is_banned(ban, reader.now()));
     let code = may.err();
     api::Eligibility {
         allowed: code.is_none(),
         code: code.map(|code| code.as_str().to_owned()),
         detail: code.map(|code| code.meaning().trim().to_owned()),
-        ban_reason: None,
+        ban_reason: ban.map(|ban| ban.reason.clone()).filter(|reason| !reason.is_empty()),
     }
 }
 
@@ -163,12 +175,13 @@ pub(crate) fn card(card: Card) -> api::Card {
     api::Card { brand, last4 }
 }
 
-pub(crate) fn balances_of(driver: &Driver) -> Vec<api::Balance> {
+pub(crate) fn balances_of(reader: Reader, driver: &Driver) -> Result<Vec<api::Balance>, Refusal> {
+    reader.require_owner(DataKind::Accounts, Party::Driver(driver.id))?;
     let held = |currency| driver.holds.iter().filter(move |hold| hold.currency == currency);
     let balances = driver.balances.iter().map(|(currency, minor)| api::Balance {
         currency: currency.to_string(),
         balance_minor: *minor,
         held_minor: held(*currency).map(|hold| hold.minor).sum(),
     });
-    balances.collect()
+    Ok(balances.collect())
 }

@@ -1,5 +1,7 @@
 //! Converts rows of the daybook, their sums, and entries of statements.
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
 use crate::payments::views::payment_status;
 use crate::people::views::balances_of;
 use api::{DaybookOutcome, StatementKind};
@@ -42,11 +44,12 @@ fn non_empty(text: &str) -> Option<String> {
 }
 
 /// Converts a row. `driver` is the name of its driver.
-pub(super) fn row(line: Line, driver: Option<String>) -> api::DaybookRow {
-    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m }, details, payment } = line;
+pub(super) fn row(reader: Reader, line: Line, driver: Option<String>) -> Result<api::DaybookRow, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
+    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, doubt }, details, payment } = line;
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
-    api::DaybookRow {
+    Ok(api::DaybookRow {
         at_ms: at.0,
         outcome: outcome(kind),
         booking_id: ride.booking,
@@ -65,23 +68,25 @@ pub(super) fn row(line: Line, driver: Option<String>) -> api::DaybookRow {
         driver_minor,
         tip_minor,
         payment_status: payment.map(payment_status),
+        doubt: doubt.map(crate::payments::views::doubt),
         driver,
         rider: details.map(|it| it.rider_name.clone()),
         passenger: details.and_then(|it| it.passenger.clone()),
         reference: details.and_then(|it| it.reference.clone()),
         pickup_address: details.and_then(|it| non_empty(&it.addresses[0])),
         destination_address: details.and_then(|it| non_empty(&it.addresses[1])),
-    }
+    })
 }
 
-pub(super) fn total(
+pub(super) fn total(reader: Reader, 
     key: String,
     name: Option<String>,
     currency: Currency,
     sums: &Sums,
-) -> api::DaybookTotal {
+) -> Result<api::DaybookTotal, Refusal> {
+    reader.require_office(DataKind::Accounts)?;
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = sums.amounts;
-    api::DaybookTotal {
+    Ok(api::DaybookTotal {
         key,
         name,
         currency: currency.to_string(),
@@ -97,16 +102,16 @@ pub(super) fn total(
         tip_minor,
         corrections_minor: sums.corrections_minor,
         cash_minor: sums.cash_minor,
-    }
+    })
 }
 
-pub(super) fn balances(driver: &Driver) -> Vec<api::StatementBalance> {
+pub(super) fn balances(reader: Reader, driver: &Driver) -> Result<Vec<api::StatementBalance>, Refusal> {
     let with_held = |api::Balance { currency, balance_minor, held_minor }| api::StatementBalance {
         currency,
         balance_minor: balance_minor.saturating_add_unsigned(held_minor),
         held_minor,
     };
-    balances_of(driver).into_iter().map(with_held).collect()
+    Ok(balances_of(reader, driver)?.into_iter().map(with_held).collect())
 }
 
 /// Converts a trip. `None` if it cost nothing.

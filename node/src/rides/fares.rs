@@ -1,14 +1,13 @@
-//! Adds details from other records: the ride of an offer, and the costs and addresses of past
-//! rides.
+//! Adds details from other records: the ride of an offer, and the costs of past rides.
 
 use crate::App;
 use crate::http::stale;
 use actors::deps::Context;
-use api::{Offer, PastTrip};
+use api::Offer;
 use proto::TripId;
 use proto::record::pricing::fare::Quote;
 use proto::record::{Booking, Key, Place};
-use proto::rpc::{GetBills, GetBooking, GetTrip};
+use proto::rpc::{GetBills, GetBooking};
 use std::collections::BTreeMap;
 
 /// How long an offer waits for another node, in milliseconds: half of the time that a push to a
@@ -50,15 +49,6 @@ pub(crate) async fn fetch_ride_details(app: &App, context: Context, offer: &mut 
     }
 }
 
-/// Adds the exact places to a trip in a driver's history, if the trip can be read now. The history has rounded
-/// ones, because it outlives an erasure of the rider.
-pub(crate) async fn add_places(app: &App, context: Context, past: &mut PastTrip) {
-    if let Ok(trip) = app.router.send(GetTrip { trip: past.trip_id }, context).await.result {
-        (past.pickup, past.destination) = (trip.pickup.point.into(), trip.destination.point.into());
-        past.pickup_address = address(&trip.pickup);
-        past.destination_address = address(&trip.destination);
-    }
-}
 
 /// Returns what a rider pays for the trips of their ended bookings, in minor units of the bookings'
 /// currencies. Returns nothing if the trips can't be read now.

@@ -1,21 +1,23 @@
 //! Converts bookings and offers to JSON.
 
 pub(crate) mod dispatch;
+mod privacy;
 mod trip;
 
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
+use proto::record::people::party::Party;
+use proto::DriverId;
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
-pub(crate) use trip::{
-    Approach, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_for,
-    trip_status, with_approach, with_payment_status,
-};
+pub(crate) use privacy::are_places_hidden;
+pub(crate) use trip::{TripDetails, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_status, trip_with};
 
 use crate::App;
-use crate::auth::Identity;
 use crate::pricing::quotes;
 use proto::record::admin::list::BookingPhase;
 use proto::record::pricing::fare::ONE_BP;
-use proto::record::rides::booking::{DeskDetails, Passenger};
+use proto::record::rides::booking::Passenger;
 use proto::record::rides::itinerary::Company;
 use proto::record::{Booking, BookingState, CityId, Driver, Offer, OfferState, Phone, Place};
 use serde::Serialize;
@@ -27,8 +29,9 @@ pub(crate) fn place(place: Place) -> api::Place {
 
 /// Shows an open offer that the driver's leader has sent, without its fare. The driver's record
 /// decides whether an answer is in time.
-pub(crate) fn offer(offer: &Offer) -> api::Offer {
-    api::Offer {
+pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal> {
+    reader.require_owner(DataKind::Dispatch, Party::Driver(offer.driver))?;
+    Ok(api::Offer {
         offer_id: offer.id,
         booking_id: offer.booking,
         driver_id: offer.driver,
@@ -55,12 +58,12 @@ pub(crate) fn offer(offer: &Offer) -> api::Offer {
         pickup_at_ms: None,
         adds_sec: None,
         itinerary: None,
-    }
+    })
 }
 
 /// Lists the offers that a driver can answer, without their fares.
-pub(crate) fn offers(driver: &Driver) -> api::Offers {
-    api::Offers { offers: driver.offered().map(offer).into_iter().collect() }
+pub(crate) fn offers(reader: Reader, driver: &Driver) -> Result<api::Offers, Refusal> {
+    Ok(api::Offers { offers: driver.offered().map(|it| offer(reader, it)).transpose()?.into_iter().collect() })
 }
 
 /// A booking. A driver with an open offer for it gets that offer instead.
@@ -90,13 +93,23 @@ pub(crate) fn with_time_zone(app: &App, booking: api::Booking) -> api::Booking {
     api::Booking { time_zone: booking.pickup_at_ms.and_then(zone), ..booking }
 }
 
-/// Shows a booking as its rider may see it.
-pub(crate) fn booking(booking: Booking) -> api::Booking {
-    booking_for(Identity::Rider(booking.rider), booking)
+/// Returns the assigned driver.
+pub(crate) fn driver_of(booking: &Booking) -> Option<DriverId> {
+    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
+    won.map(|(offer, _)| offer.driver)
 }
 
-/// Shows a booking without the ids of drivers that `caller` may not see.
-pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
+/// Returns the offer of a booking that the reader can still answer. It is all that they may see of the booking.
+pub(crate) fn open_offer(reader: Reader, booking: &Booking) -> Option<Offer> {
+    let mut open = booking.offers.iter().filter(|(_, state)| *state == OfferState::Pending);
+    open.rfind(|(offer, _)| reader.is_driver(offer.driver)).map(|(offer, _)| offer.clone())
+}
+
+/// Shows a booking to its rider, its assigned driver or the office. Only the rider gets the code of a delivery.
+pub(crate) fn booking(reader: Reader,  booking: Booking) -> Result<api::Booking, Refusal> {
+    let driver_id = driver_of(&booking);
+    let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;
+    let booking = privacy::redact_booking(relation, booking, reader.now());
     let status = booking_status(BookingPhase::from(&booking.state));
     let mut cancelled_by = None;
     let mut cancellation_reason = None;
@@ -104,19 +117,9 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         cancelled_by = Some(initiator(*by));
         cancellation_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
     }
-    let won = booking.offers.iter().find(|(_, state)| *state == OfferState::Accepted);
-    let delivery = booking.delivery.as_deref().map(|goods| {
-        let mut shown = trip::delivery(goods, booking.need.seats);
-        shown.code =
-            trip::delivery_code(goods).filter(|_| caller == Identity::Rider(booking.rider));
-        // The driver finds the number in the trip, for as long as they need it.
-        shown.recipient.phone.take_if(|_| matches!(caller, Identity::Driver(_)));
-        shown
-    });
+    let delivery = booking.delivery.as_deref().map(|goods| trip::delivery(relation, goods, booking.need.seats));
     let desk = booking.desk.as_deref().cloned().unwrap_or_default();
-    // The driver finds passenger and note in the trip, for as long as they need them.
-    let desk = if matches!(caller, Identity::Driver(_)) { DeskDetails::default() } else { desk };
-    api::Booking {
+    Ok(api::Booking {
         passenger: desk.passenger.map(|Passenger { name, phone }| api::Passenger {
             name,
             phone: phone.map(|Phone(number)| number),
@@ -133,7 +136,7 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         vehicle_type: booking.need.kind,
         seats: booking.need.seats,
         capabilities: names(booking.need.capabilities),
-        driver_id: won.map(|(offer, _)| offer.driver),
+        driver_id,
         trip_id: booking.trip,
         share: booking.need.company == Company::Riders,
         stops: booking.stops.iter().cloned().map(place).collect(),
@@ -141,7 +144,7 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         time_zone: None,
         delivery,
         dispatch_attempts: attempts(&booking),
-        offers: dispatch::offers(&booking, caller),
+        offers: dispatch::offers(reader, &booking),
         cancelled_by,
         cancellation_reason,
         payment_method: booking.payment_method,
@@ -158,5 +161,5 @@ pub(crate) fn booking_for(caller: Identity, booking: Booking) -> api::Booking {
         updated_at_ms: booking.updated_at.0,
         pickup: place(booking.pickup),
         destination: place(booking.destination),
-    }
+    })
 }

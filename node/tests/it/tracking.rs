@@ -10,7 +10,7 @@ const PASSENGER: &str = "+358401230002";
 const DRIVER: &str = "+358401230003";
 
 /// Returns the place so many metres north of a corner.
-fn north(metres: u32) -> LatLng {
+pub(crate) fn north(metres: u32) -> LatLng {
     (40.75 + f64::from(metres) / 100_000.0, -73.98)
 }
 
@@ -20,7 +20,7 @@ pub(crate) fn ride(from_m: u32, to_m: u32, mut more: Value) -> Value {
 }
 
 /// Returns the token of a link, or of a text that ends with one.
-fn token_in(link: &str) -> String {
+pub(crate) fn token_in(link: &str) -> String {
     link.split_once(&format!("{PUBLIC_URL}/track/#")).unwrap().1.to_owned()
 }
 
@@ -40,14 +40,14 @@ impl Firm {
         self.user("dispatcher", "pat").book_with(rider, &body).await
     }
 
-    async fn link(&self, booking: &str) -> String {
+    pub(crate) async fn link(&self, booking: &str) -> String {
         let link =
             self.operator().post(&format!("/v1/bookings/{booking}/link"), &json!(null)).await.ok();
         token_in(&text(&link["url"]))
     }
 
     /// Polls a link as fast as it may.
-    async fn track(&self, link: &str) -> Response {
+    pub(crate) async fn track(&self, link: &str) -> Response {
         let holder = if link.is_empty() { self.node.clone() } else { self.node.with_token(link) };
         let poll = async || Some(holder.get("/v1/track").await).filter(|seen| seen.status != 429);
         eventually("the link may be polled", poll).await
@@ -203,6 +203,7 @@ async fn a_link_of_a_shared_ride_has_no_place_of_the_other_rider() {
     ] {
         if let Some(n) = started {
             firm.user("driver", &dee).step(&dee, &trips[n], &["start"]).await;
+            firm.user("driver", &dee).ping(&dee, north(470)).await;
         }
         for (n, link) in links.iter().enumerate() {
             until(&format!("link {n} shows {:?} after {started:?}", expected[n]), async || {

@@ -1,12 +1,14 @@
 //! Converts the events of a driver to the messages to their app.
 
+use crate::http::reader::Reader;
+use proto::code::Refusal;
 use super::cursor;
 use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
 use crate::rides::views::{offer, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
-use proto::{DriverId, NodeId, RegionId, WallMs};
+use proto::{DriverId, NodeId, RegionId};
 
 const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
     match why {
@@ -17,18 +19,17 @@ const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
     }
 }
 
-/// Converts an event for a driver to the message that `node` in the region `own` sends at `now`. The caller
+/// Converts an event for a driver to the message that `node` in the region `own` sends. The caller
 /// adds what needs other records: the ride of an offer, and the stops of an itinerary.
-pub(crate) fn message(
-    now: WallMs,
-    (own, node): (RegionId, NodeId),
+pub(crate) fn message(reader: Reader, 
+        (own, node): (RegionId, NodeId),
     driver_id: DriverId,
     update: DriverUpdate,
-) -> DriverMessage {
-    let cursor = update.cursor.map(|place| cursor::encode_driver_cursor(own, now, &place));
-    match update.event {
+) -> Result<DriverMessage, Refusal> {
+    let cursor = update.cursor.map(|place| cursor::encode_driver_cursor(own, reader.now(), &place));
+    Ok(match update.event {
         DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
-        DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(&made)), cursor },
+        DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(reader, &made)?), cursor },
         DriverEvent::Itinerary => {
             DriverMessage::Itinerary { itinerary: Itinerary::default(), cursor }
         }
@@ -54,5 +55,5 @@ pub(crate) fn message(
             expires_in_ms: DRIVE_MAX_MS,
         },
         DriverEvent::Heartbeat => DriverMessage::Cursor { cursor },
-    }
+    })
 }

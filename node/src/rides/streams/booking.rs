@@ -1,6 +1,8 @@
 //! A rider's stream: how far its events were sent, and what a response adds. A plain value without
 //! I/O.
 
+use proto::record::people::party::Party;
+use crate::rides::car::Car;
 use crate::rides::streams::table::{Next, StreamState};
 use domain::sos::safety::{self, Sign};
 use proto::record::{Booking, CityId, Trip};
@@ -22,7 +24,7 @@ pub(crate) enum RiderUpdate {
     Event { happened: FollowedEvent, now: Option<Box<Records>> },
     /// The driver's position, the estimated time to the destination in seconds, and whether the
     /// rider may need help.
-    Position { mark: Mark, fix: LastPosition, eta_s: u32, sign: Option<Sign> },
+    Position { mark: Mark, car: Car, eta_s: u32, sign: Option<Sign> },
     /// The booking has ended, and all events were sent.
     End { mark: Mark, now: Box<Records> },
     /// The booking has ended, and another one replaces it.
@@ -94,18 +96,17 @@ impl BookingStream {
 
     /// Returns a message with a position; `None` before the stream has begun.
     pub(super) fn position(&self, fix: LastPosition, eta_s: u32) -> Option<RiderUpdate> {
-        let trip = self.current.as_ref().and_then(|(_, trip)| trip.as_ref());
-        let trip = trip.filter(|_| safety::is_accurate(&fix));
-        let sign = trip.and_then(|trip| safety::sign(trip, fix.point, eta_s, fix.at));
-        Some(RiderUpdate::Position { mark: self.after?, fix, eta_s, sign })
+        let trip = self.current.as_ref()?.1.as_ref()?;
+        let sign = safety::sign(trip, fix.point, eta_s, fix.at).filter(|_| safety::is_accurate(&fix));
+        Some(RiderUpdate::Position { mark: self.after?, car: Car::new(trip, fix), eta_s, sign })
     }
 }
 
 impl StreamState for BookingStream {
     type Update = RiderUpdate;
 
-    fn client_key(&self) -> u64 {
-        self.rider.to_raw()
+    fn client(&self) -> Party {
+        Party::Rider(self.rider)
     }
 
     fn queries(&self) -> Vec<Following> {

@@ -11,6 +11,7 @@
 
 mod events;
 
+use proto::record::people::party::Party;
 use crate::rides::streams::table::{Next, StreamState};
 use domain::rides::booking::reassign;
 use events::offer_ending;
@@ -417,8 +418,8 @@ fn is_later(offer: OfferId, than: OfferId) -> bool {
 impl StreamState for DriverStream {
     type Update = DriverUpdate;
 
-    fn client_key(&self) -> u64 {
-        self.driver.to_raw()
+    fn client(&self) -> Party {
+        Party::Driver(self.driver)
     }
 
     fn queries(&self) -> Vec<Following> {

@@ -1,26 +1,28 @@
 //! Converts the offers and attempts of a booking, and the explanation of its searches.
 
-use crate::auth::Identity;
+use crate::http::reader::{DataKind, Reader};
+use proto::code::Refusal;
 use domain::rides::booking::attempts::offers as offers_of;
 use proto::record::matching::explain::{
     CandidateOutcome, ConsideredCandidate, Dropped, Explanation, SearchRecord, SearchedNode,
 };
 use proto::record::{Attempt, AttemptError, AttemptStatus, Booking, Offer, OfferState};
 
-/// Lists all offers of a booking, as `caller` may see them.
-pub(crate) fn offers(booking: &Booking, caller: Identity) -> Vec<api::BookingOffer> {
+/// Lists all offers of a booking. A rider could locate a car by booking and cancelling at three places, so only
+/// the office and the driver of an offer see its distance.
+pub(super) fn offers(reader: Reader, booking: &Booking) -> Vec<api::BookingOffer> {
     let made = |(offer, state): &(Offer, OfferState)| {
         let comes = matches!(state, OfferState::Accepted | OfferState::Reassigned { .. });
-        let named = comes || caller == Identity::Driver(offer.driver) || caller.acts_for_others();
+        let sees_all = reader.is_driver(offer.driver) || reader.is_office(DataKind::Dispatch);
         api::BookingOffer {
             offer_id: offer.id,
-            driver_id: named.then_some(offer.driver),
+            driver_id: (comes || sees_all).then_some(offer.driver),
             attempt: offer.attempt,
             rank: offer.rank,
             status: offer_status(*state),
-            distance_m: offer.distance_m,
-            eta_sec: offer.eta_s,
-            score: offer.cost_ms,
+            distance_m: sees_all.then_some(offer.distance_m),
+            eta_sec: sees_all.then_some(offer.eta_s),
+            score: sees_all.then_some(offer.cost_ms),
             created_at_ms: offer.created_at.0,
             expires_at_ms: offer.created_at.plus_ms(offer.ttl_ms.into()).0,
         }
@@ -136,12 +138,13 @@ fn search(searched: SearchRecord) -> api::Search {
 }
 
 /// Converts what one node stored about the searches of one term.
-pub(crate) fn search_log(explanation: Explanation) -> api::SearchLog {
-    api::SearchLog {
+pub(crate) fn search_log(reader: Reader, explanation: Explanation) -> Result<api::SearchLog, Refusal> {
+    reader.require_office(DataKind::Dispatch)?;
+    Ok(api::SearchLog {
         node: explanation.node,
         term: explanation.term,
         under_way: explanation.under_way,
         searches_forgotten: explanation.forgotten,
         searches: explanation.searches.into_iter().map(search).collect(),
-    }
+    })
 }

@@ -142,6 +142,9 @@ pub enum StatusFilter {
     Fetching,
     /// Free drivers whose wait began before this time, and who have had no advice since.
     Rested(WallMs),
+    /// Free drivers, for a result that strangers see. Distances are measured to blurred positions, so a caller
+    /// learns no exact one by moving the circle until a car drops out.
+    FreeBlurred,
 }
 
 impl StatusFilter {
@@ -203,6 +206,8 @@ pub struct SharingQuery {
     pub need: Need,
     /// Drivers without a ping for longer than this are left out, in milliseconds.
     pub fresh_ms: u32,
+    /// True for a result that strangers see. The search then uses and returns blurred positions and stops.
+    pub blurred: Option<bool>,
 }
 
 /// A car that a booking could share.

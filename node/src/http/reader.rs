@@ -1,0 +1,134 @@
+//! The reader of a response. A *view* converts a stored record to its JSON type, and takes the reader as its first
+//! argument. It refuses a reader who has no part in the record, and leaves out what the others may not see. So the
+//! same rules hold for a read, the response to a change, its idempotent replay and a stream.
+
+use crate::auth::{Identity, StaffRole};
+use proto::code::{Code, Refusal};
+use proto::record::people::party::Party;
+use proto::{DriverId, RiderId, WallMs};
+
+/// Who gets a response, and when. Some details are visible only for a while.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reader {
+    audience: Audience,
+    now: WallMs,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Audience {
+    Person(Party),
+    /// The holder of a tracking link for a booking of this rider.
+    LinkHolder(RiderId),
+    /// An operator, or any caller of a node without keys.
+    Operator,
+    Staff(StaffRole),
+    Gateway,
+    /// A consumer of events.
+    Service,
+    /// It gets sealed bytes, and no view.
+    Backup,
+}
+
+/// How a reader is related to a ride.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Relation {
+    Rider,
+    Driver,
+    /// Staff or a gateway, in their own name.
+    Office,
+}
+
+/// The kinds of data that roles of the office differ in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DataKind {
+    /// Riders' records, contacts, rides and positions. Accountants do not see them.
+    Dispatch,
+    /// Payments, receipts, balances, and the drivers to whom they are owed.
+    Accounts,
+}
+
+impl Reader {
+    /// Handlers do not call this. They get their reader from the request.
+    pub(crate) const fn new(identity: Identity, now: WallMs) -> Self {
+        let audience = match identity {
+            Identity::Rider(rider) => Audience::Person(Party::Rider(rider)),
+            Identity::Driver(driver) => Audience::Person(Party::Driver(driver)),
+            Identity::AuthDisabled | Identity::Operator => Audience::Operator,
+            Identity::Staff(role) => Audience::Staff(role),
+            Identity::Gateway => Audience::Gateway,
+            Identity::Service => Audience::Service,
+            Identity::Backup => Audience::Backup,
+        };
+        Self { audience, now }
+    }
+
+    /// Returns the holder of a valid tracking link for a booking of `rider`.
+    pub(crate) const fn link_holder(rider: RiderId, now: WallMs) -> Self {
+        Self { audience: Audience::LinkHolder(rider), now }
+    }
+
+    /// Returns the same reader at a later time, for a stream.
+    pub(crate) const fn at(self, now: WallMs) -> Self {
+        Self { now, ..self }
+    }
+
+    pub(crate) const fn now(self) -> WallMs {
+        self.now
+    }
+
+    pub(crate) fn is_rider(self, rider: RiderId) -> bool {
+        self.audience == Audience::Person(Party::Rider(rider))
+    }
+
+    pub(crate) fn is_driver(self, driver: DriverId) -> bool {
+        self.audience == Audience::Person(Party::Driver(driver))
+    }
+
+    /// Returns true for a rider, and for those who hold their tracking link.
+    pub(crate) fn follows(self, rider: RiderId) -> bool {
+        self.is_rider(rider) || self.audience == Audience::LinkHolder(rider)
+    }
+
+    pub(crate) const fn is_staff(self) -> bool {
+        matches!(self.audience, Audience::Operator | Audience::Staff(_))
+    }
+
+    /// Returns true if the reader sees this kind of data for all people of their tenant.
+    pub(crate) fn is_office(self, kind: DataKind) -> bool {
+        match self.audience {
+            Audience::Staff(StaffRole::Accountant) => kind == DataKind::Accounts,
+            Audience::Operator | Audience::Staff(_) | Audience::Gateway => true,
+            Audience::Person(_) | Audience::LinkHolder(_) | Audience::Service | Audience::Backup => false,
+        }
+    }
+
+    /// Refuses all readers but the office with `FORBIDDEN`.
+    pub(crate) fn require_office(self, kind: DataKind) -> Result<(), Refusal> {
+        require(self.is_office(kind))
+    }
+
+    /// Refuses all readers but the office and the person whom a record is about.
+    pub(crate) fn require_owner(self, kind: DataKind, owner: Party) -> Result<(), Refusal> {
+        require(self.audience == Audience::Person(owner) || self.is_office(kind))
+    }
+
+    /// Refuses all readers but those who may consume the event log.
+    pub(crate) fn require_event_consumer(self) -> Result<(), Refusal> {
+        require(matches!(self.audience, Audience::Operator | Audience::Service))
+    }
+
+    /// Returns the reader's relation to a ride, or `FORBIDDEN` if they have none.
+    pub(crate) fn relation(self, kind: DataKind, rider: RiderId, driver: Option<DriverId>) -> Result<Relation, Refusal> {
+        if self.is_rider(rider) {
+            Ok(Relation::Rider)
+        } else if driver.is_some_and(|driver| self.is_driver(driver)) {
+            Ok(Relation::Driver)
+        } else {
+            self.require_office(kind).map(|()| Relation::Office)
+        }
+    }
+}
+
+fn require(is_allowed: bool) -> Result<(), Refusal> {
+    is_allowed.then_some(()).ok_or_else(|| Refusal::new(Code::Forbidden, "the record belongs to other parties"))
+}
