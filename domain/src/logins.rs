@@ -1,6 +1,6 @@
-//! The rules of invitations. An invitation signs in one device, within a day.
+//! The rules of invitations and lock-outs. An invitation signs in one device, within a day.
 
-use proto::record::logins::{Digest, Login, Logins, LoginsChange};
+use proto::record::logins::{Digest, Generation, Login, Logins, LoginsChange};
 use proto::{Code, WallMs};
 
 /// How long an invitation is valid, in milliseconds: a day.
@@ -15,6 +15,21 @@ pub fn device(logins: &Logins, secret: Digest) -> Option<Login> {
     logins.devices.iter().copied().find(|device| device.secret == secret)
 }
 
+/// Returns true if the person has ever had an invitation. Their phone number is then a way into their account.
+pub fn was_invited(logins: &Logins) -> bool {
+    // Other regions get a copy of the devices, but not of the invitations.
+    !logins.invited_at.is_empty() || !logins.devices.is_empty()
+}
+
+/// Moves a person to a generation. A higher one ends their devices and their invitation. The times of the
+/// invitations stay, or a lock-out would lift the daily limit.
+pub fn raise_generation(logins: &mut Logins, generation: Generation) {
+    if generation > logins.generation.unwrap_or_default() {
+        let invited_at = std::mem::take(&mut logins.invited_at);
+        *logins = Logins { generation: Some(generation), invited_at, ..Logins::default() };
+    }
+}
+
 /// Returns when the open invitation was made. `None` if it is used or has expired.
 pub fn open_invitation(logins: &Logins, now: WallMs) -> Option<WallMs> {
     let made_at = logins.code.and(logins.invited_at.last().copied());
@@ -22,7 +37,7 @@ pub fn open_invitation(logins: &Logins, now: WallMs) -> Option<WallMs> {
 }
 
 /// Returns when the invitation with this code was made, if it is still open.
-pub fn invitation(logins: &Logins, code: Digest, now: WallMs) -> Option<WallMs> {
+fn invitation(logins: &Logins, code: Digest, now: WallMs) -> Option<WallMs> {
     open_invitation(logins, now).filter(|_| logins.code == Some(code))
 }
 
@@ -34,14 +49,23 @@ pub fn next_invitation_in_ms(logins: &Logins, now: WallMs) -> u64 {
 
 /// Applies a change. A refusal changes nothing: `RATE_LIMITED` for one invitation too many, and
 /// `UNAUTHENTICATED` for a code that is used, expired or wrong.
-pub fn change(logins: &mut Logins, change: LoginsChange, at: WallMs) -> Result<(), Code> {
+///
+/// `min_generation` is what the nodes already require of the person's tokens. It is ahead of the record if a
+/// lock-out has not reached this partition. An invitation then completes that lock-out.
+pub fn change(
+    logins: &mut Logins,
+    change: LoginsChange,
+    min_generation: Option<Generation>,
+    at: WallMs,
+) -> Result<(), Code> {
     match change {
-        LoginsChange::Invite { code } if logins.code == Some(code) => {}
-        LoginsChange::Invite { code } => {
+        LoginsChange::Invite { code, .. } if logins.code == Some(code) => {}
+        LoginsChange::Invite { code, by } => {
             if next_invitation_in_ms(logins, at) > 0 {
                 return Err(Code::RateLimited);
             }
-            logins.code = Some(code);
+            raise_generation(logins, min_generation.unwrap_or_default());
+            (logins.code, logins.invited_by) = (Some(code), by);
             push(&mut logins.invited_at, at, INVITATIONS_MAX);
         }
         // The device has not got the first response.
@@ -52,8 +76,10 @@ pub fn change(logins: &mut Logins, change: LoginsChange, at: WallMs) -> Result<(
             push(&mut logins.devices, Login { secret, invited_at, signed_in_at: at }, DEVICES_MAX);
         }
         LoginsChange::SignOut { secret } => logins.devices.retain(|it| it.secret != secret),
-        // The times of the invitations stay, or this would lift the daily limit.
-        LoginsChange::RemoveAll => (logins.code, logins.devices) = (None, Vec::new()),
+        LoginsChange::LockOut => {
+            let min = min_generation.unwrap_or(Generation::at(at));
+            raise_generation(logins, logins.generation.unwrap_or_default().next(min));
+        }
     }
     Ok(())
 }
@@ -69,12 +95,12 @@ mod tests {
     use super::*;
 
     fn invite(logins: &mut Logins, code: &str, at: u64) -> Result<(), Code> {
-        change(logins, LoginsChange::Invite { code: Digest::of(code) }, WallMs(at))
+        change(logins, LoginsChange::Invite { code: Digest::of(code), by: None }, None, WallMs(at))
     }
 
     fn redeem(logins: &mut Logins, code: &str, secret: &str, at: u64) -> Result<(), Code> {
         let (code, secret) = (Digest::of(code), Digest::of(secret));
-        change(logins, LoginsChange::Redeem { code, secret }, WallMs(at))
+        change(logins, LoginsChange::Redeem { code, secret }, None, WallMs(at))
     }
 
     #[test]
@@ -86,8 +112,28 @@ mod tests {
         assert_eq!(redeem(&mut logins, "code", "thief", 3), Err(Code::Unauthenticated));
         assert_eq!(redeem(&mut logins, "code", "phone", 4), Ok(()));
         assert_eq!(logins.devices.len(), 1);
-        change(&mut logins, LoginsChange::RemoveAll, WallMs(5)).unwrap();
+        change(&mut logins, LoginsChange::LockOut, None, WallMs(5)).unwrap();
         assert_eq!(redeem(&mut logins, "code", "phone", 6), Err(Code::Unauthenticated));
+    }
+
+    #[test]
+    fn the_generation_grows_although_the_clock_stops_or_goes_back() {
+        let mut logins = Logins::default();
+        for (at, generation) in [(900, 900), (900, 901), (5, 902), (2_000, 2_000)] {
+            change(&mut logins, LoginsChange::LockOut, None, WallMs(at)).unwrap();
+            assert_eq!(logins.generation, Some(Generation(generation)));
+        }
+    }
+
+    #[test]
+    fn an_invitation_completes_a_lock_out_that_missed_the_partition() {
+        let mut logins = Logins::default();
+        invite(&mut logins, "old", 0).unwrap();
+        redeem(&mut logins, "old", "stolen", 1).unwrap();
+        let new = LoginsChange::Invite { code: Digest::of("new"), by: None };
+        change(&mut logins, new, Some(Generation(2)), WallMs(3)).unwrap();
+        assert_eq!((logins.generation, logins.devices.len()), (Some(Generation(2)), 0));
+        assert_eq!(redeem(&mut logins, "new", "phone", 4), Ok(()));
     }
 
     #[test]
@@ -109,7 +155,7 @@ mod tests {
             redeem(&mut logins, &format!("code {n}"), &format!("phone {n}"), n).unwrap();
         }
         let mut emptied = logins.clone();
-        change(&mut emptied, LoginsChange::RemoveAll, WallMs(5)).unwrap();
+        change(&mut emptied, LoginsChange::LockOut, None, WallMs(5)).unwrap();
         assert_eq!(invite(&mut emptied, "sixth", INVITATION_TTL_MS - 1), Err(Code::RateLimited));
 
         invite(&mut logins, "sixth", INVITATION_TTL_MS).unwrap();

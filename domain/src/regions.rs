@@ -6,11 +6,12 @@
 //! 1. The copy with the later erasure wins as a whole. So an erasure wins over every registration that
 //!    did not know of it, whatever the clocks say.
 //! 2. Otherwise each part is a last-writer-wins register. Equal stamps are decided by the parts' bytes.
+//! 3. For logins, the generation counts before the stamp. So no concurrent change undoes a lock-out.
 
 use crate::people::erasure::has_expired;
 use crate::rides::driver;
 use proto::record::events::event::EventKind;
-use proto::record::logins::{Logins, Person};
+use proto::record::logins::{Generation, Logins, Person};
 use proto::record::notifications::Contacts;
 use proto::record::people::party::Party;
 use proto::record::regions::{Part, PersonCopy};
@@ -52,19 +53,28 @@ pub fn contact_parts(contacts: Option<&Contacts>) -> [Part; 2] {
 
 /// Returns the last part of each person, and the only one of a member of staff.
 pub fn login_part(logins: Option<&Logins>) -> Part {
-    Part::Logins(logins.map(|logins| logins.devices.clone()).unwrap_or_default())
+    let devices = logins.map(|logins| logins.devices.clone()).unwrap_or_default();
+    match logins.and_then(|logins| logins.generation) {
+        Some(generation) => Part::LoginsSince(generation, devices),
+        None => Part::Logins(devices),
+    }
+}
+
+/// Returns the generation of a part with logins, and 0 for all other parts.
+pub(crate) const fn generation_of(part: &Part) -> Generation {
+    if let Part::LoginsSince(generation, _) = part { *generation } else { Generation(0) }
 }
 
 /// Returns true if a copy has the parts of its kind of person, in their order.
 pub fn is_complete(copy: &PersonCopy) -> bool {
-    use Part::{Ban, Card, Contact, Details, Devices, Kyc, Logins, Standing, Vehicle};
+    use Part::{Ban, Card, Contact, Details, Devices, Kyc, Logins, LoginsSince, Standing, Vehicle};
     let parts: Vec<&Part> = copy.parts.iter().map(|(_, part)| part).collect();
     match (copy.person, &parts[..]) {
-        (Person::Staff(_), [Logins(_)]) => copy.erasure.is_none(),
+        (Person::Staff(_), [Logins(_) | LoginsSince(..)]) => copy.erasure.is_none(),
         (Person::Party(_), []) => copy.erasure.is_some(),
         (
             Person::Party(party),
-            [Details { .. }, a, b, Ban(_), Contact(_), Devices(_), Logins(_)],
+            [Details { .. }, a, b, Ban(_), Contact(_), Devices(_), Logins(_) | LoginsSince(..)],
         ) => {
             matches!(
                 (party, a, b),
@@ -90,7 +100,7 @@ pub fn join(ours: PersonCopy, theirs: PersonCopy) -> PersonCopy {
         Ordering::Equal if theirs.parts.is_empty() => ours,
         Ordering::Equal if ours.parts.is_empty() => theirs,
         Ordering::Equal => {
-            let rank = |(stamp, part): &(WallMs, Part)| (*stamp, codec::encode(part));
+            let rank = |(stamp, part): &(WallMs, Part)| (generation_of(part), *stamp, codec::encode(part));
             let later = |(ours, theirs)| max_by_key(ours, theirs, rank);
             PersonCopy { parts: zip(ours.parts, theirs.parts).map(later).collect(), ..ours }
         }
@@ -118,7 +128,8 @@ pub fn set_in_rider(rider: &mut Rider, part: Part) {
         | Part::Kyc(_)
         | Part::Contact(_)
         | Part::Devices(_)
-        | Part::Logins(_) => {}
+        | Part::Logins(_)
+        | Part::LoginsSince(..) => {}
     }
 }
 
@@ -148,7 +159,8 @@ pub fn set_in_driver(
         | Part::Card(_)
         | Part::Contact(_)
         | Part::Devices(_)
-        | Part::Logins(_) => {}
+        | Part::Logins(_)
+        | Part::LoginsSince(..) => {}
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 //! A tracking link is a sealed [`TrackingTarget`]. So any node makes one without a log entry, and none is
 //! stored. It is no JWT, so it opens no other endpoint.
 
+use crate::auth::Verifier;
 use crate::backup::SealKeys;
 use crate::config::Config;
 use crate::random::SeededRandom;
@@ -15,6 +16,7 @@ use governor::Quota;
 use membership::{KeyRing, Seal};
 use proto::code::{Code, Refusal};
 use proto::record::Booking;
+use proto::record::logins::Grant;
 use proto::slot::frozen_hash;
 use proto::units::Clock;
 use proto::{BookingId, IncidentId, codec};
@@ -25,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 
 /// The associated data of sealed links. Nothing else that these keys seal opens as one.
 const SEAL_CONTEXT: &str = "links/tracking";
-/// The longest token that is opened, in characters. One has about 90.
+/// The longest token that is opened, in characters. One has 90 to 130.
 const TOKEN_LEN_MAX: usize = 160;
 /// Requests a second with one link. A page polls every three seconds, so 15 people can share it.
 const RATE_PER_LINK: NonZeroU32 = NonZeroU32::new(5).expect("it is not zero");
@@ -43,11 +45,15 @@ pub(crate) enum TrackingTarget {
         /// The number of taps that were closed before. A new tap does not revive old links.
         round: u32,
     },
+    /// The link of a booking that was made with a token. A lock-out of that token's holder also ends it.
+    GrantedBooking(BookingId, u32, Grant),
 }
 
 impl TrackingTarget {
-    pub(crate) fn booking(booking: &Booking) -> Self {
-        Self::Booking(booking.id, booking.link_generation.unwrap_or(0))
+    /// `by` is `None` for a link that the cluster sends by itself.
+    pub(crate) fn booking(booking: &Booking, by: Option<Grant>) -> Self {
+        let (id, generation) = (booking.id, booking.link_generation.unwrap_or(0));
+        by.map_or(Self::Booking(id, generation), |by| Self::GrantedBooking(id, generation, by))
     }
 }
 
@@ -120,14 +126,25 @@ impl Links {
 
     /// Opens the token of a tracking link, and counts the request. Its record says whether the link is
     /// still valid.
-    pub(crate) fn open(&self, token: Option<&str>) -> Result<TrackingTarget, Refusal> {
+    pub(crate) fn open(
+        &self,
+        token: Option<&str>,
+        verifier: Option<&Verifier>,
+    ) -> Result<TrackingTarget, Refusal> {
         let token = token.filter(|token| token.len() <= TOKEN_LEN_MAX).ok_or_else(invalid_link)?;
         let sealed = BASE64.decode(token).map_err(|_| invalid_link())?;
         let message = match self.seal_keys.has_keys() {
             true => self.seal_keys.open_bytes(SEAL_CONTEXT.as_bytes(), &sealed),
             false => self.fallback.open(&sealed),
         };
-        let tracked = message.and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid_link)?;
+        let mut tracked =
+            message.and_then(|it| codec::decode(&it).ok()).ok_or_else(invalid_link)?;
+        if let TrackingTarget::GrantedBooking(id, generation, by) = tracked {
+            if verifier.is_some_and(|verifier| verifier.check_grant(by).is_err()) {
+                return Err(invalid_link());
+            }
+            tracked = TrackingTarget::Booking(id, generation); // all links share one limit
+        }
         let too_many = "this link has sent too many requests";
         self.link_limiter.admit_one(&frozen_hash(&sealed), too_many)?;
         self.target_limiter.admit_one(&tracked, too_many)?;
@@ -144,13 +161,17 @@ pub(crate) fn append(text: &mut String, link: &str, max: usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::record::logins::{Generation, Person};
     use samples::frozen::{check, each_variant};
 
     #[test]
     fn tracking_links_keep_their_bytes() {
         let incident =
             TrackingTarget::Incident { id: IncidentId::from_raw(7), generation: 2, round: 3 };
-        let links = vec![TrackingTarget::Booking(BookingId::from_raw(7), 2), incident];
+        let by =
+            Grant { holder: Person::Staff(5), generation: Generation(4), staff_entry: Some(6) };
+        let granted = TrackingTarget::GrantedBooking(BookingId::from_raw(7), 2, by);
+        let links = vec![TrackingTarget::Booking(BookingId::from_raw(7), 2), incident, granted];
         check("node/tracking_link.hex", each_variant(links));
     }
 }

@@ -121,7 +121,8 @@ impl Cities {
         let change = async |body: Value| {
             dee.app.request(&format!("PATCH {me}")).json(&body).send().await.expect(200).json
         };
-        let changed = change(json!({ "phone": PHONE })).await;
+        self.send_as_operator(&format!("PATCH {me}"), &json!({ "phone": PHONE })).await;
+        let changed = change(json!({ "name": "Dee", "phone": PHONE })).await;
         assert_eq!(
             (&changed["kyc_verified"], &changed["status"]),
             (&json!(true), &json!("online"))

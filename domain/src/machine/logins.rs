@@ -2,11 +2,11 @@
 
 use super::{Effects, Machine};
 use crate::logins;
-use proto::record::Key;
 use proto::record::command::{Entity, Outcome};
-use proto::record::logins::{Logins, LoginsChange, Person};
+use proto::record::logins::{Generation, Login, Logins, LoginsChange, Person};
 use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
+use proto::record::{Key, Rider};
 use proto::{BookingId, Code, WallMs};
 
 impl Machine {
@@ -17,6 +17,7 @@ impl Machine {
         at: WallMs,
         person: Person,
         change: LoginsChange,
+        min_generation: Option<Generation>,
         effects: &mut Effects,
     ) -> Outcome {
         if let Person::Party(party) = person
@@ -27,16 +28,20 @@ impl Machine {
                 Party::Driver(_) => Code::DriverNotFound,
             });
         }
-        // A stolen phone must not get the pushes about its owner's rides either.
-        if let (Person::Party(party), LoginsChange::RemoveAll) = (person, &change) {
+        let mut changed = self.logins.get(&person).cloned().unwrap_or_default();
+        let before = changed.generation;
+        logins::change(&mut changed, change, min_generation, at)?;
+        if let Person::Party(party) = person
+            && changed.generation > before
+        {
+            self.revoke_all_links(party, effects);
+            // A stolen phone must not get the pushes about its owner's rides either.
             let devices = self.contacts.get(&party).map(|it| it.devices.clone());
             for device in devices.unwrap_or_default() {
                 let gone = ContactsChange::RemoveDevice { id: device.id, token: None };
                 self.change_contacts(party, gone, effects)?;
             }
         }
-        let mut changed = self.logins.get(&person).cloned().unwrap_or_default();
-        logins::change(&mut changed, change, at)?;
         if changed != Logins::default() {
             self.logins.insert(person, changed);
             effects.changed.insert(Key::Logins(person));
@@ -44,8 +49,54 @@ impl Machine {
         Ok(Entity::Nothing)
     }
 
-    /// Ends the open invitation of a person who gets a new phone number. It went to the old one, which may
-    /// have been a stranger's.
+    /// Takes over the generation and the devices of a person from another region.
+    pub(super) fn merge_logins(
+        &mut self,
+        person: Person,
+        generation: Generation,
+        devices: &[Login],
+        effects: &mut Effects,
+    ) {
+        let logins = self.logins.entry(person).or_default();
+        let before = logins.generation;
+        logins::raise_generation(logins, generation);
+        logins.devices = devices.to_vec();
+        effects.changed.insert(Key::Logins(person));
+        if let Person::Party(party) = person
+            && logins.generation > before
+        {
+            self.revoke_all_links(party, effects);
+        }
+    }
+
+    /// Ends all that was sent to a person's previous phone number, which may have been a stranger's. A person who
+    /// was never invited signs in elsewhere, and stays signed in.
+    pub(super) fn revoke_old_phone(
+        &mut self,
+        at: WallMs,
+        party: Party,
+        effects: &mut Effects,
+    ) -> Outcome {
+        let person = Person::Party(party);
+        if self.logins.get(&person).is_some_and(logins::was_invited) {
+            return self.change_logins(at, person, LoginsChange::LockOut, None, effects);
+        }
+        self.revoke_all_links(party, effects);
+        Ok(Entity::Nothing)
+    }
+
+    /// Ends all tracking links of a rider's open bookings, and not only their own: a stolen phone also has those
+    /// that came in messages.
+    fn revoke_all_links(&mut self, party: Party, effects: &mut Effects) {
+        let Party::Rider(id) = party else { return };
+        let open: Vec<_> = self.riders.get(&id).into_iter().flat_map(Rider::bookings).collect();
+        for booking in open {
+            let _has_ended = self.revoke_links(booking, effects);
+        }
+    }
+
+    /// Ends the open invitation of a person whose phone number another region has changed. That region does not
+    /// know of the invitation.
     pub(super) fn end_invitation(&mut self, party: Party, effects: &mut Effects) {
         let person = Person::Party(party);
         if self.logins.get_mut(&person).and_then(|logins| logins.code.take()).is_some() {

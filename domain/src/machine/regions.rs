@@ -285,9 +285,8 @@ impl Machine {
     /// Sets a part as a local change would. Returns false for the vehicle of a driver who has a job.
     fn set_part(&mut self, at: WallMs, person: Person, part: Part, effects: &mut Effects) -> bool {
         let party = match (person, &part) {
-            (_, Part::Logins(devices)) => {
-                self.logins.entry(person).or_default().devices.clone_from(devices);
-                effects.changed.insert(Key::Logins(person));
+            (_, Part::Logins(devices) | Part::LoginsSince(_, devices)) => {
+                self.merge_logins(person, regions::generation_of(&part), devices, effects);
                 return true;
             }
             (Person::Staff(_), _) => return false,

@@ -6,9 +6,17 @@ use proto::record::events::event::EventKind;
 use proto::record::{Driver, Initiator, Phone, Profile, Rider, Vehicle};
 use proto::{Code, WallMs};
 
-/// Returns true if a change names another phone number than the profile has.
-pub fn has_other_phone(new: Option<&Option<Phone>>, profile: &Profile) -> bool {
-    new.is_some_and(|new| *new != profile.phone)
+/// Returns true if two phone numbers differ at most in their separators, or if both are missing.
+pub fn is_same_phone(one: Option<&Phone>, other: Option<&Phone>) -> bool {
+    // A trunk prefix that is written as "(0)" is not dialled.
+    let dialled = |phone: &Phone| phone.0.replace("(0)", "").replace([' ', '-', '.', '(', ')'], "");
+    one.map(dialled) == other.map(dialled)
+}
+
+/// Returns true if the profile has a phone number, and a change replaces or deletes it.
+pub fn replaces_phone(new: Option<&Option<Phone>>, profile: &Profile) -> bool {
+    let old = profile.phone.as_ref();
+    old.is_some() && new.is_some_and(|new| !is_same_phone(new.as_ref(), old))
 }
 
 /// Changes the named details of a rider.
@@ -27,8 +35,8 @@ pub fn change_rider(rider: &mut Rider, changes: RiderChanges) {
 /// Changes the named details of a driver.
 ///
 /// An offer and a trip show the vehicle to the rider, so vehicle and city stay as they are until
-/// both have ended. A driver who changes type, seats, capabilities or plate has to be verified
-/// again, because the verification covers them.
+/// both have ended. A driver who changes their name, or the vehicle's type, seats, capabilities or plate, has
+/// to be verified again, because the verification covers them.
 pub fn change_driver(
     driver: &mut Driver,
     changes: DriverChanges,
@@ -50,19 +58,20 @@ pub fn change_driver(
     let Driver { profile, .. } = driver;
     profile.phone = phone.unwrap_or(profile.phone.take());
     profile.locale = locale.unwrap_or(profile.locale.take());
+    let mut is_as_verified = name.as_ref().is_none_or(|name| *name == driver.name);
     driver.name = name.unwrap_or_else(|| std::mem::take(&mut driver.name));
     let matters = vehicle.is_some() || city.is_some();
     driver.city = city.unwrap_or(driver.city);
     if let Some(new) = vehicle {
         let old = std::mem::replace(&mut driver.vehicle, new);
         let new = &driver.vehicle;
-        let verified = old.kind == new.kind
+        is_as_verified &= old.kind == new.kind
             && old.seats == new.seats
             && old.capabilities == new.capabilities
             && old.plate == new.plate;
-        if by == Initiator::Driver && !verified {
-            driver::set_kyc(driver, None, now, events);
-        }
+    }
+    if by == Initiator::Driver && !is_as_verified {
+        driver::set_kyc(driver, None, now, events);
     }
     if matters {
         driver::emit_availability(driver, events);

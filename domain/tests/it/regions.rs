@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use proto::machine::{Level, StateMachine};
 use proto::record::command::{Command, DriverChanges, Outcome, RiderChanges};
-use proto::record::logins::{Digest, LoginsChange, Person};
+use proto::record::logins::{Digest, Logins, LoginsChange, Person};
 use proto::record::notifications::{
     Contact, Contacts, ContactsChange, Device, DeviceKind, Private,
 };
@@ -101,6 +101,10 @@ fn repaint(color: &str) -> Command {
     Command::ChangeDriver { driver: dee(), changes, by: Initiator::System }
 }
 
+const fn change_logins(person: Person, change: LoginsChange) -> Command {
+    Command::ChangeLogins { person, change, min_generation: None }
+}
+
 const fn erase(party: Party) -> Command {
     Command::Erase { party, repeats: None }
 }
@@ -126,9 +130,9 @@ fn changes(n: u8) -> Vec<Command> {
         Command::SetKyc { driver, kyc: samples::driver(driver, "").kyc.filter(|_| some) },
         Command::SetCard { rider, card: some.then(samples::card) },
         Command::ChangeContacts { party: Party::Rider(rider), change },
-        Command::ChangeLogins { person, change: LoginsChange::Invite { code } },
-        Command::ChangeLogins { person, change: LoginsChange::Redeem { code, secret } },
-        Command::ChangeLogins { person, change: LoginsChange::RemoveAll },
+        change_logins(person, LoginsChange::Invite { code, by: None }),
+        change_logins(person, LoginsChange::Redeem { code, secret }),
+        change_logins(person, LoginsChange::LockOut),
         erase(Party::Rider(rider)),
         erase(Party::Driver(driver)),
     ]
@@ -254,8 +258,23 @@ fn a_person_who_is_locked_out_gets_no_pushes_in_any_region() {
     home.does(Command::ChangeContacts { party, change });
     other.merge(home.copies());
     assert_eq!(devices(&other), 1);
-    let change = LoginsChange::RemoveAll;
-    home.does(Command::ChangeLogins { person: Person::Party(party), change });
+    let change = LoginsChange::LockOut;
+    home.does(change_logins(Person::Party(party), change));
     other.merge(home.copies());
     assert_eq!((devices(&home), devices(&other)), (0, 0));
+}
+
+#[test]
+fn a_later_sign_in_in_another_region_does_not_undo_a_lock_out() {
+    let (mut home, mut other) = (Region::registered(0), Region::registered(60_000));
+    let person = Person::Party(Party::Rider(ada()));
+    let (code, secret) = (Digest::of("code"), Digest::of("stolen"));
+    other.does(change_logins(person, LoginsChange::Invite { code, by: None }));
+    home.does(change_logins(person, LoginsChange::LockOut));
+    other.does(change_logins(person, LoginsChange::Redeem { code, secret }));
+    home.merge(other.copies());
+    other.merge(home.copies());
+    for region in [home, other] {
+        assert_eq!(region.read::<Logins>(Key::Logins(person)).unwrap().devices, []);
+    }
 }

@@ -11,7 +11,8 @@
 //! | `tenant` | with `--tenants`: the name of a tenant, or `*` for the staff of the platform |
 //! | `exp` | seconds since 1970, not past, and not too far ahead; required |
 //! | `nbf` | seconds since 1970, not ahead; optional |
-//! | `auth_time`, or else `iat` | seconds since 1970, not before a revocation of the subject; optional without one |
+//! | `auth_time`, or else `iat` | seconds since 1970, not before a lock-out of the subject; optional without one |
+//! | `gen` | only in tokens that nodes sign, where it replaces those two: the generation of the subject |
 //!
 //! The keys come from a file, which SIGHUP reads again, and from the URL of an issuer, which
 //! `KeyReader` reads. Flags name the claims of an issuer ([`TokenRules`]). They do not apply to
@@ -51,6 +52,7 @@ use jsonwebtoken::{Algorithm, Validation};
 use key_reader::KeyUrl;
 use key_set::{Key, Origin};
 use parking_lot::{Mutex, RwLock};
+use proto::record::logins::{Generation, Grant};
 use proto::record::people::party::Party;
 use proto::units::Clock;
 use proto::{DriverId, RiderId, WallMs};
@@ -157,7 +159,7 @@ impl Identity {
     }
 }
 
-/// The role of a staff member. `http::staff_roles` lists the endpoints of each.
+/// The role of a staff member. Each endpoint declares which of them may call it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StaffRole {
     /// Books for callers, and gets rides going.
@@ -253,12 +255,8 @@ pub struct VerifiedToken {
     pub until: WallMs,
     /// The key that signed the token.
     pub key: KeyFingerprint,
-    /// True if the token depends on the document `staff`.
-    pub is_member: bool,
-    /// The key of its holder in the document `revoked`.
-    holder: Arc<str>,
-    /// When its holder signed in, or else when it was made; 0 if it says neither.
-    since: WallMs,
+    /// What a lock-out ends. Each link or invitation that is made with the token carries it too.
+    pub grant: Grant,
     verified_at: WallMs,
 }
 
@@ -323,7 +321,7 @@ pub enum TokenError {
     /// The holder has left the staff, or has another role by now.
     #[error("the document staff no longer gives the token's subject this role")]
     NotStaffMember,
-    /// The tokens of the holder were revoked, and this one is older, or has no `iat`.
+    /// The holder was locked out, and this token is of an earlier generation.
     #[error("the token was revoked; sign in again")]
     Revoked,
 }
@@ -453,8 +451,7 @@ impl Verifier {
         if held.until < self.clock.trusted() {
             return Err(TokenError::Expired);
         }
-        self.check_revoked(&held)?;
-        self.check_member(&held)?;
+        self.check_grant(held.grant)?;
         Ok(held)
     }
 
@@ -467,24 +464,20 @@ impl Verifier {
         if !self.has_key(token.key) {
             return Err(TokenError::KeyRemoved);
         }
-        self.check_revoked(token)?;
-        self.check_member(token)
+        self.check_grant(token.grant)
     }
 
     /// Returns the holder of a token in an emergency. The app of a rider or driver has no time to
     /// renew its token then, so theirs counts for a week after its end, and also after a revocation.
     /// `None` if it is not valid.
-    pub fn identify_in_emergency(&self, token: &str) -> Option<(Identity, Scope)> {
+    pub fn identify_in_emergency(&self, token: &str) -> Option<VerifiedToken> {
         let held = self.verify_ignoring_expiry(token).ok()?;
-        let VerifiedToken { identity, scope, until, .. } = held;
-        let grace_ms = if identity.party().is_some() {
-            EMERGENCY_GRACE_MS
-        } else {
-            // A gateway or an operator can name any person, so a revocation ends that too.
-            self.check_revoked(&held).ok()?;
-            0
+        let is_valid = match held.identity.party() {
+            Some(_) => self.clock.trusted() <= held.until.plus_ms(EMERGENCY_GRACE_MS),
+            // A gateway or an operator can name any person, so they get no exception.
+            None => self.revalidate(&held).is_ok(),
         };
-        (self.clock.trusted() <= until.plus_ms(grace_ms)).then_some((identity, scope))
+        is_valid.then_some(held)
     }
 
     /// Verifies a token without checking its expiry.
@@ -566,20 +559,15 @@ impl Verifier {
         let named = identity.party().is_none() && !subject.is_empty();
         let operator =
             named.then(|| subject.chars().take(SUBJECT_LEN_MAX).collect::<String>().into());
-        let is_member = *algorithm == Algorithm::HS256 && claims[issue::STAFF_MEMBER_CLAIM] == true;
-        let holder = revoked::holder_key(identity, scope, subject).into();
-        let since = WallMs(registered.auth_time.or(registered.iat).map_or(0, numeric_date_to_ms));
-        Ok(VerifiedToken {
-            identity,
-            scope,
-            operator,
-            until,
-            key: *fingerprint,
-            is_member,
-            holder,
-            since,
-            verified_at: now,
-        })
+        let own_claim = |name: &str| claims[name].as_u64().filter(|_| *algorithm == Algorithm::HS256);
+        let signed_in_at = registered.auth_time.or(registered.iat).map_or(0, numeric_date_to_ms);
+        let grant = Grant {
+            holder: revoked::holder(identity.party(), scope, subject),
+            generation: Generation(own_claim(issue::GENERATION_CLAIM).unwrap_or(signed_in_at)),
+            staff_entry: own_claim(issue::STAFF_ENTRY_CLAIM),
+        };
+        let key = *fingerprint;
+        Ok(VerifiedToken { identity, scope, operator, until, key, grant, verified_at: now })
     }
 }
 

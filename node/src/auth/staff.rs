@@ -3,8 +3,11 @@
 use super::Role;
 use domain::policy::tenants::{PLATFORM, Tenants};
 use proto::Tenancy;
+use proto::record::logins::Digest;
 use serde::Deserialize;
+use serde_json::json;
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 
 /// The name of the document.
 pub(crate) const NAME: &str = "staff";
@@ -18,6 +21,9 @@ const ID_LEN_MAX: usize = 32;
 #[serde(deny_unknown_fields)]
 pub(crate) struct Staff {
     pub(crate) members: Vec<Member>,
+    /// The [`entry_hash`] of each member, computed at the first use.
+    #[serde(skip)]
+    hashes: OnceLock<Vec<u64>>,
 }
 
 /// A person who works in the office.
@@ -45,7 +51,19 @@ pub(crate) fn is_valid_id(text: &str) -> bool {
         && text.chars().all(|c| is_plain(c) || matches!(c, '.' | '-'))
 }
 
+/// Returns the hash by which tokens, links and invitations refer to a member in one role and tenant.
+pub(super) fn entry_hash(id: &str, role: Role, tenant: Option<&str>) -> u64 {
+    Digest::of(&json!([id, role, tenant]).to_string()).prefix()
+}
+
 impl Staff {
+    /// Returns the member with this [`entry_hash`].
+    pub(crate) fn member_by_hash(&self, hash: u64) -> Option<&Member> {
+        let hash_of = |it: &Member| entry_hash(&it.id, it.role, it.tenant.as_deref());
+        let hashes = self.hashes.get_or_init(|| self.members.iter().map(hash_of).collect());
+        self.members.get(hashes.iter().position(|it| *it == hash)?)
+    }
+
     pub(crate) fn member(&self, id: &str) -> Option<&Member> {
         self.members.iter().find(|member| member.id == id)
     }

@@ -148,7 +148,7 @@ fn in_an_emergency_an_expired_token_still_names_the_caller() {
     clock.0.store((NOW_S + 7_200) * 1_000, Ordering::Relaxed);
     assert_eq!(verifier.identify(&of_ada(NEW_SECRET)), Err(TokenError::Expired));
     assert_eq!(
-        verifier.identify_in_emergency(&of_ada(NEW_SECRET)),
+        verifier.identify_in_emergency(&of_ada(NEW_SECRET)).map(|it| (it.identity, it.scope)),
         Some((Identity::Rider(ada), Scope::All))
     );
     assert_eq!(

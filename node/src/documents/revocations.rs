@@ -2,21 +2,21 @@
 
 use super::kinds::bad_request;
 use super::{Documents, Edit};
-use crate::auth::revoked::{NAME, Revoked};
+use crate::auth::revoked::{NAME, Revocation, Revoked};
 use proto::code::{Code, Refusal};
-use proto::{Scope, WallMs};
+use proto::WallMs;
+use proto::record::logins::Person;
 
 /// How often the document is written at most, while others change it at the same time.
 const ATTEMPTS_MAX: usize = 4;
 
 impl Documents {
-    /// Adds revocations, and drops those that have expired. Returns once this node applies them.
-    /// `by` and `scope` are those of the author.
+    /// Adds a revocation with the author `by`, and drops those that have expired. Returns once this node applies it.
     pub(crate) async fn revoke(
         &self,
-        new: Revoked,
+        holder: Person,
+        new: Revocation,
         by: &str,
-        scope: Scope,
         now: WallMs,
     ) -> Result<(), Refusal> {
         for _ in 0..ATTEMPTS_MAX {
@@ -24,7 +24,7 @@ impl Documents {
                 Some(it) => (it.version, serde_json::from_slice(&it.body).map_err(bad_request)?),
                 None => (0, Revoked::default()),
             };
-            let all = known.with(new.clone(), scope, now)?;
+            let all = known.with(holder, new, now)?;
             let body = serde_json::to_value(all).map_err(bad_request)?;
             let edit = Edit { version: Some(version), by: by.to_owned(), why: String::new(), body };
             match self.set(NAME, edit).await {

@@ -6,7 +6,7 @@ use proto::units::Clock;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use testkit::{booking_body, merged, now_ms, until};
+use testkit::{Keys, booking_body, merged, now_ms, until};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
 const PLACE: (f64, f64) = (10.0, 1.0);
@@ -63,4 +63,27 @@ async fn a_wrong_clock_leaves_no_harm_whether_the_node_starts_with_it_or_not() {
         assert_eq!(node.sos.read("/v1/sos/1").await["name"], "ada");
         node.stop().await;
     }
+}
+
+#[tokio::test]
+async fn a_revocation_while_the_time_is_in_doubt_covers_tokens_with_either_time() {
+    let (keys, disks, machine) = (Keys::default(), Disks::default(), Arc::<ClockAhead>::default());
+    let clock = Arc::new(AgreedClock::new(Arc::clone(&machine) as Arc<dyn Clock>));
+    let flags = format!("--auth-keys {}", keys.path().display());
+    let node = solo_in(&flags, environment_with_clock(&clock, &disks, 1)).await;
+    let user = |role: &str| {
+        let now_s = machine.wall().0 / 1_000;
+        let claims = json!({ "role": role, "sub": "ada", "iat": now_s - 1, "exp": now_s + 3_600 });
+        node.with_token(&keys.sign(claims))
+    };
+    let (operator, early) = (user("operator"), user("rider"));
+    machine.wall_by_ms.store(2 * HOUR_MS, Ordering::Relaxed);
+    until("the time is in doubt", async || clock.doubt().is_some()).await;
+    let late = user("rider");
+    late.get("/v1/vehicles").await.expect(200);
+    operator.post("/v1/revocations", &json!({ "role": "rider", "subject": "ada" })).await.ok();
+    for stolen in [early, late] {
+        stolen.get("/v1/vehicles").await.expect(401);
+    }
+    node.stop().await;
 }

@@ -5,37 +5,37 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use testkit::{Client, Response, WAIT_TIMEOUT, booking_body, text};
 
-const PHONE: &str = "+358401230001";
-const THIEF: &str = "+358401230666";
+pub(crate) const PHONE: &str = "+358401230001";
+pub(crate) const THIEF: &str = "+358401230666";
 
 fn secret(n: u32) -> String {
     format!("{n:032x}")
 }
 
 /// Returns the request with which a device redeems a link, or the text that ends with one.
-fn redeem_request(link: &str, device: u32) -> Value {
+pub(crate) fn redeem_request(link: &str, device: u32) -> Value {
     let (person, code) = link.split_once("#invite=").unwrap().1.rsplit_once('.').unwrap();
     json!({ "person": person, "code": code, "secret": secret(device) })
 }
 
 impl Firm {
-    async fn reveal(&self, person: &str) -> String {
+    pub(crate) async fn reveal(&self, person: &str) -> String {
         let new = json!({ "person": person, "reveal": true });
         self.operator().post("/v1/invitations", &new).await.text("link")
     }
 
     /// Signs a device in, and returns a client with its token.
-    async fn sign_in(&self, person: &str, device: u32) -> Client {
+    pub(crate) async fn sign_in(&self, person: &str, device: u32) -> Client {
         let body = redeem_request(&self.reveal(person).await, device);
         self.node.with_token(&self.node.post("/v1/tokens", &body).await.text("token"))
     }
 
-    async fn renew(&self, person: &str, device: u32) -> Response {
+    pub(crate) async fn renew(&self, person: &str, device: u32) -> Response {
         self.node.post("/v1/tokens", &json!({ "person": person, "secret": secret(device) })).await
     }
 
     /// Replaces the staff by members with these ids and roles.
-    async fn set_staff(&self, members: &[(&str, &str)]) {
+    pub(crate) async fn set_staff(&self, members: &[(&str, &str)]) {
         let version =
             self.operator().get("/v1/documents/staff").await.json["version"].as_u64().unwrap_or(0);
         let member = |(id, role): &(&str, &str)| json!({ "id": id, "name": id, "role": role, "phone": PHONE });

@@ -19,8 +19,7 @@ pub enum Person {
 impl Person {
     /// Returns the member of staff with this id.
     pub fn staff(id: &str) -> Self {
-        let [a, b, c, d, e, f, g, h, ..] = Digest::of(id).0;
-        Self::Staff(u64::from_be_bytes([a, b, c, d, e, f, g, h]))
+        Self::Staff(Digest::of(id).prefix())
     }
 
     /// Returns the slot that owns the person's logins. For a rider or driver, it also owns their
@@ -42,6 +41,41 @@ impl fmt::Display for Person {
     }
 }
 
+/// A person's generation number. It starts at 0, and each lock-out raises it. A token, link or invitation that
+/// carries a lower one is refused.
+///
+/// It grows like a hybrid logical clock: by at least 1, and to at least the time in milliseconds since 1970.
+/// So it grows under any clock, and also if the previous value cannot be read, as after a restore. The token of an
+/// outside issuer carries no generation, and the time of its sign-in takes that place.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Generation(pub u64);
+
+impl Generation {
+    /// Returns the lowest generation that a lock-out at this time gives.
+    pub const fn at(time: WallMs) -> Self {
+        Self(time.0)
+    }
+
+    /// Returns the generation after a lock-out: higher than this one, and at least `min`.
+    #[must_use]
+    pub fn next(self, min: Self) -> Self {
+        Self(self.0.saturating_add(1)).max(min)
+    }
+}
+
+/// On whose authority a token, tracking link or invitation exists. Links and invitations copy it from the
+/// token that made them, so one lock-out ends all three.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Grant {
+    /// The holder of the token. For staff and programs, the hash covers tenant and subject.
+    pub holder: Person,
+    pub generation: Generation,
+    /// For a member of staff, a hash of the id, role and tenant that the document `staff` must still have.
+    pub staff_entry: Option<u64>,
+}
+
 /// The SHA-256 hash of a code or a secret. These have 128 random bits or more, so they need neither
 /// a salt nor a slow hash. Logs never show it.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +87,12 @@ impl Digest {
         let mut hash = [0; 32];
         hash.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());
         Self(hash)
+    }
+
+    /// Returns the first 64 bits.
+    pub const fn prefix(self) -> u64 {
+        let [a, b, c, d, e, f, g, h, ..] = self.0;
+        u64::from_be_bytes([a, b, c, d, e, f, g, h])
     }
 }
 
@@ -81,17 +121,21 @@ pub struct Logins {
     pub invited_at: Vec<WallMs>,
     /// Oldest first.
     pub devices: Vec<Login>,
+    /// The generation of the person, and so of these devices and this invitation. `None` for 0.
+    pub generation: Option<Generation>,
+    /// Who made the last invitation. `None` in a cluster without tokens.
+    pub invited_by: Option<Grant>,
 }
 
 /// A change of [`Logins`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginsChange {
     /// Opens an invitation, which replaces the one before.
-    Invite { code: Digest },
+    Invite { code: Digest, by: Option<Grant> },
     /// Uses up the invitation, and adds a device.
     Redeem { code: Digest, secret: Digest },
     /// Removes one device.
     SignOut { secret: Digest },
-    /// Removes all devices, and the invitation.
-    RemoveAll,
+    /// Raises the generation, and removes all devices and the invitation.
+    LockOut,
 }

@@ -1,6 +1,6 @@
 //! What regions copy to each other of a person, and how far the copying has come.
 
-use super::logins::{Login, Person};
+use super::logins::{Generation, Login, Person};
 use super::notifications::{Contact, Device};
 use super::payments::Card;
 use super::people::party::{Pin, Tombstone};
@@ -39,6 +39,8 @@ pub enum Part {
     /// The devices that are signed in. An open invitation is not copied, because only one log can
     /// decide which device gets it.
     Logins(Vec<Login>),
+    /// Replaces `Logins` from the first lock-out on. Of two, the higher generation wins.
+    LoginsSince(Generation, Vec<Login>),
 }
 
 /// A person as regions send them to each other.

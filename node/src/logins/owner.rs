@@ -1,13 +1,13 @@
 //! The people who can sign in: riders, drivers, and the members in the document `staff`.
 
 use crate::App;
-use crate::auth::Role;
 use crate::auth::staff::{self, Member, Staff};
+use crate::auth::{Role, revoked};
 use crate::router::scope::check_visible;
 use actors::deps::Context;
 use proto::code::{Code, Refusal};
 use proto::record::command::Command;
-use proto::record::logins::{Logins, LoginsChange, Person};
+use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
 use proto::record::{Key, Phone, Profile};
 use proto::rpc::{GetDriver, GetLogins, GetRider, Submit};
@@ -19,7 +19,7 @@ const HISTORY_PAGE_SIZE: u16 = 4;
 
 /// The id of a person who may or may not exist.
 #[derive(Debug, Clone)]
-pub(super) struct Principal {
+pub(super) struct LoginOwner {
     /// The subject of their tokens.
     pub(super) id: String,
     pub(super) person: Person,
@@ -37,21 +37,39 @@ pub(super) struct Details {
     pub(super) has_other_login: bool,
 }
 
-impl FromStr for Principal {
+impl FromStr for LoginOwner {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, &'static str> {
         if staff::is_valid_id(text) {
-            return Ok(Self { id: text.to_owned(), person: Person::staff(text) });
+            return Ok(Self::staff(text));
         }
         let party = text.parse().map(Party::Rider).or_else(|_| text.parse().map(Party::Driver));
         let party =
             party.map_err(|_| "must be the id of a rider, a driver or a member of staff")?;
-        Ok(Self { id: party.to_string(), person: Person::Party(party) })
+        Ok(Self::party(party))
     }
 }
 
-impl Principal {
+impl LoginOwner {
+    pub(super) fn party(party: Party) -> Self {
+        Self { id: party.to_string(), person: Person::Party(party) }
+    }
+
+    pub(super) fn staff(id: &str) -> Self {
+        Self { id: id.to_owned(), person: Person::staff(id) }
+    }
+
+    /// Returns the person as their tokens and the document `revoked` name them.
+    pub(super) fn token_holder(&self, app: &App) -> Person {
+        if !self.is_staff() {
+            return self.person;
+        }
+        let tenant = self.member(app, Scope::All).ok().and_then(|member| member.tenant);
+        let scope = tenant.and_then(|name| app.documents.current().tenants().named(&name));
+        revoked::holder(None, scope.unwrap_or(Scope::All), &self.id)
+    }
+
     pub(super) const fn is_staff(&self) -> bool {
         matches!(self.person, Person::Staff(_))
     }
@@ -82,7 +100,7 @@ impl Principal {
     }
 
     /// Returns the entry of a member of staff. A tenant sees only its own.
-    fn member(&self, app: &App, scope: Scope) -> Result<Member, Refusal> {
+    pub(super) fn member(&self, app: &App, scope: Scope) -> Result<Member, Refusal> {
         app.documents.ready()?;
         let current = app.documents.current();
         let tenants = current.tenants();
@@ -99,7 +117,7 @@ impl Principal {
 
     /// Returns the context with which the person's logins are reached, if they are in its scope. The
     /// slot of a member of staff shows no tenant, so the document decides.
-    fn scoped_context(&self, app: &App, context: Context) -> Result<Context, Refusal> {
+    pub(super) fn scoped_context(&self, app: &App, context: Context) -> Result<Context, Refusal> {
         match self.person {
             Person::Party(party) => check_visible(context.scope, Key::of_party(party))?,
             Person::Staff(_) if context.scope == Scope::All => {}
@@ -142,9 +160,11 @@ impl Principal {
         app: &App,
         context: Context,
         change: LoginsChange,
+        min_generation: Option<Generation>,
     ) -> Result<(), Refusal> {
         let context = self.scoped_context(app, context)?;
-        let command = Box::new(Command::ChangeLogins { person: self.person, change });
+        let command =
+            Box::new(Command::ChangeLogins { person: self.person, change, min_generation });
         app.router.send(Submit { command, idempotency: None }, context).await.result.map(drop)
     }
 }
