@@ -1,7 +1,6 @@
 //! Traits for what the actors need from outside. `node` implements them over sockets, and the
 //! simulation over a simulated network.
 
-use proto::record::people::party::{PIN_COUNT, Pin};
 use domain::sos::safety::Sign;
 use ledger::BoxFuture;
 use proto::code::Refusal;
@@ -9,6 +8,7 @@ use proto::envelope::{Subject, decode_response};
 use proto::record::backup::{Backup, BackupKey};
 use proto::record::matching::explain::Explanation;
 use proto::record::notifications::EmergencyContact;
+use proto::record::people::party::{PIN_COUNT, Pin};
 use proto::record::{CityId, Trip};
 use proto::rpc::{LastPosition, Push, Request, Rpc, Session};
 use proto::{BookingId, DriverId, GroupId, IncidentId, Scope, TripId, WallMs};

@@ -1,7 +1,7 @@
 //! How riders and drivers are reached outside the app.
 
-use crate::input::{Mail, Name, PhoneNumber};
 use super::schema::api_enum;
+use crate::input::{Mail, Name, PhoneNumber};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -96,8 +96,13 @@ mod tests {
     async fn a_success_is_a_confirmation_and_a_refusal_is_final() {
         let (url, taken) = centre(&[201, 503, 429, 404, 422]).await;
         let centre = Centre::new("city", url, Some(Secret::new("t"))).unwrap();
-        let mut notification =
-            Notification::new(Recipient::Centre("city".into()), crate::notifications::Budget::Unlimited, "en", String::new(), WallMs(1));
+        let mut notification = Notification::new(
+            Recipient::Centre("city".into()),
+            crate::notifications::Budget::Unlimited,
+            "en",
+            String::new(),
+            WallMs(1),
+        );
         notification.incident = Some(json!({ "incident_id": "sos_1" }));
         let deliver = async || centre.deliver("sos_1/0", &notification).await;
         assert_eq!(deliver().await, Ok(Delivered::Confirmed));

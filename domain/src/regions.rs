@@ -100,7 +100,8 @@ pub fn join(ours: PersonCopy, theirs: PersonCopy) -> PersonCopy {
         Ordering::Equal if theirs.parts.is_empty() => ours,
         Ordering::Equal if ours.parts.is_empty() => theirs,
         Ordering::Equal => {
-            let rank = |(stamp, part): &(WallMs, Part)| (generation_of(part), *stamp, codec::encode(part));
+            let rank =
+                |(stamp, part): &(WallMs, Part)| (generation_of(part), *stamp, codec::encode(part));
             let later = |(ours, theirs)| max_by_key(ours, theirs, rank);
             PersonCopy { parts: zip(ours.parts, theirs.parts).map(later).collect(), ..ours }
         }

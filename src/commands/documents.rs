@@ -3,8 +3,8 @@
 
 mod border;
 
-use api::url_path;
 use super::{QueryOptions, ToolError, exchange, finish, request};
+use api::url_path;
 use node::clock::SystemClock;
 use node::documents::endpoints::{
     DocumentEntry, DocumentIn, DocumentView, DocumentsView, VersionsPage,
@@ -269,7 +269,8 @@ async fn set_file(
         Some(version) => version,
         None => version(options, name, is_file && !dry_run).await?,
     };
-    Ok(put(options, name, DocumentIn { version: Some(version), why: why.into(), body }, dry_run).await?)
+    Ok(put(options, name, DocumentIn { version: Some(version), why: why.into(), body }, dry_run)
+        .await?)
 }
 
 async fn history(
@@ -296,7 +297,8 @@ async fn restore(
     let body = old.ok_or_else(no_version)?.body;
     let why = format!("version {version} again");
     let current = self::version(options, name, false).await?;
-    Ok(put(options, name, DocumentIn { version: Some(current), why: why.into(), body }, false).await?)
+    Ok(put(options, name, DocumentIn { version: Some(current), why: why.into(), body }, false)
+        .await?)
 }
 
 pub(super) fn now() -> WallMs {

@@ -237,7 +237,10 @@ async fn request<T: DeserializeOwned>(
     exchange(target, reqwest::Method::GET, path, query, None).await
 }
 
-async fn post<T: DeserializeOwned>(target: &NodeOption, path: impl Into<UrlPath>) -> Result<T, ToolError> {
+async fn post<T: DeserializeOwned>(
+    target: &NodeOption,
+    path: impl Into<UrlPath>,
+) -> Result<T, ToolError> {
     exchange(target, reqwest::Method::POST, path, &[], None).await
 }
 

@@ -1,7 +1,7 @@
 //! `hansom ring --partitions` and the subcommands of `hansom node`.
 
-use api::url_path;
 use super::{NodeOption, QueryOptions, ToolError, exchange, post, request, status_name};
+use api::url_path;
 use api::{Cluster, NodeStatus, Partition, Partitions};
 use node::print;
 use proto::NodeId;

@@ -1,9 +1,9 @@
 //! `hansom payments`: compares the payments of the cluster with those of the payment services, and
 //! emulates such a service.
 
-use api::{UrlPath, url_path};
 use super::{NodeOption, QueryOptions, ToolError, address, finish, status_name};
 use api::{Payment, PaymentStatus, Problem};
+use api::{UrlPath, url_path};
 use connectors::payments::{BadSettings, Providers};
 use domain::payments::payment::REFUNDABLE_MS;
 use domain::payments::provider::{

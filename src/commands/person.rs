@@ -1,8 +1,8 @@
 //! `hansom person`: a rider's or driver's rights of access and of erasure (GDPR, Articles 15, 17 and 20).
 
-use api::{UrlPath, url_path};
 use super::{NodeOption, Session, ToolError};
 use api::{Eligibility, Erasure};
+use api::{UrlPath, url_path};
 use indicatif::{ProgressBar, ProgressIterator as _};
 use node::print;
 use proto::record::people::party::Party;
@@ -83,12 +83,16 @@ async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError>
 
 /// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the receipt of a cancelled trip.
 async fn optional(
-    session: &Session<'_>, reader: Party,
+    session: &Session<'_>,
+    reader: Party,
     path: &UrlPath,
     cursor: Option<&str>,
 ) -> Result<Value, ToolError> {
     let query: Vec<_> = cursor.map(|cursor| ("cursor", cursor)).into_iter().collect();
-    match session.request(Method::GET, path, |it| it.query(&query).header("x-view-as", reader.to_string())).await {
+    match session
+        .request(Method::GET, path, |it| it.query(&query).header("x-view-as", reader.to_string()))
+        .await
+    {
         Err(ToolError::Refused {
             status: Some(StatusCode::NOT_FOUND | StatusCode::CONFLICT),
             ..
@@ -98,7 +102,12 @@ async fn optional(
 }
 
 /// Returns the entries of all pages of a list.
-async fn list(session: &Session<'_>, reader: Party, path: &UrlPath, member: &str) -> Result<Vec<Value>, ToolError> {
+async fn list(
+    session: &Session<'_>,
+    reader: Party,
+    path: &UrlPath,
+    member: &str,
+) -> Result<Vec<Value>, ToolError> {
     let mut all = Vec::new();
     let mut cursor = None;
     loop {
@@ -126,7 +135,8 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
     all.insert("logins".into(), optional(&session, person.id, &logins, None).await?);
     let mut rides = list(&session, person.id, &path.join("bookings"), "bookings").await?;
     if let Party::Driver(_) = person.id {
-        let adjustments = list(&session, person.id, &path.join("adjustments"), "adjustments").await?;
+        let adjustments =
+            list(&session, person.id, &path.join("adjustments"), "adjustments").await?;
         all.insert("adjustments".into(), adjustments.into());
     } else {
         let wallet = list(&session, person.id, &path.join("wallet"), "entries").await?;
@@ -141,7 +151,11 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
 }
 
 /// Adds to a booking what is known of its trip.
-async fn with_trip(session: &Session<'_>, reader: Party, booking: Value) -> Result<Value, ToolError> {
+async fn with_trip(
+    session: &Session<'_>,
+    reader: Party,
+    booking: Value,
+) -> Result<Value, ToolError> {
     let Some(trip) = booking["trip_id"].as_str().and_then(|id| id.parse::<TripId>().ok()) else {
         return Ok(json!({ "booking": booking }));
     };

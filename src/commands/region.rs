@@ -1,9 +1,9 @@
 //! `hansom region`: shows and moves cities between regions, and runs the drill.
 
-use api::{UrlPath, url_path};
 use super::documents::{ago, now};
 use super::{QueryOptions, ToolError, exchange, finish, request};
 use api::{Drill, PhoneBackup, Regions, RegionsFile, ServedCity};
+use api::{UrlPath, url_path};
 use node::print;
 use proto::{DriverId, WallMs};
 use reqwest::Method;

@@ -1,7 +1,7 @@
 //! `hansom zones`: shows or sets the queue zones, or shows the queue of one.
 
-use api::url_path;
 use super::{QueryOptions, ToolError, exchange, finish, request};
+use api::url_path;
 use api::{LatLng, NewZone, NewZones, Queue, Zone, Zones};
 use node::print;
 use proto::ZoneId;

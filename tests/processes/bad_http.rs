@@ -205,12 +205,10 @@ async fn headers_and_sizes_beyond_measure_are_refused_and_the_edges_of_the_globe
 
     for what in ["POST /v1/riders", "PUT /v1/drivers/location", "POST /v1/bookings"] {
         for size in [BODY_MAX + 1, 8 << 20] {
-            let request =
-                cluster.request(cluster.any(), what).body(vec![b' '; size]);
+            let request = cluster.request(cluster.any(), what).body(vec![b' '; size]);
             request.send().await.problem(413, "TOO_LARGE");
         }
-        let request =
-            cluster.request(cluster.any(), what).body(vec![b' '; BODY_MAX]);
+        let request = cluster.request(cluster.any(), what).body(vec![b' '; BODY_MAX]);
         request.send().await.problem(400, bad);
     }
     let fix = json!({ "driver_id": unknown(1).driver, "lat": 1.0, "lng": 1.0, "ts": now_ms() });

@@ -8,10 +8,10 @@ mod files;
 
 pub use files::Files;
 
-use crate::url_path;
 use super::Client;
 use super::call::{Party, Request};
 use crate::client::error::{Failure, Unreadable};
+use crate::url_path;
 use crate::{BackupOrders, NewBackup};
 use parking_lot::Mutex;
 use proto::ids::{DriverId, TripId};

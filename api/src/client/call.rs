@@ -1,8 +1,8 @@
 //! A call: the request, its party and its idempotency key. A call is a value, so it can be repeated
 //! unchanged.
 
-use crate::UrlPath;
 use super::Client;
+use crate::UrlPath;
 use crate::client::error::Failure;
 use crate::client::key::Key;
 use crate::client::observer::CallObserver;

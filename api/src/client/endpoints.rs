@@ -26,7 +26,8 @@ impl Client {
     }
     /// Registers a rider with all details. The same external id returns the same rider.
     pub fn register_rider_with(&self, rider: &NewRider) -> Call<'_, Rider> {
-        let slot = RiderId::of_name(rider.external_id.as_ref().map_or(&rider.name.0, |id| &id.0)).slot();
+        let slot =
+            RiderId::of_name(rider.external_id.as_ref().map_or(&rider.name.0, |id| &id.0)).slot();
         self.call(Request::change("/v1/riders", rider).of(slot))
     }
     /// Returns the prices of a ride with each vehicle type.
@@ -74,7 +75,9 @@ impl Client {
 impl Client {
     /// Registers a driver. The same external id returns the same driver.
     pub fn register_driver(&self, driver: &NewDriver) -> Call<'_, Driver> {
-        let slot = DriverId::of_name(driver.external_id.as_ref().map_or(&driver.name.0, |id| &id.0)).slot();
+        let slot =
+            DriverId::of_name(driver.external_id.as_ref().map_or(&driver.name.0, |id| &id.0))
+                .slot();
         self.call(Request::change("/v1/drivers", driver).of(slot))
     }
     /// Reads a driver.
@@ -263,7 +266,8 @@ impl Client {
         body: &impl Serialize,
     ) -> Call<'_, Trip> {
         let request = Request::change(url_path!("/v1/trips/{}/{}", trip, step), body);
-        let request = Request { age: Some(StepAge { ms: 0, as_of: self.0.clock.mono() }), ..request };
+        let request =
+            Request { age: Some(StepAge { ms: 0, as_of: self.0.clock.mono() }), ..request };
         self.call(request.of(trip.slot()).by(Party::Driver(driver)))
     }
 }

@@ -1,10 +1,10 @@
 //! Follows a booking until it ends, across failures of nodes.
 
-use crate::url_path;
 use super::Client;
 use super::call::{Party, Request};
 use super::event_stream::{EventStream, field, parse_data};
 use crate::client::error::Failure;
+use crate::url_path;
 use crate::{BookingEvent, DriverPosition};
 use proto::ids::{BookingId, RiderId};
 use std::time::Duration;

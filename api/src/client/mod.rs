@@ -240,7 +240,11 @@ impl Client {
 
     /// Reads a path of this node, such as `/metrics` or `/readyz`. Returns status and text. Tries
     /// only once.
-    pub async fn text_of(&self, node: &str, path: impl Into<UrlPath>) -> Result<(u16, String), NoResponse> {
+    pub async fn text_of(
+        &self,
+        node: &str,
+        path: impl Into<UrlPath>,
+    ) -> Result<(u16, String), NoResponse> {
         let request = Request::read(path);
         let within = Duration::from_millis(self.0.retry_policy.attempt_timeout_ms);
         let sent = tokio::time::timeout(within, self.0.transport.send(node, &request)).await;
@@ -251,7 +255,12 @@ impl Client {
 
     /// Calls any endpoint, for those that have no method here. `path` includes the query. Each
     /// method but `GET` gets an idempotency key.
-    pub fn request(&self, method: Method, path: impl Into<UrlPath>, body: Option<&Value>) -> Call<'_, Value> {
+    pub fn request(
+        &self,
+        method: Method,
+        path: impl Into<UrlPath>,
+        body: Option<&Value>,
+    ) -> Call<'_, Value> {
         let request = match method {
             Method::GET => Request::read(path),
             method => Request { method, ..Request::change(path, body.unwrap_or(&json!({}))) },

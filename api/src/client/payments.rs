@@ -1,8 +1,8 @@
 //! The endpoints of cards, wallets, payments and accounts, one method each.
 
-use crate::url_path;
 use super::Client;
 use super::call::{Call, Party, Request};
+use crate::url_path;
 use crate::{
     Accounts, CardSetup, DriverBalances, Empty, NewAdjustment, NewRefund, NewSplit, Payment,
     Refund, Rider, RiderBalances, SavedCard, Split, Wallet, WalletChange,
@@ -67,7 +67,9 @@ impl Client {
     }
     /// Credits or debits a rider's wallet, for an operator or a gateway.
     pub fn change_wallet(&self, rider: RiderId, change: &WalletChange) -> Call<'_, RiderBalances> {
-        self.call(Request::change(url_path!("/v1/riders/{}/wallet", rider), change).of(rider.slot()))
+        self.call(
+            Request::change(url_path!("/v1/riders/{}/wallet", rider), change).of(rider.slot()),
+        )
     }
     /// Splits the paid fare of a trip between its booker and up to three friends.
     pub fn split_fare(

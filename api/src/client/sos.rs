@@ -9,10 +9,10 @@
 
 pub(crate) mod support;
 
-use crate::url_path;
 use super::call::{Party, Request};
 use super::http_transport::{BuildError, HttpTransport, Token};
 use super::{Verdict, read};
+use crate::url_path;
 use crate::{IncidentState, SosEntry, SosPosition, SosRaised, SosReceipt, SosUpload};
 use proto::ids::IncidentId;
 use proto::record::sos::incident::{TEXT_MAX, cut};

@@ -152,7 +152,11 @@ impl SosPhone {
 /// `x-text-kind` lets a test find the fields of requests that are a bare `String`.
 fn string_schema(kind: &str, length: &Length) -> ObjectBuilder {
     let min = Some(*length.start()).filter(|min| *min > 0);
-    ObjectBuilder::new().schema_type(Type::String).min_length(min).max_length(Some(*length.end())).extensions(Some(ExtensionsBuilder::new().add("x-text-kind", kind).build()))
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .min_length(min)
+        .max_length(Some(*length.end()))
+        .extensions(Some(ExtensionsBuilder::new().add("x-text-kind", kind).build()))
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), String> {
@@ -200,7 +204,8 @@ fn check_name(text: &str, length: &Length) -> Result<String, String> {
 
 /// Two keys that look equal would be two people, so all characters must be visible.
 fn check_external_id(text: &str, length: &Length) -> Result<String, String> {
-    let is_visible = text.trim() == text && !text.contains(|c: char| is_invisible(c) || c.is_control());
+    let is_visible =
+        text.trim() == text && !text.contains(|c: char| is_invisible(c) || c.is_control());
     require(is_visible, "must have only visible characters, and no space at its ends")?;
     let is_id = text.starts_with("rdr_") || text.starts_with("drv_");
     require(!is_id, "begins like an id of the cluster")?;

@@ -4,9 +4,9 @@ pub(crate) mod reports;
 pub(crate) mod totals;
 pub(crate) mod wallet;
 
-use crate::input::Line;
 use super::schema::api_enum;
 use super::text;
+use crate::input::Line;
 use proto::ids::{DriverId, PaymentId, TripId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! Bookings, with the search for their drivers.
 
-use crate::input::{Line, Name, Note, PhoneNumber, Reference};
 use crate::delivery::{Delivery, NewDelivery};
+use crate::input::{Line, Name, Note, PhoneNumber, Reference};
 use crate::people::party::Initiator;
 use crate::place::{NewPlace, Place};
 use crate::schema::api_enum;

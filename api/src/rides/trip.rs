@@ -1,8 +1,8 @@
 //! Trips, their steps and their prices.
 
-use crate::input::{Line, PinCode, ProofReference};
 use super::itinerary::Itinerary;
 use crate::delivery::Delivery;
+use crate::input::{Line, PinCode, ProofReference};
 use crate::payments::PaymentStatus;
 use crate::people::party::{Initiator, Vehicle};
 use crate::place::{LastPosition, LatLng, Place};

@@ -1,6 +1,5 @@
 //! The services in the table `channels` of the configuration.
 
-use domain::quota::Shares;
 use super::apns::Apns;
 use super::fcm::Fcm;
 use super::inbound::{Form, InboundSms};
@@ -11,6 +10,7 @@ use super::web_push::WebPush;
 use super::{Channel, Delivered, Failed, Notification, Recipient};
 use arc_swap::ArcSwap;
 use domain::policy::tenants::Tenants;
+use domain::quota::Shares;
 use futures_util::future::BoxFuture;
 use proto::record::notifications::DeviceKind;
 use proto::units::Clock;
@@ -76,7 +76,11 @@ struct Adapters {
 
 impl Adapters {
     /// `shares` divides a budget of the given size among those who use these services.
-    fn new(settings: ChannelSettings, clock: &Arc<dyn Clock>, shares: fn(usize) -> Shares) -> Result<Self, BadChannels> {
+    fn new(
+        settings: ChannelSettings,
+        clock: &Arc<dyn Clock>,
+        shares: fn(usize) -> Shares,
+    ) -> Result<Self, BadChannels> {
         let ChannelSettings { apns, fcm, web_push, sms, mail, tenants } = settings;
         let of_tenant = |(name, settings): (String, ChannelSettings)| {
             let within = format!("tenants.{name}.");
@@ -97,7 +101,10 @@ impl Adapters {
             apns: apns.map(Apns::new).transpose().map_err(bad(Service::Apns))?,
             fcm: fcm.map(Fcm::new).transpose().map_err(bad(Service::Fcm))?,
             web_push: web_push.map(WebPush::new).transpose().map_err(bad(Service::WebPush))?,
-            sms: sms.map(|sms| Sms::new(sms, clock, shares)).transpose().map_err(bad(Service::Sms))?,
+            sms: sms
+                .map(|sms| Sms::new(sms, clock, shares))
+                .transpose()
+                .map_err(bad(Service::Sms))?,
             mail: mail.map(Mail::new).transpose().map_err(bad(Service::Mail))?,
             tenants: tenants.into_iter().map(of_tenant).collect::<Result<_, _>>()?,
         })

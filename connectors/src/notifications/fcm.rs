@@ -102,7 +102,8 @@ impl Fcm {
     ) -> Result<Delivered, Failed> {
         let token = self.token(clock.wall()).await?;
         let base = self.url.as_str().trim_end_matches('/');
-        let url = format!("{base}{}", api::url_path!("/v1/projects/{}/messages:send", self.project_id));
+        let url =
+            format!("{base}{}", api::url_path!("/v1/projects/{}/messages:send", self.project_id));
         let message = json!({ "message": message(device, notification, clock.wall()) });
         let request = self.client.post(url).bearer_auth(&token).header(http::KEY_HEADER, key);
         let response = http::caller().call(request.json(&message)).await?;

@@ -144,7 +144,13 @@ pub struct Notification {
 
 impl Notification {
     /// Returns a notification with a text only.
-    pub fn new(recipient: Recipient, budget: Budget, language: &str, text: String, valid_until: WallMs) -> Self {
+    pub fn new(
+        recipient: Recipient,
+        budget: Budget,
+        language: &str,
+        text: String,
+        valid_until: WallMs,
+    ) -> Self {
         Self {
             recipient,
             language: language.to_owned(),

@@ -14,8 +14,8 @@ use crate::secret::Secret;
 use domain::quota::{FairRate, Holder, Shares};
 use governor::Quota;
 use parking_lot::Mutex;
-use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::Phone;
+use proto::record::notifications::EMERGENCY_CONTACTS_MAX;
 use proto::record::people::party::Party;
 use proto::units::Clock;
 use proto::{Point, WallMs};
@@ -61,7 +61,11 @@ pub(super) struct Sms {
 }
 
 impl Sms {
-    pub(super) fn new(settings: SmsSettings, clock: &Arc<dyn Clock>, shares: fn(usize) -> Shares) -> Result<Self, &'static str> {
+    pub(super) fn new(
+        settings: SmsSettings,
+        clock: &Arc<dyn Clock>,
+        shares: fn(usize) -> Shares,
+    ) -> Result<Self, &'static str> {
         let SmsSettings { account, auth_token, from, country_code, countries, url, .. } = settings;
         let url = address(url.as_deref().unwrap_or(URL))?;
         // The account becomes a part of URLs.
@@ -100,7 +104,12 @@ impl Sms {
     }
 
     /// Returns the number to send to, and counts the SMS. The error says why none is sent.
-    fn admit(&self, key: &str, phone: &Phone, budget: Budget) -> Result<InternationalNumber, String> {
+    fn admit(
+        &self,
+        key: &str,
+        phone: &Phone,
+        budget: Budget,
+    ) -> Result<InternationalNumber, String> {
         let to = InternationalNumber::parse(&phone.0, self.default_calling_code);
         let to = to.ok_or("the number is not valid, or has no country code")?;
         let is_allowed = match &self.countries {
@@ -174,8 +183,7 @@ impl Sms {
         let Self { account, auth_token, .. } = self;
         let base = self.url.as_str().trim_end_matches('/');
         let path = api::url_path!("/2010-04-01/Accounts/{}/Messages.json", account);
-        let request =
-            self.client.post(format!("{base}{path}"));
+        let request = self.client.post(format!("{base}{path}"));
         let request =
             request.basic_auth(account, Some(&auth_token.0)).header(http::KEY_HEADER, key);
         let response = self.caller.call(request.form(&form)).await?;
@@ -241,8 +249,11 @@ mod tests {
     fn fake_emergencies_leave_a_real_caller_the_messages_to_their_contacts() {
         let sms = sms(json!({}));
         for budget in [Budget::ClaimedContacts, Budget::StoredContacts] {
-            let sent = |tenant, n, tries| count_admitted(&sms, budget(Holder::person(rider(tenant, n))), tries);
-            let flood = |riders: std::ops::Range<u32>| riders.map(|n| sent(1, n, 20)).sum::<usize>();
+            let sent = |tenant, n, tries| {
+                count_admitted(&sms, budget(Holder::person(rider(tenant, n))), tries)
+            };
+            let flood =
+                |riders: std::ops::Range<u32>| riders.map(|n| sent(1, n, 20)).sum::<usize>();
             let by_few = flood(1..34);
             assert_eq!(sent(1, 0, 5), 5, "a caller of the same tenant");
             assert_eq!(by_few + 5 + flood(34..300), 450);

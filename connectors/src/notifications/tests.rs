@@ -151,7 +151,13 @@ fn notification(to: &Recipient) -> Notification {
         title: "Your driver is here".into(),
         topic: Some("bkg_1".into()),
         data: BTreeMap::from([("booking_id", "bkg_1".into())]),
-        ..Notification::new(to.clone(), super::Budget::Unlimited, "en", "Look for KA 1".into(), NOW.plus_ms(60_000))
+        ..Notification::new(
+            to.clone(),
+            super::Budget::Unlimited,
+            "en",
+            "Look for KA 1".into(),
+            NOW.plus_ms(60_000),
+        )
     }
 }
 

@@ -13,10 +13,10 @@
 //! | 5xx with an error of the service | it has failed, and repeats this response for the same idempotency key |
 //! | other 5xx | a proxy has given up; the service may still be executing the request |
 
-use api::{UrlPath, url_path};
 use super::seconds;
 use super::settings::Settings;
 use crate::http_client::{self, NoResponse, Response, ResponseClass, ServiceClient};
+use api::{UrlPath, url_path};
 use domain::payments::provider::{
     Checkout, Intent, IntentState, NewIntent, NewRefund, Payer, ProviderError, Setup,
     StatementKind, StatementLine, StatementPage, StatementQuery,
@@ -452,7 +452,12 @@ impl Stripe {
     }
 
     /// Returns the sum of the refunds or disputes of an intent that have one of these statuses.
-    async fn sum(&self, list: &'static str, id: &str, statuses: &[&str]) -> Result<u64, StripeError> {
+    async fn sum(
+        &self,
+        list: &'static str,
+        id: &str,
+        statuses: &[&str],
+    ) -> Result<u64, StripeError> {
         let query = [("payment_intent", id.to_owned()), ("limit", PAGE_SIZE.to_owned())];
         let all: ListBody<MovementBody> = self.send(self.get(list, &query)).await?;
         if all.has_more {

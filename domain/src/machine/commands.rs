@@ -135,11 +135,14 @@ impl Machine {
                 rider.ban = ban;
                 Ok(())
             }),
-            Command::ChangeRider { rider, changes } => self.change_rider(at, rider, changes, effects),
+            Command::ChangeRider { rider, changes } => {
+                self.change_rider(at, rider, changes, effects)
+            }
             Command::ChangeDriver { driver, changes, by } => {
                 let phone = changes.phone.as_ref();
                 let known = self.drivers.get(&driver);
-                let loses_phone = known.is_some_and(|it| profile::replaces_phone(phone, &it.profile));
+                let loses_phone =
+                    known.is_some_and(|it| profile::replaces_phone(phone, &it.profile));
                 let changed = self.update_driver(at, driver, effects, |driver, events| {
                     profile::change_driver(driver, changes, by, at, events)
                 })?;

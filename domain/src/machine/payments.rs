@@ -83,7 +83,8 @@ impl Machine {
             self.note_debt(&payment, effects);
         }
         if let Some(at) = payment.settled_at {
-            let paid_from = |account| Posting::new(account, Account::Receivable, payment.total_minor);
+            let paid_from =
+                |account| Posting::new(account, Account::Receivable, payment.total_minor);
             if state == PaymentState::WrittenOff {
                 let lost_minor = -accounts::signed(payment.total_minor);
                 let row = daybook::correction_row(payment.ride(), RowKind::WriteOff, lost_minor);

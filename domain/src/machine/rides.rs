@@ -177,7 +177,8 @@ impl Machine {
         let by = if is_rerouted && staff.is_some() { Initiator::System } else { by };
         let is_clear = car.is_clear || self.seeded_bugs.has(SeededBug::NextStartsEarly);
         let report = car.report.filter(|_| !self.seeded_bugs.has(SeededBug::StepAgeIgnored));
-        let mover = trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
+        let mover =
+            trip::StepInitiator { by, driver, rider, car: CarLocation { is_clear, report, ..car } };
         let stepped = trip::step(trip, &step, mover, Stamp { at, region }, &mut events);
         if stepped == Err(Code::InvalidOtp) {
             effects.changed(Key::Trip(id), Vec::new()); // uses up one try

@@ -416,7 +416,9 @@ pub fn notifications(event: &Event, records: &Records) -> Vec<Draft> {
         }
         (_, EventKind::PaymentChanged { .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;
-            bill(trip, payment.card.as_ref(), payment.method == Method::CashPaid).into_iter().collect()
+            bill(trip, payment.card.as_ref(), payment.method == Method::CashPaid)
+                .into_iter()
+                .collect()
         }
         (_, EventKind::PaymentRefunded { minor, .. }, Records::Payment(paid)) => {
             let (trip, payment) = &**paid;

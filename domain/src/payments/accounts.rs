@@ -189,8 +189,14 @@ mod tests {
     fn a_driver_with_cash_owes_what_is_not_theirs() {
         let change = |method| {
             let currency = "EUR".parse().unwrap();
-            let earned =
-                Earned { currency, total_minor: 642, driver_minor: 480, method, doubt: None, approved_minor: None };
+            let earned = Earned {
+                currency,
+                total_minor: 642,
+                driver_minor: 480,
+                method,
+                doubt: None,
+                approved_minor: None,
+            };
             release_posting(&earned).map(|(_, change)| change)
         };
         assert_eq!((change(Method::Card), change(Method::CashPaid)), (Some(0), Some(-162)));

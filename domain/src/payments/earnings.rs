@@ -14,7 +14,9 @@
 
 use crate::payments::accounts::{self, Posting};
 use proto::record::Driver;
-use proto::record::payments::{Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold};
+use proto::record::payments::{
+    Account, Adjustment, AdjustmentKind, BalanceChange, DoubtedBill, Hold,
+};
 use proto::record::pricing::fare::Currency;
 use proto::record::rides::trip::Earned;
 use proto::{Code, TripId, WallMs};
@@ -35,7 +37,15 @@ pub fn earn(driver: &mut Driver, trip: TripId, earned: Earned, at: WallMs) -> Op
     let minor = if is_held { posting.minor } else { 0 };
     if minor > 0 || doubt.is_some() && total_minor > 0 {
         let bill = doubt.map(|_| DoubtedBill { total_minor, method, approved_minor });
-        driver.holds.push(Hold { trip, minor, currency, is_collected: !is_held, doubt, since: at, bill });
+        driver.holds.push(Hold {
+            trip,
+            minor,
+            currency,
+            is_collected: !is_held,
+            doubt,
+            since: at,
+            bill,
+        });
     }
     if driver.holds.iter().filter(|hold| hold.is_cash()).count() > CASH_RIDES_MAX
         && let Some(oldest) = driver.holds.iter().position(Hold::is_cash)
@@ -119,7 +129,14 @@ mod tests {
         let (currency, doubt) = (samples::quote().tariff.currency, Some(Doubt::Unmeasured));
         for n in 0..100 {
             let method = if n == 0 { Method::Card } else { Method::CashPaid };
-            let earned = Earned { currency, total_minor: 642, driver_minor: 480, method, doubt, approved_minor: None };
+            let earned = Earned {
+                currency,
+                total_minor: 642,
+                driver_minor: 480,
+                method,
+                doubt,
+                approved_minor: None,
+            };
             earn(&mut dee, samples::trip_id(n), earned, WallMs(n));
         }
         assert!(dee.holds.iter().map(|hold| hold.since.0).eq([0].into_iter().chain(68..100)));

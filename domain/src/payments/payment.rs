@@ -65,7 +65,8 @@ pub fn open(trip: &Trip, booking: &Booking, card: Option<&Card>, at: WallMs) -> 
     }
     // Nobody charges a card on the word of a driver. The rider starts that payment.
     let card = card.filter(|_| trip.method == Method::Card);
-    let state = if needs_review(trip) { PaymentState::InReview } else { initial_state(trip.method, card) };
+    let state =
+        if needs_review(trip) { PaymentState::InReview } else { initial_state(trip.method, card) };
     Some(Payment {
         id: PaymentId::of(trip.id),
         payer: trip.rider,
@@ -197,7 +198,8 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment) {
     if !payment.state.is_settled() {
         let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
         let in_review = (payment.state == PaymentState::InReview).then_some(true);
-        let unpaid = Unpaid { payment: payment.id, opened_at: payment.opened_at, failed, in_review };
+        let unpaid =
+            Unpaid { payment: payment.id, opened_at: payment.opened_at, failed, in_review };
         let place = rider.unpaid.partition_point(|other| other.opened_at <= unpaid.opened_at);
         rider.unpaid.insert(place, unpaid);
     }

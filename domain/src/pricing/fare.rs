@@ -344,7 +344,9 @@ fn ride(trip: &Trip, ended_at: WallMs) -> Bill {
 fn missed_destination(trip: &Trip, ended_at: WallMs) -> Option<Doubt> {
     let ride_ms = ended_at.since(started_at(trip).unwrap_or(ended_at));
     let legs = 1 + u64::from(trip.is_returned());
-    if u64::from(trip.quote.distance_m) * 1_000 * legs > meter::reach_mm(trip.top_speed_kmh, ride_ms) {
+    if u64::from(trip.quote.distance_m) * 1_000 * legs
+        > meter::reach_mm(trip.top_speed_kmh, ride_ms)
+    {
         return Some(Doubt::TooFast);
     }
     (trip.top_speed_kmh > 0 && has_ended_away(trip, ended_at)).then_some(Doubt::TooShort)
@@ -356,7 +358,11 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
     let goal = trip.dropoff().point;
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
-    let last = known.into_iter().flatten().filter(|seen| !coverage::is_after_late_end(trip, seen.recorded_at)).max_by_key(|seen| seen.recorded_at);
+    let last = known
+        .into_iter()
+        .flatten()
+        .filter(|seen| !coverage::is_after_late_end(trip, seen.recorded_at))
+        .max_by_key(|seen| seen.recorded_at);
     let is_too_far = last.is_some_and(|seen| {
         let since_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(seen.recorded_at));
         meter::distance_mm(seen.point, goal) > ARRIVAL_RADIUS_MM.saturating_add(since_mm)
@@ -504,7 +510,8 @@ fn billed_distance(evidence: DistanceEvidence) -> BilledDistance {
 /// ride may cost more than its quote only after a review.
 pub fn is_start_backdated(trip: &Trip) -> bool {
     let start = trip.transitions.iter().find(|step| step.to == TripState::InProgress);
-    trip.top_speed_kmh > 0 && start.and_then(|step| step.age_ms).is_some_and(|ms| ms > BACKDATED_FREELY_MS)
+    trip.top_speed_kmh > 0
+        && start.and_then(|step| step.age_ms).is_some_and(|ms| ms > BACKDATED_FREELY_MS)
 }
 
 /// Returns true if another region has started the ride than the one that ends it. The latter has no
@@ -542,7 +549,8 @@ fn moving_and_paused_ms(trip: &Trip, until: WallMs) -> (u64, u64) {
 /// Returns how long a trip under way has been moving, in milliseconds.
 pub(crate) fn moving_ms(trip: &Trip, now: WallMs) -> u64 {
     let moves = |last: &&Transition| last.to == TripState::InProgress;
-    let last_ms = state_changes(trip).next_back().filter(moves).map_or(0, |last| now.since(last.taken_at()));
+    let last_ms =
+        state_changes(trip).next_back().filter(moves).map_or(0, |last| now.since(last.taken_at()));
     moving_and_paused_ms(trip, WallMs(u64::MAX)).0 + last_ms
 }
 

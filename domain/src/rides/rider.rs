@@ -183,7 +183,7 @@ mod tests {
         let may = |rider: &Rider, now| can_book(rider, terms(Method::External), WallMs(now));
         assert_eq!(can_book(&rider, terms(Method::Card), WallMs(0)), Err(Code::CardMissing));
         let payment = PaymentId::of(TripId::from_raw(7));
-        let unpaid = Unpaid { payment, opened_at: WallMs(100), failed: false };
+        let unpaid = Unpaid { payment, opened_at: WallMs(100), failed: false, in_review: None };
         rider.unpaid = vec![unpaid];
         assert_eq!(may(&rider, 1_100), Ok(()));
         assert_eq!(may(&rider, 1_101), Err(Code::PaymentDue));

@@ -320,7 +320,9 @@ fn apply_step<'a>(
             hand_over(trip, Some(proof), mover.by)?;
             trip.ending = Some(ending.clone());
         }
-        TripStep::Reach { stop, version } => route::reach(trip, *stop, *version, mover, age_ms.is_some())?,
+        TripStep::Reach { stop, version } => {
+            route::reach(trip, *stop, *version, mover, age_ms.is_some())?
+        }
         TripStep::Reroute(new) => {
             return route::change(trip, new, mover.by).map(|()| STOPS_CHANGED);
         }
@@ -460,7 +462,14 @@ pub fn earned_amounts(trip: &Trip) -> Option<Earned> {
     let total_minor = bill.total_minor();
     let driver_minor = bill.driver_minor();
     let currency = trip.quote.tariff.currency;
-    Some(Earned { currency, total_minor, driver_minor, method: trip.method, doubt: approval::doubt(trip), approved_minor: approval::exceeded_limit(trip) })
+    Some(Earned {
+        currency,
+        total_minor,
+        driver_minor,
+        method: trip.method,
+        doubt: approval::doubt(trip),
+        approved_minor: approval::exceeded_limit(trip),
+    })
 }
 
 fn note(
@@ -474,6 +483,16 @@ fn note(
     let to = trip.state;
     let sequence = u32::try_from(trip.transitions.len() + 1).unwrap_or(u32::MAX);
     let reason = reason.into();
-    trip.transitions.push(Transition { sequence, from, to, by, reason, at, region, staff: None, age_ms: None });
+    trip.transitions.push(Transition {
+        sequence,
+        from,
+        to,
+        by,
+        reason,
+        at,
+        region,
+        staff: None,
+        age_ms: None,
+    });
     events.push(EventKind::TripMoved { from, to, by });
 }

@@ -48,13 +48,30 @@ enum Sender {
 #[derive(Debug, Clone)]
 enum Step {
     Trip(Sender, TripStep),
-    Wait { seconds: u32 },
+    Wait {
+        seconds: u32,
+    },
     /// Drives to a share of the way to the destination, with or without positions.
-    Drive { pct: u32, is_seen: bool },
-    Agree { pct: u32 },
-    Tip { minor: u32 },
-    Reroute { by: Sender, north_m: u32, fixed_minor: u32 },
-    End { by: Sender, meter_pct: Option<u32>, toll_minor: u32 },
+    Drive {
+        pct: u32,
+        is_seen: bool,
+    },
+    Agree {
+        pct: u32,
+    },
+    Tip {
+        minor: u32,
+    },
+    Reroute {
+        by: Sender,
+        north_m: u32,
+        fixed_minor: u32,
+    },
+    End {
+        by: Sender,
+        meter_pct: Option<u32>,
+        toll_minor: u32,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -72,7 +89,8 @@ fn cases() -> impl Strategy<Value = Case> {
     let north_m = || select(vec![300, 1_500, 4_000, 20_000]);
     let any_step = || {
         let cancel = TripStep::Cancel { reason: String::new() };
-        let plain = vec![TripStep::Arrive, TripStep::Pause, TripStep::Resume, TripStep::NoShow, cancel];
+        let plain =
+            vec![TripStep::Arrive, TripStep::Pause, TripStep::Resume, TripStep::NoShow, cancel];
         prop_oneof![
             3 => (sender(), select(plain)).prop_map(|(by, step)| Step::Trip(by, step)),
             2 => (1..3_000_u32).prop_map(|seconds| Step::Wait { seconds }),
@@ -84,17 +102,34 @@ fn cases() -> impl Strategy<Value = Case> {
                 .prop_map(|(by, north_m, fixed_minor)| Step::Reroute { by, north_m, fixed_minor }),
         ]
     };
-    let end = (sender(), prop::option::of(select(vec![1, 100, 150, 200, 900])), select(vec![0, 0, 500, 9_000]))
+    let end = (
+        sender(),
+        prop::option::of(select(vec![1, 100, 150, 200, 900])),
+        select(vec![0, 0, 500, 9_000]),
+    )
         .prop_map(|(by, meter_pct, toll_minor)| Step::End { by, meter_pct, toll_minor });
-    let steps = (prop::collection::vec(any_step(), 0..4), sender(), prop::collection::vec(any_step(), 0..6), end)
-        .prop_map(|(before, by, during, end)| [before, vec![start(by)], during, vec![end]].concat());
+    let steps = (
+        prop::collection::vec(any_step(), 0..4),
+        sender(),
+        prop::collection::vec(any_step(), 0..6),
+        end,
+    )
+        .prop_map(|(before, by, during, end)| {
+            [before, vec![start(by)], during, vec![end]].concat()
+        });
     let price = prop_oneof![
         2 => select(vec![Price::Metered, Price::Surge, Price::Taximeter, Price::Shared]),
         1 => (100..20_000_u32).prop_map(Price::Fixed),
         1 => (100..90_000_u32).prop_map(Price::Agreed),
     ];
     (select(vec![Method::Card, Method::Wallet]), price, any::<bool>(), north_m(), steps).prop_map(
-        |(method, price, is_by_dispatcher, north_m, steps)| Case { method, price, is_by_dispatcher, north_m, steps },
+        |(method, price, is_by_dispatcher, north_m, steps)| Case {
+            method,
+            price,
+            is_by_dispatcher,
+            north_m,
+            steps,
+        },
     )
 }
 
@@ -103,7 +138,8 @@ const fn start(by: Sender) -> Step {
 }
 
 fn north(metres: u32) -> Place {
-    let (lat, lng) = (samples::point().lat() + f64::from(metres) / 111_195.0, samples::point().lng());
+    let (lat, lng) =
+        (samples::point().lat() + f64::from(metres) / 111_195.0, samples::point().lng());
     Place { point: Point::from_degrees(lat, lng).unwrap(), address: String::new() }
 }
 
@@ -145,7 +181,8 @@ impl Model {
         let (metres, seconds) = (f64::from(self.quoted_m), f64::from(self.quoted_m / SPEED));
         let premium = (f64::from(self.fixed.max(self.chosen)) - self.quoted()).max(0.0);
         let waiting = f64::from(self.waited_s.saturating_sub(299).min(1_800)) * 0.5 * 1.07;
-        let threshold = self.price(1.5 * metres + 1_000.0, 2.0 * seconds + 1_800.0) + premium + waiting;
+        let threshold =
+            self.price(1.5 * metres + 1_000.0, 2.0 * seconds + 1_800.0) + premium + waiting;
         // A ride that only a dispatcher knows of may cost nothing. Each line of a bill is rounded.
         let is_known = self.was_seen || self.accepted > 0.0;
         f64::from(self.tip) + if is_known { threshold.max(self.accepted) + 8.0 } else { 0.0 }
@@ -200,18 +237,26 @@ impl World {
 
     fn book(&mut self, case: &Case) {
         let Case { method, price, is_by_dispatcher, north_m, .. } = *case;
-        let mut quote = Quote { distance_m: north_m, duration_s: north_m / SPEED, ..samples::quote() };
+        let mut quote =
+            Quote { distance_m: north_m, duration_s: north_m / SPEED, ..samples::quote() };
         let (mut offer, mut factor) = (nth_offer(1), 1.0);
         match price {
             Price::Metered => {}
             Price::Surge => (quote.surge_bp, factor) = (20_000, 2.0),
             Price::Taximeter => quote.tariff.taximeter = true,
-            Price::Shared => (quote.discount_bp, factor, offer.spec.company) = (2_500, 0.75, Company::Riders),
+            Price::Shared => {
+                (quote.discount_bp, factor, offer.spec.company) = (2_500, 0.75, Company::Riders)
+            }
             Price::Fixed(minor) => quote.tariff.fixed_minor = minor,
             Price::Agreed(minor) => quote.agreed_minor = Some(minor),
         }
         self.destination_m = north_m;
-        self.model = Model { factor, quoted_m: north_m, fixed: quote.tariff.fixed_minor, ..Model::default() };
+        self.model = Model {
+            factor,
+            quoted_m: north_m,
+            fixed: quote.tariff.fixed_minor,
+            ..Model::default()
+        };
         match is_by_dispatcher {
             true => quote.accepted_minor = Some(0),
             false => self.model.accept(quote.set_price_minor().unwrap_or(0)),
@@ -222,10 +267,17 @@ impl World {
         if let Command::Assign { rules, .. } = &mut assign {
             rules.top_speed_kmh = 150;
         }
-        let (rider, change, currency) = (ada(), WalletChange::Credit(FUNDS_MINOR), quote.tariff.currency);
+        let (rider, change, currency) =
+            (ada(), WalletChange::Credit(FUNDS_MINOR), quote.tariff.currency);
         for command in samples::register(rider, dee()).into_iter().chain([
             Command::SetCard { rider, card: Some(samples::card()) },
-            Command::FundWallet { rider, change, currency, key: 1, signature: Signature::default() },
+            Command::FundWallet {
+                rider,
+                change,
+                currency,
+                key: 1,
+                signature: Signature::default(),
+            },
             Command::CreateBooking { booking: booking_id(1), rider, details, terms: Ok(terms) },
             samples::start_offer(&offer),
             assign,
@@ -250,7 +302,11 @@ impl World {
     }
 
     fn change_booking(&mut self, changes: BookingChanges) -> bool {
-        self.apply(Command::ChangeBooking { booking: booking_id(1), rider: Some(ada()), changes: Box::new(changes) })
+        self.apply(Command::ChangeBooking {
+            booking: booking_id(1),
+            rider: Some(ada()),
+            changes: Box::new(changes),
+        })
     }
 
     fn wait(&mut self, seconds: u32) {
@@ -288,13 +344,21 @@ impl World {
                 }
             }
             Step::Wait { seconds } => self.wait(seconds),
-            Step::Drive { pct, is_seen } if self.is_started => self.drive(self.destination_m * pct / 100, is_seen),
+            Step::Drive { pct, is_seen } if self.is_started => {
+                self.drive(self.destination_m * pct / 100, is_seen)
+            }
             Step::Drive { .. } => {}
             Step::Agree { pct } => {
-                self.change_booking(BookingChanges { agreed_minor: Some(Some(share(pct))), ..BookingChanges::default() });
+                self.change_booking(BookingChanges {
+                    agreed_minor: Some(Some(share(pct))),
+                    ..BookingChanges::default()
+                });
             }
             Step::Tip { minor } => {
-                if self.change_booking(BookingChanges { tip_minor: Some(Some(minor)), ..BookingChanges::default() }) {
+                if self.change_booking(BookingChanges {
+                    tip_minor: Some(Some(minor)),
+                    ..BookingChanges::default()
+                }) {
                     self.model.tip = minor;
                 }
             }
@@ -302,9 +366,15 @@ impl World {
                 let distance_m = self.driven_m + north_m.abs_diff(self.car_m);
                 let tariff = Tariff { fixed_minor, minimum_minor: 600, ..quote.tariff };
                 let quote = Quote { tariff, distance_m, duration_s: distance_m / SPEED, ..quote };
-                let new = NewRoute { version: route.version, stops: Vec::new(), destination: north(north_m), quote };
+                let new = NewRoute {
+                    version: route.version,
+                    stops: Vec::new(),
+                    destination: north(north_m),
+                    quote,
+                };
                 if self.step_trip(by, TripStep::Reroute(Box::new(new))) {
-                    (self.destination_m, self.model.quoted_m, self.model.fixed) = (north_m, distance_m, fixed_minor);
+                    (self.destination_m, self.model.quoted_m, self.model.fixed) =
+                        (north_m, distance_m, fixed_minor);
                     if by == Sender::Party {
                         self.model.accept(fixed_minor);
                     }
@@ -312,7 +382,14 @@ impl World {
             }
             Step::End { by, meter_pct, toll_minor } => {
                 let extras = vec![Extra { name: "Toll".into(), minor: toll_minor }];
-                self.step_trip(by, TripStep::End(Ending { extras, meter_minor: meter_pct.map(share), ..Ending::default() }));
+                self.step_trip(
+                    by,
+                    TripStep::End(Ending {
+                        extras,
+                        meter_minor: meter_pct.map(share),
+                        ..Ending::default()
+                    }),
+                );
             }
         }
     }
@@ -329,7 +406,11 @@ fn check_bound(case: &Case, seeded_bugs: SeededBugs) -> Result<(), TestCaseError
         world.apply(Command::ReviewPayment { payment, is_released });
     }
     let total_minor = world.trip().bill.map_or(0, |bill| bill.total_minor());
-    prop_assert_eq!(world.charged_minor(), total_minor, "a release charges the bill once, and is final");
+    prop_assert_eq!(
+        world.charged_minor(),
+        total_minor,
+        "a release charges the bill once, and is final"
+    );
     Ok(())
 }
 
@@ -365,10 +446,20 @@ fn an_honest_ride_with_a_wait_a_toll_and_a_tip_is_charged_at_once() {
     ];
     for price in [Metered, Surge, Taximeter, Shared, Fixed(700), Fixed(4_500), Agreed(1_200)] {
         for is_by_dispatcher in [false, true] {
-            let case = Case { method: Method::Card, price, is_by_dispatcher, north_m: 4_000, steps: steps.clone() };
+            let case = Case {
+                method: Method::Card,
+                price,
+                is_by_dispatcher,
+                north_m: 4_000,
+                steps: steps.clone(),
+            };
             let world = World::play(&case, SeededBugs::default());
             let bill = world.trip().bill.unwrap();
-            assert_eq!((world.charged_minor(), bill.doubt()), (bill.total_minor(), None), "{case:?}");
+            assert_eq!(
+                (world.charged_minor(), bill.doubt()),
+                (bill.total_minor(), None),
+                "{case:?}"
+            );
         }
     }
 }
@@ -386,7 +477,13 @@ fn a_dispatcher_charges_no_fee_and_no_estimate() {
         (true, start(Dispatcher), end),
     ] {
         let steps = vec![first, wait.clone(), last];
-        let case = Case { method: Method::Card, price: Price::Metered, is_by_dispatcher, north_m: 20_000, steps };
+        let case = Case {
+            method: Method::Card,
+            price: Price::Metered,
+            is_by_dispatcher,
+            north_m: 20_000,
+            steps,
+        };
         let world = World::play(&case, SeededBugs::default());
         assert_eq!((world.trip().bill.is_some(), world.charged_minor()), (true, 0), "{case:?}");
     }

@@ -163,10 +163,7 @@ access!(record_backup: BACKUP, Platform, before_ready);
     request_body = BackupStored,
     responses((status = 200, description = "Recorded", body = Empty), openapi::Operations),
 )]
-pub(crate) async fn record_backup(
-    State(app): State<App>,
-    sent: JsonBody<BackupStored>,
-) -> Reply {
+pub(crate) async fn record_backup(State(app): State<App>, sent: JsonBody<BackupStored>) -> Reply {
     app.cluster_info.ledger.backed_up(WallMs(sent.value.at_ms)).await.map_err(refusal)?;
     Ok(Json(Empty {}).into_response())
 }

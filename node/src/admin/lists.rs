@@ -228,7 +228,8 @@ pub(crate) async fn holds(
 ) -> Reply {
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Holds).await?;
-    Ok(Json(HoldList { holds: listed_holds(call.reader(), rows)?, next_cursor, partial }).into_response())
+    Ok(Json(HoldList { holds: listed_holds(call.reader(), rows)?, next_cursor, partial })
+        .into_response())
 }
 
 access!(payments: SUPPORT | ACCOUNTANT, Filtered);
@@ -254,5 +255,6 @@ pub(crate) async fn payments(
     }
     let RawListPage { rows, next_cursor, partial } =
         page(&app, &call, &wanted, ListKind::Payments).await?;
-    Ok(Json(PaymentList { payments: listed_payments(call.reader(), rows)?, next_cursor, partial }).into_response())
+    Ok(Json(PaymentList { payments: listed_payments(call.reader(), rows)?, next_cursor, partial })
+        .into_response())
 }

@@ -75,7 +75,14 @@ pub(crate) async fn live(
     let within = shown.within.as_deref().map(map_box).transpose()?;
     let mut layers = parse_layers(shown.layers.as_deref())?;
     layers.nodes &= call.scope() == Scope::All;
-    let tab = app.live.open(call.reader(), call.holder(), call.scope(), within, shown.city.map(CityId), layers)?;
+    let tab = app.live.open(
+        call.reader(),
+        call.holder(),
+        call.scope(),
+        within,
+        shown.city.map(CityId),
+        layers,
+    )?;
     let extent = app.live.extent(call.scope()).await;
     let retry = Bytes::from(format!("retry: {}\n", RECONNECT_DELAY.as_millis()));
     let events = stream::unfold(tab, |mut tab| async move {

@@ -164,10 +164,7 @@ access!(drain: OPERATOR, Platform, before_ready);
     params(("id" = String, Path)),
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Drain),
 )]
-pub(crate) async fn drain(
-    State(app): State<App>,
-    Id(node): Id<NodeNumber>,
-) -> Reply {
+pub(crate) async fn drain(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
     app.cluster_info.set_node_status(node.0, true).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
@@ -183,10 +180,7 @@ access!(activate: OPERATOR, Platform, before_ready);
     params(("id" = String, Path)),
     responses((status = 200, description = "The partitions", body = Partitions), openapi::Activate),
 )]
-pub(crate) async fn activate(
-    State(app): State<App>,
-    Id(node): Id<NodeNumber>,
-) -> Reply {
+pub(crate) async fn activate(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
     app.cluster_info.set_node_status(node.0, false).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }
@@ -203,10 +197,7 @@ access!(remove_node: OPERATOR, Platform, before_ready);
     params(("id" = String, Path)),
     responses((status = 200, description = "The partitions", body = Partitions), openapi::RemoveNode),
 )]
-pub(crate) async fn remove_node(
-    State(app): State<App>,
-    Id(node): Id<NodeNumber>,
-) -> Reply {
+pub(crate) async fn remove_node(State(app): State<App>, Id(node): Id<NodeNumber>) -> Reply {
     app.cluster_info.remove(node.0, &app.live.cluster_state().await).await?;
     Ok(Json(app.cluster_info.partitions()).into_response())
 }

@@ -4,15 +4,15 @@
 //! drivers of the partitions that it leads. The text is in the body and not in the path, because it
 //! may be a phone number, and proxies log paths.
 
-use api::input::Check;
-use crate::http::reader::{DataKind, Reader};
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, status};
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
 use crate::rides::views::{booking_status, trip_status};
+use api::input::Check;
 use api::{MatchedBy, NewSearch, ResultKind, SearchResult, SearchResults};
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -197,7 +197,11 @@ async fn people(app: &App, call: &RequestContext, text: &str) -> Result<SearchRe
         Some(refusal) if all.people.is_empty() => Err(refusal),
         Some(_) | None => Ok(SearchResults {
             partial: all.more || !missing.is_empty(),
-            results: all.people.into_iter().map(|it| search_result(call.reader(), it)).collect::<Result<_, _>>()?,
+            results: all
+                .people
+                .into_iter()
+                .map(|it| search_result(call.reader(), it))
+                .collect::<Result<_, _>>()?,
         }),
     }
 }

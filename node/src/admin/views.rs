@@ -1,14 +1,17 @@
 //! Converts the rows of operators' lists. Each function leaves out rows of other kinds.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
 use crate::payments::views::{doubt, payment};
 use crate::people::views::driver_status;
 use crate::rides::views::{booking_status, place, trip_status};
+use proto::code::Refusal;
 use proto::record::admin::list::{BookingRow, DriverRow, HoldsRow, ListRow, TripRow};
 use proto::rpc::PaymentReply;
 
-pub(crate) fn listed_bookings(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedBooking>, Refusal> {
+pub(crate) fn listed_bookings(
+    reader: Reader,
+    rows: Vec<ListRow>,
+) -> Result<Vec<api::ListedBooking>, Refusal> {
     reader.require_office(DataKind::Dispatch)?;
     let booking = |row: BookingRow| api::ListedBooking {
         booking_id: row.id,
@@ -28,7 +31,10 @@ pub(crate) fn listed_bookings(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<
     Ok(rows.into_iter().filter_map(of_kind).collect())
 }
 
-pub(crate) fn listed_trips(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedTrip>, Refusal> {
+pub(crate) fn listed_trips(
+    reader: Reader,
+    rows: Vec<ListRow>,
+) -> Result<Vec<api::ListedTrip>, Refusal> {
     reader.require_office(DataKind::Dispatch)?;
     let trip = |row: TripRow| api::ListedTrip {
         trip_id: row.id,
@@ -47,7 +53,10 @@ pub(crate) fn listed_trips(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api
     Ok(rows.into_iter().filter_map(of_kind).collect())
 }
 
-pub(crate) fn listed_drivers(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::ListedDriver>, Refusal> {
+pub(crate) fn listed_drivers(
+    reader: Reader,
+    rows: Vec<ListRow>,
+) -> Result<Vec<api::ListedDriver>, Refusal> {
     reader.require_office(DataKind::Accounts)?;
     let driver = |row: DriverRow| api::ListedDriver {
         driver_id: row.id,
@@ -88,9 +97,13 @@ pub(crate) fn listed_holds(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api
     Ok(rows.into_iter().filter_map(of_kind).flatten().collect())
 }
 
-pub(crate) fn listed_payments(reader: Reader, rows: Vec<ListRow>) -> Result<Vec<api::Payment>, Refusal> {
-    let unpaid =
-        |unpaid| payment(reader, PaymentReply { payment: unpaid, refunds: None, client_secret: None });
+pub(crate) fn listed_payments(
+    reader: Reader,
+    rows: Vec<ListRow>,
+) -> Result<Vec<api::Payment>, Refusal> {
+    let unpaid = |unpaid| {
+        payment(reader, PaymentReply { payment: unpaid, refunds: None, client_secret: None })
+    };
     let of_kind = |row| if let ListRow::Payment(row) = row { Some(unpaid(row)) } else { None };
     rows.into_iter().filter_map(of_kind).collect()
 }

@@ -559,7 +559,8 @@ impl Verifier {
         let named = identity.party().is_none() && !subject.is_empty();
         let operator =
             named.then(|| subject.chars().take(SUBJECT_LEN_MAX).collect::<String>().into());
-        let own_claim = |name: &str| claims[name].as_u64().filter(|_| *algorithm == Algorithm::HS256);
+        let own_claim =
+            |name: &str| claims[name].as_u64().filter(|_| *algorithm == Algorithm::HS256);
         let signed_in_at = registered.auth_time.or(registered.iat).map_or(0, numeric_date_to_ms);
         let grant = Grant {
             holder: revoked::holder(identity.party(), scope, subject),

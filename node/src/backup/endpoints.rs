@@ -39,7 +39,9 @@ pub(crate) async fn back_up(
     app.rate_limits.admit_backup(driver)?;
     let request = validate::backup(driver, sent.value)?;
     let context = call.context().within_ms(EXCHANGE_TIMEOUT_MS);
-    call.respond(StatusCode::OK, app.router.send(request, context).await, |reader, orders| views::backup_orders(reader, driver, orders))
+    call.respond(StatusCode::OK, app.router.send(request, context).await, |reader, orders| {
+        views::backup_orders(reader, driver, orders)
+    })
 }
 
 access!(phone_backup: OPERATOR, Driver);

@@ -1,18 +1,22 @@
 //! Converts the orders for a driver's phone, and what the phone said last.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
-use proto::record::people::party::Party;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use proto::DriverId;
+use proto::code::Refusal;
 use proto::record::backup::{BackupKey, BackupOrders, PhoneState};
+use proto::record::people::party::Party;
 
 fn texts(keys: &[BackupKey]) -> Vec<String> {
     keys.iter().map(ToString::to_string).collect()
 }
 
-pub(crate) fn backup_orders(reader: Reader, driver: DriverId, orders: BackupOrders) -> Result<api::BackupOrders, Refusal> {
+pub(crate) fn backup_orders(
+    reader: Reader,
+    driver: DriverId,
+    orders: BackupOrders,
+) -> Result<api::BackupOrders, Refusal> {
     reader.require_owner(DataKind::Dispatch, Party::Driver(driver))?;
     let BackupOrders { set, delete, get } = orders;
     let set = set.iter().map(|(key, value)| (key.to_string(), BASE64.encode(value)));
@@ -23,7 +27,11 @@ pub(crate) fn backup_orders(reader: Reader, driver: DriverId, orders: BackupOrde
     })
 }
 
-pub(crate) fn phone_backup(reader: Reader, driver: DriverId, phone: Option<PhoneState>) -> Result<api::PhoneBackup, Refusal> {
+pub(crate) fn phone_backup(
+    reader: Reader,
+    driver: DriverId,
+    phone: Option<PhoneState>,
+) -> Result<api::PhoneBackup, Refusal> {
     reader.require_owner(DataKind::Dispatch, Party::Driver(driver))?;
     Ok(api::PhoneBackup {
         driver_id: driver,

@@ -1,17 +1,17 @@
 //! Documents: the configuration that applies on all nodes, with its history.
 
-use api::input::{ChangeReason, Check};
 use crate::App;
-use crate::logins::lock_out_old_staff_phones;
 use crate::auth::{revoked, staff};
 use crate::documents::{Edit, not_found, reject_internal, vehicles};
 use crate::http::access::{OPERATOR, access};
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::gate::platform_only;
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
-use crate::http::gate::platform_only;
+use crate::logins::lock_out_old_staff_phones;
+use api::input::{ChangeReason, Check};
 use axum::extract::State;
 use axum::response::IntoResponse;
 use ledger::replicated::Document;

@@ -3,8 +3,8 @@
 use super::kinds::bad_request;
 use super::{Documents, Edit};
 use crate::auth::revoked::{NAME, Revocation, Revoked};
-use proto::code::{Code, Refusal};
 use proto::WallMs;
+use proto::code::{Code, Refusal};
 use proto::record::logins::Person;
 
 /// How often the document is written at most, while others change it at the same time.

@@ -1,12 +1,12 @@
 //! Events for other systems, and the sinks that receive them.
 
-use crate::http::reader::Reader;
 use crate::App;
 use crate::events::topics;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use actors::deps::Context;
 use api::{DeadLetter, Event, EventsPage, NewCursor, Sink, SinkPartition};
@@ -115,7 +115,12 @@ pub(crate) async fn events(
 
 /// Converts the response of a leader. The first message of each topic names the position from which
 /// the caller reads.
-fn page_view(reader: Reader, after: EventId, partitions: usize, page: EventPage) -> Result<EventsPage, Refusal> {
+fn page_view(
+    reader: Reader,
+    after: EventId,
+    partitions: usize,
+    page: EventPage,
+) -> Result<EventsPage, Refusal> {
     reader.require_event_consumer()?;
     let EventPage { messages, upto, lost_upto } = page;
     let lost_upto = lost_upto.map(|lost| lost.id(after.partition));

@@ -1,12 +1,12 @@
 //! Serves the requests about events and sinks. They go to the leader of a partition, like those to
 //! its actors.
 
-use domain::quota::{FairPool, Holder};
 use super::feed::{Feed, predecessors};
 use crate::router::Service;
 use actors::deps::Context;
 use actors::refusal;
 use domain::machine::system;
+use domain::quota::{FairPool, Holder};
 use futures_util::future::BoxFuture;
 use proto::code::{Code, Refusal};
 use proto::record::Key;
@@ -52,7 +52,9 @@ impl Service<EventRequest> for EventServer {
                 EventRequest::ReadEvents(rpc) => rpc.responder().encode(self.read(rpc).await),
                 EventRequest::GetSink(rpc) => rpc.responder().encode(self.sink_state(rpc).await),
                 EventRequest::RewindSink(rpc) => rpc.responder().encode(self.rewind(rpc).await),
-                EventRequest::ForgetSink(rpc) => rpc.responder().encode(self.delete_cursor(rpc).await),
+                EventRequest::ForgetSink(rpc) => {
+                    rpc.responder().encode(self.delete_cursor(rpc).await)
+                }
             }
         })
     }
@@ -64,7 +66,10 @@ impl EventServer {
     }
 
     async fn read(&self, request: ReadEvents) -> Result<EventPage, Refusal> {
-        let _permit = self.permits.try_acquire(Holder::named(request.scope, "consumers")).ok_or(Code::Overloaded)?;
+        let _permit = self
+            .permits
+            .try_acquire(Holder::named(request.scope, "consumers"))
+            .ok_or(Code::Overloaded)?;
         let group = self.feed.partitions().group(request.slot);
         self.check_position(request.slot, request.after).await?;
         let max = usize::from(request.max).min(MESSAGES_PER_RESPONSE_MAX);

@@ -181,7 +181,11 @@ fn parse_nats(address: &str, secret: Option<Secret>) -> Result<Servers, String> 
     Ok(Servers { hosts, encrypted, tls: tls::client(None)?, credentials })
 }
 
-fn parse_kafka(address: &str, secret: Option<Secret>, mechanism: Mechanism) -> Result<Kafka, String> {
+fn parse_kafka(
+    address: &str,
+    secret: Option<Secret>,
+    mechanism: Mechanism,
+) -> Result<Kafka, String> {
     let (encrypted, rest) = without_scheme(address, "kafka", "kafkas")?;
     let brokers: Result<Vec<String>, String> =
         rest.split(',').map(|one| Ok(host_and_port(one, KAFKA_PORT)?.1)).collect();

@@ -285,6 +285,7 @@ impl Source<'_> {
             PaymentState::Failed(why) => ("payment.failed", Some(views::failure(why))),
             PaymentState::Paid => ("payment.paid", None),
             PaymentState::WrittenOff => ("payment.written_off", None),
+            PaymentState::InReview => ("payment.in_review", None),
         };
         let content = json_fields(&api::PaymentStepped {
             payment_id: payment.id,

@@ -1,12 +1,12 @@
 //! Extractors for handlers: the caller, the idempotency key, the trace id, the id in the path, the
 //! query and the body.
 
-use super::reader::Reader;
 use super::access::OPERATOR;
-use crate::auth::Identity;
 use super::principal::Principal;
 use super::problem::Problem;
+use super::reader::Reader;
 use crate::App;
+use crate::auth::Identity;
 use crate::router::scope::check_visible;
 use actors::deps::Context;
 use axum::body::{Body, Bytes};
@@ -166,14 +166,17 @@ fn reader_identity(principal: &Principal, parts: &Parts) -> Result<Identity, Pro
     let id = value.to_str().unwrap_or_default();
     let person = id.parse().map(Identity::Rider).or_else(|_| id.parse().map(Identity::Driver));
     let person = person.ok().filter(|_| parts.method == Method::GET);
-    person.ok_or_else(|| Problem::bad_request("header X-View-As", "must be the id of a rider or driver, in a GET"))
+    person.ok_or_else(|| {
+        Problem::bad_request("header X-View-As", "must be the id of a rider or driver, in a GET")
+    })
 }
 
 impl FromRequestParts<App> for RequestContext {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         // An endpoint that is declared without a token has no principal.
-        let principal = parts.extensions.get().cloned().ok_or_else(|| Refusal::from(Code::Unauthenticated))?;
+        let principal =
+            parts.extensions.get().cloned().ok_or_else(|| Refusal::from(Code::Unauthenticated))?;
         Ok(Self {
             reader: Reader::new(reader_identity(&principal, parts)?, app.clock.wall()),
             principal,

@@ -1,7 +1,6 @@
 //! Middleware around every request: trace id, load shedding (limits on requests in progress),
 //! timeout, error bodies and metrics.
 
-use domain::quota::{Holder, Permit};
 use super::app_version::APP_VERSION;
 use super::origin_check;
 use super::problem::{Problem, title};
@@ -15,6 +14,7 @@ use axum::extract::{MatchedPath, Request, State};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use domain::quota::{Holder, Permit};
 use proto::Code;
 use proto::code::Refusal;
 use std::sync::atomic::Ordering;

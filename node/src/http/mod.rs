@@ -41,8 +41,8 @@ pub(crate) mod subprotocol;
 pub(crate) mod tenant_limits;
 
 pub(crate) use endpoint::Routes;
-pub(crate) use principal::{Principal, Proof};
 pub use origin_check::check_local;
+pub(crate) use principal::{Principal, Proof};
 use problem::Problem;
 use proto::Code;
 use proto::code::Refusal;

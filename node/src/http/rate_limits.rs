@@ -94,7 +94,10 @@ impl RateLimits {
             failures: Limiter::new(Quota::per_second(FAILURE_LOGS_PER_SECOND), &clock),
             sign_ins: Limiter::new(sign_ins, &clock),
             invitations: Limiter::new(Quota::per_hour(INVITATIONS_PER_HOUR), &clock),
-            all_provider_calls: Mutex::new(FairRate::new(Shares::new(ALL_PROVIDER_CALLS_PER_MINUTE), 60_000)),
+            all_provider_calls: Mutex::new(FairRate::new(
+                Shares::new(ALL_PROVIDER_CALLS_PER_MINUTE),
+                60_000,
+            )),
             in_flight: Shares::new(usize::MAX).per_person_max(IN_FLIGHT_MAX).into(),
             clock,
         }

@@ -98,7 +98,10 @@ impl Reader {
         match self.audience {
             Audience::Staff(StaffRole::Accountant) => kind == DataKind::Accounts,
             Audience::Operator | Audience::Staff(_) | Audience::Gateway => true,
-            Audience::Person(_) | Audience::LinkHolder(_) | Audience::Service | Audience::Backup => false,
+            Audience::Person(_)
+            | Audience::LinkHolder(_)
+            | Audience::Service
+            | Audience::Backup => false,
         }
     }
 
@@ -118,7 +121,12 @@ impl Reader {
     }
 
     /// Returns the reader's relation to a ride, or `FORBIDDEN` if they have none.
-    pub(crate) fn relation(self, kind: DataKind, rider: RiderId, driver: Option<DriverId>) -> Result<Relation, Refusal> {
+    pub(crate) fn relation(
+        self,
+        kind: DataKind,
+        rider: RiderId,
+        driver: Option<DriverId>,
+    ) -> Result<Relation, Refusal> {
         if self.is_rider(rider) {
             Ok(Relation::Rider)
         } else if driver.is_some_and(|driver| self.is_driver(driver)) {
@@ -130,5 +138,7 @@ impl Reader {
 }
 
 fn require(is_allowed: bool) -> Result<(), Refusal> {
-    is_allowed.then_some(()).ok_or_else(|| Refusal::new(Code::Forbidden, "the record belongs to other parties"))
+    is_allowed
+        .then_some(())
+        .ok_or_else(|| Refusal::new(Code::Forbidden, "the record belongs to other parties"))
 }

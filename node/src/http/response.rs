@@ -1,15 +1,15 @@
 //! Turns the owner's result into an HTTP response.
 
 use super::extractors::RequestContext;
-use super::reader::Reader;
-use proto::code::Refusal;
-use utoipa::PartialSchema;
 use super::guard::add_routing_headers;
 use super::problem::Problem;
+use super::reader::Reader;
 use crate::router::Served;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use proto::code::Refusal;
 use serde::Serialize;
+use utoipa::PartialSchema;
 
 /// The return type of every handler.
 pub(crate) type Reply = Result<Response, Problem>;

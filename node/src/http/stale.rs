@@ -4,7 +4,6 @@
 //! yet.
 
 use super::reader::Reader;
-use utoipa::PartialSchema;
 use super::response::Reply;
 use crate::App;
 use crate::http::extractors::RequestContext;
@@ -18,6 +17,7 @@ use proto::rpc::Rpc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::IntoParams;
+use utoipa::PartialSchema;
 
 const STALE: HeaderName = HeaderName::from_static("x-hansom-stale");
 
@@ -71,7 +71,8 @@ pub(crate) async fn find<A: Rpc>(
 
 /// Returns the reply, with the header if it may be old.
 pub(crate) fn with_stale_header<T, V: Serialize + PartialSchema>(
-    call: &RequestContext, served: Served<T>,
+    call: &RequestContext,
+    served: Served<T>,
     old: bool,
     view: impl FnOnce(Reader, T) -> Result<V, Refusal>,
 ) -> Reply {

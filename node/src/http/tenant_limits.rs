@@ -64,15 +64,22 @@ impl TenantLimits {
     }
 
     /// Counts a request until the permit is dropped. A burst may use the requests of one second.
-    fn admit(&self, tenant: Scope, holder: Holder, per_second: Option<u32>) -> Result<Permit, Refusal> {
+    fn admit(
+        &self,
+        tenant: Scope,
+        holder: Holder,
+        per_second: Option<u32>,
+    ) -> Result<Permit, Refusal> {
         let mut budgets = self.budgets.lock();
-        let Budget { rate, in_flight, .. } = budgets.entry(tenant).or_insert_with(|| self.new_budget());
+        let Budget { rate, in_flight, .. } =
+            budgets.entry(tenant).or_insert_with(|| self.new_budget());
         if rate.as_ref().map(|(known, _)| *known) != per_second {
             *rate = per_second.map(|new| (new, FairRate::new(shares(new as usize), 1_000)));
         }
         if let Some((_, rate)) = rate {
             let detail = "this client or its tenant sends too many requests; nothing was changed";
-            rate.try_spend(holder, self.clock.mono()).map_err(|wait_ms| rate_limited(detail, wait_ms))?;
+            rate.try_spend(holder, self.clock.mono())
+                .map_err(|wait_ms| rate_limited(detail, wait_ms))?;
         }
         let detail = "this tenant has too many requests in progress; nothing was changed";
         in_flight.try_acquire(holder).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
@@ -98,7 +105,9 @@ mod tests {
     fn each_tenant_has_its_own_rate_and_its_share_of_the_requests_in_progress() {
         let limits = TenantLimits::new(Arc::new(ManualClock::default()), 8);
         let [amber, birch] = [1, 2].map(|number| Scope::Tenant(Tenant::new(number).unwrap()));
-        let admit = |tenant, n: u32, rate| limits.admit(tenant, Holder::named(tenant, &n.to_string()), rate);
+        let admit = |tenant, n: u32, rate| {
+            limits.admit(tenant, Holder::named(tenant, &n.to_string()), rate)
+        };
         let admitted = |rate| (0..50).filter(|n| admit(amber, *n, Some(rate)).is_ok()).count();
         assert_eq!([admitted(5), admitted(5), admitted(20)], [5, 0, 20]);
         assert_eq!(admit(amber, 0, Some(20)).unwrap_err().retry_after_ms, Some(1_000));

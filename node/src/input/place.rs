@@ -1,11 +1,11 @@
 //! Validates places and positions.
 
-use api::input::Check;
 use crate::http::problem::Problem;
+use crate::input::position;
 use crate::input::position::PositionError;
 use crate::input::ride::{capabilities, seats};
-use crate::input::position;
 use api::Fix;
+use api::input::Check;
 use proto::record::positions::cell::Ping;
 use proto::record::rides::booking::Need;
 use proto::record::rides::itinerary::VIA_MAX;
@@ -16,7 +16,10 @@ use utoipa::IntoParams;
 
 pub(crate) fn place(field: &str, new: api::NewPlace) -> Result<Place, Problem> {
     let point = point(field, new.lat, new.lng)?;
-    Ok(Place { point, address: new.address.unwrap_or_default().check(&format!("{field}.address"))? })
+    Ok(Place {
+        point,
+        address: new.address.unwrap_or_default().check(&format!("{field}.address"))?,
+    })
 }
 
 /// Checks the stops between a pickup and a destination.

@@ -55,8 +55,7 @@ pub(crate) async fn route(
     Id(booking): Id<BookingId>,
 ) -> Reply {
     let booking = app.router.send(GetBooking { booking }, call.context()).await.result?;
-    call.identity()
-        .require_participant(booking.rider, driver_of(&booking).into_iter())?;
+    call.identity().require_participant(booking.rider, driver_of(&booking).into_iter())?;
     let (car, stops) = match booking.trip {
         _ if booking.state.is_over() => (None, Vec::new()),
         Some(trip) => {

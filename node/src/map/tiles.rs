@@ -1,20 +1,20 @@
 //! The tiles of the map. They show public data and need no token, so that the page of a tracking link can
 //! load them, and browsers and proxies can keep them.
 
-use crate::http::response::Json;
 use crate::App;
 use crate::config::{Config, MapSettings};
 use crate::http::access::access;
 use crate::http::problem::Problem;
+use crate::http::response::Json;
 use crate::http::response::Reply;
 use crate::http::{etag, openapi};
 use crate::net::connections::{ClientAddress, ConnectionPermit};
 use api::{MapBounds, MapInfo, MapShape, MapTile};
+use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRef, Path, Request, State};
 use axum::http::{HeaderValue, header};
 use axum::routing::get;
-use axum::Router;
 use connectors::limiter::Limiter;
 use governor::Quota;
 use ipnet::IpNet;

@@ -48,7 +48,11 @@ pub(crate) async fn explain(
     call.respond(StatusCode::OK, Served { result, by, hops }, |_, view| Ok(view))
 }
 
-async fn build_explanation(app: &App, call: &RequestContext, booking: Booking) -> Result<api::Explanation, Refusal> {
+async fn build_explanation(
+    app: &App,
+    call: &RequestContext,
+    booking: Booking,
+) -> Result<api::Explanation, Refusal> {
     let mut nodes: BTreeSet<NodeId> = booking.attempts.iter().map(|it| it.node).collect();
     // The current leader may be searching before the record has an attempt of it.
     nodes.extend(app.router.partitions().and_then(|all| all.leader(booking.id.slot())));

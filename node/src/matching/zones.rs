@@ -1,26 +1,26 @@
 //! Queue zones, in which drivers get offers in queue order: the zones, their queues, and a driver's
 //! place.
 
-use api::input::Check;
-use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
 use crate::input::place::point;
 use crate::router::Served;
+use api::input::Check;
 use api::{LatLng, NewZone, NewZones, PolicyChange, Queue, QueuePlace, QueuedDriver, Zone, Zones};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use domain::policy::tenants::Tenants;
 use domain::policy::zone::{QueueZone, QueueZones};
+use proto::code::Refusal;
 use proto::record::matching::queue;
 use proto::rpc::GetQueue;
-use proto::{Code, DriverId,   ZoneId, record};
+use proto::{Code, DriverId, ZoneId, record};
 use serde_json::Map;
 
 /// How far around a driver to look for their queue, in metres. Drivers keep their place for a while

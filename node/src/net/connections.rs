@@ -182,7 +182,9 @@ impl Drop for ConnectionPermit {
         let mut table = self.connections.table.lock();
         // An evicted connection is in neither list, and a new one has its place.
         if table.authenticated.remove(&self.number).is_some()
-            || table.update_unauthenticated(self.peer.into(), |own| own.remove(&self.number)).is_some()
+            || table
+                .update_unauthenticated(self.peer.into(), |own| own.remove(&self.number))
+                .is_some()
         {
             table.open -= 1;
         }

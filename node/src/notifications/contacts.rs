@@ -42,7 +42,9 @@ fn web_push_key(app: &App, party: Party) -> Option<String> {
 async fn read(app: &App, call: &RequestContext, party: Party) -> Reply {
     let served = app.router.send(GetReach { party }, call.context()).await;
     let key = web_push_key(app, party);
-    call.respond(StatusCode::OK, served, |reader, reach| views::contacts(reader, party, reach.contacts, key))
+    call.respond(StatusCode::OK, served, |reader, reach| {
+        views::contacts(reader, party, reach.contacts, key)
+    })
 }
 
 async fn change(

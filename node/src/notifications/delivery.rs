@@ -140,7 +140,8 @@ mod tests {
         runtime.unwrap().block_on(async {
             let clock = SystemClock::starting_at(WallMs(0));
             let phone = Recipient::Phone(Phone(String::new()));
-            let notification = Notification::new(phone, Budget::Unlimited, "en", String::new(), WallMs(valid_ms));
+            let notification =
+                Notification::new(phone, Budget::Unlimited, "en", String::new(), WallMs(valid_ms));
             let result = deliver(&service, &clock, "key", &notification, turn).await;
             let delivered = *service.delivered.lock();
             (result, delivered, clock.wall())

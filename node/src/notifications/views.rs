@@ -1,13 +1,18 @@
 //! Converts how a party is reached. Tokens of devices stay here.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
-use proto::record::people::party::Party;
 use api::PushService;
+use proto::code::Refusal;
 use proto::record::Phone;
 use proto::record::notifications::{Contact, Contacts, Device, DeviceKind, EmergencyContact};
+use proto::record::people::party::Party;
 
-pub(crate) fn contacts(reader: Reader, owner: Party, contacts: Contacts, web_push_key: Option<String>) -> Result<api::Contacts, Refusal> {
+pub(crate) fn contacts(
+    reader: Reader,
+    owner: Party,
+    contacts: Contacts,
+    web_push_key: Option<String>,
+) -> Result<api::Contacts, Refusal> {
     reader.require_owner(DataKind::Dispatch, owner)?;
     let Contacts { contact: Contact { mail, emergency }, devices } = contacts;
     let person = |person: EmergencyContact| {

@@ -2,8 +2,8 @@
 
 use crate::App;
 use crate::http::access::access;
-use crate::http::fields::Field;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::response::{Json, Reply};
@@ -15,9 +15,9 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures_util::future::join_all;
 use proto::code::{Code, Refusal};
+use proto::record::Payment;
 use proto::record::command::Command;
 use proto::record::payments::{BalanceChange, PastAdjustment, Signature};
-use proto::record::Payment;
 use proto::rpc::{DriverAdjustments, GetAccounts, GetDriver};
 use proto::{DriverId, GroupId, PaymentId, WallMs};
 
@@ -51,7 +51,9 @@ pub(crate) async fn accounts(State(app): State<App>, call: RequestContext) -> Re
         };
         for (group, served) in some.iter().zip(join_all(some.iter().map(read)).await) {
             match served.result {
-                Ok(own) => accounts.partitions.push(views::partition_accounts(call.reader(), *group, own)?),
+                Ok(own) => {
+                    accounts.partitions.push(views::partition_accounts(call.reader(), *group, own)?)
+                }
                 Err(_) => accounts.partial = true,
             }
         }
@@ -117,7 +119,7 @@ pub(crate) async fn adjustments(
 ) -> Reply {
     let max = page.limit()?;
     let request = DriverAdjustments { driver, before: page.cursor()?.map(WallMs), max };
-        call.respond(
+    call.respond(
         StatusCode::OK,
         app.router.send(request, call.context()).await,
         |reader, found: Vec<PastAdjustment>| {

@@ -15,7 +15,9 @@ use domain::payments::payment::is_charged;
 use proto::record::command::Idempotency;
 use proto::record::payments::{Method, PaymentState};
 use proto::record::{Booking, BookingState, Trip};
-use proto::rpc::{GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, WriteOff};
+use proto::rpc::{
+    GetPayments, LookUpPayment, PayAgain, PaymentReply, RecordCash, RefundPayment, WriteOff,
+};
 use proto::{Code, PaymentId};
 use std::collections::BTreeSet;
 
@@ -40,7 +42,6 @@ async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<Pa
         Ok(found)
     })
 }
-
 
 access!(payment: RIDER | GATEWAY | STAFF, Payment);
 /// Returns a payment.
@@ -107,8 +108,7 @@ pub(crate) async fn look_up(
     read(&app, &call, payment).await.value()?;
     app.rate_limits.admit_provider_call(&call)?;
     let context = call.context().within_ms(PROVIDER_TIMEOUT_MS);
-    let request =
-        LookUpPayment { payment, audit: call.has_role(STAFF) };
+    let request = LookUpPayment { payment, audit: call.has_role(STAFF) };
     call.respond(StatusCode::OK, app.router.send(request, context).await, views::payment)
 }
 
@@ -205,7 +205,7 @@ pub(crate) async fn status_of(
     let found = app.router.send(request, call.context()).await.result.ok()?;
     let PaymentReply { payment, refunds, .. } = found.first()?;
     let status = views::payment_status(payment.state);
-        Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
+    Some((status, refunds.map_or(0, |refunds| refunds.refunded_minor)))
 }
 
 /// Marks the completed bookings of one rider that are paid. If their payments can't be read now,

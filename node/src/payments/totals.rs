@@ -52,7 +52,9 @@ async fn totals(app: &App, call: &RequestContext, party: Party, wanted: &DaysQue
     let Days { dates, bounds } = wanted.days(app.clock.wall())?;
     let context = call.context().within_ms(TOTALS_TIMEOUT_MS);
     let served = app.router.send(GetTotals { party, days: bounds }, context).await;
-    call.respond(StatusCode::OK, served, |reader, rows: Vec<_>| views::day_totals(reader, party, dates, &rows))
+    call.respond(StatusCode::OK, served, |reader, rows: Vec<_>| {
+        views::day_totals(reader, party, dates, &rows)
+    })
 }
 
 access!(of_rider: RIDER | GATEWAY | SUPPORT, Rider);

@@ -1,14 +1,14 @@
 //! Converts payments, accounts and totals.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::{Code, Refusal};
-use proto::record::people::party::Party;
 use crate::people::views::{balances_of, card};
 use domain::policy::city::Seller;
 use jiff::tz::TimeZone;
+use proto::code::{Code, Refusal};
 use proto::record::payments::{
     Accounts, AdjustmentKind, DayTotal, Failure, PastAdjustment, PaymentState, RefundState, Refunds,
 };
+use proto::record::people::party::Party;
 use proto::record::pricing::fare::Doubt;
 use proto::record::wallet::{Cause, Split, WalletEntry};
 use proto::record::{Driver, Payment};
@@ -34,7 +34,7 @@ pub(crate) fn payment(reader: Reader, reply: PaymentReply) -> Result<api::Paymen
         opened_at_ms: opened_at.0,
         settled_at_ms: settled_at.map(|at| at.0),
         client_secret: client_secret.filter(|_| reader.is_rider(payment.payer)),
-})
+    })
 }
 
 pub(crate) const fn payment_status(state: PaymentState) -> api::PaymentStatus {
@@ -172,7 +172,11 @@ pub(crate) fn balances(reader: Reader, driver: Driver) -> Result<api::DriverBala
     Ok(api::DriverBalances { driver_id: driver.id, balances: balances_of(reader, &driver)? })
 }
 
-pub(crate) fn partition_accounts(reader: Reader, group: GroupId, accounts: Accounts) -> Result<api::PartitionAccounts, Refusal> {
+pub(crate) fn partition_accounts(
+    reader: Reader,
+    group: GroupId,
+    accounts: Accounts,
+) -> Result<api::PartitionAccounts, Refusal> {
     reader.require_office(DataKind::Accounts)?;
     let sums = accounts.sums.into_iter().map(|((account, currency), sum_minor)| api::AccountSum {
         account: account.as_str().to_owned(),
@@ -183,7 +187,12 @@ pub(crate) fn partition_accounts(reader: Reader, group: GroupId, accounts: Accou
 }
 
 /// Sorts the totals into their days. `dates` are those of the request.
-pub(crate) fn day_totals(reader: Reader, owner: Party, dates: Vec<String>, rows: &[DayTotal]) -> Result<api::DayTotals, Refusal> {
+pub(crate) fn day_totals(
+    reader: Reader,
+    owner: Party,
+    dates: Vec<String>,
+    rows: &[DayTotal],
+) -> Result<api::DayTotals, Refusal> {
     reader.require_owner(DataKind::Accounts, owner)?;
     let day = |(number, date): (u16, String)| {
         let own = rows.iter().filter(|row| row.day == number);

@@ -41,7 +41,7 @@ pub(crate) async fn read(
     let max = page.limit()?;
     let request = WalletEntries { rider, before: page.cursor()?.map(WallMs), max };
     let record = app.router.send(GetRider { rider }, call.context()).await.value()?;
-        let view = |reader, found: Vec<WalletEntry>| {
+    let view = |reader, found: Vec<WalletEntry>| {
         let last = found.last().filter(|_| found.len() == usize::from(max));
         Ok(Wallet {
             balances: rider_balances(reader, record)?.balances,

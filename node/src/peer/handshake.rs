@@ -209,7 +209,8 @@ fn start(
     let mut seed = [0; 32];
     rng.fill_secret(&mut seed);
     let prologue = codec::encode(hello);
-    let builder = Builder::with_resolver(NOISE_PROTOCOL.parse()?, Box::new(NoisePrimitives { seed }));
+    let builder =
+        Builder::with_resolver(NOISE_PROTOCOL.parse()?, Box::new(NoisePrimitives { seed }));
     side(builder.prologue(&prologue)?.psk(0, key.bytes())?).map(Box::new)
 }
 

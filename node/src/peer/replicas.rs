@@ -43,7 +43,8 @@ impl LedgerPeers {
         frame: Vec<u8>,
     ) -> Result<Bytes, Refusal> {
         if frame.len() > FRAME_BYTES_MAX {
-            let detail = format!("the frame has {} bytes, the limit is {FRAME_BYTES_MAX}", frame.len());
+            let detail =
+                format!("the frame has {} bytes, the limit is {FRAME_BYTES_MAX}", frame.len());
             return Err(Refusal::new(Code::TooLarge, detail));
         }
         let at = self.addresses.of(to);

@@ -187,7 +187,7 @@ pub async fn listen(
         while connections.try_join_next().is_some() {}
         match listener.accept().await {
             Ok((stream, from)) => {
-                let permit = handshakes.acquire(from.ip()).await;
+                let permit = handshakes.acquire(from.ip());
                 let services = Arc::clone(&services);
                 let rng = Arc::clone(&rng);
                 let permits = Arc::clone(&permits);

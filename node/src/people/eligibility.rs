@@ -39,9 +39,10 @@ pub(crate) async fn can_book(
     let now = app.clock.wall();
     let served = app.router.send(GetRider { rider }, call.context()).await;
     let payment = app.documents.current().policy.load().default_payment();
-    call.respond(StatusCode::OK, served, |reader, rider| { Ok(views::eligibility(reader, rider::can_book(&rider, payment, now), rider.ban.as_ref())) })
+    call.respond(StatusCode::OK, served, |reader, rider| {
+        Ok(views::eligibility(reader, rider::can_book(&rider, payment, now), rider.ban.as_ref()))
+    })
 }
-
 
 access!(can_accept: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);
 /// Returns whether a driver may get offers now, and if not, why.
@@ -59,7 +60,9 @@ pub(crate) async fn can_accept(
 ) -> Reply {
     let now = app.clock.wall();
     let served = app.router.send(GetDriver { driver }, call.context()).await;
-    call.respond(StatusCode::OK, served, |reader, driver| { Ok(views::eligibility(reader, driver::can_accept(&driver, now), driver.ban.as_ref())) })
+    call.respond(StatusCode::OK, served, |reader, driver| {
+        Ok(views::eligibility(reader, driver::can_accept(&driver, now), driver.ban.as_ref()))
+    })
 }
 
 access!(meta: DRIVER | GATEWAY | DISPATCHER | SUPPORT, Driver);

@@ -2,9 +2,9 @@
 
 use crate::App;
 use crate::http::access::{GATEWAY, STAFF, access};
-use crate::http::fields::Field;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
+use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
@@ -150,11 +150,7 @@ pub(crate) async fn change_rider(
     if sets_phone && served.result.is_ok() {
         publish_phone_change(&app, &call, Party::Rider(rider)).await?;
     }
-    call.respond(
-        StatusCode::OK,
-        served,
-        views::rider,
-    )
+    call.respond(StatusCode::OK, served, views::rider)
 }
 
 access!(change_driver: DRIVER | GATEWAY, Driver);
@@ -178,11 +174,7 @@ pub(crate) async fn change_driver(
     sent: JsonBody<DriverChanges>,
 ) -> Reply {
     // A gateway that names the driver forwards a request of their phone.
-    let by = if call.has_role(GATEWAY) {
-        Initiator::System
-    } else {
-        Initiator::Driver
-    };
+    let by = if call.has_role(GATEWAY) { Initiator::System } else { Initiator::Driver };
     if let Some(city) = sent.value.city_id {
         call.require_write(Field::City)?;
         check_city_exists(&app, driver, CityId(city))?;
@@ -196,11 +188,7 @@ pub(crate) async fn change_driver(
     if sets_phone && served.result.is_ok() {
         publish_phone_change(&app, &call, Party::Driver(driver)).await?;
     }
-    call.respond(
-        StatusCode::OK,
-        served,
-        views::driver,
-    )
+    call.respond(StatusCode::OK, served, views::driver)
 }
 
 access!(verify: GATEWAY, Driver);

@@ -3,10 +3,10 @@
 use crate::App;
 use crate::documents::vehicles;
 use crate::http::problem::Problem;
-use crate::input::ride::{self, capabilities, seats};
 use crate::input::language::Language;
-use api::input::Check;
+use crate::input::ride::{self, capabilities, seats};
 use api::NewRating;
+use api::input::Check;
 use proto::WallMs;
 use proto::record::command::{DriverChanges, RiderChanges};
 use proto::record::rides::driver::Kyc;

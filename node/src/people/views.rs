@@ -1,8 +1,9 @@
 //! Converts riders, drivers and vehicles to JSON.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
 use domain::payments::wallet::reserved_amount;
+use proto::Code;
+use proto::code::Refusal;
 use proto::record::payments::Card;
 use proto::record::people::party::{Party, Rating, is_banned};
 use proto::record::people::vehicle::Capabilities;
@@ -11,7 +12,6 @@ use proto::record::rides::driver::DriverStatus;
 use proto::record::wallet::Wallet;
 use proto::record::{Ban, Driver, Initiator, Phone, Rider, Vehicle};
 use proto::rpc::LastPosition;
-use proto::Code;
 
 pub(crate) fn rider_balances(reader: Reader, rider: Rider) -> Result<api::RiderBalances, Refusal> {
     reader.require_owner(DataKind::Accounts, Party::Rider(rider.id))?;
@@ -45,7 +45,11 @@ pub(crate) fn rider(reader: Reader, rider: Rider) -> Result<api::Rider, Refusal>
         banned_until_ms: ban.map(|ban| ban.until.0),
         active_booking_id: active,
         card: card.map(self::card),
-        unpaid_payment_ids: unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).map(|unpaid| unpaid.payment).collect(),
+        unpaid_payment_ids: unpaid
+            .iter()
+            .filter(|unpaid| unpaid.in_review.is_none())
+            .map(|unpaid| unpaid.payment)
+            .collect(),
         balances,
     })
 }
@@ -131,7 +135,10 @@ pub(crate) const fn driver_status(status: DriverStatus) -> api::DriverStatus {
 }
 
 /// Shows a driver with the last position.
-pub(crate) fn driver_meta(reader: Reader, (known, fix): (Driver, LastPosition)) -> Result<api::DriverMeta, Refusal> {
+pub(crate) fn driver_meta(
+    reader: Reader,
+    (known, fix): (Driver, LastPosition),
+) -> Result<api::DriverMeta, Refusal> {
     reader.require_owner(DataKind::Dispatch, Party::Driver(known.id))?;
     let trip_count_today = domain::rides::driver::trips_today(&known, reader.now());
     let api::Driver {
@@ -159,7 +166,11 @@ pub(crate) fn driver_meta(reader: Reader, (known, fix): (Driver, LastPosition)) 
 }
 
 /// Only staff see the reason of a ban, because it may name the person who complained.
-pub(crate) fn eligibility(reader: Reader, may: Result<(), Code>, ban: Option<&Ban>) -> api::Eligibility {
+pub(crate) fn eligibility(
+    reader: Reader,
+    may: Result<(), Code>,
+    ban: Option<&Ban>,
+) -> api::Eligibility {
     let ban = ban.filter(|_| reader.is_staff() && is_banned(ban, reader.now()));
     let code = may.err();
     api::Eligibility {

@@ -1,11 +1,11 @@
 //! Positions of drivers, and the search for drivers near a point.
 
-use crate::http::reader::{DataKind, Reader};
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, OneOrMany, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
 use crate::input::place::{CheckedPings, NearbyParams, ping, point};
 use crate::input::position;
@@ -52,7 +52,8 @@ pub(crate) async fn locate(
     OneOrMany(positions): OneOrMany<DriverFix>,
 ) -> Reply {
     if positions.len() > POSITIONS_PER_REQUEST_MAX {
-        let detail = format!("{} positions, the limit is {POSITIONS_PER_REQUEST_MAX}", positions.len());
+        let detail =
+            format!("{} positions, the limit is {POSITIONS_PER_REQUEST_MAX}", positions.len());
         return Err(Refusal::new(Code::TooLarge, detail).into());
     }
     for fix in &positions {

@@ -199,7 +199,10 @@ mod tests {
         Outbox::new(NodeId(2), Arc::default()).add(&[ping], &[0], CellRole::Owner, Some(&owners));
         for (result, is_done) in [(PingResult::Applied, true), (PingResult::Lost, false)] {
             let mut results = [result];
-            assert_eq!(collect_results(&owners, &copies, &mut results).now_or_never().is_some(), is_done);
+            assert_eq!(
+                collect_results(&owners, &copies, &mut results).now_or_never().is_some(),
+                is_done
+            );
             assert_eq!(results, [result]);
         }
     }

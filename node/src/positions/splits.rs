@@ -201,7 +201,10 @@ mod tests {
             |cell: u64| Splits { version: 1, cells: vec![SplitCell { cell, load: 0, limit: 0 }] };
         assert_eq!(to_split_table(&split(7)), Err(SplitTableError::InvalidCell(7)));
         let too_fine = cell("862a1072fffffff").center_child(Resolution::Nine).unwrap();
-        assert!(matches!(to_split_table(&split(too_fine.into())), Err(SplitTableError::Refused(_))));
+        assert!(matches!(
+            to_split_table(&split(too_fine.into())),
+            Err(SplitTableError::Refused(_))
+        ));
         assert_eq!(to_split_table(&Splits::default()), Ok(SplitTable::default()));
     }
 }

@@ -137,9 +137,9 @@ pub(crate) async fn city_surge(
     let before = before.map_or(app.clock.wall().0 / MINUTE_MS + 1, |ms| ms.div_ceil(MINUTE_MS));
     let request = GetSurgeTables { city, before: Some(before), max: TABLES_PER_PAGE };
     let served = app.router.send(request, call.context().unscoped()).await;
-    call.respond(StatusCode::OK, served, |_, tables| Ok(CitySurge {
-        tables: tables.iter().map(table_view).collect(),
-    }))
+    call.respond(StatusCode::OK, served, |_, tables| {
+        Ok(CitySurge { tables: tables.iter().map(table_view).collect() })
+    })
 }
 
 /// Converts a table for the API, and for the topic `supply.snapshot`.

@@ -521,8 +521,7 @@ mod tests {
     #[test]
     fn a_shown_car_is_near_its_place_and_does_not_follow_it() {
         let here = car(1, 40.75).point;
-        let all =
-            |cars: &[Candidate], minute| blurred_positions(&cells_of(cars), minute);
+        let all = |cars: &[Candidate], minute| blurred_positions(&cells_of(cars), minute);
         let shown = |lat, minute| all(&[car(1, lat)], minute);
         let place = shown(40.75, 7);
         assert!(distance_m(place[0], here) < 400, "{place:?}");
@@ -532,5 +531,4 @@ mod tests {
         assert!(minutes.len() > 10, "the place changes each minute");
         assert_eq!(all(&[car(1, 40.75), car(2, 40.75)], 7).len(), 2);
     }
-
-    }
+}

@@ -406,7 +406,9 @@ fn batches(trips: Vec<TripQuery>) -> Vec<Vec<TripQuery>> {
     for named in trips {
         let more = named.copy.as_ref().map_or(0, |(_, value)| value.len());
         match batches.last_mut() {
-            Some(last) if last.len() < TRIPS_PER_REQUEST_MAX && bytes + more <= REQUEST_BYTES_MAX => {
+            Some(last)
+                if last.len() < TRIPS_PER_REQUEST_MAX && bytes + more <= REQUEST_BYTES_MAX =>
+            {
                 bytes += more;
                 last.push(named);
             }

@@ -63,7 +63,11 @@ impl PhoneCopies {
         let mut get = Vec::new();
         for key in sent.keys.iter().filter(|key| !key.over) {
             let request_count = match self.copies.get(&(sent.driver, key.trip)) {
-                None if self.bytes >= STORED_BYTES_MAX || self.copies.len() >= TRACKED_TRIPS_MAX => continue,
+                None if self.bytes >= STORED_BYTES_MAX
+                    || self.copies.len() >= TRACKED_TRIPS_MAX =>
+                {
+                    continue;
+                }
                 None => 0,
                 Some(PhoneCopy::Requested(times)) => *times,
                 Some(PhoneCopy::Current(..) | PhoneCopy::Missing | PhoneCopy::Unreadable) => {
@@ -78,7 +82,9 @@ impl PhoneCopies {
                     PhoneCopy::Current(key.clone(), value.clone())
                 }
                 Some(_) => PhoneCopy::Unreadable,
-                None if values.is_some() || request_count == REQUESTS_PER_COPY_MAX => PhoneCopy::Missing,
+                None if values.is_some() || request_count == REQUESTS_PER_COPY_MAX => {
+                    PhoneCopy::Missing
+                }
                 None => {
                     get.push(key.trip);
                     PhoneCopy::Requested(request_count + 1)

@@ -28,7 +28,9 @@ impl RegionService {
         let Some(request) = TripsRequest::open(&self.seal_keys, sealed) else {
             return Err(bad("is not sealed with a key that this region has; see --seal-keys"));
         };
-        if !request.is_for(self.region, self.clock.wall()) || request.trips.len() > TRIPS_PER_REQUEST_MAX {
+        if !request.is_for(self.region, self.clock.wall())
+            || request.trips.len() > TRIPS_PER_REQUEST_MAX
+        {
             return Err(bad("is for another region, too old or too long"));
         }
         // Only another region gets here, so others cannot take its places.

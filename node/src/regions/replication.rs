@@ -248,10 +248,12 @@ impl RegionService {
         let (cursor, stored, now) = (progress.cursor, progress.stored, self.clock.wall());
         let oldest = match sent {
             Err(ReplicationError::DisconnectedTooLong) => Some(cursor.all_at),
-            Ok(()) | Err(_) => changed_people(&live, cursor.position).next().and_then(|(_, person)| {
-                let stamps = live.get(&Key::Stamps(person).to_bytes())?;
-                Some(codec::decode::<Stamps>(stamps).ok()?.changed_at)
-            }),
+            Ok(()) | Err(_) => {
+                changed_people(&live, cursor.position).next().and_then(|(_, person)| {
+                    let stamps = live.get(&Key::Stamps(person).to_bytes())?;
+                    Some(codec::decode::<Stamps>(stamps).ok()?.changed_at)
+                })
+            }
         };
         progress.lag_ms = oldest.map_or(0, |at| now.since(at));
         let is_due = cursor.all_at != stored.all_at

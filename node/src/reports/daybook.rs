@@ -366,11 +366,20 @@ pub(crate) async fn totals(
     let people = sums.keys().filter_map(|(group, _)| group.person()).collect();
     let names = names(&app, context, people).await?;
     let totals = sums.iter().map(|((group, currency), sums)| match group {
-        GroupKey::Day(date) => views::total(call.reader(), (*date).to_owned(), None, *currency, sums),
-        GroupKey::Person(party) => {
-            views::total(call.reader(), party.to_string(), names.get(party).cloned(), *currency, sums)
+        GroupKey::Day(date) => {
+            views::total(call.reader(), (*date).to_owned(), None, *currency, sums)
         }
+        GroupKey::Person(party) => views::total(
+            call.reader(),
+            party.to_string(),
+            names.get(party).cloned(),
+            *currency,
+            sums,
+        ),
     });
-    let totals = DaybookTotals { time_zone: report.time_zone.clone(), totals: totals.collect::<Result<_, _>>()? };
+    let totals = DaybookTotals {
+        time_zone: report.time_zone.clone(),
+        totals: totals.collect::<Result<_, _>>()?,
+    };
     Ok(Json(totals).into_response())
 }

@@ -1,12 +1,12 @@
 //! Converts rows of the daybook, their sums, and entries of statements.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
 use crate::payments::views::payment_status;
 use crate::people::views::balances_of;
 use api::{DaybookOutcome, StatementKind};
 use domain::payments::daybook::Sums;
 use domain::payments::{accounts, earnings};
+use proto::code::Refusal;
 use proto::record::Driver;
 use proto::record::daybook::{Amounts, Line, Row, RowKind};
 use proto::record::payments::{AdjustmentKind, PastAdjustment};
@@ -44,9 +44,14 @@ fn non_empty(text: &str) -> Option<String> {
 }
 
 /// Converts a row. `driver` is the name of its driver.
-pub(super) fn row(reader: Reader, line: Line, driver: Option<String>) -> Result<api::DaybookRow, Refusal> {
+pub(super) fn row(
+    reader: Reader,
+    line: Line,
+    driver: Option<String>,
+) -> Result<api::DaybookRow, Refusal> {
     reader.require_office(DataKind::Accounts)?;
-    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, doubt }, details, payment } = line;
+    let Line { at, row: Row { ride, kind, amounts, wait_s, distance_m, doubt }, details, payment } =
+        line;
     let Amounts { total_minor, tax_minor, platform_minor, driver_minor, tip_minor } = amounts;
     let details = details.as_deref();
     Ok(api::DaybookRow {
@@ -78,7 +83,8 @@ pub(super) fn row(reader: Reader, line: Line, driver: Option<String>) -> Result<
     })
 }
 
-pub(super) fn total(reader: Reader, 
+pub(super) fn total(
+    reader: Reader,
     key: String,
     name: Option<String>,
     currency: Currency,
@@ -105,7 +111,10 @@ pub(super) fn total(reader: Reader,
     })
 }
 
-pub(super) fn balances(reader: Reader, driver: &Driver) -> Result<Vec<api::StatementBalance>, Refusal> {
+pub(super) fn balances(
+    reader: Reader,
+    driver: &Driver,
+) -> Result<Vec<api::StatementBalance>, Refusal> {
     let with_held = |api::Balance { currency, balance_minor, held_minor }| api::StatementBalance {
         currency,
         balance_minor: balance_minor.saturating_add_unsigned(held_minor),

@@ -2,11 +2,11 @@
 
 use crate::App;
 use crate::documents::vehicles;
+use crate::http::Proof;
 use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
-use crate::http::Proof;
 use crate::http::problem::Problem;
 use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
@@ -97,12 +97,15 @@ pub(crate) async fn create(
     let agreed = agreed.and_then(|it| version.check(&app, Some(it.0.need.city)).map(|()| it));
     let details = valid.details;
     // The payer has accepted no price unless they book themselves. The sender of an SMS can be forged.
-    let is_by_desk = details.desk.as_ref().is_some_and(|desk| desk.by_staff || desk.by_sms.is_some());
+    let is_by_desk =
+        details.desk.as_ref().is_some_and(|desk| desk.by_staff || desk.by_sms.is_some());
     let accepted_minor = (is_by_desk || call.staff().is_some()).then_some(0);
     // A refusal goes to the partition too, because only it knows whether an earlier try has made the
     // booking. A redirect goes as `RETRY`, which is not stored: the city can come back to this region.
     let terms = match &agreed {
-        Ok((terms, _)) => Ok(Terms { quote: Quote { accepted_minor, ..terms.quote }, ..terms.clone() }),
+        Ok((terms, _)) => {
+            Ok(Terms { quote: Quote { accepted_minor, ..terms.quote }, ..terms.clone() })
+        }
         Err(problem) if problem.refusal.code == Code::WrongRegion => Err(Code::Retry),
         Err(problem) => Err(problem.refusal.code),
     };
@@ -305,7 +308,7 @@ pub(crate) async fn offer(
     // Not even the platform offers one tenant's booking to another's driver.
     let scope = app.tenancy.scope_of(booking.slot());
     let context = Context { scope, ..call.context() }.within_ms(OFFER_TIMEOUT_MS);
-        call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::booking)
+    call.respond(StatusCode::CREATED, app.router.send(request, context).await, views::booking)
 }
 
 /// Returns the terms of a new booking and its way, or why it is refused. If the price has changed, the problem

@@ -59,16 +59,23 @@ impl Car {
 
     /// Returns the driver and the trip, if [`Self::position`] needs their other stops for this reader.
     pub(crate) fn itinerary_to_read(&self, reader: Reader) -> Option<(DriverId, TripId)> {
-        (self.shared_way_to.is_some() && reader.follows(self.rider)).then_some((self.position.driver, self.trip))
+        (self.shared_way_to.is_some() && reader.follows(self.rider))
+            .then_some((self.position.driver, self.trip))
     }
 
     /// Returns the position, if the reader may see it. Unknown other stops hide a car that may have some.
-    pub(crate) fn position(&self, reader: Reader, others: Option<&OtherStops>) -> Option<LastPosition> {
+    pub(crate) fn position(
+        &self,
+        reader: Reader,
+        others: Option<&OtherStops>,
+    ) -> Option<LastPosition> {
         let LastPosition { driver, point, .. } = self.position;
         let has_left = |door: &Point| distance_m(point, blur_position(*door)) > HIDDEN_RADIUS_M;
         let reveals_no_door = |pickup| {
             let is_in_sight = distance_m(point, pickup) <= IN_SIGHT_M;
-            others.is_some_and(|it| it.before == 0 && (is_in_sight || it.visited.iter().all(has_left)))
+            others.is_some_and(|it| {
+                it.before == 0 && (is_in_sight || it.visited.iter().all(has_left))
+            })
         };
         let is_visible = reader.is_office(DataKind::Dispatch)
             || reader.is_driver(driver)

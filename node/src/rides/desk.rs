@@ -3,8 +3,8 @@
 
 use crate::App;
 use crate::http::access::access;
-use crate::http::fields::Field;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
+use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
 use crate::http::response::{Json, Reply};
@@ -57,7 +57,9 @@ pub(crate) async fn change(
         let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
         reprice_quote(booking.quote, agreed_minor, tip_minor)?;
     }
-    call.respond(StatusCode::OK, served, |reader, it| { Ok(views::with_time_zone(&app, views::booking(reader, it)?)) })
+    call.respond(StatusCode::OK, served, |reader, it| {
+        Ok(views::with_time_zone(&app, views::booking(reader, it)?))
+    })
 }
 
 /// Checks whether the caller may send fields that are for staff, and a tip, which is the rider's money.

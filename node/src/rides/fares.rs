@@ -49,7 +49,6 @@ pub(crate) async fn fetch_ride_details(app: &App, context: Context, offer: &mut 
     }
 }
 
-
 /// Returns what a rider pays for the trips of their ended bookings, in minor units of the bookings'
 /// currencies. Returns nothing if the trips can't be read now.
 pub(crate) async fn totals(

@@ -17,8 +17,8 @@ use api::{BookingsPage, TripsPage};
 use axum::extract::State;
 use axum::http::StatusCode;
 use futures_util::future::join_all;
-use proto::record::{Booking, Trip};
 use proto::record::rides::trip::PastTrip;
+use proto::record::{Booking, Trip};
 use proto::rpc::{DriverTrips, GetTrip, RiderBookings};
 use proto::{BookingId, DriverId, RiderId, TripId, WallMs};
 use std::collections::BTreeMap;
@@ -53,8 +53,9 @@ pub(crate) async fn bookings(
     }
     let view = |booking: Booking| {
         let total_minor = booking.trip.and_then(|trip| totals.get(&trip).copied());
-        views::booking(call.reader(), booking).map(|it| api::Booking { total_minor, ..with_time_zone(&app, it) })
-};
+        views::booking(call.reader(), booking)
+            .map(|it| api::Booking { total_minor, ..with_time_zone(&app, it) })
+    };
     call.respond(StatusCode::OK, served, |_, found: Vec<Booking>| {
         // A page that is not full is the last one.
         let last = found.last().filter(|_| found.len() == usize::from(max));

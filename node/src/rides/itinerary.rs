@@ -4,14 +4,13 @@
 //! different partitions, so the node that receives a request reads and joins them. A private ride without stops
 //! needs none of this, and pays nothing for it.
 
-use crate::http::reader::{DataKind, Reader};
-use proto::record::people::party::Party;
-use crate::rides::car::{Approach, Car, OtherStops, may_serve_others};
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::{Json, Reply};
+use crate::rides::car::{Approach, Car, OtherStops, may_serve_others};
 use crate::rides::fares::OFFER_DETAILS_TIMEOUT_MS;
 use crate::rides::views;
 use actors::deps::Context;
@@ -22,6 +21,7 @@ use domain::payments::payment::awaits_cash;
 use domain::rides::itinerary::remaining;
 use futures_util::future::try_join_all;
 use proto::code::Refusal;
+use proto::record::people::party::Party;
 use proto::record::rides::itinerary::{Action, Stage, Stop};
 use proto::record::rides::trip::StopState;
 use proto::record::{BookingState, Driver, Job, Place, Trip};
@@ -170,7 +170,8 @@ pub(crate) async fn itinerary(
     call: RequestContext,
     Id(driver): Id<DriverId>,
 ) -> Reply {
-    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app, call.reader())?).into_response())
+    Ok(Json(DriverTrips::read(&app, call.context(), driver).await?.itinerary(&app, call.reader())?)
+        .into_response())
 }
 
 /// Adds what accepting would mean to the offer for a driver who has trips. The offer stays as it is if they can't be
@@ -179,8 +180,10 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
     let read =
         DriverTrips::read(app, context.within_ms(OFFER_DETAILS_TIMEOUT_MS), offer.driver_id).await;
     let Some(workload) = read.ok().filter(|it| !it.trips.is_empty()) else { return };
-    let (with, without) =
-        (workload.itinerary_with_offer(app, Some(offer.offer_id)), workload.itinerary_with_offer(app, None));
+    let (with, without) = (
+        workload.itinerary_with_offer(app, Some(offer.offer_id)),
+        workload.itinerary_with_offer(app, None),
+    );
     let ends = |itinerary: &Itinerary| itinerary.stops.last().map_or(Some(0), |last| last.eta_sec);
     offer.adds_sec =
         ends(&with).zip(ends(&without)).map(|(with, without)| with.saturating_sub(without));
@@ -190,7 +193,8 @@ pub(crate) async fn add_to_offer(app: &App, context: Context, offer: &mut api::O
 /// Returns the itinerary for the response to a driver's step. `None` for a private ride without stops. The step is
 /// committed, so it is `None` as well if the itinerary can't be read in time.
 pub(crate) async fn after_step(
-    app: &App, reader: Reader,
+    app: &App,
+    reader: Reader,
     context: Context,
     trip: Option<&Trip>,
 ) -> Option<Itinerary> {
@@ -223,7 +227,10 @@ pub(crate) async fn approach(app: &App, context: Context, trip: &Trip) -> Approa
 }
 
 /// Returns the stops of a driver's other trips. `None` if they can't be read in time.
-pub(crate) async fn other_stops(app: &App, (driver, trip): (DriverId, TripId)) -> Option<OtherStops> {
+pub(crate) async fn other_stops(
+    app: &App,
+    (driver, trip): (DriverId, TripId),
+) -> Option<OtherStops> {
     let context = app.router.internal_context(OFFER_DETAILS_TIMEOUT_MS);
     let trips = Box::pin(DriverTrips::read(app, context, driver)).await.ok()?;
     Some(trips.way_to(app, trip)?.0)

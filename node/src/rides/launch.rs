@@ -3,13 +3,13 @@
 //! All parts are found at the same time. Each has a deadline, so a partition without a leader
 //! delays the response only a little, and hides only the parts that need it.
 
-use crate::http::reader::Reader;
 use crate::documents::flags;
 use crate::http::access::access;
 use crate::http::app_version::AppVersion;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::{Problem, title};
+use crate::http::reader::Reader;
 use crate::http::response::{Json, Reply};
 use crate::input::place;
 use crate::pricing::quotes::{
@@ -106,8 +106,13 @@ pub(crate) async fn launch(
     let tier = known.map_or(0, |rider| rider.tier);
     let subject = RuleInput { tier, pickup: Some(here), ..book.subject_at(city, now) };
     let payment = book.for_subject(&subject).default_payment();
-    let can_book =
-        known.map(|rider| people::views::eligibility(call.reader(), rider::can_book(rider, payment, now), rider.ban.as_ref()));
+    let can_book = known.map(|rider| {
+        people::views::eligibility(
+            call.reader(),
+            rider::can_book(rider, payment, now),
+            rider.ban.as_ref(),
+        )
+    });
     let city = city.map(|city| city_view(&book, city)).ok_or(Refusal::from(Code::NotServed));
     Ok(Json(Launch {
         city: city.map_err(error_view).into(),
@@ -151,7 +156,8 @@ fn trip_to_rate(rider: &Rider) -> Option<TripToRate> {
 
 /// Returns the rider's booking that has not ended yet.
 async fn active_booking(
-    app: &App, reader: Reader,
+    app: &App,
+    reader: Reader,
     record: Record<'_>,
     context: Context,
 ) -> Result<Option<Box<api::Booking>>, Refusal> {

@@ -13,10 +13,10 @@ use axum::extract::State;
 use domain::pricing::fare;
 use domain::rides::trip::route;
 use proto::code::Refusal;
-use proto::record::{Booking, Trip};
 use proto::record::command::{NewRoute, TripStep};
 use proto::record::pricing::fare::Quote;
 use proto::record::rides::trip::StopState;
+use proto::record::{Booking, Trip};
 use proto::rpc::{GetBooking, GetTrip, OperatorStep, RiderStep};
 use proto::{Code, Point, TripId};
 
@@ -55,7 +55,8 @@ pub(crate) async fn reroute(
     let ahead = stops.iter().map(|stop| stop.point).collect();
     let ahead =
         RidePlan { stops: ahead, ..RidePlan::direct(before.pickup.point, destination.point) };
-    let booking = app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
+    let booking =
+        app.router.send(GetBooking { booking: before.booking }, call.context()).await.value()?;
     let quote = estimate(&app, (&booking, &before), ahead).await?;
     let step = TripStep::Reroute(Box::new(NewRoute { version, stops, destination, quote }));
     let served = match rider {
@@ -78,7 +79,11 @@ pub(crate) async fn reroute(
 
 /// Returns the quote of a whole trip whose way goes on as `ahead` does. The bill has bounds that follow from the quote,
 /// so a change never forgets the way that was driven.
-async fn estimate(app: &App, (booking, trip): (&Booking, &Trip), ahead: RidePlan) -> Result<Quote, Refusal> {
+async fn estimate(
+    app: &App,
+    (booking, trip): (&Booking, &Trip),
+    ahead: RidePlan,
+) -> Result<Quote, Refusal> {
     let book = app.documents.current().policy.load_full();
     let city = quotes::serving_city(&book, book.scope_of(trip.id.slot()), &ahead)?;
     let car = match fare::started_at(trip) {
@@ -87,7 +92,8 @@ async fn estimate(app: &App, (booking, trip): (&Booking, &Trip), ahead: RidePlan
     };
     let stops: Vec<Point> =
         trip.route.stops_in_state(StopState::Reached).map(|stop| stop.point).collect();
-    let direct = RidePlan { pickup_at: trip.pickup_at, ..RidePlan::direct(ahead.pickup, ahead.destination) };
+    let direct =
+        RidePlan { pickup_at: trip.pickup_at, ..RidePlan::direct(ahead.pickup, ahead.destination) };
     let has_stops = !stops.is_empty() || !ahead.stops.is_empty();
     let here = car.map(|car| car.point).or(stops.last().copied()).unwrap_or(ahead.pickup);
     let behind = quotes::estimate_drive(
@@ -104,7 +110,8 @@ async fn estimate(app: &App, (booking, trip): (&Booking, &Trip), ahead: RidePlan
 
     let tariff_to = |destination| {
         let way = RidePlan { destination, ..direct.clone() };
-        let policy = quotes::policy_of(&book, &booking.need, &way, booking.tier, booking.created_at);
+        let policy =
+            quotes::policy_of(&book, &booking.need, &way, booking.tier, booking.created_at);
         quotes::tariff(&book, &policy, booking.need.city)
     };
     let direct_m = quotes::estimate_drive(app, &book, city, &direct).road_m;

@@ -11,8 +11,8 @@ use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
 use crate::people::eligibility;
 use crate::regions::redirect;
-use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::car::Approach;
+use crate::rides::itinerary::{self, DriverTrips};
 use crate::rides::validate::{ValidPositions, recorded};
 use crate::rides::views::{self, TripDetails, trip_status};
 use crate::router::Served;
@@ -113,7 +113,7 @@ pub(crate) async fn trail(
     let before = page.cursor::<u64>()?.map(WallMs);
     let max = page.limit()?.min(TRAIL_PAGE_SIZE_MAX);
     let read = app.router.send(GetTrip { trip }, call.context()).await.and_then(|trip| {
-                call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+        call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
         Ok(trip)
     });
     let record = read.value()?;
@@ -122,7 +122,9 @@ pub(crate) async fn trail(
     }
     let request = ReadTrail { trip, before, max };
     let served = app.router.send(request, call.context()).await;
-    call.respond(StatusCode::OK, served, |reader, pieces: Vec<_>| views::trail(reader, &record, &pieces, max))
+    call.respond(StatusCode::OK, served, |reader, pieces: Vec<_>| {
+        views::trail(reader, &record, &pieces, max)
+    })
 }
 
 access!(receipt: RIDER | DRIVER | GATEWAY | STAFF, Trip);
@@ -140,7 +142,7 @@ pub(crate) async fn receipt(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let served = app.router.send(GetTrip { trip }, call.context()).await;
-        let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
+    let paid = charges::status_of(&app, &call, served.result.as_ref().ok()).await;
     let booking = match &served.result {
         Ok(trip) => {
             app.router.send(GetBooking { booking: trip.booking }, call.context()).await.result
@@ -174,9 +176,8 @@ pub(crate) async fn trip(
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
     let read = (Key::Trip(trip), GetTrip { trip });
-    let may = |trip: &Trip| {
-        call.identity().require_participant(trip.rider, [trip.driver].into_iter())
-    };
+    let may =
+        |trip: &Trip| call.identity().require_participant(trip.rider, [trip.driver].into_iter());
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
         stale::read_local(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip))
@@ -189,7 +190,9 @@ pub(crate) async fn trip(
         approach: car_approach(&app, &call, &served).await,
         payment: charges::status_of(&app, &call, served.result.as_ref().ok()).await,
     };
-    stale::with_stale_header(&call, served, old, |reader, trip| views::trip_with(reader, trip, &details))
+    stale::with_stale_header(&call, served, old, |reader, trip| {
+        views::trip_with(reader, trip, &details)
+    })
 }
 
 async fn car_approach(app: &App, call: &RequestContext, served: &Served<Trip>) -> Approach {

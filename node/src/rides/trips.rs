@@ -54,8 +54,11 @@ pub(crate) async fn accept(
     let context = call.context().within_ms(ACCEPT_TIMEOUT_MS);
     let request = Accept { driver, offer, idempotency };
     let served = app.router.send(request, context).await;
-    let itinerary = itinerary::after_step(&app, call.reader(), context, served.result.as_ref().ok()).await;
-    call.respond(StatusCode::CREATED, served, |reader, trip| Ok(Trip { itinerary, ..views::trip(reader, trip)? }))
+    let itinerary =
+        itinerary::after_step(&app, call.reader(), context, served.result.as_ref().ok()).await;
+    call.respond(StatusCode::CREATED, served, |reader, trip| {
+        Ok(Trip { itinerary, ..views::trip(reader, trip)? })
+    })
 }
 
 access!(decline: DRIVER | GATEWAY, Offer);
@@ -283,7 +286,11 @@ pub(crate) async fn cancel(
         Initiator::Rider => {
             let request =
                 RiderStep { trip, rider: call.rider()?, step, staff: call.staff(), idempotency };
-            call.respond(StatusCode::OK, app.router.send(request, call.context()).await, views::trip)
+            call.respond(
+                StatusCode::OK,
+                app.router.send(request, call.context()).await,
+                views::trip,
+            )
         }
     }
 }
@@ -325,7 +332,9 @@ async fn driver_step(
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
     let served = app.router.send(request, call.context()).await;
-    let itinerary = itinerary::after_step(app, call.reader(), call.context(), served.result.as_ref().ok()).await;
+    let itinerary =
+        itinerary::after_step(app, call.reader(), call.context(), served.result.as_ref().ok())
+            .await;
     respond(app, call, trip, served, itinerary).await
 }
 
@@ -337,7 +346,9 @@ pub(super) async fn respond(
     served: Served<record::Trip>,
     itinerary: Option<api::Itinerary>,
 ) -> Reply {
-    match call.respond(StatusCode::OK, served, |reader, trip| Ok(Trip { itinerary, ..views::trip(reader, trip)? })) {
+    match call.respond(StatusCode::OK, served, |reader, trip| {
+        Ok(Trip { itinerary, ..views::trip(reader, trip)? })
+    }) {
         Err(problem) => Err(Box::pin(add_refusal_details(app, call, trip, problem)).await),
         shown => shown,
     }
@@ -353,12 +364,14 @@ async fn add_refusal_details(
     let read = async || app.router.send(GetTrip { trip }, call.context()).await.result.ok();
     let refusal = &mut problem.refusal;
     if refusal.code == Code::StopsChanged {
-        problem.route = read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
+        problem.route =
+            read().await.and_then(|trip| views::route(call.reader(), trip).ok()).map(Box::new);
     } else if *refusal == Code::BadRequest.into() {
         "this delivery needs its proof: otp for CODE, or reference for REFERENCE"
             .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::CashNotDue {
-        "staff record a later payment with POST /v1/payments/{id}/cash".clone_into(&mut refusal.detail);
+        "staff record a later payment with POST /v1/payments/{id}/cash"
+            .clone_into(&mut refusal.detail);
     } else if refusal.code == Code::NotAtPlace {
         "the car's last position must be within 500 m of the place, and under a minute old"
             .clone_into(&mut refusal.detail);

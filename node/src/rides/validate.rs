@@ -4,8 +4,8 @@ use crate::http::problem::Problem;
 use crate::input::place::{CheckedPings, RawPosition, place, stops};
 use crate::input::position::{self, TIMESTAMP_MIN_MS};
 use crate::input::ride::{self, RideOptions};
-use api::input::{Check, Line, PinCode};
 use crate::people::views::initiator;
+use api::input::{Check, Line, PinCode};
 use api::{LatLng, RecordedPosition, TrailUpload, TripCancellation, TripEnd, TripStart};
 use domain::rides::trip::RESERVED_REASONS;
 use proto::code::Refusal;
@@ -216,7 +216,10 @@ pub(crate) fn changes(new: api::BookingChanges) -> Result<BookingChanges, Proble
 }
 
 fn passenger(new: api::NewPassenger) -> Result<Passenger, Problem> {
-    Ok(Passenger { name: new.name.check("passenger.name")?, phone: new.phone.check("passenger.phone")? })
+    Ok(Passenger {
+        name: new.name.check("passenger.name")?,
+        phone: new.phone.check("passenger.phone")?,
+    })
 }
 
 fn non_empty(text: Option<String>) -> Option<String> {

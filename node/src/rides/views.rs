@@ -5,13 +5,16 @@ mod privacy;
 mod trip;
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
-use proto::record::people::party::Party;
-use proto::DriverId;
 use crate::people::views::{initiator, names};
 pub(crate) use dispatch::{attempts, search_log};
 pub(crate) use privacy::are_places_hidden;
-pub(crate) use trip::{TripDetails, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_status, trip_with};
+use proto::DriverId;
+use proto::code::Refusal;
+use proto::record::people::party::Party;
+pub(crate) use trip::{
+    TripDetails, first_payment, past_trip, receipt, route, trail, trail_point, trip, trip_status,
+    trip_with,
+};
 
 use crate::App;
 use crate::pricing::quotes;
@@ -63,7 +66,9 @@ pub(crate) fn offer(reader: Reader, offer: &Offer) -> Result<api::Offer, Refusal
 
 /// Lists the offers that a driver can answer, without their fares.
 pub(crate) fn offers(reader: Reader, driver: &Driver) -> Result<api::Offers, Refusal> {
-    Ok(api::Offers { offers: driver.offered().map(|it| offer(reader, it)).transpose()?.into_iter().collect() })
+    Ok(api::Offers {
+        offers: driver.offered().map(|it| offer(reader, it)).transpose()?.into_iter().collect(),
+    })
 }
 
 /// A booking. A driver with an open offer for it gets that offer instead.
@@ -106,7 +111,7 @@ pub(crate) fn open_offer(reader: Reader, booking: &Booking) -> Option<Offer> {
 }
 
 /// Shows a booking to its rider, its assigned driver or the office. Only the rider gets the code of a delivery.
-pub(crate) fn booking(reader: Reader,  booking: Booking) -> Result<api::Booking, Refusal> {
+pub(crate) fn booking(reader: Reader, booking: Booking) -> Result<api::Booking, Refusal> {
     let driver_id = driver_of(&booking);
     let relation = reader.relation(DataKind::Dispatch, booking.rider, driver_id)?;
     let booking = privacy::redact_booking(relation, booking, reader.now());
@@ -117,7 +122,10 @@ pub(crate) fn booking(reader: Reader,  booking: Booking) -> Result<api::Booking,
         cancelled_by = Some(initiator(*by));
         cancellation_reason = Some(reason.clone()).filter(|reason| !reason.is_empty());
     }
-    let delivery = booking.delivery.as_deref().map(|goods| trip::delivery(relation, goods, booking.need.seats));
+    let delivery = booking
+        .delivery
+        .as_deref()
+        .map(|goods| trip::delivery(relation, goods, booking.need.seats));
     let desk = booking.desk.as_deref().cloned().unwrap_or_default();
     Ok(api::Booking {
         passenger: desk.passenger.map(|Passenger { name, phone }| api::Passenger {

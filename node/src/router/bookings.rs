@@ -128,7 +128,10 @@ mod tests {
             nodes.record_refusal(MonoMs(0), NodeId(node), &overloaded(300));
         }
         let last = NodeId(TRACKED_NODES_MAX as u64);
-        assert_eq!((nodes.0.len(), nodes.cached_refusal(MonoMs(1), last)), (TRACKED_NODES_MAX, None));
+        assert_eq!(
+            (nodes.0.len(), nodes.cached_refusal(MonoMs(1), last)),
+            (TRACKED_NODES_MAX, None)
+        );
         nodes.record_refusal(MonoMs(300), last, &overloaded(300));
         assert_eq!(nodes.0.len(), 1, "refusals that no longer hold are removed");
     }

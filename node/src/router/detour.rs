@@ -34,7 +34,12 @@ impl NodeRouter {
     }
 
     /// Returns the reply through the first member that reaches the owner.
-    async fn send_via_relay(&self, to: NodeId, envelope: &Envelope, deadline: MonoMs) -> Option<Reply> {
+    async fn send_via_relay(
+        &self,
+        to: NodeId,
+        envelope: &Envelope,
+        deadline: MonoMs,
+    ) -> Option<Reply> {
         let view = self.membership.view();
         let relays = view.members().iter().filter(|member| {
             let reaches = |end| member.id != end && !view.broken_links().contains(member.id, end);

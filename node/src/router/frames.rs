@@ -59,8 +59,10 @@ impl LedgerFrames {
         let response =
             received.await.map_err(|_| Refusal::new(Code::Retry, "the frame's task failed"))?;
         if response.len() > FRAME_BYTES_MAX {
-            let detail =
-                format!("the response has {} bytes, the limit is {FRAME_BYTES_MAX}", response.len());
+            let detail = format!(
+                "the response has {} bytes, the limit is {FRAME_BYTES_MAX}",
+                response.len()
+            );
             return Err(Refusal::new(Code::TooLarge, detail));
         }
         responder.encode(Ok(Bytes::from(response)))

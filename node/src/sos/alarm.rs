@@ -69,7 +69,10 @@ impl Sos {
         let permit = (!alarm.wants_help).then(|| {
             let detail = "too many incidents of riders who do not answer are open";
             let rider = Holder::person(Party::Rider(alarm.trip.rider));
-            alarms.unanswered.try_acquire(rider).ok_or_else(|| Refusal::new(Code::RateLimited, detail))
+            alarms
+                .unanswered
+                .try_acquire(rider)
+                .ok_or_else(|| Refusal::new(Code::RateLimited, detail))
         });
         let mut bytes = [0; 16];
         self.rng.fill_secret(&mut bytes);

@@ -1,12 +1,14 @@
 //! Informs dispatch centres, contacts and support, and creates voice tasks for agents. The core
 //! decides what is due. Each message has a task of its own, so that none waits for another.
 
-use domain::quota::Holder;
 use super::Sos;
 use super::settings::ContactMethod;
 use super::table::{StoredIncident, Table};
-use connectors::notifications::{Budget, Channel, Delivered, Failed, Notification, Recipient, Service};
+use connectors::notifications::{
+    Budget, Channel, Delivered, Failed, Notification, Recipient, Service,
+};
 use connectors::sos::RESPONSE_TIMEOUT;
+use domain::quota::Holder;
 use domain::seeded_bugs::SeededBug;
 use domain::sos::incident::contacts::InformedContacts;
 use domain::sos::incident::escalation::{Due, due, is_responsible, order};
@@ -180,7 +182,10 @@ fn within_limits(
         }
     }
     let admitted = all.iter().map(move |(id, due)| {
-        due.action != Action::InformContact || table.get(*id).is_some_and(|known| informed.admit(*id, &known.incident, &due.recipient))
+        due.action != Action::InformContact
+            || table
+                .get(*id)
+                .is_some_and(|known| informed.admit(*id, &known.incident, &due.recipient))
     });
     let admitted: Vec<bool> = admitted.collect();
     let all = all.into_iter().zip(admitted);
@@ -265,7 +270,11 @@ async fn send_message(sos: &Sos, id: IncidentId, due: &Due) -> Result<Delivered,
         }
         (Action::InformSupport, None) => return Err(gone()),
         (
-            Action::InformCentre | Action::CheckCaller | Action::FindCaller | Action::CallCentre | Action::CallContacts,
+            Action::InformCentre
+            | Action::CheckCaller
+            | Action::FindCaller
+            | Action::CallCentre
+            | Action::CallContacts,
             _,
         ) => (Recipient::Centre(due.recipient.clone()), own),
     };
@@ -291,7 +300,8 @@ fn notification(
     let language = incident::caller(incident).map(|caller| caller.language).unwrap_or_default();
     let language = if language.is_empty() { "en" } else { &language };
     let text = sos.message_text(id, incident, due.action);
-    let caller = incident.party.map_or_else(|| Holder::named(Scope::All, "gateway"), Holder::person);
+    let caller =
+        incident.party.map_or_else(|| Holder::named(Scope::All, "gateway"), Holder::person);
     let budget = if due.action != Action::InformContact {
         Budget::Unlimited
     } else if incident::is_stored_contact(incident, &due.recipient) {

@@ -55,7 +55,8 @@ pub(crate) fn entries(
 /// inform the centres and the contacts again.
 pub(crate) fn mark_unverified(entry: Entry) -> Entry {
     let Entry { key, at, kind } = entry;
-    let marked = |text: &str| Private(SosDetail::from(format!("Unverified sender: {text}")).normalize());
+    let marked =
+        |text: &str| Private(SosDetail::from(format!("Unverified sender: {text}")).normalize());
     let note = |text: &str| EntryKind::Note { agent: None, text: marked(text) };
     let kind = if let EntryKind::Raised(raised) = kind {
         raised.fix.map_or_else(|| note("has pressed the emergency button."), EntryKind::Position)

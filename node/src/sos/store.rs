@@ -504,9 +504,9 @@ impl IncidentStore {
 mod tests {
     use super::*;
     use crate::clock::SystemClock;
+    use domain::quota::Holder;
     use ledger::MemoryDisk;
     use proto::WallMs;
-    use domain::quota::Holder;
 
     pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
@@ -523,7 +523,10 @@ mod tests {
 
     /// Returns a phone on this machine.
     pub(super) fn sender(caller: Option<SosCaller>) -> Sender {
-        Sender { caller, origin: Origin::Request { address: Holder::stranger(b"localhost"), token: None } }
+        Sender {
+            caller,
+            origin: Origin::Request { address: Holder::stranger(b"localhost"), token: None },
+        }
     }
 
     pub(super) fn ignore_sync() -> OnSynced {

@@ -24,7 +24,8 @@ const UNFINISHED_SUFFIX: &str = "unfinished";
 const INCIDENTS_PREFIX: &str = "incidents.damaged-";
 /// The files that belong to a node's identity. The operator may keep other files in the data
 /// directory.
-const IDENTITY_FILES: [&str; 6] = ["log", "snapshots", "incidents", "pages", "stories", "generation"];
+const IDENTITY_FILES: [&str; 6] =
+    ["log", "snapshots", "incidents", "pages", "stories", "generation"];
 /// How often the other nodes are asked, once a second. They may be electing new leaders in place of this node.
 const PROBE_ATTEMPTS_MAX: u32 = 5;
 const POLL_INTERVAL: Duration = Duration::from_secs(10 * 60);
@@ -96,7 +97,9 @@ async fn is_redundant(config: &Config, seeds: &Discovery) -> bool {
 pub(super) fn finish(dir: &Path) -> io::Result<()> {
     let is_unfinished =
         |folder: &PathBuf| folder.extension().is_some_and(|it| it == UNFINISHED_SUFFIX);
-    let Some(folder) = folders_with_prefix(dir, FOLDER_PREFIX).find(is_unfinished) else { return Ok(()) };
+    let Some(folder) = folders_with_prefix(dir, FOLDER_PREFIX).find(is_unfinished) else {
+        return Ok(());
+    };
     let sync = |dir: &Path| fs::File::open(dir)?.sync_all();
     sync(dir)?;
     for name in IDENTITY_FILES.into_iter().filter(|name| dir.join(name).exists()) {

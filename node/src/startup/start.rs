@@ -1,6 +1,5 @@
 //! The steps of the start, in order.
 
-use domain::quota::FairPool;
 use super::{Node, NodeDeps, PriorityThreads, Storage, join, last_members, set_aside};
 use crate::App;
 use crate::admin::cluster::ClusterInfo;
@@ -32,7 +31,7 @@ use crate::startup::emergency::Emergency;
 pub(crate) use crate::startup::error::StartError;
 use crate::startup::join::Joined;
 use crate::startup::listeners::{address, bind};
-use crate::startup::parts::{Listeners, NodeParts, METRICS_CONNECTIONS_MAX, quote_keys};
+use crate::startup::parts::{Listeners, METRICS_CONNECTIONS_MAX, NodeParts, quote_keys};
 use crate::startup::reload::{ReloadSignal, Reloadable};
 use crate::startup::stores::{next_incarnation, open_explanations, open_stores};
 use crate::startup::{metrics, routes, starting};
@@ -40,6 +39,7 @@ use crate::telemetry::metrics::Metrics;
 use crate::telemetry::traces::Traces;
 use actors::Runtime;
 use domain::payments::provider::Provider;
+use domain::quota::FairPool;
 use ledger::{Ledger, StorageKeys, TaskMonitor, restart_on_panic};
 use proto::units::Clock;
 use roads::Roads;

@@ -2,17 +2,17 @@
 //! before that, so clients can connect. Without these responses, each request would wait until its
 //! client gives up.
 
-use crate::http::response::Json;
 use crate::http::problem::Problem;
+use crate::http::response::Json;
 use crate::peer::discovery::Discovery;
 use crate::sos::endpoints::{self, SosApp};
 use api::Readiness;
+use axum::Router;
 use axum::extract::Request;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use axum::routing::get;
-use axum::Router;
 use proto::code::{Code, Refusal};
 use std::sync::Arc;
 

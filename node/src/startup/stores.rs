@@ -55,7 +55,8 @@ pub(super) async fn next_incarnation(
         .for_each(|path| warn_if_readable_by_others(path));
     let id_of = |store| {
         let dir = dir.join(store);
-        DiskId::read_from_directory(&dir).map_err(|source| StartError::Directory { dir, source: source.into() })
+        DiskId::read_from_directory(&dir)
+            .map_err(|source| StartError::Directory { dir, source: source.into() })
     };
     // The id comes from the log alone. With the id of another store, a node that has lost its log
     // would be taken for the member that it was, although it has forgotten its votes.

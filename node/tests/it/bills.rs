@@ -36,8 +36,18 @@ impl Scenario {
         let credit = json!({ "kind": "CREDIT", "amount_minor": FUNDS_MINOR, "currency": "EUR" });
         operator.with_key("1").post(&format!("/v1/riders/{ada}/wallet"), &credit).await.expect(201);
         let [rider, driver, dispatcher] =
-            [("rider", "ada"), ("driver", "dee"), ("dispatcher", "dan")].map(|(role, name)| firm.user(role, name));
-        Self { firm, rider, driver, dispatcher, ada, dee, booking: String::new(), trip: String::new() }
+            [("rider", "ada"), ("driver", "dee"), ("dispatcher", "dan")]
+                .map(|(role, name)| firm.user(role, name));
+        Self {
+            firm,
+            rider,
+            driver,
+            dispatcher,
+            ada,
+            dee,
+            booking: String::new(),
+            trip: String::new(),
+        }
     }
 
     /// Books a ride, by default of 900 m for 6.42, and lets the driver accept it.
@@ -59,9 +69,12 @@ impl Scenario {
     /// Starts the ride, and drives north at 15 m/s.
     async fn drive(&self, metres: u32) {
         let trip = self.driver.post(&self.path("/start"), &json!({})).await.ok();
-        let began_ms = trip["transitions"].as_array().unwrap().last().unwrap()["at_ms"].as_u64().unwrap();
+        let began_ms =
+            trip["transitions"].as_array().unwrap().last().unwrap()["at_ms"].as_u64().unwrap();
         self.firm.clock.pass((metres / 15).into());
-        let location = |s: u32| merged(north(15 * s), json!({ "recorded_at_ms": began_ms + 1_000 * u64::from(s) }));
+        let location = |s: u32| {
+            merged(north(15 * s), json!({ "recorded_at_ms": began_ms + 1_000 * u64::from(s) }))
+        };
         let locations: Vec<Value> = (0..=metres / 15).map(location).collect();
         self.driver.post(&self.path("/location"), &json!({ "locations": locations })).await.ok();
     }
@@ -77,14 +90,20 @@ impl Scenario {
 
     async fn hold(&self) -> Value {
         let support = self.firm.user("support", "sue");
-        eventually("the ride is listed", async || support.read("/v1/holds").await["holds"].get(0).cloned()).await
+        eventually("the ride is listed", async || {
+            support.read("/v1/holds").await["holds"].get(0).cloned()
+        })
+        .await
     }
 
     /// Checks that a bill waits for staff, that no money has moved, and that the rider can book meanwhile.
     async fn assert_in_review(&self, total_minor: u64) {
         let (hold, trip) = (self.hold().await, self.rider.read(&self.path("")).await);
         assert_eq!(json!([hold["total_minor"], hold["blocks_charge"]]), json!([total_minor, true]));
-        assert_eq!(json!([trip["payment_status"], trip["trip_summary"]["for_review"]]), json!(["IN_REVIEW", true]));
+        assert_eq!(
+            json!([trip["payment_status"], trip["trip_summary"]["for_review"]]),
+            json!(["IN_REVIEW", true])
+        );
         assert_eq!(self.charged_minor().await, 0);
         let dee = self.driver.read(&format!("/v1/drivers/{}", self.dee)).await;
         assert_eq!(dee["balances"][0]["balance_minor"], 0);
@@ -94,7 +113,10 @@ impl Scenario {
 
     /// Sends a decision about the hold, and returns the HTTP status.
     async fn decide(&self, role: &str, kind: &str) -> u16 {
-        let (path, body) = (format!("/v1/drivers/{}/adjustments", self.dee), json!({ "kind": kind, "trip_id": self.trip }));
+        let (path, body) = (
+            format!("/v1/drivers/{}/adjustments", self.dee),
+            json!({ "kind": kind, "trip_id": self.trip }),
+        );
         self.firm.user(role, role).with_key(kind).post(&path, &body).await.status
     }
 }
@@ -103,8 +125,10 @@ impl Scenario {
 async fn a_dispatcher_and_a_driver_cannot_charge_a_long_ride_for_a_short_one() {
     let mut it = Scenario::new("").await;
     let passenger = json!({ "name": "Bo", "phone": "+12025550143" });
-    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "passenger": passenger })).await;
-    let agreed_minor = 10 * it.rider.read(&it.path("")).await["estimated_fare_minor"].as_u64().unwrap();
+    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "passenger": passenger }))
+        .await;
+    let agreed_minor =
+        10 * it.rider.read(&it.path("")).await["estimated_fare_minor"].as_u64().unwrap();
     it.dispatcher.patch(&it.booking, &json!({ "agreed_minor": agreed_minor })).await.expect(200);
     it.reroute(&it.dispatcher, 300).await;
     it.drive(300).await;
@@ -120,7 +144,8 @@ async fn a_dispatcher_and_a_driver_cannot_charge_a_long_ride_for_a_short_one() {
 #[tokio::test]
 async fn a_dispatcher_cannot_charge_a_ride_that_took_no_time() {
     let mut it = Scenario::new("").await;
-    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "agreed_minor": 90_000 })).await;
+    it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "agreed_minor": 90_000 }))
+        .await;
     for step in ["/start", "/end"] {
         it.dispatcher.post(&it.path(step), &json!({})).await.expect(200);
     }
@@ -148,11 +173,14 @@ async fn a_price_that_a_dispatcher_has_raised_is_charged_only_after_its_release(
 async fn a_new_destination_has_the_fixed_price_of_its_zone() {
     let mut it = Scenario::new("").await;
     let (operator, (lat, lng)) = (it.firm.operator(), north_of(PICKUP, 900.0));
-    let ring = [(-0.002, -0.003), (-0.002, 0.003), (0.002, 0.0)].map(|(y, x)| place((lat + y, lng + x)));
-    let zones = json!({ "version": 1, "zones": [{ "name": "Airport", "ring": ring, "queue": false }] });
+    let ring =
+        [(-0.002, -0.003), (-0.002, 0.003), (0.002, 0.0)].map(|(y, x)| place((lat + y, lng + x)));
+    let zones =
+        json!({ "version": 1, "zones": [{ "name": "Airport", "ring": ring, "queue": false }] });
     operator.put("/v1/zones", &zones).await.expect(200);
     let mut policy = operator.read("/v1/documents/policy").await["body"].take();
-    policy["rules"] = json!([{ "where": { "to": ["Airport"] }, "set": { "tariff": { "fixed_minor": 2_500 } } }]);
+    policy["rules"] =
+        json!([{ "where": { "to": ["Airport"] }, "set": { "tariff": { "fixed_minor": 2_500 } } }]);
     operator.set_document("policy", 2, &policy).await.expect(200);
 
     it.book(it.rider.clone(), json!({ "destination": north(500) })).await;
@@ -180,7 +208,8 @@ async fn the_margins_of_taximeter_and_extras_do_not_add_up() {
     let mut it = Scenario::new("--set=policy.tariff.taximeter=true").await;
     it.book(it.rider.clone(), json!({})).await;
     it.drive(900).await;
-    it.end(json!({ "meter_minor": 963, "extras": [{ "name": "Toll", "amount_minor": 963 }] })).await;
+    it.end(json!({ "meter_minor": 963, "extras": [{ "name": "Toll", "amount_minor": 963 }] }))
+        .await;
     it.assert_in_review(1_926).await;
     it.firm.node.stop().await;
 }

@@ -191,16 +191,20 @@ async fn a_late_start_counts_from_its_press_but_only_within_a_silence() {
         if has_sent_position {
             scene.send_position(0.0).await;
         }
-        let start = |age: &str| scene.ride.by_driver("start").key("start").header("x-step-age-ms", age);
+        let start =
+            |age: &str| scene.ride.by_driver("start").key("start").header("x-step-age-ms", age);
         start("-1").send().await.refused(400, "X-Step-Age-Ms");
         let trip = start(&age_ms.to_string()).send().await.ok();
         assert_eq!(start("260000").send().await.ok(), trip, "a retry has another age");
 
-        let time = |step: usize, field: &str| trip["transitions"][step][field].as_u64().unwrap_or(0);
+        let time =
+            |step: usize, field: &str| trip["transitions"][step][field].as_u64().unwrap_or(0);
         let counts_from_ms = time(1, "at_ms") - time(1, "age_ms");
         match (has_sent_position, age_ms) {
             (true, _) => assert!(counts_from_ms >= seen_ms, "{trip}"),
-            (false, u64::MAX) => assert!((time(0, "at_ms")..seen_ms).contains(&counts_from_ms), "{trip}"),
+            (false, u64::MAX) => {
+                assert!((time(0, "at_ms")..seen_ms).contains(&counts_from_ms), "{trip}")
+            }
             (false, _) => assert_eq!(time(1, "age_ms"), age_ms),
         }
         scene.node.stop().await;

@@ -316,7 +316,12 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     let incident = trip.replace("trp_", "sos_");
     add("POST", format!("/v1/sos/{incident}"), &r, json!({ "entries": entries }));
     add("POST", format!("/v1/sos/{incident}/notes"), &nobody, json!({ "text": "on the way" }));
-    add("POST", format!("/v1/sos/{incident}/close"), &nobody, json!({ "taps": 1, "reason": "safe" }));
+    add(
+        "POST",
+        format!("/v1/sos/{incident}/close"),
+        &nobody,
+        json!({ "taps": 1, "reason": "safe" }),
+    );
     add(
         "POST",
         "/v1/sos/anonymous/close".into(),
@@ -330,7 +335,12 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
         let device = json!({ "kind": "fcm", "token": "token" });
         add("PUT", format!("/v1/{party}/devices/phone"), by, device);
         for method in ["PUT", "DELETE"] {
-            add(method, format!("/v1/{party}/ban"), &nobody, json!({ "for_s": 60, "reason": "rude" }));
+            add(
+                method,
+                format!("/v1/{party}/ban"),
+                &nobody,
+                json!({ "for_s": 60, "reason": "rude" }),
+            );
         }
     }
     add(
@@ -358,7 +368,12 @@ async fn valid_requests(node: &Client) -> Vec<ValidRequest> {
     add("POST", "/v1/invitations".into(), &nobody, json!({ "person": rider, "reveal": true }));
     add("POST", "/v1/regions/trips".into(), &r, json!("sealed"));
     add("POST", "/v1/regions/copies".into(), &r, json!("sealed"));
-    add("PUT", "/v1/cluster/backups/last".into(), &nobody, json!({ "at_ms": 1_700_000_000_000_u64 }));
+    add(
+        "PUT",
+        "/v1/cluster/backups/last".into(),
+        &nobody,
+        json!({ "at_ms": 1_700_000_000_000_u64 }),
+    );
     add("PUT", "/v1/sinks/bus/cursor".into(), &nobody, json!({ "at_ms": 1_700_000_000_000_u64 }));
     for path in [
         "/v1/nearby?lat=40.75&lng=-73.98&radius_m=2000&limit=20&vehicle_type=SUV&capabilities=child_seat&seats=2&free_only=true".to_owned(),

@@ -274,7 +274,8 @@ async fn a_card_is_not_charged_an_excess_before_its_release() {
         let path = format!("/v1/payments/{}/{action}", text(&trip["payment_id"]));
         assert_eq!(city.as_ada.post(&path, &json!({})).await.ok()["status"], "IN_REVIEW");
     }
-    until("the ride is listed", async || node.read("/v1/holds").await["holds"][0].is_object()).await;
+    until("the ride is listed", async || node.read("/v1/holds").await["holds"][0].is_object())
+        .await;
     assert!(bank.0.lock().charges.is_empty());
     let release = json!({ "kind": "RELEASE", "trip_id": trip["trip_id"] });
     node.with_key("1").post(&format!("/v1/drivers/{dee}/adjustments"), &release).await.expect(201);
@@ -575,8 +576,14 @@ async fn cash_that_a_rider_brings_to_the_office_pays_the_debt_and_the_driver() {
     })
     .await;
     let books = city.node.complete("GET /v1/books", &Value::Null).await;
-    let sums = books["partitions"].as_array().unwrap().iter().flat_map(|it| it["sums"].as_array().unwrap());
-    let debits = sums.filter(|it| ["payouts", "provider", "receivable"].iter().any(|name| it["account"] == *name));
+    let sums = books["partitions"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|it| it["sums"].as_array().unwrap());
+    let debits = sums.filter(|it| {
+        ["payouts", "provider", "receivable"].iter().any(|name| it["account"] == *name)
+    });
     let debits: Vec<_> = debits.map(|it| (&it["account"], &it["sum_minor"])).collect();
     assert_eq!(debits, [(&json!("payouts"), &receipt["total_minor"])]);
     city.book_in_cash().await.expect(201);

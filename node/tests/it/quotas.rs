@@ -48,7 +48,9 @@ fn tap(raised: &Value) -> Value {
 /// Raises an emergency that names five contacts.
 async fn raise_fake(client: &Client, id: u32) {
     let contacts: Vec<_> = (0..5).map(|n| json!({ "phone": format!("+35840999000{n}") })).collect();
-    client.post(&format!("/v1/sos/x{id}"), &tap(&json!({ "caller": { "contacts": contacts } }))).await;
+    client
+        .post(&format!("/v1/sos/x{id}"), &tap(&json!({ "caller": { "contacts": contacts } })))
+        .await;
 }
 
 #[tokio::test]
@@ -66,7 +68,8 @@ async fn a_tenant_that_floods_the_emergency_service_silences_no_caller() {
     assert_eq!((count_after_bulk_close().await, firm.sent.lock().len()), (0, 0));
 
     for id in 150..300 {
-        let invented = RiderId::of_name_in(Scope::Tenant(Tenant::new(2).unwrap()), &format!("r{id}"));
+        let invented =
+            RiderId::of_name_in(Scope::Tenant(Tenant::new(2).unwrap()), &format!("r{id}"));
         raise_fake(&birch.as_rider(&invented.to_string()), id).await;
     }
     firm.assert_call_is_heard("amber", "Adalind").await;
@@ -89,7 +92,8 @@ async fn riders_who_raise_fake_emergencies_silence_no_caller_of_their_firm() {
 async fn support_is_asked_to_call_a_contact_who_got_no_sms() {
     let firm = Firm::open("").await;
     let satellite = "+882341234567";
-    let raised = json!({ "caller": { "contacts": [{ "phone": CONTACT }, { "phone": satellite }] } });
+    let raised =
+        json!({ "caller": { "contacts": [{ "phone": CONTACT }, { "phone": satellite }] } });
     firm.user("rider", "ada").post("/v1/sos/1", &tap(&raised)).await.expect(201);
     let task = eventually("support has the task", async || {
         let incident = firm.operator().read("/v1/sos/1").await;
@@ -159,7 +163,8 @@ async fn a_dispatcher_with_many_streams_closes_no_other_desk() {
 #[tokio::test]
 async fn a_rider_uses_at_most_half_of_the_rate_of_their_firm() {
     let firm = Firm::with_two_tenants().await;
-    let (office, rider) = (firm.user_in("amber", "operator", "olga"), firm.user_in("amber", "rider", "ada"));
+    let (office, rider) =
+        (firm.user_in("amber", "operator", "olga"), firm.user_in("amber", "rider", "ada"));
     let own = format!("GET /v1/riders/{}", office.rider("ada").await);
     let count_admitted = async |client: &Client, what: &str| {
         let mut admitted = 0;

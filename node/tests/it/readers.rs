@@ -40,7 +40,8 @@ async fn a_waiting_rider_never_sees_the_car_at_the_door_of_another() {
     is_hidden(1).await;
     driver.step(&dee, &anns_trip, &["start"]).await;
     is_hidden(0).await;
-    let distance = async |user: &Client| user.read(&booking).await["offers"][0]["distance_m"].take();
+    let distance =
+        async |user: &Client| user.read(&booking).await["offers"][0]["distance_m"].take();
     assert_eq!(distance(&bob).await, Value::Null);
     assert!(distance(&firm.operator()).await.is_u64());
 

@@ -41,7 +41,8 @@ fn find_bare_strings(
         find_bare_strings(all, schema, (owner, field), found);
     }
     let lists = ["allOf", "anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array());
-    for part in lists.flatten().chain(schema.get("items")).chain(schema.get("additionalProperties")) {
+    for part in lists.flatten().chain(schema.get("items")).chain(schema.get("additionalProperties"))
+    {
         find_bare_strings(all, part, (owner, field), found);
     }
 }
@@ -72,7 +73,8 @@ fn no_request_has_a_bare_string_for_what_people_type() {
 #[tokio::test]
 async fn what_a_keyboard_adds_is_removed_and_a_refusal_names_the_nested_field() {
     let node = solo("").await;
-    let new = json!({ "name": "Ada\u{a0}Lovelace ", "phone": "\u{202a}＋١ 555\u{2011}0100\u{202c}" });
+    let new =
+        json!({ "name": "Ada\u{a0}Lovelace ", "phone": "\u{202a}＋١ 555\u{2011}0100\u{202c}" });
     let ada = node.post("/v1/riders", &new).await.expect(201).json;
     assert_eq!([&ada["name"], &ada["phone"]], ["Ada Lovelace", "+1 555-0100"]);
     let pasted = format!("\u{200e}{} ", ada["rider_id"].as_str().unwrap());

@@ -116,6 +116,7 @@ pub fn quote() -> Quote {
         discount_bp: 0,
         agreed_minor: None,
         tip_minor: None,
+        accepted_minor: None,
     }
 }
 
@@ -263,6 +264,7 @@ pub fn trip(offer: &Offer) -> Trip {
         no_show_ms: 300_000,
         handover: None,
         waited_ms: None,
+        approved_minor: None,
     }
 }
 

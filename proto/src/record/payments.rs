@@ -296,7 +296,9 @@ impl Hold {
 
     /// Returns true if the decision about this hold also decides whether the rider is charged.
     pub fn blocks_charge(&self) -> bool {
-        self.bill.is_some_and(|bill| bill.approved_minor.is_some() && bill.method.is_collected_by_cluster())
+        self.bill.is_some_and(|bill| {
+            bill.approved_minor.is_some() && bill.method.is_collected_by_cluster()
+        })
     }
 }
 

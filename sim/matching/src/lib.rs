@@ -119,7 +119,8 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
         None => city::town(TownSpec::TOWN, &step)?,
     };
     loading.finish_and_clear();
-    let references = args.references.as_deref().map(roads::demand::read_published_results).transpose()?;
+    let references =
+        args.references.as_deref().map(roads::demand::read_published_results).transpose()?;
     let stands = city.stands.len();
     let fleets = match (args.cars.as_slice(), args.demand.is_some()) {
         ([], true) => vec![stands],

@@ -1,9 +1,9 @@
 //! Pulls a backup from a running cluster, and deletes old backups.
 
-use api::UrlPath;
 use super::repository::{FORMAT, Manifest, Repository, StoredFile, name_of};
 use super::{BackupError, CONCURRENCY, RepositoryArgs, progress};
 use crate::commands::{NodeOption, Session};
+use api::UrlPath;
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -3,7 +3,9 @@
 use super::error::CommandError;
 use crate::commands::Credentials;
 use api::client::{Key, Party, Token};
-use api::{NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewVehicle, NewRecipient, Proof};
+use api::{
+    NewBooking, NewDelivery, NewDriver, NewPlace, NewQuote, NewRecipient, NewVehicle, Proof,
+};
 use clap::builder::{StringValueParser, TypedValueParser};
 use proto::record::VehicleType;
 use proto::{BookingId, DriverId, OfferId, Point, RiderId, TripId};
@@ -354,10 +356,10 @@ pub(super) struct BookingArgs {
 impl BookingArgs {
     pub(super) fn new_booking(&self) -> NewBooking {
         let delivery = self.kind.delivery().map(|goods| NewDelivery {
-            recipient: self
-                .recipient
-                .clone()
-                .map(|name| NewRecipient { name: name.into(), phone: self.recipient_phone.as_ref().map(Into::into) }),
+            recipient: self.recipient.clone().map(|name| NewRecipient {
+                name: name.into(),
+                phone: self.recipient_phone.as_ref().map(Into::into),
+            }),
             note: self.note.as_ref().map(Into::into),
             proof: self
                 .proof

@@ -458,7 +458,9 @@ impl Car<'_> {
             TripStatus::DriverAssigned => client.arrive(driver, id),
             // Only the rider has the code, so the user starts the trip.
             TripStatus::DriverArrived if trip.otp_required => return Ok(()),
-            TripStatus::DriverArrived => client.start_with(driver, id, &api::TripStart { otp: None, location: here }),
+            TripStatus::DriverArrived => {
+                client.start_with(driver, id, &api::TripStart { otp: None, location: here })
+            }
             TripStatus::InProgress => match (next_stop(trip), &trip.delivery) {
                 (Some((_, stop)), _) => client.reach_stop(driver, id, stop),
                 // Only the user has the proof. They end the trip, or report that nobody is there.
@@ -468,7 +470,11 @@ impl Car<'_> {
                     ));
                     client.pause(driver, id)
                 }
-                (None, _) => client.end_with(driver, id, &api::TripEnd { dropoff: here, ..Default::default() }),
+                (None, _) => client.end_with(
+                    driver,
+                    id,
+                    &api::TripEnd { dropoff: here, ..Default::default() },
+                ),
             },
             TripStatus::Paused
                 if trip.stops.iter().any(|stop| stop.status == StopStatus::Reached) =>

@@ -160,8 +160,10 @@ async fn reroute(
     let api::Place { at, address } = trip.destination;
     let route = NewRoute {
         stops: via.into_iter().map(Into::into).collect(),
-        destination: to
-            .map_or(NewPlace { lat: at.lat, lng: at.lng, address: Some(address.into()) }, Into::into),
+        destination: to.map_or(
+            NewPlace { lat: at.lat, lng: at.lng, address: Some(address.into()) },
+            Into::into,
+        ),
         stops_version: trip.stops_version,
     };
     context.show(context.client.reroute(rider, trip.trip_id, &route), tables::trip).await

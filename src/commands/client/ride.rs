@@ -67,7 +67,7 @@ impl PrintedState {
             let status = status_name(&made.status);
             let driver = made.driver_id.map(|driver| driver.to_string());
             let to = driver.as_ref().map_or("a driver", |driver| driver);
-                        news.push(ClientEvent {
+            news.push(ClientEvent {
                 event: "offer",
                 about: json!({
                     "offer_id": made.offer_id.to_string(), "driver_id": driver,
@@ -360,10 +360,7 @@ mod tests {
         assert_eq!(texts(looks), ["attempt looks for a driver, attempt 1"]);
         assert_eq!(seen.new_events(&booking("PENDING", 1, &[])), []);
         let requested = texts(seen.new_events(&booking("PENDING", 1, &[(1, "PENDING")])));
-        assert!(
-            requested.len() == 1 && requested[0].ends_with(": PENDING"),
-            "{requested:?}"
-        );
+        assert!(requested.len() == 1 && requested[0].ends_with(": PENDING"), "{requested:?}");
         // Between two polls, one driver declined and the next one accepted.
         let both = booking("ASSIGNED", 1, &[(1, "DECLINED"), (2, "ACCEPTED")]);
         let news = texts(seen.new_events(&both));

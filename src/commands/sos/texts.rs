@@ -10,7 +10,12 @@ use node::print::{list, one_line, record};
 use proto::WallMs;
 
 /// The tasks of agents, from number 1.
-const TASKS: [&str; 4] = ["check the caller", "find the caller", "call the emergency number", "call the emergency contacts"];
+const TASKS: [&str; 4] = [
+    "check the caller",
+    "find the caller",
+    "call the emergency number",
+    "call the emergency contacts",
+];
 
 /// Joins lines. What a caller has written adds no further ones.
 fn join_lines(lines: impl IntoIterator<Item = String>) -> String {
@@ -169,7 +174,12 @@ pub(super) fn details(details: &IncidentDetails, options: &str, now: WallMs) -> 
         ("phone", filled(caller.phone.normalize().0)),
         ("silent", quiet),
         ("battery", battery_pct.map(|pct| format!("{pct} %"))),
-        ("car", filled([caller.vehicle.normalize(), caller.plate.normalize()].join(" ").trim().to_owned())),
+        (
+            "car",
+            filled(
+                [caller.vehicle.normalize(), caller.plate.normalize()].join(" ").trim().to_owned(),
+            ),
+        ),
         ("other party", filled(caller.other_name.normalize())),
         ("trip", filled(caller.trip_id.normalize())),
         ("destination", filled(caller.destination.normalize())),

@@ -129,8 +129,12 @@ mod tests {
         let permit = backups.begin(dee).unwrap();
         let again = refused(dee);
         assert_eq!((again.code, again.retry_after_ms), (Code::Overloaded, Some(RETRY_AFTER_MS)));
-        let permits: Vec<_> = (1..).map_while(|n| backups.begin(DriverId::from_raw(n)).ok()).collect();
-        assert!((CONCURRENT_EXCHANGES_MAX * 98 / 100..CONCURRENT_EXCHANGES_MAX).contains(&permits.len()));
+        let permits: Vec<_> =
+            (1..).map_while(|n| backups.begin(DriverId::from_raw(n)).ok()).collect();
+        assert!(
+            (CONCURRENT_EXCHANGES_MAX * 98 / 100..CONCURRENT_EXCHANGES_MAX)
+                .contains(&permits.len())
+        );
         drop((permit, permits));
         assert!(backups.begin(dee).is_ok());
     }

@@ -33,7 +33,9 @@ impl Client {
             Some(IncidentState::Closed) => Some("CLOSED"),
             Some(IncidentState::Unknown) | None => None,
         };
-        self.call(Request::read(UrlPath::from("/v1/sos").query("state", state).query("cursor", cursor)))
+        self.call(Request::read(
+            UrlPath::from("/v1/sos").query("state", state).query("cursor", cursor),
+        ))
     }
     /// Reads an incident.
     pub fn incident(&self, incident: IncidentId) -> Call<'_, IncidentDetails> {

@@ -13,8 +13,8 @@
 //! A trip that was never approved may cost nothing. So a new way to end a trip can't bypass this check.
 
 use super::{
-    DISTANCE_REVIEW_THRESHOLD, TIME_REVIEW_THRESHOLD, charges, fare_with_discount, is_start_backdated, missed_destination,
-    with_totals,
+    DISTANCE_REVIEW_THRESHOLD, TIME_REVIEW_THRESHOLD, charges, fare_with_discount,
+    is_start_backdated, missed_destination, with_totals,
 };
 use proto::record::Trip;
 use proto::record::pricing::fare::{Bill, Doubt, Fare, Measure, Quote, Tariff};
@@ -50,7 +50,8 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let (quote, Some(ended)) = (&trip.quote, trip.transitions.last()) else { return 0 };
     let Bill::Ride { fare, distance_m, measure, moving_ms, paused_ms, doubt, .. } = bill else {
         // No way justifies a fee. The payer accepts it when they cancel, or when they book and do not come.
-        let is_accepted = matches!(bill, Bill::Cancellation { .. }) || quote.accepted_minor != Some(0);
+        let is_accepted =
+            matches!(bill, Bill::Cancellation { .. }) || quote.accepted_minor != Some(0);
         return if is_accepted && ended.staff.is_none() { bill.total_minor() } else { 0 };
     };
     let is_payers_quote = quote.accepted_minor.is_none();
@@ -63,7 +64,8 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
         // An estimate is no evidence if staff have chosen what is estimated.
         (true, false) => (measure == Measure::Trail && doubt.is_none()).then_some(driven),
     };
-    let justified = evidence.map_or(0, |way| justified_minor(trip, way, has_arrived, fare.extras_minor));
+    let justified =
+        evidence.map_or(0, |way| justified_minor(trip, way, has_arrived, fare.extras_minor));
     let legs = 1 + u64::from(trip.is_returned());
     let accepted = if has_arrived { legs * quote.accepted_price_minor() } else { 0 };
     // Only the driver's phone says that the ride began earlier. That can't raise its price above the quote.
@@ -84,7 +86,8 @@ struct Way {
 
 impl Way {
     fn quoted(quote: &Quote) -> Self {
-        let [distance_mm, moving_ms] = [quote.distance_m, quote.duration_s].map(|it| u64::from(it) * 1_000);
+        let [distance_mm, moving_ms] =
+            [quote.distance_m, quote.duration_s].map(|it| u64::from(it) * 1_000);
         Self { distance_mm, moving_ms, paused_ms: 0 }
     }
 
@@ -102,7 +105,13 @@ fn justified_minor(trip: &Trip, driven: Way, has_arrived: bool, extras_minor: u6
     let minimum_minor = if has_arrived || is_payers_quote { quote.tariff.minimum_minor } else { 0 };
     let tariff = Tariff { minimum_minor, ..quote.tariff };
     let metered = |Way { distance_mm, moving_ms, paused_ms }| {
-        fare_with_discount(&tariff, (quote.surge_bp, quote.discount_bp), distance_mm, moving_ms, paused_ms)
+        fare_with_discount(
+            &tariff,
+            (quote.surge_bp, quote.discount_bp),
+            distance_mm,
+            moving_ms,
+            paused_ms,
+        )
     };
     let quoted = Way::quoted(quote);
     let earned_price_minor = match (has_arrived, is_payers_quote) {
@@ -112,7 +121,9 @@ fn justified_minor(trip: &Trip, driven: Way, has_arrived: bool, extras_minor: u6
     };
     let premium_minor = earned_price_minor.saturating_sub(metered(quoted).total_minor);
     let waiting_minor = charges::waiting_minor(trip);
-    let price = |way| with_totals(&tariff, Fare { waiting_minor, ..metered(way) }, 0).total_minor + premium_minor;
+    let price = |way| {
+        with_totals(&tariff, Fare { waiting_minor, ..metered(way) }, 0).total_minor + premium_minor
+    };
 
     let longest_ms = TIME_REVIEW_THRESHOLD.over(quoted.moving_ms);
     let paused_ms = driven.paused_ms.min(longest_ms);

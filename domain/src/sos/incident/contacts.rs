@@ -58,8 +58,9 @@ impl<'a> InformedContacts<'a> {
         let party = incident.party;
         let factor = if is_stored_contact(incident, phone) { 2 } else { 1 };
         let of_caller = party.and_then(|party| self.by_caller.get(&party));
-        let is_admitted = has_capacity(self.by_incident.get(&id), &phone, factor * PER_INCIDENT_MAX)
-            && has_capacity(of_caller, &(id, phone), factor * PER_CALLER_MAX);
+        let is_admitted =
+            has_capacity(self.by_incident.get(&id), &phone, factor * PER_INCIDENT_MAX)
+                && has_capacity(of_caller, &(id, phone), factor * PER_CALLER_MAX);
         if is_admitted {
             self.add(id, party, phone);
         }

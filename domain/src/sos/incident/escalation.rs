@@ -11,7 +11,9 @@
 //! | 5 s | the message to a contact has failed | task: call the contacts |
 //! | 60 s without a position | caller not safe | task: find the caller |
 
-use super::{State, caller, is_centre_informed, is_safe, last_of_phone, progress, state, unreached_contacts};
+use super::{
+    State, caller, is_centre_informed, is_safe, last_of_phone, progress, state, unreached_contacts,
+};
 use proto::record::sos::incident::{Action, DeliveryOutcome, DeliverySequence, Incident};
 use proto::slot::frozen_hash;
 use proto::{IncidentId, NodeId};

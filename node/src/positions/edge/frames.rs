@@ -2,8 +2,8 @@
 
 use crate::App;
 use crate::auth::Identity;
-use crate::http::access::GATEWAY;
 use crate::http::Principal;
+use crate::http::access::GATEWAY;
 pub(crate) use crate::positions::frames::{check_sender, decode, refusal};
 use crate::positions::nearby;
 use crate::positions::pings::BatchWriter;

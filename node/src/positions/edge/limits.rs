@@ -45,7 +45,10 @@ impl ConnectionLimits {
     pub(super) fn try_acquire(&self, who: Identity, holder: Holder) -> Result<EdgePermit, Refusal> {
         let full = || {
             let detail = "too many connections of this client, its tenant or all clients are open";
-            Refusal { retry_after_ms: Some(RETRY_AFTER_MS), ..Refusal::new(Code::Overloaded, detail) }
+            Refusal {
+                retry_after_ms: Some(RETRY_AFTER_MS),
+                ..Refusal::new(Code::Overloaded, detail)
+            }
         };
         let as_driver = match who {
             Identity::AuthDisabled | Identity::Gateway | Identity::Operator => None,

@@ -330,7 +330,9 @@ mod tests {
             let Some(ResultSlot(awaited, item)) = ticket else { panic!("it was awaited") };
             awaited.settle(item, PingResult::Applied);
         }
-        tokio::time::timeout(Duration::from_secs(1), awaited.wait_for_results()).await.expect("all known");
+        tokio::time::timeout(Duration::from_secs(1), awaited.wait_for_results())
+            .await
+            .expect("all known");
         assert_eq!([1, 2].map(|item| awaited.result(item)), [PingResult::Applied; 2]);
     }
 }

@@ -1,13 +1,13 @@
 //! Converts the events of a driver to the messages to their app.
 
-use crate::http::reader::Reader;
-use proto::code::Refusal;
 use super::cursor;
+use crate::http::reader::Reader;
 use crate::people::views::initiator;
 use crate::rides::streams::{DriverEvent, DriverUpdate, OfferEnding};
 use crate::rides::views::{offer, trip_status};
 use api::{DriverMessage, Itinerary, OfferEndReason};
 use domain::matching::advice::DRIVE_MAX_MS;
+use proto::code::Refusal;
 use proto::{DriverId, NodeId, RegionId};
 
 const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
@@ -21,15 +21,18 @@ const fn offer_end_reason(why: OfferEnding) -> OfferEndReason {
 
 /// Converts an event for a driver to the message that `node` in the region `own` sends. The caller
 /// adds what needs other records: the ride of an offer, and the stops of an itinerary.
-pub(crate) fn message(reader: Reader, 
-        (own, node): (RegionId, NodeId),
+pub(crate) fn message(
+    reader: Reader,
+    (own, node): (RegionId, NodeId),
     driver_id: DriverId,
     update: DriverUpdate,
 ) -> Result<DriverMessage, Refusal> {
     let cursor = update.cursor.map(|place| cursor::encode_driver_cursor(own, reader.now(), &place));
     Ok(match update.event {
         DriverEvent::Hello { afresh } => DriverMessage::Hello { driver_id, node, afresh, cursor },
-        DriverEvent::Offer(made) => DriverMessage::Offer { offer: Box::new(offer(reader, &made)?), cursor },
+        DriverEvent::Offer(made) => {
+            DriverMessage::Offer { offer: Box::new(offer(reader, &made)?), cursor }
+        }
         DriverEvent::Itinerary => {
             DriverMessage::Itinerary { itinerary: Itinerary::default(), cursor }
         }

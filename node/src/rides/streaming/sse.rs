@@ -9,12 +9,12 @@
 //! The log keeps events for a day. A client that returns later misses the older ones. The newest
 //! event has the complete state.
 
-use crate::http::reader::Reader;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::Reader;
 use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::people::eligibility;
@@ -138,7 +138,8 @@ pub(crate) async fn follow(
         eligibility::check_not_banned(&app, &call).await?;
     }
     let news = app.streams.open_booking_stream(&booking, after).ok_or_else(|| {
-        let detail = format!("your share of this node's {STREAMS_MAX} streams is in use, try another node");
+        let detail =
+            format!("your share of this node's {STREAMS_MAX} streams is in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
     let come_back = random_duration(RIDER_RECONNECT_DELAY_MS, app.rng.random());
@@ -173,16 +174,25 @@ impl Follower {
         let now = self.app.clock.mono();
         if let RiderUpdate::Position { car, .. } = &update
             && let Some((driver, trip)) = car.itinerary_to_read(self.reader)
-            && self.others.as_ref().is_none_or(|(of, at, _)| *of != trip || now.since(*at) >= OTHER_STOPS_TTL_MS)
+            && self
+                .others
+                .as_ref()
+                .is_none_or(|(of, at, _)| *of != trip || now.since(*at) >= OTHER_STOPS_TTL_MS)
         {
-            self.others = Some((trip, now, itinerary::other_stops(&self.app, (driver, trip)).await));
+            self.others =
+                Some((trip, now, itinerary::other_stops(&self.app, (driver, trip)).await));
         }
         let others = self.others.as_ref().and_then(|(.., others)| others.as_ref());
         to_sse_event(self.reader.at(self.app.clock.wall()), update, own, others)
     }
 }
 
-fn to_sse_event(reader: Reader, update: RiderUpdate, own: RegionId, others: Option<&OtherStops>) -> Option<Event> {
+fn to_sse_event(
+    reader: Reader,
+    update: RiderUpdate,
+    own: RegionId,
+    others: Option<&OtherStops>,
+) -> Option<Event> {
     let event = |name: &str, mark: Mark| {
         Event::default().event(name).id(Cursor::new(own, mark).to_string())
     };
@@ -227,13 +237,9 @@ const fn safety_check(sign: Sign) -> SafetyCheck {
     }
 }
 
-fn event_of(
-    what: Option<EventName>,
-    now: Option<Box<Records>>,
-    reader: Reader,
-) -> BookingEvent {
+fn event_of(what: Option<EventName>, now: Option<Box<Records>>, reader: Reader) -> BookingEvent {
     let (booking, trip) = now.map(|now| *now).unzip();
-        BookingEvent {
+    BookingEvent {
         what,
         booking: booking.and_then(|booking| views::booking(reader, booking).ok()),
         trip: trip.flatten().and_then(|trip| views::trip(reader, trip).ok()),
@@ -346,8 +352,11 @@ mod tests {
         let code = Some(StartCode { pin: Pin(42), wrong: 0 });
         let trip = Trip { code, ..samples::trip(&samples::nth_offer(1)) };
         let code_for = |identity| {
-let now = Box::new((booking.clone(), Some(trip.clone())));
-            event_of(Some(EventName::Snapshot), Some(now), Reader::new(identity, WallMs(1))).trip.unwrap().otp
+            let now = Box::new((booking.clone(), Some(trip.clone())));
+            event_of(Some(EventName::Snapshot), Some(now), Reader::new(identity, WallMs(1)))
+                .trip
+                .unwrap()
+                .otp
         };
         assert_eq!(code_for(Identity::Rider(trip.rider)), Some("0042".to_owned()));
         assert_eq!(code_for(Identity::Operator), None, "for an operator");

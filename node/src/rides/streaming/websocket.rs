@@ -9,14 +9,14 @@
 
 mod binary;
 
-use crate::http::reader::Reader;
-use crate::auth::Identity;
 use super::cursor;
 use crate::App;
+use crate::auth::Identity;
+use crate::http::Principal;
 use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
-use crate::http::Principal;
 use crate::http::problem::Problem;
+use crate::http::reader::Reader;
 use crate::http::response::Reply;
 use crate::http::server::IDLE_TIMEOUT;
 use crate::http::{openapi, subprotocol};
@@ -189,7 +189,8 @@ pub(crate) async fn open(
     // The stream opens after the registration. If the rider cancels while the log is read, the end
     // of the offer is then pushed to this node.
     let stream = app.streams.open_driver_stream(driver, after).ok_or_else(|| {
-        let detail = format!("your share of this node's {SOCKETS_MAX} sockets is in use, try another node");
+        let detail =
+            format!("your share of this node's {SOCKETS_MAX} sockets is in use, try another node");
         Refusal::new(Code::Overloaded, detail)
     })?;
     let caller = call.principal();

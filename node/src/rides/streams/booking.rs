@@ -1,10 +1,10 @@
 //! A rider's stream: how far its events were sent, and what a response adds. A plain value without
 //! I/O.
 
-use proto::record::people::party::Party;
 use crate::rides::car::Car;
 use crate::rides::streams::table::{Next, StreamState};
 use domain::sos::safety::{self, Sign};
+use proto::record::people::party::Party;
 use proto::record::{Booking, CityId, Trip};
 use proto::rpc::{
     CurrentRecords, FollowTarget, Followed, FollowedEvent, Following, LastPosition, Mark,
@@ -97,7 +97,8 @@ impl BookingStream {
     /// Returns a message with a position; `None` before the stream has begun.
     pub(super) fn position(&self, fix: LastPosition, eta_s: u32) -> Option<RiderUpdate> {
         let trip = self.current.as_ref()?.1.as_ref()?;
-        let sign = safety::sign(trip, fix.point, eta_s, fix.at).filter(|_| safety::is_accurate(&fix));
+        let sign =
+            safety::sign(trip, fix.point, eta_s, fix.at).filter(|_| safety::is_accurate(&fix));
         Some(RiderUpdate::Position { mark: self.after?, car: Car::new(trip, fix), eta_s, sign })
     }
 }

@@ -11,12 +11,12 @@
 
 mod events;
 
-use proto::record::people::party::Party;
 use crate::rides::streams::table::{Next, StreamState};
 use domain::rides::booking::reassign;
 use events::offer_ending;
 pub(crate) use events::{DriverCursor, DriverEvent, DriverUpdate, Job, OfferEnding};
 use proto::record::events::event::EventKind;
+use proto::record::people::party::Party;
 use proto::record::rides::driver::OfferEnd;
 use proto::record::rides::itinerary::Placement;
 use proto::record::{Driver, DriverStatus, Offer, Trip};

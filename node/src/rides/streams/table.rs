@@ -1,10 +1,10 @@
 //! The table of open streams: the client of each, its next queries, and the messages that wait
 //! for its reader.
 
-use proto::record::people::party::Party;
 use domain::quota::{FairPool, Holder, Permit, Shares};
 use proto::Slot;
 use proto::record::Key;
+use proto::record::people::party::Party;
 use proto::rpc::{FollowTarget, Followed, Following};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

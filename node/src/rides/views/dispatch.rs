@@ -1,8 +1,8 @@
 //! Converts the offers and attempts of a booking, and the explanation of its searches.
 
 use crate::http::reader::{DataKind, Reader};
-use proto::code::Refusal;
 use domain::rides::booking::attempts::offers as offers_of;
+use proto::code::Refusal;
 use proto::record::matching::explain::{
     CandidateOutcome, ConsideredCandidate, Dropped, Explanation, SearchRecord, SearchedNode,
 };
@@ -138,7 +138,10 @@ fn search(searched: SearchRecord) -> api::Search {
 }
 
 /// Converts what one node stored about the searches of one term.
-pub(crate) fn search_log(reader: Reader, explanation: Explanation) -> Result<api::SearchLog, Refusal> {
+pub(crate) fn search_log(
+    reader: Reader,
+    explanation: Explanation,
+) -> Result<api::SearchLog, Refusal> {
     reader.require_office(DataKind::Dispatch)?;
     Ok(api::SearchLog {
         node: explanation.node,

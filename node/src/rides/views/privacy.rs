@@ -4,16 +4,15 @@
 
 use crate::http::reader::Relation;
 use domain::rides::history::coarsen;
+use proto::WallMs;
 use proto::code::{Code, Refusal};
 use proto::record::rides::delivery::Delivery;
 use proto::record::{Booking, Place, Trip};
-use proto::WallMs;
 
 /// How long after a ride both sides see phone numbers, in milliseconds.
 const PHONE_VISIBLE_MS: u64 = 30 * 60 * 1_000;
 /// How long after a ride its driver sees addresses and exact places, in milliseconds.
 const PLACES_VISIBLE_MS: u64 = 24 * 60 * 60 * 1_000;
-
 
 /// Returns true if the ride ended at least [`PLACES_VISIBLE_MS`] ago.
 pub(crate) fn are_places_hidden(ended_at: WallMs, now: WallMs) -> bool {
@@ -26,7 +25,11 @@ fn ended_at(trip: &Trip) -> Option<WallMs> {
 }
 
 /// Checks whether the reader may still see the trail of a trip. A driver may for a day after it.
-pub(super) fn check_trail_visible(reader: Relation, trip: &Trip, now: WallMs) -> Result<(), Refusal> {
+pub(super) fn check_trail_visible(
+    reader: Relation,
+    trip: &Trip,
+    now: WallMs,
+) -> Result<(), Refusal> {
     let past = ended_at(trip).is_some_and(|at| are_places_hidden(at, now));
     match reader {
         Relation::Driver if past => {

@@ -1,16 +1,16 @@
 //! Converts trips, receipts and trails.
 
-use crate::http::reader::{DataKind, Reader, Relation};
-use proto::code::{Code, Refusal};
-use crate::rides::car::Approach;
-use super::privacy::{check_trail_visible, redact_trip};
 use super::place;
+use super::privacy::{check_trail_visible, redact_trip};
+use crate::http::reader::{DataKind, Reader, Relation};
 use crate::payments::views::{seller, zone_name};
 use crate::people::views::{initiator, mean, vehicle};
 use crate::pricing::views::fare_lines;
+use crate::rides::car::Approach;
 use domain::payments::payment::{is_charged, needs_review};
 use domain::policy::city::Cities;
 use domain::rides::trip::waiting;
+use proto::code::{Code, Refusal};
 use proto::record::payments::Method;
 use proto::record::pricing::fare::{Bill, Measure};
 use proto::record::rides::delivery::{Delivery, ProofRule};
@@ -108,10 +108,17 @@ pub(crate) struct TripDetails {
 
 /// Returns the status of a payment and the refunded amount. A driver sees that the fare is not collected yet, but
 /// not why, and no refunds.
-fn visible_payment(relation: Relation, (status, refunded_minor): (api::PaymentStatus, u64)) -> (api::PaymentStatus, u64) {
+fn visible_payment(
+    relation: Relation,
+    (status, refunded_minor): (api::PaymentStatus, u64),
+) -> (api::PaymentStatus, u64) {
     match relation {
         Relation::Rider | Relation::Office => (status, refunded_minor),
-        Relation::Driver if matches!(status, api::PaymentStatus::Paid | api::PaymentStatus::InReview) => (status, 0),
+        Relation::Driver
+            if matches!(status, api::PaymentStatus::Paid | api::PaymentStatus::InReview) =>
+        {
+            (status, 0)
+        }
         Relation::Driver => (api::PaymentStatus::Processing, 0),
     }
 }
@@ -143,7 +150,11 @@ pub(crate) fn trip(reader: Reader, trip: Trip) -> Result<api::Trip, Refusal> {
 }
 
 /// Like [`trip`], with the car and the current status of the payment.
-pub(crate) fn trip_with(reader: Reader, trip: Trip, details: &TripDetails) -> Result<api::Trip, Refusal> {
+pub(crate) fn trip_with(
+    reader: Reader,
+    trip: Trip,
+    details: &TripDetails,
+) -> Result<api::Trip, Refusal> {
     let (relation, trip) = visible_trip(reader, DataKind::Dispatch, trip)?;
     let is_waiting = matches!(trip.state, TripState::Assigned | TripState::Arrived);
     let position = details.approach.position(reader);
@@ -196,12 +207,16 @@ pub(crate) fn trip_with(reader: Reader, trip: Trip, details: &TripDetails) -> Re
             rating: mean(rating),
         },
         otp_required: trip.code.is_some(),
-        otp: trip.code.filter(|_| is_waiting && relation == Relation::Rider).map(|code| code.pin.to_string()),
+        otp: trip
+            .code
+            .filter(|_| is_waiting && relation == Relation::Rider)
+            .map(|code| code.pin.to_string()),
         estimated_fare_minor: trip.quote.total_minor,
         estimated_distance_m: trip.quote.distance_m,
         estimated_duration_sec: trip.quote.duration_s,
         currency: trip.quote.tariff.currency.to_string(),
-        current_location: position.map(|car| api::LastPosition { at: car.point.into(), at_ms: car.at.0 }),
+        current_location: position
+            .map(|car| api::LastPosition { at: car.point.into(), at_ms: car.at.0 }),
         eta_sec: details.approach.eta_sec,
         distance_m: domain::pricing::fare::metres(
             domain::pricing::meter::so_far(&trip.meter, trip.top_speed_kmh)
@@ -295,7 +310,8 @@ pub(crate) fn receipt(
     });
     let total_minor = trip.bill.map_or(0, |bill| bill.total_minor());
     let (payment_status, payment_id) = first_payment(&trip);
-    let (payment_status, refunded_minor) = paid.map_or((payment_status, 0), |paid| visible_payment(relation, paid));
+    let (payment_status, refunded_minor) =
+        paid.map_or((payment_status, 0), |paid| visible_payment(relation, paid));
     Ok(api::Receipt {
         trip_id: trip.id,
         booking_id: trip.booking,
@@ -358,7 +374,12 @@ pub(crate) fn trail_point(at: TrailPoint) -> api::TrailPoint {
 }
 
 /// Makes a page of a trail from `pieces`, newest first. A page with `max` pieces has a next one.
-pub(crate) fn trail(reader: Reader, trip: &Trip, pieces: &[(WallMs, TrailPiece)], max: u16) -> Result<api::Trail, Refusal> {
+pub(crate) fn trail(
+    reader: Reader,
+    trip: &Trip,
+    pieces: &[(WallMs, TrailPiece)],
+    max: u16,
+) -> Result<api::Trail, Refusal> {
     let relation = reader.relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
     check_trail_visible(relation, trip, reader.now())?;
     let mut points: Vec<TrailPoint> = pieces.iter().flat_map(|(_, piece)| piece.points()).collect();

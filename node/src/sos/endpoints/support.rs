@@ -103,7 +103,7 @@ access!(incident: DISPATCHER | SUPPORT, Platform);
 )]
 pub(crate) async fn incident(
     State(app): State<SosApp>,
-   
+
     IncidentPath(incident): IncidentPath,
 ) -> Reply {
     Ok(Json(app.sos.details(incident).await?).into_response())
@@ -131,7 +131,7 @@ access!(trail: DISPATCHER | SUPPORT, Platform);
 )]
 pub(crate) async fn trail(
     State(app): State<SosApp>,
-   
+
     IncidentPath(incident): IncidentPath,
     uri: Uri,
 ) -> Reply {

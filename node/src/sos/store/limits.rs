@@ -14,9 +14,9 @@
 
 use super::{Origin, Sender, SosCaller, Table};
 use domain::quota::{Holder, Shares};
-use proto::Tenant;
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, State, retention};
+use proto::Tenant;
 use proto::code::{Code, Refusal};
 use proto::record::sos::incident::{Entry, EntryKind, Incident, PHONE, RangeSet, UNVERIFIED};
 
@@ -151,7 +151,8 @@ pub(super) fn admit(
     let token = token.filter(|_| tokens_count);
     let open = table.count_anonymous();
     let has_share = |token: &Holder| {
-        let mut shares = Shares::new(ANONYMOUS_BY_TOKENS_MAX).per_person_max(ANONYMOUS_PER_SENDER_MAX);
+        let mut shares =
+            Shares::new(ANONYMOUS_BY_TOKENS_MAX).per_person_max(ANONYMOUS_PER_SENDER_MAX);
         table.anonymous_holders().filter(|it| !it.is_stranger()).for_each(|it| shares.add(it));
         shares.admits(*token)
     };
@@ -193,8 +194,9 @@ pub(super) fn may_identify(
     entries: &[Entry],
     caller: SosCaller,
 ) -> bool {
-    let says_more = known
-        .is_none_or(|incident| !incident.verified || incident.party.is_none() && caller.party().is_some());
+    let says_more = known.is_none_or(|incident| {
+        !incident.verified || incident.party.is_none() && caller.party().is_some()
+    });
     says_more && is_below_open_limit(table, caller) && is_open_with(known, entries)
 }
 
@@ -221,9 +223,9 @@ mod tests {
     use super::*;
     use ledger::MemoryDisk;
     use proto::record::notifications::Private;
+    use proto::record::people::party::Party;
     use proto::record::sos::incident::{EntryKey, Fix, Raised};
     use proto::{IncidentId, MonoMs, Point, RiderId, WallMs};
-    use proto::record::people::party::Party;
 
     fn ada() -> Option<Party> {
         Some(Party::Rider(RiderId::from_raw(1)))
@@ -300,7 +302,10 @@ mod tests {
         let mut table = Table::new(of_ada.collect(), MonoMs(0));
         let from = |address: u32, party: Option<Party>| Sender {
             caller: party.map(SosCaller::Person),
-            origin: Origin::Request { address: Holder::stranger(&address.to_be_bytes()), token: party.map(Holder::person) },
+            origin: Origin::Request {
+                address: Holder::stranger(&address.to_be_bytes()),
+                token: party.map(Holder::person),
+            },
         };
         assert_eq!(flood(&mut table, &from(0, None)), 16);
         assert_eq!(flood(&mut table, &from(0, ada())), 16, "an agent checks the ninth one");

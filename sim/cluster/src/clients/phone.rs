@@ -187,7 +187,11 @@ impl Phone {
         };
         let within_ms = until.min(self.lines.until).saturating_sub(now).as_millis();
         let within_ms = within_ms.try_into().unwrap_or(u64::MAX);
-        let call = self.client.request(method.parse().expect("a method"), api::UrlPath::from_encoded(path.to_owned()), Some(&body));
+        let call = self.client.request(
+            method.parse().expect("a method"),
+            api::UrlPath::from_encoded(path.to_owned()),
+            Some(&body),
+        );
         let mut call = call.with_key(Key(self.rng.bits().into()));
         if self.lines.rules != RetryMode::Bounded || within_ms < RetryPolicy::default().timeout_ms {
             call = call.within_ms(within_ms);

@@ -482,7 +482,14 @@ impl Cluster {
         let machines = self.machines.borrow();
         let known = machines.iter().filter_map(|machine| {
             let ledger = machine.ledger.borrow();
-            Some(ledger.as_ref().filter(|_| self.is_observed(machine))?.watch_cluster_info().borrow().clone())
+            Some(
+                ledger
+                    .as_ref()
+                    .filter(|_| self.is_observed(machine))?
+                    .watch_cluster_info()
+                    .borrow()
+                    .clone(),
+            )
         });
         let newest = known.filter(|known| known.agreed).max_by_key(|known| known.cluster.version);
         let plan = newest.map(|known| known.plan.clone()).unwrap_or_default();

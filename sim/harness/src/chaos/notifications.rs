@@ -234,7 +234,15 @@ mod tests {
         let channels = Channels::new(Arc::clone(&clock));
         channels.prepare(serde_json::from_reader(&file).unwrap()).unwrap()();
         let valid_until = clock.wall().plus_ms(60_000);
-        let notification = |to| Notification::new(to, connectors::notifications::Budget::Unlimited, "en", "hello".into(), valid_until);
+        let notification = |to| {
+            Notification::new(
+                to,
+                connectors::notifications::Budget::Unlimited,
+                "en",
+                "hello".into(),
+                valid_until,
+            )
+        };
         let [id, token] = ["phone", "token"].map(|text| Private(text.into()));
         let device = Device { id, kind: DeviceKind::Fcm, token, app: String::new() };
         let push = notification(Recipient::Device(device));

@@ -556,7 +556,8 @@ impl Args {
             print_status(&format!("ignored, too far from the streets: {rides} rides, {cars} cars"));
         }
         let references = in_data("our_python_baselines").filter(|file| file.is_file());
-        let references = references.map_or(Ok(Vec::new()), |file| demand::read_published_results(&file))?;
+        let references =
+            references.map_or(Ok(Vec::new()), |file| demand::read_published_results(&file))?;
         let name = demand_file.file_name().unwrap_or_default().to_string_lossy().into_owned();
         Ok(City { name, requests, fleet, roads, references })
     }

@@ -260,8 +260,9 @@ impl Cells {
         }
         let board = &self.board;
         let near = self.areas.values_mut().filter(|area| area.is_near(pickup, radius_m));
-        let crowds =
-            near.map(|area| area.crowd.count_other_bookings(&demand, within_ms, &area.riders, board, now));
+        let crowds = near.map(|area| {
+            area.crowd.count_other_bookings(&demand, within_ms, &area.riders, board, now)
+        });
         (waiting, crowds.fold(Crowd::default(), Crowd::plus))
     }
 

@@ -67,7 +67,8 @@ impl Run<'_, '_> {
             dropoff: self.place(request.to),
             radius_m: cost::drives_m(&self.ours.policy, wait_max_ms.try_into().unwrap_or(u32::MAX)),
             need: Need { seats: request.passengers, company: Company::Riders, ..need() },
-            fresh_ms: u32::MAX, blurred: None,
+            fresh_ms: u32::MAX,
+            blurred: None,
         };
         let cars = self.cells.sharing(&query, MonoMs(now_ms));
         cars.into_iter().filter_map(|it| self.inserted(now_ms, rider, it.car, limits)).collect()
