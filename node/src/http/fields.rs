@@ -31,7 +31,7 @@ impl Field {
             // Dispatchers send invitations. If they also changed numbers, they could sign in as anyone.
             Self::Phone => (RIDER | GATEWAY | SUPPORT, "change a phone number; ask support"),
             Self::SignInPhone => {
-                (GATEWAY | SUPPORT, "change the phone number to which invitations go; ask support")
+                (GATEWAY | SUPPORT, "change the phone number to which invitations go; ask the office")
             }
             Self::City => (GATEWAY, "change city_id; ask an operator"),
             Self::KycVerified => (GATEWAY, "set kyc_verified"),

@@ -8,15 +8,15 @@ import { showsGround } from '../town.mjs';
 /** Replaces the page by a map and a field. It runs in the browser. */
 async function embed(hotel) {
     const base = document.querySelector('script[type=module]').src;
-    const [{ StreetMap }, { placeInput }, { request }, { h }] = await Promise.all(
-        ['street-map', 'place-input', 'api', 'dom'].map((name) => import(new URL(`${name}.js`, base))),
+    const [{ StreetMap }, { placeInput }, { request }, { h }, { url }] = await Promise.all(
+        ['street-map', 'place-input', 'api', 'dom', 'url'].map((name) => import(new URL(`${name}.js`, base))),
     );
     const signal = new AbortController().signal;
     window.picks = [];
     window.map = new StreetMap({ label: 'Map', signal, onpick: (at, hit) => picks.push({ at, hit }) });
     window.field = placeInput({
         label: 'Pickup',
-        search: (body, signal) => request('POST', '/v1/places/search', { body, signal }),
+        search: (body, signal) => request('POST', url`/v1/places/search`, { body, signal }),
         near: () => hotel,
         onpin: () => (window.wantsPin = true),
     });
