@@ -31,7 +31,7 @@ struct Position {
 }
 
 #[derive(Debug, Serialize)]
-struct Counts {
+struct PingCounts {
     applied: u32,
     stale: u32,
     refused: u32,
@@ -41,7 +41,7 @@ struct Counts {
 async fn locate(
     Path(driver): Path<String>,
     Json(sent): Json<Position>,
-) -> (StatusCode, Json<Counts>) {
+) -> (StatusCode, Json<PingCounts>) {
     let Position { lat, lng, speed_kmh, heading_deg, accuracy_m, ts } = sent;
     let measured = [speed_kmh, heading_deg, accuracy_m].into_iter().flatten();
     let good = lat.abs() <= 90.0
@@ -50,7 +50,7 @@ async fn locate(
         && !driver.is_empty()
         && measured.into_iter().all(|value| value >= 0.0);
     let (applied, refused) = if good { (1, 0) } else { (0, 1) };
-    (StatusCode::ACCEPTED, Json(Counts { applied, stale: 0, refused }))
+    (StatusCode::ACCEPTED, Json(PingCounts { applied, stale: 0, refused }))
 }
 
 /// Serves requests until the process is killed.

@@ -58,7 +58,7 @@ const KEYS: u64 = 1_000;
 const WARM_UP: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Row {
+struct Measurement {
     what: String,
     in_flight: usize,
     transitions_per_s: f64,
@@ -73,7 +73,7 @@ struct Report {
     partitions: u16,
     sync_delay_ms: u64,
     raw_syncs_per_s: f64,
-    rows: Vec<Row>,
+    rows: Vec<Measurement>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -140,18 +140,26 @@ async fn measure(args: &LedgerArgs) -> Result<Report, BenchError> {
     let ledgers = three::start(args, &scratch.0).await?;
     let mut rows = Vec::new();
     for in_flight in IN_FLIGHT {
-        let load = Load { groups: args.partitions, keys: KEYS, in_flight };
-        rows.push(row(&ledgers, args, load, format!("{} partitions", args.partitions)).await);
+        let load = WriteLoad { groups: args.partitions, keys: KEYS, in_flight };
+        rows.push(
+            measure_write_load(&ledgers, args, load, format!("{} partitions", args.partitions))
+                .await,
+        );
         bar.inc(args.seconds);
     }
     // One partition with many values: first without snapshots, then while snapshots of it are
     // taken.
     fill(&ledgers).await;
-    let load = Load { groups: 1, keys: SNAPSHOT_VALUES, in_flight: FILL_IN_FLIGHT };
-    rows.push(row(&ledgers, args, load, format!("{SNAPSHOT_VALUES} values in one")).await);
+    let load = WriteLoad { groups: 1, keys: SNAPSHOT_VALUES, in_flight: FILL_IN_FLIGHT };
+    rows.push(
+        measure_write_load(&ledgers, args, load, format!("{SNAPSHOT_VALUES} values in one")).await,
+    );
     bar.inc(args.seconds);
     let snapshotting = tokio::spawn(snapshot_repeatedly(ledgers.clone()));
-    rows.push(row(&ledgers, args, load, "the same, snapshots being taken".to_owned()).await);
+    rows.push(
+        measure_write_load(&ledgers, args, load, "the same, snapshots being taken".to_owned())
+            .await,
+    );
     snapshotting.abort();
     bar.inc(args.seconds);
     bar.finish_and_clear();
@@ -202,7 +210,7 @@ fn measure_raw_disk(dir: &Path, lasts: Duration) -> Result<f64, BenchError> {
 
 /// The load of a row.
 #[derive(Debug, Clone, Copy)]
-struct Load {
+struct WriteLoad {
     groups: u16,
     keys: u64,
     in_flight: usize,
@@ -251,7 +259,12 @@ async fn snapshot_repeatedly(ledgers: Vec<Replicated>) {
     }
 }
 
-async fn row(ledgers: &[Replicated], args: &LedgerArgs, load: Load, what: String) -> Row {
+async fn measure_write_load(
+    ledgers: &[Replicated],
+    args: &LedgerArgs,
+    load: WriteLoad,
+    what: String,
+) -> Measurement {
     let in_flight = load.in_flight;
     let stop = Arc::new(AtomicBool::new(false));
     let counting = Arc::new(AtomicBool::new(false));
@@ -306,7 +319,7 @@ async fn row(ledgers: &[Replicated], args: &LedgerArgs, load: Load, what: String
         let index = (took_us.len() * percent / 100).min(took_us.len().saturating_sub(1));
         took_us.get(index).map_or(0.0, |us| *us as f64 / 1_000.0)
     };
-    Row {
+    Measurement {
         what,
         in_flight,
         transitions_per_s: took_us.len() as f64 / args.seconds as f64,

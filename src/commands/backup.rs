@@ -156,9 +156,9 @@ fn progress(objects: usize) -> ProgressBar {
 async fn list(place: &RepositoryArgs) -> Result<String, BackupError> {
     let repository = Repository::open(&place.url)?;
     let mut rows = Vec::new();
-    for name in repository.backups().await? {
+    for name in repository.list_backups().await? {
         let Ok(Manifest { cluster, bytes, storage_key, version, .. }) =
-            repository.manifest(&name).await
+            repository.read_manifest(&name).await
         else {
             rows.push([&*name, "unreadable; see `verify`", "", "", ""].map(str::to_owned));
             continue;

@@ -144,7 +144,7 @@ enum DocumentsError {
 }
 
 /// `hansom documents`.
-pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
+pub(crate) async fn run_documents_command(args: DocumentsArgs) -> ExitCode {
     match args.action {
         None => {
             let found: Result<DocumentsView, _> = request(&args.options.target, PATH, &[]).await;
@@ -169,7 +169,7 @@ pub(crate) async fn documents(args: DocumentsArgs) -> ExitCode {
             finish("hansom documents set", &options, set, table)
         }
         Some(DocumentsAction::History { name, before, options }) => {
-            let found = history(&options, &name, before, 50).await;
+            let found = fetch_history(&options, &name, before, 50).await;
             finish("hansom documents history", &options, found, |page| history_table(page, now()))
         }
         Some(DocumentsAction::Restore { name, version, options }) => {
@@ -203,7 +203,7 @@ async fn put(
 }
 
 /// Returns the version that a change without `--based-on` replaces, 0 if there is none.
-async fn version(
+async fn fetch_base_version(
     options: &QueryOptions,
     name: &str,
     needs_base: bool,
@@ -267,13 +267,13 @@ async fn set_file(
     }
     let version = match based_on {
         Some(version) => version,
-        None => version(options, name, is_file && !dry_run).await?,
+        None => fetch_base_version(options, name, is_file && !dry_run).await?,
     };
     Ok(put(options, name, DocumentIn { version: Some(version), why: why.into(), body }, dry_run)
         .await?)
 }
 
-async fn history(
+async fn fetch_history(
     options: &QueryOptions,
     name: &str,
     before: Option<u64>,
@@ -291,12 +291,12 @@ async fn restore(
     name: &str,
     version: u64,
 ) -> Result<DocumentView, DocumentsError> {
-    let page = history(options, name, Some(version.saturating_add(1)), 1).await?;
+    let page = fetch_history(options, name, Some(version.saturating_add(1)), 1).await?;
     let old = page.versions.into_iter().find(|old| old.version == version);
     let no_version = || DocumentsError::NoVersion { name: name.to_owned(), version };
     let body = old.ok_or_else(no_version)?.body;
     let why = format!("version {version} again");
-    let current = self::version(options, name, false).await?;
+    let current = fetch_base_version(options, name, false).await?;
     Ok(put(options, name, DocumentIn { version: Some(current), why: why.into(), body }, false)
         .await?)
 }

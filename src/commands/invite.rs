@@ -1,7 +1,7 @@
 //! `hansom invite`: prints the link with which a person signs in, also the first operator of a cluster.
 
 use super::token::{SigningKeys, TokenError};
-use super::{NodeOption, Session, ToolError};
+use super::{NodeOption, RetryingClient, ToolError};
 use api::{Invitation, NewInvitation};
 use node::auth::Role;
 use node::documents::endpoints::DocumentView;
@@ -62,7 +62,7 @@ pub(crate) async fn run(args: InviteArgs) -> ExitCode {
 async fn invite(args: InviteArgs) -> Result<String, InviteError> {
     let InviteArgs { person, role, name, tenant, keys, target } = args;
     let target = keys.authorize(target, Role::Operator, "hansom invite", TOKEN_TTL_S)?;
-    let session = Session::new(&target)?;
+    let session = RetryingClient::new(&target)?;
     if let Some(role) = role {
         upsert_staff_member(&session, &person, role, name, tenant).await?;
     }
@@ -74,7 +74,7 @@ async fn invite(args: InviteArgs) -> Result<String, InviteError> {
 
 /// Adds a member to the document `staff`, or changes their role, name and tenant.
 async fn upsert_staff_member(
-    session: &Session<'_>,
+    session: &RetryingClient<'_>,
     id: &str,
     role: Role,
     name: Option<String>,

@@ -156,7 +156,7 @@ fn kind(key: &[u8]) -> &'static str {
         Ok(Key::Secret(_)) => "secrets",
         Ok(Key::Tombstone(_)) => "erased people",
         Ok(Key::Cursors(_)) => "cursors",
-        Ok(Key::Stamps(_) | Key::Change(..) | Key::Waiting(_) | Key::CopyCursors(_)) => {
+        Ok(Key::Stamps(_) | Key::Change(..) | Key::DeferredPersonCopy(_) | Key::CopyCursors(_)) => {
             "records for other regions"
         }
         Ok(Key::Due(..)) | Err(_) => "unknown",

@@ -20,13 +20,13 @@ pub(crate) mod travel_times;
 mod warnings;
 mod zones;
 
-pub(crate) use documents::{DocumentsArgs, SwitchArgs, documents, switch};
+pub(crate) use documents::{DocumentsArgs, SwitchArgs, run_documents_command, switch};
 pub(crate) use partitions::{Action, change_nodes};
-pub(crate) use payments::{PaymentsCommand, payments};
-pub(crate) use policy::{PolicyArgs, policy};
-pub(crate) use region::{RegionArgs, region};
-pub(crate) use sos::{SosArgs, sos};
-pub(crate) use zones::{ZonesArgs, zones};
+pub(crate) use payments::{PaymentsCommand, run_payments_command};
+pub(crate) use policy::{PolicyArgs, run_policy_command};
+pub(crate) use region::{RegionArgs, run_region_command};
+pub(crate) use sos::{SosArgs, run_sos_command};
+pub(crate) use zones::{ZonesArgs, run_zones_command};
 
 use api::UrlPath;
 use api::{Cluster, Lookup, Problem};
@@ -41,7 +41,7 @@ use std::convert::Infallible;
 use std::fmt::Display;
 use std::process::ExitCode;
 use std::time::Duration;
-use warnings::{Ring, not_ready, warnings};
+use warnings::{Ring, fetch_warnings, not_ready};
 
 /// How long a node may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,7 +77,7 @@ pub(crate) struct Credentials {
         env = "HANSOM_TOKEN",
         hide_env_values = true,
         value_name = "TOKEN",
-        value_parser = secret,
+        value_parser = parse_secret,
         global = true
     )]
     pub(crate) token: Option<Secret>,
@@ -129,7 +129,7 @@ impl Credentials {
 }
 
 /// Accepts any text, because clap would print a refused value.
-fn secret(text: &str) -> Result<Secret, Infallible> {
+fn parse_secret(text: &str) -> Result<Secret, Infallible> {
     Ok(Secret::new(text))
 }
 
@@ -200,16 +200,16 @@ fn root_cause(error: &reqwest::Error) -> String {
 }
 
 /// `hansom ring`.
-pub(crate) async fn ring(args: RingArgs) -> ExitCode {
+pub(crate) async fn run_ring_command(args: RingArgs) -> ExitCode {
     if args.partitions {
-        return partitions::ring(&args.options).await;
+        return partitions::print_partitions(&args.options).await;
     }
     let target = &args.options.target;
     let found = match request::<Cluster>(target, "/v1/cluster", &[]).await {
         Ok(cluster) => {
             let reasons = if cluster.ready { Vec::new() } else { not_ready(target).await };
             // A gateway gets no warnings, and an older node has none.
-            Ok(Ring { cluster, reasons, warnings: warnings(target).await.ok().flatten() })
+            Ok(Ring { cluster, reasons, warnings: fetch_warnings(target).await.ok().flatten() })
         }
         Err(ToolError::Refused { node, status, problem }) => {
             // A node that waits for its seeds names them only there.
@@ -222,7 +222,7 @@ pub(crate) async fn ring(args: RingArgs) -> ExitCode {
 }
 
 /// `hansom lookup`.
-pub(crate) async fn lookup(args: LookupArgs) -> ExitCode {
+pub(crate) async fn run_lookup_command(args: LookupArgs) -> ExitCode {
     let query = [("key", args.key.as_str())];
     let found: Result<Lookup, ToolError> =
         request(&args.options.target, "/v1/cluster/lookup", &query).await;
@@ -322,12 +322,12 @@ async fn send(
 }
 
 /// Sends many requests over the same connections, and repeats those that may succeed later.
-struct Session<'a> {
+struct RetryingClient<'a> {
     target: &'a NodeOption,
     client: reqwest::Client,
 }
 
-impl<'a> Session<'a> {
+impl<'a> RetryingClient<'a> {
     /// The pauses before the repetitions, in seconds. An election or a restart is over by the last.
     const RETRY_DELAYS_S: [u64; 4] = [1, 2, 4, 8];
 

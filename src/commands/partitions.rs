@@ -83,7 +83,7 @@ enum DrainError {
 
 /// What the leaving node says about its drain.
 #[derive(Debug, PartialEq, Eq)]
-enum Progress {
+enum DrainProgress {
     /// It has just started, and does not know the drain or all partitions yet.
     Unknown,
     Cancelled,
@@ -102,17 +102,17 @@ struct Drain {
 }
 
 impl Drain {
-    fn progress(&mut self, view: &Partitions) -> Progress {
+    fn progress(&mut self, view: &Partitions) -> DrainProgress {
         if view.version < self.version {
-            return Progress::Unknown;
+            return DrainProgress::Unknown;
         }
         self.version = view.version;
         let is_draining = is_draining(view, self.name);
         if self.is_received && !is_draining {
-            return Progress::Cancelled;
+            return DrainProgress::Cancelled;
         }
         self.is_received = is_draining;
-        Progress::Left(voter_count(view, self.name))
+        DrainProgress::Left(voter_count(view, self.name))
     }
 }
 
@@ -157,8 +157,8 @@ async fn run_drain(args: DrainArgs) -> Result<String, DrainError> {
             Ok(view) => {
                 silent = 0;
                 match drain.progress(&view) {
-                    Progress::Unknown => {}
-                    Progress::Cancelled => {
+                    DrainProgress::Unknown => {}
+                    DrainProgress::Cancelled => {
                         let problem = format!("the drain of {name} was cancelled");
                         return Err(ToolError::Refused {
                             node: target.node,
@@ -167,13 +167,13 @@ async fn run_drain(args: DrainArgs) -> Result<String, DrainError> {
                         }
                         .into());
                     }
-                    Progress::Left(0) => {
+                    DrainProgress::Left(0) => {
                         bar.finish_and_clear();
                         return Ok(format!(
                             "{name} holds no replica any more; stop it, and then run `hansom node remove {name}`"
                         ));
                     }
-                    Progress::Left(left) => {
+                    DrainProgress::Left(left) => {
                         all = all.max(left);
                         bar.set_length(all as u64);
                         bar.set_position((all - left) as u64);
@@ -229,7 +229,7 @@ fn voter_count(view: &Partitions, name: NodeId) -> usize {
 }
 
 /// `hansom ring --partitions`.
-pub(super) async fn ring(options: &QueryOptions) -> ExitCode {
+pub(super) async fn print_partitions(options: &QueryOptions) -> ExitCode {
     let found = request(&options.target, "/v1/cluster/partitions", &[]).await;
     super::finish("hansom ring", options, found, table)
 }
@@ -311,12 +311,12 @@ mod tests {
         let draining = Some(NodeStatus::Draining);
         let mut drain = Drain { name: NodeId(4), version: 7, is_received: false };
         // It has joined a running cluster, and knows none of its partitions yet.
-        assert_eq!(drain.progress(&view(0, None, 0)), Progress::Unknown);
-        assert_eq!(drain.progress(&view(7, active, 3)), Progress::Left(3));
-        assert_eq!(drain.progress(&view(8, draining, 2)), Progress::Left(2));
+        assert_eq!(drain.progress(&view(0, None, 0)), DrainProgress::Unknown);
+        assert_eq!(drain.progress(&view(7, active, 3)), DrainProgress::Left(3));
+        assert_eq!(drain.progress(&view(8, draining, 2)), DrainProgress::Left(2));
         // It knows the cluster only as it was bootstrapped.
-        assert_eq!(drain.progress(&view(1, active, 2)), Progress::Unknown);
-        assert_eq!(drain.progress(&view(8, draining, 0)), Progress::Left(0));
-        assert_eq!(drain.progress(&view(9, active, 0)), Progress::Cancelled);
+        assert_eq!(drain.progress(&view(1, active, 2)), DrainProgress::Unknown);
+        assert_eq!(drain.progress(&view(8, draining, 0)), DrainProgress::Left(0));
+        assert_eq!(drain.progress(&view(9, active, 0)), DrainProgress::Cancelled);
     }
 }

@@ -112,7 +112,7 @@ struct Difference {
 }
 
 /// `hansom payments`.
-pub(crate) async fn payments(command: PaymentsCommand) -> ExitCode {
+pub(crate) async fn run_payments_command(command: PaymentsCommand) -> ExitCode {
     match command {
         PaymentsCommand::Reconcile(args) => {
             let name = "hansom payments reconcile";
@@ -175,29 +175,36 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciliation, ReconcileErro
     let table = args.file.read()?.table("payments")?.ok_or(ReconcileError::NoServices)?;
     let providers = Providers::new(Arc::new(clock));
     providers.prepare(Some(table))?();
-    let cluster = Cluster::new(&args.options.target)?;
+    let cluster = ClusterClient::new(&args.options.target)?;
     let mut result = Reconciliation::default();
     for provider in providers.names() {
         let wanted =
             |of, from| StatementQuery { provider: provider.clone(), of, from, to, after: None };
-        let charges = lines(&providers, wanted(StatementKind::Charges, from)).await?;
+        let charges =
+            fetch_statement_lines(&providers, wanted(StatementKind::Charges, from)).await?;
         result.charges += charges.len() as u64;
-        cluster.compare(&provider, &charges, Check::Agrees(check_charge), &mut result).await?;
+        cluster
+            .compare(&provider, &charges, LineComparison::Agrees(check_charge), &mut result)
+            .await?;
 
         let mut refunded: BTreeMap<PaymentId, StatementLine> = BTreeMap::new();
-        for (payment, line) in lines(&providers, wanted(StatementKind::Refunds, from)).await? {
+        for (payment, line) in
+            fetch_statement_lines(&providers, wanted(StatementKind::Refunds, from)).await?
+        {
             result.refunds += 1;
             let known = refunded.get(&payment).map_or(0, |known| known.minor);
             refunded.insert(payment, StatementLine { minor: known + line.minor, ..line });
         }
         let refunded: Vec<_> = refunded.into_iter().collect();
-        cluster.compare(&provider, &refunded, Check::Agrees(check_refunds), &mut result).await?;
+        cluster
+            .compare(&provider, &refunded, LineComparison::Agrees(check_refunds), &mut result)
+            .await?;
 
         // Lists go by the day on which an object was created, and these change weeks later.
         let long_before = WallMs(from.0.saturating_sub(REFUNDABLE_MS));
         for of in [StatementKind::FailedRefunds, StatementKind::Disputes] {
-            let reversed = lines(&providers, wanted(of, long_before)).await?;
-            cluster.compare(&provider, &reversed, Check::Stays, &mut result).await?;
+            let reversed = fetch_statement_lines(&providers, wanted(of, long_before)).await?;
+            cluster.compare(&provider, &reversed, LineComparison::Stays, &mut result).await?;
         }
     }
     Ok(result)
@@ -205,13 +212,13 @@ async fn reconcile(args: &ReconcileArgs) -> Result<Reconciliation, ReconcileErro
 
 /// Reads all pages of a statement, and returns the lines about payments of the cluster. The account
 /// may have others.
-async fn lines(
+async fn fetch_statement_lines(
     providers: &Providers,
     mut wanted: StatementQuery,
 ) -> Result<Vec<(PaymentId, StatementLine)>, ProviderError> {
     let mut own = Vec::new();
     loop {
-        let StatementPage { lines, next } = page(providers, &wanted).await?;
+        let StatementPage { lines, next } = fetch_statement_page(providers, &wanted).await?;
         own.extend(lines.into_iter().filter_map(|line| Some((line.payment?, line))));
         if next.is_none() {
             return Ok(own);
@@ -222,7 +229,7 @@ async fn lines(
 
 /// How a line of a statement is compared with its payment.
 #[derive(Clone, Copy)]
-enum Check {
+enum LineComparison {
     /// The function returns the difference. One that a look-up ends does not count.
     Agrees(fn(&StatementLine, &Payment) -> Option<String>),
     /// A look-up must not change the sums of refunds and disputes.
@@ -230,7 +237,7 @@ enum Check {
 }
 
 /// Reads a page of a statement. The service may fail for a while.
-async fn page(
+async fn fetch_statement_page(
     providers: &Providers,
     wanted: &StatementQuery,
 ) -> Result<StatementPage, ProviderError> {
@@ -287,12 +294,12 @@ fn describe_correction(before: &Payment, after: &Payment) -> Option<String> {
 }
 
 /// A node of the cluster, for many requests.
-struct Cluster<'a> {
+struct ClusterClient<'a> {
     client: Client,
     target: &'a NodeOption,
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> ClusterClient<'a> {
     fn new(target: &'a NodeOption) -> Result<Self, ToolError> {
         let client = target.bearer.client().timeout(RESPONSE_TIMEOUT).build();
         let client = client
@@ -305,12 +312,13 @@ impl<'a> Cluster<'a> {
         &self,
         provider: &str,
         lines: &[(PaymentId, StatementLine)],
-        check: Check,
+        check: LineComparison,
         result: &mut Reconciliation,
     ) -> Result<(), ReconcileError> {
         for some in lines.chunks(CONCURRENCY) {
-            let compare =
-                |own: &(PaymentId, StatementLine)| self.difference(own.0, own.1.clone(), check);
+            let compare = |own: &(PaymentId, StatementLine)| {
+                self.find_difference(own.0, own.1.clone(), check)
+            };
             let found = join_all(some.iter().map(compare)).await;
             for ((payment, line), what) in some.iter().zip(found) {
                 let Some(what) = what? else { continue };
@@ -328,27 +336,33 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    async fn difference(
+    async fn find_difference(
         &self,
         payment: PaymentId,
         line: StatementLine,
-        check: Check,
+        check: LineComparison,
     ) -> Result<Option<String>, ToolError> {
         let path = url_path!("/v1/payments/{}", payment);
         let missing = || Some("the cluster does not have this payment".to_owned());
-        let Some(known) = self.payment(Method::GET, &path).await? else { return Ok(missing()) };
-        if matches!(check, Check::Agrees(differs) if differs(&line, &known).is_none()) {
+        let Some(known) = self.fetch_payment(Method::GET, &path).await? else {
+            return Ok(missing());
+        };
+        if matches!(check, LineComparison::Agrees(differs) if differs(&line, &known).is_none()) {
             return Ok(None);
         }
-        let looked_up = self.payment(Method::POST, &path.join("look-up")).await?;
+        let looked_up = self.fetch_payment(Method::POST, &path.join("look-up")).await?;
         Ok(looked_up.map_or_else(missing, |now| match check {
-            Check::Agrees(differs) => differs(&line, &now),
-            Check::Stays => describe_correction(&known, &now),
+            LineComparison::Agrees(differs) => differs(&line, &now),
+            LineComparison::Stays => describe_correction(&known, &now),
         }))
     }
 
     /// Requests a payment. Returns `None` if the cluster does not have it.
-    async fn payment(&self, method: Method, path: &UrlPath) -> Result<Option<Payment>, ToolError> {
+    async fn fetch_payment(
+        &self,
+        method: Method,
+        path: &UrlPath,
+    ) -> Result<Option<Payment>, ToolError> {
         let (node, url) = address(self.target, path);
         let unreachable = |source| ToolError::Unreachable { node: node.clone(), source };
         let mut tries = 1;

@@ -1,6 +1,6 @@
 //! `hansom person`: a rider's or driver's rights of access and of erasure (GDPR, Articles 15, 17 and 20).
 
-use super::{NodeOption, Session, ToolError};
+use super::{NodeOption, RetryingClient, ToolError};
 use api::{Eligibility, Erasure};
 use api::{UrlPath, url_path};
 use indicatif::{ProgressBar, ProgressIterator as _};
@@ -36,13 +36,13 @@ pub(crate) enum PersonCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Person {
     /// Id of a rider (rdr_) or driver (drv_). The console's search finds it by name or phone.
-    #[arg(value_parser = party)]
+    #[arg(value_parser = parse_party)]
     id: Party,
     #[command(flatten)]
     target: NodeOption,
 }
 
-fn party(text: &str) -> Result<Party, &'static str> {
+fn parse_party(text: &str) -> Result<Party, &'static str> {
     let rider = text.parse().map(Party::Rider);
     rider
         .or_else(|_| text.parse().map(Party::Driver))
@@ -68,7 +68,7 @@ pub(crate) async fn run(command: PersonCommand) -> ExitCode {
 }
 
 async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError> {
-    let session = Session::new(&person.target)?;
+    let session = RetryingClient::new(&person.target)?;
     if !is_confirmed {
         let record: Value = session.request(Method::GET, &person.path(), |it| it).await?;
         return Ok(format!(
@@ -82,8 +82,8 @@ async fn erase(person: &Person, is_confirmed: bool) -> Result<String, ToolError>
 }
 
 /// Returns a response as `reader` may see it, or null if the cluster has no such thing, such as the receipt of a cancelled trip.
-async fn optional(
-    session: &Session<'_>,
+async fn fetch_or_null(
+    session: &RetryingClient<'_>,
     reader: Party,
     path: &UrlPath,
     cursor: Option<&str>,
@@ -102,8 +102,8 @@ async fn optional(
 }
 
 /// Returns the entries of all pages of a list.
-async fn list(
-    session: &Session<'_>,
+async fn fetch_all_pages(
+    session: &RetryingClient<'_>,
     reader: Party,
     path: &UrlPath,
     member: &str,
@@ -111,7 +111,7 @@ async fn list(
     let mut all = Vec::new();
     let mut cursor = None;
     loop {
-        let page = optional(session, reader, path, cursor.as_deref()).await?;
+        let page = fetch_or_null(session, reader, path, cursor.as_deref()).await?;
         all.extend(page[member].as_array().into_iter().flatten().cloned());
         let Some(next) = page["next_cursor"].as_str() else { return Ok(all) };
         cursor = Some(next.to_owned());
@@ -119,11 +119,14 @@ async fn list(
 }
 
 async fn export(person: &Person) -> Result<Value, ToolError> {
-    let session = Session::new(&person.target)?;
+    let session = RetryingClient::new(&person.target)?;
     let path = person.path();
     let mut all = Map::new();
     all.insert("record".into(), session.request(Method::GET, &path, |it| it).await?);
-    all.insert("contact".into(), optional(&session, person.id, &path.join("contact"), None).await?);
+    all.insert(
+        "contact".into(),
+        fetch_or_null(&session, person.id, &path.join("contact"), None).await?,
+    );
     // Apps do not show the reason of a ban, but it is data about the person.
     let eligibility = match person.id {
         Party::Rider(_) => path.join("can_book"),
@@ -132,14 +135,15 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
     let eligibility: Eligibility = session.request(Method::GET, &eligibility, |it| it).await?;
     all.insert("ban_reason".into(), eligibility.ban_reason.into());
     let logins = url_path!("/v1/logins/{}", person.id);
-    all.insert("logins".into(), optional(&session, person.id, &logins, None).await?);
-    let mut rides = list(&session, person.id, &path.join("bookings"), "bookings").await?;
+    all.insert("logins".into(), fetch_or_null(&session, person.id, &logins, None).await?);
+    let mut rides =
+        fetch_all_pages(&session, person.id, &path.join("bookings"), "bookings").await?;
     if let Party::Driver(_) = person.id {
         let adjustments =
-            list(&session, person.id, &path.join("adjustments"), "adjustments").await?;
+            fetch_all_pages(&session, person.id, &path.join("adjustments"), "adjustments").await?;
         all.insert("adjustments".into(), adjustments.into());
     } else {
-        let wallet = list(&session, person.id, &path.join("wallet"), "entries").await?;
+        let wallet = fetch_all_pages(&session, person.id, &path.join("wallet"), "entries").await?;
         all.insert("wallet".into(), wallet.into());
         let progress = ProgressBar::new(rides.len() as u64);
         for ride in rides.iter_mut().progress_with(progress) {
@@ -152,7 +156,7 @@ async fn export(person: &Person) -> Result<Value, ToolError> {
 
 /// Adds to a booking what is known of its trip.
 async fn with_trip(
-    session: &Session<'_>,
+    session: &RetryingClient<'_>,
     reader: Party,
     booking: Value,
 ) -> Result<Value, ToolError> {
@@ -162,9 +166,9 @@ async fn with_trip(
     let path = url_path!("/v1/trips/{}", trip);
     Ok(json!({
         "booking": booking,
-        "trip": optional(session, reader, &path, None).await?,
-        "receipt": optional(session, reader, &path.join("receipt"), None).await?,
-        "trail": list(session, reader, &path.join("trail"), "points").await?,
-        "payment": optional(session, reader, &url_path!("/v1/payments/{}", PaymentId::of(trip)), None).await?,
+        "trip": fetch_or_null(session, reader, &path, None).await?,
+        "receipt": fetch_or_null(session, reader, &path.join("receipt"), None).await?,
+        "trail": fetch_all_pages(session, reader, &path.join("trail"), "points").await?,
+        "payment": fetch_or_null(session, reader, &url_path!("/v1/payments/{}", PaymentId::of(trip)), None).await?,
     }))
 }

@@ -1,6 +1,6 @@
 //! `hansom policy`: shows the policy in force, or changes some of its values.
 
-use super::{QueryOptions, Session, ToolError, exchange, finish};
+use super::{QueryOptions, RetryingClient, ToolError, exchange, finish};
 use api::{Policy, PolicyChange};
 use node::print;
 use reqwest::Method;
@@ -52,7 +52,7 @@ fn parse_assignment(text: &str) -> Result<(String, Value), String> {
 }
 
 /// `hansom policy`.
-pub(crate) async fn policy(args: PolicyArgs) -> ExitCode {
+pub(crate) async fn run_policy_command(args: PolicyArgs) -> ExitCode {
     let found = get_or_set(&args).await;
     finish("hansom policy", &args.options, found, table)
 }
@@ -67,7 +67,7 @@ async fn get_or_set(args: &PolicyArgs) -> Result<Policy, PolicyError> {
     let set = changes(&view.policy, &args.set)?;
     let change = PolicyChange { version: view.version, set };
     // A node refuses changes during an election. The version makes it safe to repeat this one.
-    let session = Session::new(target)?;
+    let session = RetryingClient::new(target)?;
     let changed = session.request(Method::PATCH, path, |request| request.json(&change)).await;
     changed.map_err(|error| match error {
         ToolError::Refused { .. } => PolicyError::Refused(error),

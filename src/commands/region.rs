@@ -111,7 +111,7 @@ enum RegionError {
 }
 
 /// `hansom region`.
-pub(crate) async fn region(args: RegionArgs) -> ExitCode {
+pub(crate) async fn run_region_command(args: RegionArgs) -> ExitCode {
     match args.action {
         RegionAction::Status { driver: None, options } => {
             let found: Result<Regions, _> = request(&options.target, PATH, &[]).await;
@@ -133,7 +133,7 @@ pub(crate) async fn region(args: RegionArgs) -> ExitCode {
             finish("hansom region take", &options, taken, |view| takeover_message(view, city))
         }
         RegionAction::Drill { within_s, options } => {
-            let done = drill(&options, within_s).await;
+            let done = run_drill(&options, within_s).await;
             let failed = done.as_ref().is_ok_and(|drill| !is_success(drill));
             let printed = finish("hansom region drill", &options, done, result);
             if failed { ExitCode::FAILURE } else { printed }
@@ -154,7 +154,7 @@ async fn set(options: &QueryOptions, file: &Path) -> Result<Regions, RegionError
 }
 
 /// Starts a drill and waits for its result.
-async fn drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionError> {
+async fn run_drill(options: &QueryOptions, within_s: u32) -> Result<Drill, RegionError> {
     let target = &options.target;
     let path = UrlPath::from(PATH).join("drill");
     let seconds = within_s.to_string();

@@ -171,7 +171,7 @@ fn state() -> impl TypedValueParser<Value = IncidentState> {
 }
 
 /// Runs a command and prints its result.
-pub(crate) async fn sos(args: SosArgs) -> ExitCode {
+pub(crate) async fn run_sos_command(args: SosArgs) -> ExitCode {
     match Box::pin(run(args)).await {
         Ok(nothing) if nothing.is_empty() => ExitCode::SUCCESS,
         // All attempts do the same, so no key is needed to settle one.

@@ -30,7 +30,7 @@ pub(super) async fn not_ready(target: &NodeOption) -> Vec<String> {
 }
 
 /// Reads the warnings. The caller must be an operator.
-pub(super) async fn warnings(target: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
+pub(super) async fn fetch_warnings(target: &NodeOption) -> Result<Option<Vec<Warning>>, ToolError> {
     let query = [("layers", "nodes")];
     let (node, mut stream) = open(target, Method::GET, "/v1/live", &query, None).await?;
     let mut text = Vec::new();

@@ -66,7 +66,7 @@ enum FileError {
 }
 
 /// `hansom zones`.
-pub(crate) async fn zones(args: ZonesArgs) -> ExitCode {
+pub(crate) async fn run_zones_command(args: ZonesArgs) -> ExitCode {
     match args.action {
         None => {
             let found = request(&args.options.target, "/v1/zones", &[]).await;

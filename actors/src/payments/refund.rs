@@ -96,7 +96,10 @@ impl Processor {
             Err(error) => return Err(StepError::Provider(error).into()),
         };
         if reconcile_refunds(known, &known, returned) != known {
-            warn!(payment = %self.id, ?returned, "correcting refunds and disputes to match the provider");
+            warn!(
+                payment = %self.id, provider_totals = ?returned,
+                "correcting refunds and disputes to match the provider"
+            );
             let command = Command::CorrectRefunds { known, returned };
             self.store.propose::<Refunds>(None, command).await?;
         }
@@ -130,7 +133,11 @@ impl Processor {
             RefundState::Refused => false,
         };
         let Refunds { number, .. } = refunds;
-        debug!(number, refunded, "payment provider accepted or declined a refund");
+        if refunded {
+            debug!(refund_number = number, "payment provider accepted a refund");
+        } else {
+            debug!(refund_number = number, "payment provider declined a refund");
+        }
         let command = Command::SettleRefund { payment: self.id, number, refunded };
         Ok((self.store.propose::<Refunds>(None, command).await?, None))
     }

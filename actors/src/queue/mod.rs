@@ -147,7 +147,7 @@ impl QueueActor {
     fn set_queue(&mut self, queue: Queue) {
         self.tracker.follow(&queue, self.now());
         self.lengths.lock().insert(self.zone, queue.places.len());
-        debug!(length = queue.places.len(), "zone's driver queue updated");
+        debug!(queued_drivers = queue.places.len(), "zone's driver queue updated");
         self.queue = Some(queue);
     }
 

@@ -48,7 +48,8 @@ impl Handlers {
         let read =
             |key: &[u8]| self.store.partitions.ledger().read_stale(group, key).ok().flatten();
         let ours = Machine::read_copy(person, read).map_err(malformed)?;
-        let is_waiting = read_applied::<PersonCopy>(&self.store.partitions, Key::Waiting(person))?;
+        let is_waiting =
+            read_applied::<PersonCopy>(&self.store.partitions, Key::DeferredPersonCopy(person))?;
         if is_waiting.is_none()
             && !regions::has_updates(ours.as_ref(), &copy, self.env.clock.wall())
         {

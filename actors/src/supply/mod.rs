@@ -103,7 +103,7 @@ impl Actor for SupplyActor {
                 let mut state = self.cell.state.lock();
                 let market = self.cell.market(&mut state, booking.slot());
                 market.board.withdraw(booking);
-                debug!(found, "removed booking from the demand board");
+                debug!(driver_found = found, "removed booking from the demand board");
                 if found {
                     market.riders.mark_assigned(booking);
                 }

@@ -130,7 +130,10 @@ impl Recovery {
         open.iter().for_each(|key| self.recover(group, key));
         self.env.spawn("expect positions", Arc::clone(&self.drivers).expect_positions(group));
         if count > 0 {
-            info!(%group, count, "resumed unfinished work as new partition leader");
+            info!(
+                %group, resumed_entities = count,
+                "resumed unfinished work as new partition leader"
+            );
         }
         true
     }

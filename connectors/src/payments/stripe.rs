@@ -366,7 +366,7 @@ impl Stripe {
         if let Some(IntentBody { amount, .. }) = &found {
             tracing::warn!(
                 payment = %new.payment,
-                amount,
+                stripe_amount = amount,
                 "Stripe already has this payment (region failover or restore); reusing it"
             );
         }

@@ -119,7 +119,7 @@ impl Machine {
         self.append_to_feed(person, stamps, effects);
         if self.waiting.get(&person).is_some_and(|waiting| waiting.erasure < erasure) {
             self.waiting.remove(&person);
-            effects.changed.insert(Key::Waiting(person));
+            effects.changed.insert(Key::DeferredPersonCopy(person));
         }
     }
 
@@ -160,7 +160,7 @@ impl Machine {
         }
         let person = theirs.person;
         let waiting = self.waiting.remove(&person);
-        effects.changed.extend(waiting.as_ref().map(|_| Key::Waiting(person)));
+        effects.changed.extend(waiting.as_ref().map(|_| Key::DeferredPersonCopy(person)));
         let ours = self.copy_of(person).filter(|ours| !is_forgotten(ours, at));
         let theirs = Some(theirs).filter(|theirs| !is_forgotten(theirs, at));
         let mut erased = None;
@@ -179,7 +179,7 @@ impl Machine {
             }
             if regions::has_updates(self.copy_of(person).as_ref(), &goal, at) {
                 self.waiting.insert(person, goal);
-                effects.changed.insert(Key::Waiting(person));
+                effects.changed.insert(Key::DeferredPersonCopy(person));
             }
         }
         let Person::Party(Party::Driver(id)) = person else { return Ok(Entity::Nothing) };
@@ -332,7 +332,7 @@ impl Machine {
     pub(super) fn copy_keys(&self) -> impl Iterator<Item = Key> {
         let stamps = self.stamps.keys().map(|person| Key::Stamps(*person));
         let changes = self.changes.iter().map(|(position, person)| Key::Change(*position, *person));
-        let waiting = self.waiting.keys().map(|person| Key::Waiting(*person));
+        let waiting = self.waiting.keys().map(|person| Key::DeferredPersonCopy(*person));
         let cursors = self.copy_cursors.keys().map(|slot| Key::CopyCursors(*slot));
         stamps.chain(changes).chain(waiting).chain(cursors)
     }

@@ -110,7 +110,7 @@ impl StateMachine for Machine {
             Key::Change(position, person) => {
                 self.changes.contains(&(position, person)).then(Vec::new)
             }
-            Key::Waiting(person) => self.waiting.get(&person).map(codec::encode),
+            Key::DeferredPersonCopy(person) => self.waiting.get(&person).map(codec::encode),
             Key::CopyCursors(slot) => self.copy_cursors.get(&slot).map(codec::encode),
             Key::Secret(party) => self.secrets.get(&party).map(codec::encode),
             Key::Tombstone(party) => self.tombstones.get(&party).map(codec::encode),
@@ -147,7 +147,9 @@ impl StateMachine for Machine {
             }
             Key::Stamps(person) => self.stamps.insert(person, codec::decode(value)?).map(drop),
             Key::Change(position, person) => self.changes.replace((position, person)).map(drop),
-            Key::Waiting(person) => self.waiting.insert(person, codec::decode(value)?).map(drop),
+            Key::DeferredPersonCopy(person) => {
+                self.waiting.insert(person, codec::decode(value)?).map(drop)
+            }
             Key::CopyCursors(slot) => {
                 self.copy_cursors.insert(slot, codec::decode(value)?).map(drop)
             }

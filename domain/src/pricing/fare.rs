@@ -68,10 +68,11 @@ const CONFIRMED_PCT: u64 = 75;
 /// A way below this share of the quote is doubted, in percent.
 const TOO_SHORT_PCT: u64 = 25;
 /// The bounds of the table above: distances in millimetres, times in milliseconds.
-const DISTANCE_REVIEW_THRESHOLD: Margin = Margin { pct: 150, plus: KM_MM };
-const DISTANCE_MAX: Margin = Margin { pct: 300, plus: 5 * KM_MM };
-const TIME_REVIEW_THRESHOLD: Margin = Margin { pct: 200, plus: 30 * MINUTE_MS };
-const TIME_MAX: Margin = Margin { pct: 300, plus: 120 * MINUTE_MS };
+const DISTANCE_REVIEW_THRESHOLD: BoundOverEstimate = BoundOverEstimate { pct: 150, plus: KM_MM };
+const DISTANCE_MAX: BoundOverEstimate = BoundOverEstimate { pct: 300, plus: 5 * KM_MM };
+const TIME_REVIEW_THRESHOLD: BoundOverEstimate =
+    BoundOverEstimate { pct: 200, plus: 30 * MINUTE_MS };
+const TIME_MAX: BoundOverEstimate = BoundOverEstimate { pct: 300, plus: 120 * MINUTE_MS };
 /// A car within this distance of a pickup or destination is there, in millimetres. Riders set their
 /// pins a block away, and a large station has several entrances.
 const ARRIVAL_RADIUS_MM: u64 = 500_000;
@@ -84,12 +85,12 @@ const DRIVER_LATE_MS: u64 = 300_000;
 
 /// A bound that follows from an estimate: a share of it in percent, and an addition in its unit.
 #[derive(Debug, Clone, Copy)]
-struct Margin {
+struct BoundOverEstimate {
     pct: u64,
     plus: u64,
 }
 
-impl Margin {
+impl BoundOverEstimate {
     const fn over(self, estimate: u64) -> u64 {
         estimate * self.pct / 100 + self.plus
     }
@@ -358,13 +359,17 @@ pub(crate) fn has_ended_away(trip: &Trip, ended_at: WallMs) -> bool {
     let goal = trip.dropoff().point;
     let known =
         [&trip.meter, &trip.live].map(|meter| meter.waiting.last().or(meter.anchor.as_ref()));
-    let last = known
+    // If the end arrived late, the car may have driven on. It can then only be so far from the drop-off again.
+    let apart_ms = |at: WallMs| match coverage::is_after_late_end(trip, at) {
+        true => at.since(ended_at),
+        false => ended_at.since(at),
+    };
+    let nearest = known
         .into_iter()
         .flatten()
-        .filter(|seen| !coverage::is_after_late_end(trip, seen.recorded_at))
-        .max_by_key(|seen| seen.recorded_at);
-    let is_too_far = last.is_some_and(|seen| {
-        let since_mm = meter::reach_mm(trip.top_speed_kmh, ended_at.since(seen.recorded_at));
+        .min_by_key(|seen| (apart_ms(seen.recorded_at), std::cmp::Reverse(seen.recorded_at)));
+    let is_too_far = nearest.is_some_and(|seen| {
+        let since_mm = meter::reach_mm(trip.top_speed_kmh, apart_ms(seen.recorded_at));
         meter::distance_mm(seen.point, goal) > ARRIVAL_RADIUS_MM.saturating_add(since_mm)
     });
     is_too_far

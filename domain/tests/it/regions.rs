@@ -81,7 +81,9 @@ impl Region {
         let merge = |copy| Command::MergePerson { copy: Box::new(copy) };
         copies.into_iter().for_each(|copy| self.does(merge(copy)));
         for person in people() {
-            self.read(Key::Waiting(person)).into_iter().for_each(|copy| self.does(merge(copy)));
+            self.read(Key::DeferredPersonCopy(person))
+                .into_iter()
+                .for_each(|copy| self.does(merge(copy)));
         }
     }
 }

@@ -102,7 +102,7 @@ pub(super) fn usable_keys(
                 keys.push(key);
             }
             Err(why) => {
-                tracing::warn!(from, kid, error = why, "skipped unusable token key");
+                tracing::warn!(key_source = from, kid, error = why, "skipped unusable token key");
                 skipped.get_or_insert_with(|| bad(why));
             }
         }

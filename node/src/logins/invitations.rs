@@ -107,7 +107,12 @@ pub(super) async fn invite(
         send(&app, &call, holder.person, phone, locale.as_deref(), &link).await?;
     }
     let (by, person) = (call.author(), holder.id);
-    tracing::info!(author = by, person, reveal, "audit: sign-in invitation created");
+    tracing::info!(
+        author = by,
+        person,
+        link_revealed = reveal,
+        "audit: sign-in invitation created"
+    );
     let expires_at_ms = app.clock.wall().plus_ms(INVITATION_TTL_MS).0;
     let invitation = Invitation { person, expires_at_ms, link: reveal.then_some(link) };
     Ok((StatusCode::CREATED, Json(invitation)).into_response())

@@ -63,7 +63,7 @@ impl ExplanationStore {
             && let Err(error) = self.index.put(&waiting, self.clock.trusted().0)
         {
             tracing::warn!(
-                count = waiting.len(), %error,
+                explanations = waiting.len(), %error,
                 "failed to store dispatch explanations; dropping them"
             );
         }

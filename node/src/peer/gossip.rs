@@ -99,7 +99,7 @@ impl Transport for GossipTransport {
             self.tasks.spawn(async move {
                 let next_dial = sleep(DIAL_INTERVAL);
                 if let Err(error) = connector.run(to, &mut requests).await {
-                    tracing::debug!(%to, %error, "gossip connection failed");
+                    tracing::debug!(remote_address = %to, %error, "gossip connection failed");
                 }
                 next_dial.await;
             });
@@ -146,7 +146,7 @@ impl Inbox {
     /// Serves a connection that another member has dialled.
     pub(super) async fn serve(&self, stream: BoxStream, from: SocketAddr) {
         if let Err(error) = self.run_connection(stream, stream::pending()).await {
-            tracing::debug!(%from, %error, "gossip connection failed");
+            tracing::debug!(remote_address = %from, %error, "gossip connection failed");
         }
     }
 

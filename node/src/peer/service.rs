@@ -132,7 +132,7 @@ impl Services {
                 (Ok(stream), None) => serve_calls(encrypted(stream), from, handler).await,
                 (Err(error), _) => {
                     tracing::warn!(
-                        %from, %error,
+                        remote_address = %from, %error,
                         "failed to set up accepted peer connection; closing it"
                     )
                 }
@@ -199,7 +199,7 @@ pub async fn listen(
                         Err(error) => {
                             if refused.fetch_add(1, Ordering::Relaxed) == 0 {
                                 tracing::warn!(
-                                    %from,
+                                    remote_address = %from,
                                     error,
                                     "rejected peer connection; suppressing this message for a minute"
                                 );
@@ -266,7 +266,7 @@ async fn serve_calls(stream: BoxStream, from: SocketAddr, handler: Handler) {
                 tasks.spawn(request.execute(handler.clone().serve()));
             }
             Err(error) => {
-                tracing::debug!(%from, %error, "peer connection failed");
+                tracing::debug!(remote_address = %from, %error, "peer connection failed");
                 return;
             }
         }

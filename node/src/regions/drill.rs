@@ -137,7 +137,12 @@ impl RegionService {
         };
         self.store.change(SYSTEM_AUTHOR, "result of the drill", finish).await?;
         let DrillCounts { trips, stored, restored } = sum;
-        tracing::info!(trips, stored, restored, "failover drill finished");
+        tracing::info!(
+            trips_checked = trips,
+            valid_phone_copies = stored,
+            restorable = restored,
+            "failover drill finished"
+        );
         Ok(())
     }
 

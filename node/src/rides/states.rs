@@ -35,9 +35,9 @@ const BOOKING_AND_OFFER_STATES: &str = "\n\n**States of a booking:**\n\n\
     step is refused:\n\n";
 
 /// Adds the states to the introduction of the document.
-pub(crate) struct States;
+pub(crate) struct StateTablesModifier;
 
-impl Modify for States {
+impl Modify for StateTablesModifier {
     fn modify(&self, api: &mut utoipa::openapi::OpenApi) {
         let description = api.info.description.get_or_insert_default();
         description.push_str(BOOKING_AND_OFFER_STATES);

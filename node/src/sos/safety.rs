@@ -14,7 +14,7 @@ use proto::rpc::AnswerSafetyCheck;
 /// Timeout of an answer, in milliseconds: the cluster looks for the car and stores an incident.
 const REQUEST_TIMEOUT_MS: u32 = 2_000;
 
-access!(respond: RIDER | GATEWAY, Trip);
+access!(answer_safety_check: RIDER | GATEWAY, Trip);
 /// Takes the answer of a rider whom the app has asked whether they are safe.
 ///
 /// The stream of the booking and a push tell the app to ask (`SAFETY_CHECK`). If the rider is not
@@ -33,7 +33,7 @@ access!(respond: RIDER | GATEWAY, Trip);
         openapi::AnswerSafetyCheck,
     ),
 )]
-pub(crate) async fn respond(
+pub(crate) async fn answer_safety_check(
     State(app): State<App>,
     call: RequestContext,
     Id(trip): Id<TripId>,

@@ -15,7 +15,7 @@ mod limits;
 pub(crate) use limits::is_full;
 
 use super::table::{StoredIncident, Table};
-use super::{Origin, Sender, SosCaller};
+use super::{Origin, Sender, SosCaller, is_different_caller};
 use domain::seeded_bugs::{SeededBug, SeededBugs};
 use domain::sos::incident::{self, retention};
 use ledger::replicated::{Journal, JournalFailed};
@@ -137,8 +137,8 @@ pub(crate) fn load(store: &impl Store) -> Result<Vec<(IncidentId, Incident)>, St
     }
     if incidents > 0 {
         tracing::warn!(
-            incidents,
-            skipped,
+            incidents_rebuilt = incidents,
+            entries_skipped = skipped,
             "rebuilt unreadable emergency incident summaries, skipping unreadable entries; a \
              newer version may have written them"
         );
@@ -293,6 +293,13 @@ impl IncidentStore {
                 .collect();
         }
         let mut own = Vec::new();
+        if matches!(sender.caller, Some(SosCaller::LockedOut(_)))
+            && known.is_none_or(|it| {
+                it.revoked_token_at.is_none() && !is_different_caller(it, sender.caller)
+            })
+        {
+            own.push(EntryKind::TokenRevoked);
+        }
         if let Some(caller) = sender.caller
             && limits::may_identify(&table, known, &entries, caller)
         {

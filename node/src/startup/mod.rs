@@ -239,8 +239,8 @@ fn raise_file_limit(clients_max: usize) {
     let needed = clients_max as u64 + RESERVED_FILE_DESCRIPTORS;
     if limit < needed {
         tracing::warn!(
-            limit,
-            needed,
+            open_file_limit = limit,
+            open_files_needed = needed,
             "open file limit is too low for the connection limit: raise LimitNOFILE, or \
              lower --connections-max"
         );

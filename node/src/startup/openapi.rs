@@ -1,7 +1,7 @@
 //! The introduction of the OpenAPI document, and tests of the whole document.
 
 use crate::events::topics::Webhooks;
-use crate::rides::states::States;
+use crate::rides::states::StateTablesModifier;
 use api::{
     AppMessage, DriverMessage, DriverPosition, LiveBookings, LiveCars, LiveCells, LiveExtent,
     LiveJobs, LiveNodes,
@@ -45,7 +45,7 @@ use utoipa::{Modify, OpenApi};
             seconds for the result."
     ),
     components(schemas(api::Problem)),
-    modifiers(&Bearer, &States, &Webhooks),
+    modifiers(&Bearer, &StateTablesModifier, &Webhooks),
     security(("bearer" = [])),
     tags(
         (name = "riders", description = "Riders and their bookings."),

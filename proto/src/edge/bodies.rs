@@ -1,7 +1,9 @@
 //! The bodies of frames. Each has a fixed layout, given in a table. HELLO and REFUSED end with a
 //! text. Reserved bits and unknown values are refused, so that later versions can use them.
 
-use super::fields::{Reader, put_point, status, status_byte, vehicle, vehicle_byte};
+use super::fields::{
+    Reader, decode_driver_status, decode_vehicle_type, put_point, status_byte, vehicle_byte,
+};
 use super::{BODY_MAX, BadBody, Kind, put};
 use crate::code::{Code, Refusal};
 use crate::ids::{DriverId, NodeId};
@@ -179,7 +181,7 @@ impl Near {
         let radius_m = reader.u32()?;
         let max = reader.u16()?;
         let free_only = reader.flag()?;
-        let kind = vehicle(reader.u8()?)?;
+        let kind = decode_vehicle_type(reader.u8()?)?;
         let seats = reader.u8()?;
         reader.zeros::<3>()?;
         let capabilities = Capabilities(reader.u32()?);
@@ -281,8 +283,8 @@ impl FoundDriver {
         let distance_m = reader.u32()?;
         let [a, b, c, d, e, f] = reader.take()?;
         let at = WallMs(u64::from_le_bytes([a, b, c, d, e, f, 0, 0]));
-        let status = status(reader.u8()?)?;
-        let kind = vehicle(reader.u8()?)?;
+        let status = decode_driver_status(reader.u8()?)?;
+        let kind = decode_vehicle_type(reader.u8()?)?;
         Ok(Self { driver, point, distance_m, at, status, kind })
     }
 }

@@ -23,7 +23,7 @@ fn value<T: Copy>(table: &[(u8, T)], byte: u8, field: &'static str) -> Result<T,
     known.map(|(_, value)| *value).ok_or(BadBody::Value(field))
 }
 
-pub(super) fn vehicle(byte: u8) -> Result<Option<VehicleType>, BadBody> {
+pub(super) fn decode_vehicle_type(byte: u8) -> Result<Option<VehicleType>, BadBody> {
     match byte {
         0 => Ok(None),
         kind => VehicleType::from_byte(kind).map(Some).ok_or(BadBody::Value("vehicle kind")),
@@ -35,7 +35,7 @@ pub(super) fn vehicle_byte(kind: Option<VehicleType>) -> u8 {
 }
 
 /// Converts a status byte.
-pub(super) fn status(byte: u8) -> Result<DriverStatus, BadBody> {
+pub(super) fn decode_driver_status(byte: u8) -> Result<DriverStatus, BadBody> {
     value(&STATUSES, byte, "status")
 }
 

@@ -67,7 +67,7 @@ pub enum Key {
     /// A person's place in the change feed of their partition. Sorts oldest first. Its value is empty.
     Change(u64, Person),
     /// The copy of a person from another region, which waits for the end of their ride.
-    Waiting(Person),
+    DeferredPersonCopy(Person),
     /// How far other regions have the people of a partition, under its first slot.
     CopyCursors(Slot),
 }
@@ -90,7 +90,9 @@ impl Key {
             Self::Queue(id) => id.slot(),
             Self::TravelTimes(id) => id.city.slot(),
             Self::Logins(person) => person.slot(),
-            Self::Stamps(person) | Self::Change(_, person) | Self::Waiting(person) => person.slot(),
+            Self::Stamps(person) | Self::Change(_, person) | Self::DeferredPersonCopy(person) => {
+                person.slot()
+            }
             Self::CopyCursors(slot) => slot,
             Self::SurgeTable(city, _) => city.slot(),
             Self::Payment(id) | Self::Refunds(id) => id.slot(),
@@ -158,7 +160,9 @@ impl Key {
             Self::Due(at, id) => (DUE, timed(at, id)),
             Self::Daybook(at, id, position) => (DAYBOOK, counted(timed(at, id), position)),
             Self::Stamps(person) => (STAMPS, Self::of_person(person).to_bytes()),
-            Self::Waiting(person) => (WAITING, Self::of_person(person).to_bytes()),
+            Self::DeferredPersonCopy(person) => {
+                (DEFERRED_PERSON_COPY, Self::of_person(person).to_bytes())
+            }
             Self::Change(position, person) => (
                 CHANGE,
                 [position.to_be_bytes().into(), Self::of_person(person).to_bytes()].concat(),
@@ -219,7 +223,7 @@ impl Key {
             }
             DUE => Self::Due(WallMs(narrow(id)?), BookingId::from_raw(wide(id)?)),
             STAMPS => Self::Stamps(person(id)?),
-            WAITING => Self::Waiting(person(id)?),
+            DEFERRED_PERSON_COPY => Self::DeferredPersonCopy(person(id)?),
             CHANGE => Self::Change(narrow(id)?, person(id)?),
             COPY_CURSORS => Self::CopyCursors(Slot(short(id)?)),
             SECRET => Self::Secret(party(id)?),
@@ -264,7 +268,7 @@ impl Key {
     }
     /// Returns the prefix of the keys of all copies that wait.
     pub fn waiting_copies_prefix() -> Vec<u8> {
-        vec![WAITING]
+        vec![DEFERRED_PERSON_COPY]
     }
     /// Returns the prefix of the keys of all tombstones.
     pub fn tombstones_prefix() -> Vec<u8> {
@@ -298,7 +302,7 @@ const LOGINS: u8 = 40;
 const STAFF_LOGINS: u8 = 41;
 const STAMPS: u8 = 44;
 const CHANGE: u8 = 45;
-const WAITING: u8 = 46;
+const DEFERRED_PERSON_COPY: u8 = 46;
 const COPY_CURSORS: u8 = 47;
 const TRAVEL_TIMES: u8 = 50;
 
@@ -369,7 +373,7 @@ impl fmt::Debug for Key {
             Self::Accounts(slot) => write!(f, "books.{}", slot.0),
             Self::Contacts(party) => write!(f, "{party}/contacts"),
             Self::Stamps(person) => write!(f, "{person}/stamps"),
-            Self::Waiting(person) => write!(f, "{person}/waiting"),
+            Self::DeferredPersonCopy(person) => write!(f, "{person}/waiting"),
             Self::Change(position, person) => write!(f, "change.{position}/{person}"),
             Self::CopyCursors(slot) => write!(f, "copy-cursors.{}", slot.0),
             Self::Secret(party) => write!(f, "{party}/secret"),
@@ -412,7 +416,7 @@ mod tests {
                 Key::Contacts(Party::Rider(RiderId::from_raw(small))),
                 Key::Contacts(Party::Driver(DriverId::from_raw(small))),
                 Key::Stamps(Person::Party(Party::Rider(RiderId::from_raw(small)))),
-                Key::Waiting(Person::Party(Party::Driver(DriverId::from_raw(small)))),
+                Key::DeferredPersonCopy(Person::Party(Party::Driver(DriverId::from_raw(small)))),
                 Key::Change(key, Person::Staff(small)),
                 Key::CopyCursors(Slot(7)),
                 Key::Cursors(Slot(7)),

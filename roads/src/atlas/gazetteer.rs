@@ -97,7 +97,7 @@ pub struct Gazetteer {
 }
 
 /// A house or a street, and what else a caller may say about it.
-pub(crate) struct Sample<'a> {
+pub(crate) struct KnownAddress<'a> {
     pub(crate) found: Found,
     pub(crate) street: &'a str,
     /// Empty for a street.
@@ -135,12 +135,12 @@ impl Gazetteer {
     }
 
     /// Returns all streets and houses, to measure the search with.
-    pub(crate) fn samples(&self) -> impl Iterator<Item = Sample<'_>> {
+    pub(crate) fn samples(&self) -> impl Iterator<Item = KnownAddress<'_>> {
         self.entries.iter().filter(|it| it.found.kind == FoundKind::Street).flat_map(move |entry| {
             let houses = entry.houses.iter().map(|it| {
                 (entry.result_for_number(FoundKind::Address, &it.number, it.at), it.number.as_str())
             });
-            houses.chain([(entry.found.clone(), "")]).map(move |(found, number)| Sample {
+            houses.chain([(entry.found.clone(), "")]).map(move |(found, number)| KnownAddress {
                 found,
                 street: &entry.found.name,
                 number,

@@ -1,7 +1,7 @@
 //! `hansom roads search`.
 
 use super::{Failure, RoadFileArgs, percentile, print_result};
-use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer, Sample};
+use crate::atlas::gazetteer::{Found, FoundKind, Gazetteer, KnownAddress};
 use crate::geometry::metres;
 use crate::report::two_column_table;
 use crate::roads::Roads;
@@ -117,10 +117,10 @@ pub(crate) fn measure(
     let began = now_us();
     let index = roads.gazetteer();
     let index_ms = (now_us() - began) / 1_000;
-    let known: Vec<Sample<'_>> = index.samples().collect();
-    let mut sample: Vec<&Sample<'_>> = Vec::new();
+    let known: Vec<KnownAddress<'_>> = index.samples().collect();
+    let mut sample: Vec<&KnownAddress<'_>> = Vec::new();
     for kind in [FoundKind::Address, FoundKind::Street] {
-        let all: Vec<&Sample<'_>> = known.iter().filter(|it| it.found.kind == kind).collect();
+        let all: Vec<&KnownAddress<'_>> = known.iter().filter(|it| it.found.kind == kind).collect();
         sample.extend(all.sample(&mut rng, samples - sample.len()));
     }
     let near = roads.bounds().middle();
@@ -186,7 +186,7 @@ fn fold_to_ascii(text: &str) -> String {
 }
 
 /// Returns the text for one of [`ADDRESS_TEMPLATES`]; `None` if the map lacks a part of it.
-fn fill_form(form: &str, sample: &Sample<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
+fn fill_form(form: &str, sample: &KnownAddress<'_>, rng: &mut ChaCha8Rng) -> Option<String> {
     let mut respaced = fold_to_ascii(sample.street);
     match respaced.rfind(' ') {
         Some(space) => respaced.replace_range(space..=space, ""),

@@ -75,7 +75,7 @@ struct Args {
     seed: Option<u64>,
 
     /// Run all seeds from A to B, both included.
-    #[arg(long, value_name = "A..B", value_parser = range)]
+    #[arg(long, value_name = "A..B", value_parser = parse_seed_range)]
     seeds: Option<RangeInclusive<u64>>,
 
     /// Number of seeds to run at a time [default: number of cores]
@@ -83,7 +83,7 @@ struct Args {
     jobs: Option<usize>,
 
     /// Use only these kinds of faults, besides crashes. Their names are those of the table.
-    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind)]
+    #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = parse_fault_kind)]
     only: Vec<Kind>,
 
     /// Simulate rush hours instead of ordinary runs: after the last fault, riders must be served as
@@ -145,7 +145,7 @@ struct Args {
     /// Enable this seeded bug in all nodes, or each seeded bug in turn (`all`), until a run
     /// violates an invariant. This shows that the search can find bugs.
     #[cfg(feature = "seeded-bugs")]
-    #[arg(long, value_name = "NAME", conflicts_with = "keep", value_parser = bug)]
+    #[arg(long, value_name = "NAME", conflicts_with = "keep", value_parser = parse_bug_name)]
     seeded_bug: Option<String>,
 
     /// Read seeds from standard input, and write their outcomes. A search starts such processes.
@@ -153,7 +153,7 @@ struct Args {
     worker: bool,
 }
 
-fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
+fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, String> {
     let (first, last) = text.split_once("..").ok_or("not a range; write it as 1..200")?;
     let number = |text: &str| text.trim_start_matches('=').parse().map_err(|e| format!("{e}"));
     let first = number(first)?;
@@ -161,7 +161,7 @@ fn range(text: &str) -> Result<RangeInclusive<u64>, String> {
     if first > last { Err("the range is empty".into()) } else { Ok(first..=last) }
 }
 
-fn kind(text: &str) -> Result<Kind, String> {
+fn parse_fault_kind(text: &str) -> Result<Kind, String> {
     let all = || Kind::RANDOM.into_iter().chain([Kind::Blank]);
     all().find(|kind| kind.as_str() == text).ok_or_else(|| {
         let names: Vec<&str> = all().map(Kind::as_str).collect();
@@ -170,7 +170,7 @@ fn kind(text: &str) -> Result<Kind, String> {
 }
 
 #[cfg(feature = "seeded-bugs")]
-fn bug(text: &str) -> Result<String, String> {
+fn parse_bug_name(text: &str) -> Result<String, String> {
     let names: Vec<&str> = ALL.iter().map(|bug| bug.name).collect();
     if text == "all" || names.contains(&text) {
         return Ok(text.to_owned());
@@ -383,13 +383,13 @@ fn replay(args: &Args, seed: u64) -> io::Result<bool> {
         result.trace.write(path);
     }
     if !args.json {
-        excerpt(&result)?;
+        print_trace_excerpt(&result)?;
     }
     print_report(args, &SearchReport::of(std::slice::from_ref(&result.outcome)))?;
     Ok(!result.outcome.is_bad())
 }
 
-fn excerpt(run: &Run) -> io::Result<()> {
+fn print_trace_excerpt(run: &Run) -> io::Result<()> {
     let mut out = io::stdout().lock();
     writeln!(out, "{}", run.excerpt())?;
     writeln!(out, "\nplan: {}\nfaults:", run.plan)?;

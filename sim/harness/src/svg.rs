@@ -42,7 +42,7 @@ impl Axes {
 
     /// Writes labels below the panel, at their horizontal positions. A short run has fewer seconds
     /// than ticks, so a label that repeats the one before is left out.
-    pub(crate) fn ticks(&self, out: &mut String, ticks: impl Iterator<Item = (f64, String)>) {
+    pub(crate) fn draw_ticks(&self, out: &mut String, ticks: impl Iterator<Item = (f64, String)>) {
         let mut ticks: Vec<(f64, String)> = ticks.collect();
         ticks.dedup_by(|tick, before| tick.1 == before.1);
         for (x, label) in ticks {

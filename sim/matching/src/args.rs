@@ -192,7 +192,7 @@ pub struct Args {
     pub surge: Vec<Rule>,
     /// How strongly riders react to surge: by how many percent bookings fall if the price rises by
     /// one percent
-    #[arg(long, value_name = "E", default_value_t = 0.5, value_parser = elasticity, requires = "surge")]
+    #[arg(long, value_name = "E", default_value_t = 0.5, value_parser = parse_elasticity, requires = "surge")]
     pub elasticity: f64,
     /// Number of riders in percent of the demand; further ones are drawn from it
     #[arg(long, value_name = "PCT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(100..=1000))]
@@ -291,7 +291,7 @@ impl Args {
 }
 
 /// Reads an elasticity. At 0.01, hardly any rider leaves.
-fn elasticity(text: &str) -> Result<f64, String> {
+fn parse_elasticity(text: &str) -> Result<f64, String> {
     let read = text.parse().ok().filter(|it| (0.01..=10.0).contains(it));
     read.ok_or_else(|| "must be 0.01 to 10".into())
 }

@@ -43,7 +43,7 @@ enum SimEvent {
 /// Cost of a pair that is not allowed, in milliseconds: more than all others together.
 const FORBIDDEN_COST_MS: i64 = 1 << 40;
 
-struct Run<'s, 'a> {
+struct BaselineRun<'s, 'a> {
     fleet: &'s mut Fleet<'a>,
     policy: Baseline,
     patience_ms: u64,
@@ -73,7 +73,8 @@ pub fn run(
     let waiting = BTreeSet::new();
     let requested = BTreeSet::new();
     let declined = BTreeSet::new();
-    let mut run = Run { fleet, policy, patience_ms, draws, queue, waiting, requested, declined };
+    let mut run =
+        BaselineRun { fleet, policy, patience_ms, draws, queue, waiting, requested, declined };
     let mut took_us = Vec::new();
     let mut remaining_requests = run.fleet.requests.len();
     while let Some((now_ms, due)) = run.queue.pop() {
@@ -112,7 +113,7 @@ pub fn run(
     took_us
 }
 
-impl Run<'_, '_> {
+impl BaselineRun<'_, '_> {
     /// Returns the estimated driving time of a pair in milliseconds; `None` if the pair is not
     /// allowed.
     fn estimate(&self, now_ms: u64, rider: usize, car: usize) -> Option<u64> {

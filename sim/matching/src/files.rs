@@ -21,7 +21,7 @@ pub struct Files {
 }
 
 /// Reads a city. Calls `step` once for each junction while the driving times are computed.
-pub fn city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareError> {
+pub fn read_city(files: &Files, step: &(dyn Fn() + Sync)) -> Result<City, CompareError> {
     let map = Map::read(&files.nodes, &files.edges, &ProgressBar::hidden())?;
     let network = Matrix::new(&map, step)?;
     let stands = demand::read_stands(&files.fleet)?;
@@ -78,7 +78,7 @@ mod tests {
             nodes: file("nodes.csv", nodes),
             edges: file("edges.csv", &format!("from,to,length_km,travel_time_s\n{roads}")),
         };
-        let read = city(&files, &|| {}).unwrap();
+        let read = read_city(&files, &|| {}).unwrap();
         assert_eq!(read.left_out, SkippedRows { rides: 2, stands: 1 });
         let ends: Vec<_> = read.requests.iter().map(|it| (it.from, it.to)).collect();
         assert_eq!(ends, [(0, 2), (2, 0)], "the last ride begins at the nearest street");
@@ -102,16 +102,16 @@ mod tests {
             nodes: file("nodes.csv", "node,lat,lon\n0,40.0,-73.0\n1,40.01,-73.0\n"),
             edges: file("edges.csv", "from,to,length_km,travel_time_s\n0,1,1.2,300\n1,0,1.2,250\n"),
         };
-        let read = city(&files, &|| {}).unwrap();
+        let read = read_city(&files, &|| {}).unwrap();
         assert_eq!(read.requests[0], Request::new(0, 1, 0));
         assert_eq!(read.requests[1], Request { passengers: 3, ..Request::new(4_000, 0, 1) });
         assert_eq!(read.stands, [0]);
         assert_eq!(read.left_out, SkippedRows { rides: 1, stands: 0 });
         assert_eq!((read.network.ms(0, 1), read.network.ms(1, 0)), (300_000, 250_000));
         files.fleet = file("sea.csv", "idx,node_lat,node_lon\n0,0,0\n");
-        assert!(matches!(city(&files, &|| {}), Err(CompareError::OffRoad("stand"))));
+        assert!(matches!(read_city(&files, &|| {}), Err(CompareError::OffRoad("stand"))));
         files.demand = file("none.csv", "pickup_time\nnow\n");
-        let error = city(&files, &|| {}).unwrap_err().to_string();
+        let error = read_city(&files, &|| {}).unwrap_err().to_string();
         assert!(error.contains("none.csv has no column pickup_lat"), "{error}");
     }
 }

@@ -115,7 +115,7 @@ pub fn run(args: &Args, clock: &dyn Clock) -> Result<(), CompareError> {
     let loading = bar(0, "driving times");
     let step = || loading.inc(1);
     let city = match args.files() {
-        Some(files) => files::city(&files, &step)?,
+        Some(files) => files::read_city(&files, &step)?,
         None => city::town(TownSpec::TOWN, &step)?,
     };
     loading.finish_and_clear();

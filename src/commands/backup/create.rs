@@ -2,7 +2,7 @@
 
 use super::repository::{FORMAT, Manifest, Repository, StoredFile, name_of};
 use super::{BackupError, CONCURRENCY, RepositoryArgs, progress};
-use crate::commands::{NodeOption, Session};
+use crate::commands::{NodeOption, RetryingClient};
 use api::UrlPath;
 use api::{BackupBegun, BackupLink, BackupObject, BackupStored, Empty};
 use base64::Engine as _;
@@ -26,18 +26,18 @@ pub(super) async fn create(
     target: &NodeOption,
 ) -> Result<String, BackupError> {
     let repository = Repository::create(&place.url)?;
-    let session = Session::new(target)?;
+    let session = RetryingClient::new(target)?;
     let now = SystemClock::new().wall();
     repository.with_lock(now, Box::pin(back_up(&repository, &session, keep_days))).await
 }
 
 async fn back_up(
     repository: &Repository,
-    session: &Session<'_>,
+    session: &RetryingClient<'_>,
     keep_days: u16,
 ) -> Result<String, BackupError> {
-    let last = match repository.backups().await?.last() {
-        Some(name) => Some(repository.manifest(name).await?),
+    let last = match repository.list_backups().await?.last() {
+        Some(name) => Some(repository.read_manifest(name).await?),
         None => None,
     };
     let known = repository.objects().await?;
@@ -105,7 +105,7 @@ async fn back_up(
 /// many were sent.
 async fn pull(
     repository: &Repository,
-    session: &Session<'_>,
+    session: &RetryingClient<'_>,
     roots: Vec<BackupLink>,
     known: &BTreeMap<String, StoredFile>,
 ) -> Result<(Vec<String>, u64), BackupError> {
@@ -153,13 +153,18 @@ async fn prune(
     now: WallMs,
     keep_days: u16,
 ) -> Result<usize, BackupError> {
-    let all = repository.backups().await?;
+    let all = repository.list_backups().await?;
     let oldest = name_of(WallMs(now.0.saturating_sub(u64::from(keep_days) * DAY_MS)));
     let days = all.chunk_by(|one, next| one.split('T').next() == next.split('T').next());
     let most = days.take(2).map(<[String]>::len).sum::<usize>().min(all.len() - 1);
     let (old, kept) = all.split_at(all.partition_point(|name| *name < oldest).min(most));
     for name in kept {
-        repository.manifest(name).await?.objects.iter().for_each(|name| _ = unneeded.remove(name));
+        repository
+            .read_manifest(name)
+            .await?
+            .objects
+            .iter()
+            .for_each(|name| _ = unneeded.remove(name));
     }
     for name in old {
         repository.delete_manifest(name).await?;
@@ -205,7 +210,7 @@ mod tests {
             let stored: Vec<String> = repository.objects().await.unwrap().into_keys().collect();
             let own: Vec<String> = left.iter().map(|day| format!("states/{day}")).collect();
             assert_eq!((&*stored[0], &stored[1..]), ("segments/shared", &own[..]));
-            assert_eq!(repository.backups().await.unwrap().len(), left.len());
+            assert_eq!(repository.list_backups().await.unwrap().len(), left.len());
         }
         for name in ["manifests/old.json", "lock", "states//9", "states/../lock"] {
             assert!(repository.put(name, Vec::new()).await.is_err(), "a node may not name {name}");

@@ -138,7 +138,7 @@ impl Repository {
         Self::open(url)
     }
 
-    async fn files(&self, folder: &str) -> Result<BTreeMap<String, StoredFile>, BackupError> {
+    async fn list_files(&self, folder: &str) -> Result<BTreeMap<String, StoredFile>, BackupError> {
         let files = self.store.list(Some(&folder.into())).map_ok(|file| {
             let at = WallMs(file.last_modified.timestamp_millis().try_into().unwrap_or(0));
             (file.location.into(), StoredFile { bytes: file.size, at })
@@ -147,16 +147,16 @@ impl Repository {
     }
 
     /// Returns the names of the backups, oldest first.
-    pub(super) async fn backups(&self) -> Result<Vec<String>, BackupError> {
+    pub(super) async fn list_backups(&self) -> Result<Vec<String>, BackupError> {
         let name = |path: String| Some(path.split_once('/')?.1.strip_suffix(".json")?.to_owned());
-        Ok(self.files(MANIFESTS).await?.into_keys().filter_map(name).collect())
+        Ok(self.list_files(MANIFESTS).await?.into_keys().filter_map(name).collect())
     }
 
     /// Returns all objects, whether or not a backup needs them.
     pub(super) async fn objects(&self) -> Result<BTreeMap<String, StoredFile>, BackupError> {
         let mut all = BTreeMap::new();
         for folder in OBJECTS {
-            all.append(&mut self.files(folder).await?);
+            all.append(&mut self.list_files(folder).await?);
         }
         Ok(all)
     }
@@ -177,7 +177,7 @@ impl Repository {
         ))
     }
 
-    pub(super) async fn manifest(&self, name: &str) -> Result<Manifest, BackupError> {
+    pub(super) async fn read_manifest(&self, name: &str) -> Result<Manifest, BackupError> {
         #[derive(Deserialize)]
         struct ManifestHeader {
             format: u32,
@@ -200,7 +200,7 @@ impl Repository {
         &self,
         name: Option<&str>,
     ) -> Result<(String, Manifest), BackupError> {
-        let all = self.backups().await?;
+        let all = self.list_backups().await?;
         let found = all.into_iter().rfind(|known| name.is_none_or(|name| name == known));
         let name = found.ok_or_else(|| {
             let wanted = name.map_or_else(
@@ -209,7 +209,7 @@ impl Repository {
             );
             BackupError::Usage(format!("{} has no backup{wanted}", self.url))
         })?;
-        let manifest = self.manifest(&name).await?;
+        let manifest = self.read_manifest(&name).await?;
         Ok((name, manifest))
     }
 

@@ -29,14 +29,14 @@ use std::pin::pin;
 const TEMP_LOG_DIR: &str = "log.draft";
 
 /// Reads the objects of one backup.
-struct Reader<'a> {
+struct BackupReader<'a> {
     repository: &'a Repository,
     keys: &'a StorageKeys,
     manifest: &'a Manifest,
     bar: &'a ProgressBar,
 }
 
-impl Reader<'_> {
+impl BackupReader<'_> {
     /// Returns the objects whose names have this beginning and, if it is given, this third part, in order.
     fn objects(
         &self,
@@ -52,7 +52,7 @@ impl Reader<'_> {
         read.buffered(CONCURRENCY).inspect(|_| self.bar.inc(1))
     }
 
-    async fn image(&self, group: u16) -> Result<Image, BackupError> {
+    async fn read_image(&self, group: u16) -> Result<Image, BackupError> {
         Ok(Image::assemble(self.objects("states/", Some(group)).try_collect().await?)?)
     }
 }
@@ -84,10 +84,14 @@ pub(super) async fn restore(
     let (newest_name, newest) = newest.map_err(newest_backup_error)?;
     manifest.check_key(&name, keys, chosen.allow_clear)?;
     newest.check_key(&newest_name, keys, chosen.allow_clear)?;
-    let backup =
-        Reader { repository, keys, manifest: &manifest, bar: &progress(manifest.objects.len()) };
-    let later = Reader { manifest: &newest, bar: &ProgressBar::hidden(), ..backup };
-    let first = backup.image(0).await?;
+    let backup = BackupReader {
+        repository,
+        keys,
+        manifest: &manifest,
+        bar: &progress(manifest.objects.len()),
+    };
+    let later = BackupReader { manifest: &newest, bar: &ProgressBar::hidden(), ..backup };
+    let first = backup.read_image(0).await?;
     let written =
         write(&backup, (newest_name != name).then_some(&later), first, dir, &newest).await;
     let (erased, trips) = written.map_err(|error| {
@@ -122,8 +126,8 @@ pub(super) async fn restore(
 
 /// Writes the stores. Returns the number of erasures that are repeated, and the trips under way.
 async fn write(
-    backup: &Reader<'_>,
-    later: Option<&Reader<'_>>,
+    backup: &BackupReader<'_>,
+    later: Option<&BackupReader<'_>>,
     first: Image,
     dir: &Path,
     newest: &Manifest,
@@ -140,11 +144,11 @@ async fn write(
         Restore::begin(open("snapshots")?, ids, recovery, &first, vec![payments_off()])?;
     let (mut erased, mut trips) = (0, Vec::new());
     for group in 1..=restore.partitions() {
-        let image = backup.image(group).await?;
+        let image = backup.read_image(group).await?;
         let erasures = match later {
             Some(later) => erasures(
                 &image.live(),
-                &later.image(group).await.map_err(newest_backup_error)?.live(),
+                &later.read_image(group).await.map_err(newest_backup_error)?.live(),
             ),
             None => Vec::new(),
         };

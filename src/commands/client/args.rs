@@ -27,7 +27,7 @@ pub(in crate::commands) struct ConnectionArgs {
         default_value = "http://127.0.0.1:8001",
         value_name = "URL",
         value_delimiter = ',',
-        value_parser = node,
+        value_parser = parse_node_address,
         global = true
     )]
     pub(in crate::commands) node: Vec<String>,
@@ -464,15 +464,15 @@ impl NewDriverArgs {
 
 /// Parses a rider: an id, or the name under which the rider is registered.
 pub(in crate::commands) fn rider(text: &str) -> Result<RiderId, String> {
-    named(text, "rdr_", RiderId::of_name)
+    parse_id_or_name(text, "rdr_", RiderId::of_name)
 }
 
 /// Parses a driver: an id, or the name under which the driver is registered.
 pub(in crate::commands) fn driver(text: &str) -> Result<DriverId, String> {
-    named(text, "drv_", DriverId::of_name)
+    parse_id_or_name(text, "drv_", DriverId::of_name)
 }
 
-fn named<T: FromStr<Err = proto::ids::IdError>>(
+fn parse_id_or_name<T: FromStr<Err = proto::ids::IdError>>(
     text: &str,
     prefix: &str,
     of_name: fn(&str) -> T,
@@ -513,7 +513,7 @@ pub(in crate::commands) fn place(text: &str) -> Result<Point, String> {
 }
 
 /// Parses the address of a node into `host:port`, or that of a proxy with TLS into `https://host`.
-fn node(text: &str) -> Result<String, String> {
+fn parse_node_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     let proxy = text.strip_prefix(HTTPS_PREFIX);
     let address = proxy.or(text.strip_prefix("http://")).unwrap_or(text).trim_end_matches('/');
@@ -560,11 +560,14 @@ mod tests {
             assert!(place(nonsense).is_err(), "{nonsense}");
         }
         for text in ["http://10.0.0.5:8001", "http://10.0.0.5:8001/", "10.0.0.5:8001"] {
-            assert_eq!(node(text).as_deref(), Ok("10.0.0.5:8001"), "{text}");
+            assert_eq!(parse_node_address(text).as_deref(), Ok("10.0.0.5:8001"), "{text}");
         }
-        assert_eq!(node(" https://api.example.com/").as_deref(), Ok("https://api.example.com"));
+        assert_eq!(
+            parse_node_address(" https://api.example.com/").as_deref(),
+            Ok("https://api.example.com")
+        );
         for nonsense in ["", "http://", "https://", "http://a:1/v1", "https://a/v1", "me@a:1"] {
-            assert!(node(nonsense).is_err(), "{nonsense}");
+            assert!(parse_node_address(nonsense).is_err(), "{nonsense}");
         }
     }
 }

@@ -7,7 +7,7 @@ use super::args::{
 use super::context::CommandContext;
 use super::error::CommandError;
 use super::{Command, Register, drive, ride, tables};
-use crate::commands::client::ride::current;
+use crate::commands::client::ride::fetch_cancel_target;
 use api::client::{Call, Client, Failure, NearbyQuery, Party};
 use api::{
     Booking, BookingStatus, DriverMeta, DriverStatus, Fix, NewPlace, NewRoute, Offers, PastTrip,
@@ -75,7 +75,7 @@ pub(super) async fn run(
             let call = client.book(rider, &booking.new_booking());
             context.change(call, idempotency, tables::booking).await
         }
-        Command::Offers { driver, wait } => offers(context, driver, wait).await,
+        Command::Offers { driver, wait } => list_offers(context, driver, wait).await,
         Command::Accept(args) => {
             let (call, idempotency, found) = respond(context, args, Client::accept).await?;
             with_id(found, context.change(call, idempotency, tables::trip).await)
@@ -123,16 +123,20 @@ pub(super) async fn run(
         }
         Command::Cancel(args) => cancel(context, args).await,
         Command::Booking { booking, freshness } => {
-            context.show(fresh(client.booking(booking), freshness), tables::booking).await
+            context
+                .show(read_with_freshness(client.booking(booking), freshness), tables::booking)
+                .await
         }
         Command::Trip { trip, freshness } => {
-            context.show(fresh(client.trip(trip), freshness), tables::trip).await
+            context.show(read_with_freshness(client.trip(trip), freshness), tables::trip).await
         }
         Command::Rider(RiderArgs { rider, freshness }) => {
-            context.show(fresh(client.rider(rider), freshness), tables::rider).await
+            context.show(read_with_freshness(client.rider(rider), freshness), tables::rider).await
         }
         Command::Driver { driver, freshness } => {
-            context.show(fresh(client.driver(driver), freshness), tables::driver).await
+            context
+                .show(read_with_freshness(client.driver(driver), freshness), tables::driver)
+                .await
         }
         Command::History(args) => match args.party() {
             Some(Party::Rider(rider)) => {
@@ -173,7 +177,7 @@ fn missing_party_error() -> CommandError {
     CommandError::Usage("set --rider or --driver".to_owned())
 }
 
-fn fresh<T: DeserializeOwned + Send>(
+fn read_with_freshness<T: DeserializeOwned + Send>(
     call: Call<'_, T>,
     Freshness { stale_ok }: Freshness,
 ) -> Call<'_, T> {
@@ -187,7 +191,7 @@ fn with_id<T>(found: Option<String>, done: Result<T, CommandError>) -> Result<T,
     }
 }
 
-async fn offers(
+async fn list_offers(
     context: &CommandContext,
     driver: DriverId,
     wait: bool,
@@ -331,7 +335,7 @@ pub(crate) async fn cancel(
     let CancelArgs { what, rider, reason, idempotency, .. } = args;
     let (what, found) = match what {
         Some(what) => (what, false),
-        None => (current(context, party.ok_or_else(missing_party_error)?).await?, true),
+        None => (fetch_cancel_target(context, party.ok_or_else(missing_party_error)?).await?, true),
     };
     let client = &context.client;
     match (what, party) {

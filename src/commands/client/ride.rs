@@ -268,7 +268,7 @@ pub(in crate::commands::client) async fn cancel_current(
     rider: RiderId,
 ) -> Result<String, CommandError> {
     let party = Party::Rider(rider);
-    let mut what = current(context, party).await?;
+    let mut what = fetch_cancel_target(context, party).await?;
     loop {
         let done = match what {
             CancelTarget::Trip(trip) => {
@@ -284,7 +284,7 @@ pub(in crate::commands::client) async fn cancel_current(
             // A driver accepted in the meantime. This happens once: from then on there is a trip to
             // cancel.
             (Err(trouble), CancelTarget::Booking(_)) if trouble.is(Code::BookingAssigned) => {
-                what = current(context, party).await?;
+                what = fetch_cancel_target(context, party).await?;
                 if matches!(what, CancelTarget::Booking(_)) {
                     return Err(trouble);
                 }
@@ -295,7 +295,7 @@ pub(in crate::commands::client) async fn cancel_current(
 }
 
 /// Returns the current trip or booking of a party.
-pub(crate) async fn current(
+pub(crate) async fn fetch_cancel_target(
     context: &CommandContext,
     party: Party,
 ) -> Result<CancelTarget, CommandError> {

@@ -251,7 +251,8 @@ impl<'a> BackupExchange<'a> {
         if !ours.has(theirs) && !theirs.has(ours) {
             self.backups.env.counters.phone_copy_conflicts.add(1);
             warn!(
-                trip = %phone.trip, driver = %self.driver, %ours, %theirs,
+                trip = %phone.trip, driver = %self.driver,
+                local_version = %ours, phone_version = %theirs,
                 "trip diverged between two regions; compare its fares"
             );
         }

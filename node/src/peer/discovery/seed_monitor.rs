@@ -106,7 +106,7 @@ impl SeedMonitor {
             if let Ok(own) = self.discovery.own_address(bound).await
                 && view.member(view.me()).is_some_and(|me| me.peer != own)
             {
-                tracing::info!(%own, "advertised peer address changed");
+                tracing::info!(address = %own, "advertised peer address changed");
                 self.membership.set_peer(own);
             }
             sleep(PROBE_INTERVAL).await;

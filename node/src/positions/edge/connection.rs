@@ -210,7 +210,10 @@ impl Connection {
     /// Sends the reason for closing the connection, and gives the client time to read it.
     async fn reject(&mut self, refusal: &Refusal) {
         let Refusal { code, detail, .. } = refusal;
-        tracing::debug!(from = %self.from, %code, detail, "rejected edge gateway connection");
+        tracing::debug!(
+            remote_address = %self.from, %code, detail,
+            "rejected edge gateway connection"
+        );
         let mut last = Vec::new();
         Refused::of(refusal).put(CONNECTION_FRAME_NUMBER, &mut last);
         let _ = timeout(CLOSE_LINGER, async {

@@ -298,7 +298,7 @@ pub(crate) async fn close_anonymous(
     let closed = app.sos.close_anonymous(&agent.name, &reason.normalize(), older_than_ms).await;
     tracing::info!(
         author = &*agent.name,
-        closed,
+        incidents_closed = closed,
         "audit: support agent closed anonymous emergencies"
     );
     Ok(Json(AnonymousClosed { closed }).into_response())

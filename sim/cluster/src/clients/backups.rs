@@ -32,12 +32,12 @@ const PAUSE_MS: Range<u64> = 2_000..8_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Decrypted objects, by name.
-type Objects = BTreeMap<String, Vec<u8>>;
+type BackupObjects = BTreeMap<String, Vec<u8>>;
 
 /// Takes backups until all faults have ended.
 pub async fn run(city: Rc<City>) {
     let mut phone = city.phone("backups");
-    let mut stored = Objects::new();
+    let mut stored = BackupObjects::new();
     while !city.is_closing() && !city.is_closed() {
         sleep(phone.rng().ms(PAUSE_MS)).await;
         let before = city.history.read();
@@ -58,7 +58,11 @@ pub async fn run(city: Rc<City>) {
 }
 
 /// Adds the objects of a new backup that are not stored yet. Returns the names of all.
-async fn pull(city: &City, phone: &mut Phone, stored: &mut Objects) -> Option<BTreeSet<String>> {
+async fn pull(
+    city: &City,
+    phone: &mut Phone,
+    stored: &mut BackupObjects,
+) -> Option<BTreeSet<String>> {
     let node = phone.node();
     let begun =
         phone.try_at(node, REQUEST_TIMEOUT, ("POST", "/v1/cluster/backups", "cut", None)).await;
@@ -95,7 +99,7 @@ impl Peers for NoPeers {
 }
 
 /// Returns a ledger that leads all partitions of a backup.
-async fn restore(objects: &Objects) -> Result<Replicated, Box<dyn Error>> {
+async fn restore(objects: &BackupObjects) -> Result<Replicated, Box<dyn Error>> {
     let under =
         |folder: &'static str| objects.iter().filter(move |(name, _)| name.starts_with(folder));
     let image = |group: u16| {

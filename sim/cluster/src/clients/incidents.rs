@@ -100,8 +100,10 @@ fn parsed<T: DeserializeOwned>(body: Value) -> T {
 
 /// Lets callers press the button until all faults have ended, and returns the violations.
 pub async fn run(city: Rc<City>) -> Result<Vec<Violation>, JoinError> {
-    let others =
-        [spawn_local(check_health(Rc::clone(&city))), spawn_local(support(Rc::clone(&city)))];
+    let others = [
+        spawn_local(check_health(Rc::clone(&city))),
+        spawn_local(run_support_agent(Rc::clone(&city))),
+    ];
     let mut rng = SeededRng::of(city.seed, "callers");
     let mut callers = Vec::new();
     while !city.is_closing() {
@@ -155,7 +157,7 @@ async fn call(city: Rc<City>, number: usize, bits: u64) {
             }
             Step::Wait(wait_ms) => tokio::select! {
                 Some((request, response)) = responses.next() => {
-                    caller.responded(&request, response);
+                    caller.handle_response(&request, response);
                     note(&city, caller.take_seen());
                 }
                 () = sleep(Duration::from_millis(wait_ms)) => {}
@@ -194,7 +196,7 @@ async fn check_health(city: Rc<City>) {
         } else {
             for node in responded {
                 if let Some(from_ms) = since.insert(node, sent_ms) {
-                    city.emergencies.reach.borrow_mut().served(node, from_ms, sent_ms);
+                    city.emergencies.reach.borrow_mut().record_uptime(node, from_ms, sent_ms);
                 }
             }
         }
@@ -203,7 +205,7 @@ async fn check_health(city: Rc<City>) {
 }
 
 /// Takes over all emergencies, and closes them.
-async fn support(city: Rc<City>) {
+async fn run_support_agent(city: Rc<City>) {
     let mut rng = SeededRng::of(city.seed, "support");
     let mut poll_at = Duration::ZERO;
     let is_over = || {
@@ -265,13 +267,13 @@ async fn perform(city: Rc<City>, node: usize, incident: IncidentId, act: Act) {
         Ok((200 | 201, incident)) => Outcome::Done(Box::new(parsed(incident))),
         Ok(_) | Err(_) => Outcome::Failed,
     };
-    with_agent(&city, |agent| agent.ended(incident, act, outcome, mono()));
+    with_agent(&city, |agent| agent.handle_result(incident, act, outcome, mono()));
 }
 
-type Shown = BTreeMap<IncidentId, IncidentAtEnd>;
+type IncidentsById = BTreeMap<IncidentId, IncidentAtEnd>;
 
 /// Reads all emergencies from each running node.
-async fn read_back(city: &City, seen: &[Observation]) -> BTreeMap<String, Read<Shown>> {
+async fn read_back(city: &City, seen: &[Observation]) -> BTreeMap<String, Read<IncidentsById>> {
     let taps = seen.iter().filter_map(|Observation { operation, .. }| {
         let Operation::Incident(IncidentObservation::Tapped { incident, .. }) = operation else {
             return None;

@@ -1,9 +1,9 @@
 //! An operator who opens the live map now and then. Meanwhile a car far from all riders drives from
 //! one ring key to another and back, so that two nodes may know it.
 
-use super::{CITY_CENTRE, City, id, now_ms, settled};
+use super::{CITY_CENTRE, City, expect_success, id, now_ms};
 use crate::clients::phone::{Party, Phone};
-use crate::invariants::live_map::{idle, once};
+use crate::invariants::live_map::{check_cars_appear_once, check_idle_without_viewers};
 use crate::world::hosts::http;
 use crate::world::libc_overrides;
 use proto::DriverId;
@@ -40,7 +40,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 /// Opens and closes the map until all faults have ended.
 pub async fn run(city: Rc<City>) {
     // Nobody has opened a map since the nodes were started.
-    city.report_violations(idle(&BTreeMap::new(), &city.cluster.map_requests()));
+    city.report_violations(check_idle_without_viewers(
+        &BTreeMap::new(),
+        &city.cluster.map_requests(),
+    ));
     let mut phone = city.phone("wanderer");
     let body = json!({
         "name": "wanderer", "external_id": "wanderer", "vehicle": { "type": "SEDAN" },
@@ -48,7 +51,10 @@ pub async fn run(city: Rc<City>) {
     });
     let me: DriverId = id(&city.register(&mut phone, "/v1/drivers", body).await, "driver_id");
     phone.sign_in(Party::Driver(me.to_string()));
-    settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
+    expect_success(
+        "going online",
+        phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await,
+    );
     while !is_over(&city) {
         let node = phone.node();
         if let Err(error) = watch(&city, &mut phone, me, node).await {
@@ -72,7 +78,7 @@ async fn watch(city: &City, phone: &mut Phone, me: DriverId, node: usize) -> io:
     while libc_overrides::now() < ends && !is_over(city) {
         let cars =
             timeout(SILENT_MAX, next_event(&mut map, "cars")).await.map_err(io::Error::other)??;
-        city.report_violations(once(node, &cars));
+        city.report_violations(check_cars_appear_once(node, &cars));
         city.pictures.set(city.pictures.get() + 1);
         let pause = phone.rng().ms(PAUSE_MS);
         sleep(pause).await;
@@ -114,7 +120,7 @@ async fn check_idle_after_close(city: &City) {
     for period in 1..=PERIODS_MAX {
         let before = city.cluster.map_requests();
         sleep(PERIOD).await;
-        let violations = idle(&before, &city.cluster.map_requests());
+        let violations = check_idle_without_viewers(&before, &city.cluster.map_requests());
         if violations.is_empty() {
             return;
         }

@@ -207,7 +207,7 @@ impl City {
     /// Stops new bookings: all faults have ended.
     pub fn close(&self) {
         self.closing.set(true);
-        self.people.wind_down();
+        self.people.hurry_remaining_rides();
         self.cluster.end_faults();
     }
     /// Whether riders stop after their current booking.
@@ -227,9 +227,9 @@ impl City {
             let lines = ClientContext::to(next, self.lines.until, self.lines.rules);
             let rng = SeededRng::of(self.seed, &format!("elsewhere {}", body["external_id"]));
             let mut elsewhere = Phone::new(Party::Nobody, rng, lines);
-            settled("registering elsewhere", elsewhere.post(path, body.clone()).await);
+            expect_success("registering elsewhere", elsewhere.post(path, body.clone()).await);
         }
-        settled("registering", phone.post(path, body).await)
+        expect_success("registering", phone.post(path, body).await)
     }
 
     /// Lets all clients use the next region from now on. Every region serves the city, because
@@ -300,7 +300,7 @@ impl City {
         let initial_nodes = self.lines.known_nodes();
         open(&[initial_nodes, self.cluster.next_region()].concat()).await;
         if self.workload == Workload::Rush {
-            rush::hour(&self).await;
+            rush::run_rush_hour(&self).await;
             return Ok(());
         }
         if self.plan.pays {
@@ -342,7 +342,7 @@ impl City {
             while !self.is_closing() {
                 sleep(POLL_INTERVAL).await;
             }
-            position_probe::fresh(&self).await;
+            position_probe::check_positions_are_fresh(&self).await;
         }
         self.closed.set(true);
         for task in others {
@@ -466,13 +466,13 @@ impl City {
             pending_work.lacking =
                 Some("the node with the blank disk has not joined yet".to_owned());
         }
-        pending_work.views = self.views().await.err();
+        pending_work.views = self.check_membership_views().await.err();
         pending_work
     }
 
     /// Checks that all nodes list the same members, with the same start numbers, and have the same
     /// ring and documents.
-    async fn views(&self) -> Result<(), String> {
+    async fn check_membership_views(&self) -> Result<(), String> {
         let here = self.cluster.running();
         let mut views: BTreeMap<String, usize> = BTreeMap::new();
         for node in &here {
@@ -512,11 +512,11 @@ impl City {
 /// Waits until these nodes are ready, and their partitions are led by the wanted nodes.
 pub async fn open(nodes: &[usize]) {
     for node in nodes {
-        until("a node is ready", async || {
+        poll_until("a node is ready", async || {
             matches!(get_once(*node, "/readyz").await, Ok((200, _))).then_some(())
         })
         .await;
-        until("all partitions have their wanted leader", async || at_rest(*node).await).await;
+        poll_until("all partitions have their wanted leader", async || at_rest(*node).await).await;
     }
 }
 
@@ -528,7 +528,7 @@ async fn at_rest(node: usize) -> Option<()> {
 }
 
 /// Polls until `look` returns `Some`. Panics after a minute and a half.
-pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+pub async fn poll_until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     for _ in 0..POLLS_MAX {
         if let Some(found) = look().await {
             return found;
@@ -539,7 +539,7 @@ pub async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T
 }
 
 /// The response to a request that must not be refused.
-pub fn settled(doing: &str, response: Result<Value, Refused>) -> Value {
+pub fn expect_success(doing: &str, response: Result<Value, Refused>) -> Value {
     response.unwrap_or_else(|refused| panic!("{doing} was refused: {refused:?}"))
 }
 

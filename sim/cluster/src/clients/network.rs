@@ -72,12 +72,12 @@ impl ClientNetwork {
 
 /// Counts a try that its client gives up after a long wait. One that is dropped at once is no retry:
 /// at the end of a run, drivers are stopped in the middle of their requests.
-struct Waiting<'a> {
+struct PendingAttempt<'a> {
     traffic: &'a Mutex<Traffic>,
     since: Option<Duration>,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingAttempt<'_> {
     fn drop(&mut self) {
         const LONG: Duration = Duration::from_millis(250);
         if self.since.is_some_and(|since| libc_overrides::now().saturating_sub(since) >= LONG) {
@@ -91,7 +91,7 @@ impl Transport for ClientNetwork {
         Box::pin(async move {
             let name = format!("{} {}", request.method(), request.uri());
             let mut waiting =
-                Waiting { traffic: &self.traffic, since: Some(libc_overrides::now()) };
+                PendingAttempt { traffic: &self.traffic, since: Some(libc_overrides::now()) };
             let exchanged = self.exchange(request).await;
             waiting.since = None;
             let mut traffic = self.traffic.lock();

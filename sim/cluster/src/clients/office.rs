@@ -4,14 +4,14 @@
 mod inspector;
 
 use super::prices::{sedan, surge_line, surge_of};
-use super::{CITY_CENTRE, City, maybe_id, place, settled, text, until};
+use super::{CITY_CENTRE, City, expect_success, maybe_id, place, poll_until, text};
 use crate::clients::phone::{ATTEMPT_TIMEOUT, NO_RESPONSE, Phone, get_once};
 use crate::invariants::Violation;
 use crate::invariants::covered::Checks;
 use crate::world::hosts::name;
 use crate::world::libc_overrides;
 use futures_util::future::join_all;
-use inspector::Observed;
+use inspector::InspectorFindings;
 use proto::BookingId;
 use serde_json::{Value, json};
 use sim_harness::checker::cities::{self, Ride};
@@ -77,7 +77,7 @@ impl Office {
 pub struct Notes {
     /// The versions of the policy that were acknowledged.
     acked: Vec<AckedVersion>,
-    observed: Observed,
+    observed: InspectorFindings,
 }
 
 /// The city in which the driver with this number works.
@@ -134,9 +134,9 @@ pub async fn create_cities(city: &City) {
         });
         let path = format!("/v1/documents/city.{number}");
         let new = json!({ "version": 0, "body": body });
-        settled("creating a city", phone.put(&path, new).await);
+        expect_success("creating a city", phone.put(&path, new).await);
     }
-    until("all nodes have the cities", async || {
+    poll_until("all nodes have the cities", async || {
         for node in city.cluster.running() {
             let (_, all) = get_once(node, "/v1/documents").await.ok()?;
             (all["documents"].as_array()?.len() == 2).then_some(())?;
@@ -168,7 +168,7 @@ async fn work(city: &City) -> Vec<AckedVersion> {
             sleep(pause).await;
         }
         if acked.len().is_multiple_of(EDITS_PER_SURGE_TOGGLE) {
-            switch(city, &mut phone).await;
+            toggle_surge(city, &mut phone).await;
         }
     }
     acked
@@ -184,7 +184,7 @@ async fn set_surge(phone: &mut Phone, min_bp: usize, acked: &mut Vec<AckedVersio
     let change = json!({ "version": version, "why": why, "body": body });
     let set = match phone.put("/v1/documents/policy", change).await {
         Err(refused) if refused.code == NO_RESPONSE => return None,
-        set => settled("changing the policy", set),
+        set => expect_success("changing the policy", set),
     };
     let version = set["version"].as_u64().unwrap_or(0);
     acked.push(AckedVersion { version, why });
@@ -217,7 +217,7 @@ async fn list(phone: &mut Phone, kind: &str, query: &str) -> Vec<Value> {
 }
 
 /// Turns surge off, checks the prices of a node, and turns surge on again.
-async fn switch(city: &City, phone: &mut Phone) {
+async fn toggle_surge(city: &City, phone: &mut Phone) {
     for off in [true, false] {
         // The run reports a request that got no response.
         if phone.put("/v1/documents/off.surge", json!({ "body": off })).await.is_err() {

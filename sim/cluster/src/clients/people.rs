@@ -5,7 +5,7 @@ use super::network::ClientNetwork;
 use super::office::home_of;
 use super::phone::{ClientContext, Party, get_once};
 use super::wallets;
-use super::{CITY_CENTRE, City, Workload, id, settled};
+use super::{CITY_CENTRE, City, Workload, expect_success, id};
 use crate::plan::schedule::Schedule;
 use crate::world::clock::TrueClock;
 use crate::world::libc_overrides;
@@ -110,7 +110,7 @@ pub(super) fn population(
 ///
 /// That square spans two ring keys, so the cars of one would hide an owner that cannot serve the other. Runs that
 /// check availability therefore move it 700 m east, into one key.
-fn point(city: &City, rng: &mut SeededRng) -> Point {
+fn random_point(city: &City, rng: &mut SeededRng) -> Point {
     let lng = CITY_CENTRE.1 + if city.plan.is_patient { 0.008 } else { 0.0 };
     // A hundred-thousandth of a degree is about a metre.
     let mut near = |degrees: f64| degrees + (rng.below(600) as f64 - 300.0) / 100_000.0;
@@ -120,12 +120,12 @@ fn point(city: &City, rng: &mut SeededRng) -> Point {
 /// Lets riders pay by card, in cash and from wallets, and waits until all nodes know it.
 pub(super) async fn accept_payments(city: &City) {
     let mut phone = city.phone("treasurer");
-    let policy = settled("reading the policy", phone.get("/v1/policy").await);
+    let policy = expect_success("reading the policy", phone.get("/v1/policy").await);
     let set = json!({ "payment_methods": ["CARD", "CASH", "WALLET"], "extras": [{ "name": TOLL, "max_minor": 400 }] });
     let change = json!({ "version": policy["version"], "set": set });
-    settled("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
+    expect_success("accepting cards", phone.send("PATCH", "/v1/policy", change).await);
     for node in city.cluster.running() {
-        super::until("a node accepts cards", async || {
+        super::poll_until("a node accepts cards", async || {
             let (_, view) = get_once(node, "/v1/policy").await.ok()?;
             (view["policy"]["payment_methods"] == set["payment_methods"]).then_some(())
         })
@@ -152,10 +152,18 @@ pub(super) async fn drive(city: Rc<City>, n: usize) {
     let me: DriverId = id(&city.register(&mut phone, "/v1/drivers", body).await, "driver_id");
     phone.sign_in(Party::Driver(me.to_string()));
     city.history.note(Operation::DriverAcked { driver: me });
-    settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
+    expect_success(
+        "going online",
+        phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await,
+    );
     let polls = n % 2 == 1 && city.workload != Workload::Rush;
     let mut tasks = JoinSet::new();
-    city.people.drive(me, point(&city, &mut SeededRng::of(city.seed, &name)), polls, &mut tasks);
+    city.people.drive(
+        me,
+        random_point(&city, &mut SeededRng::of(city.seed, &name)),
+        polls,
+        &mut tasks,
+    );
     while let Some(ended) = tasks.join_next().await {
         ended.expect("no task of a driver panics");
     }
@@ -171,7 +179,7 @@ pub(super) async fn ride_from_outskirts(city: &City, name: &str) {
     city.people.save_card(me, &mut rng).await.expect("a card is saved");
     let recovered = city.plan.heal + Duration::from_millis(RECOVERY_MS);
     sleep(recovered.saturating_sub(libc_overrides::now()) + rng.ms(10..200)).await;
-    let dropoff = point(city, &mut rng);
+    let dropoff = random_point(city, &mut rng);
     let lat = CITY_CENTRE.0 + rng.between(OUTSKIRTS.0, OUTSKIRTS.1);
     let pickup = Point::from_degrees(lat, dropoff.lng()).expect("a place on earth");
     city.people.ride(me, Request { at: CityMs(0), pickup, dropoff }, rng).await;
@@ -210,8 +218,8 @@ pub(super) async fn ride(city: Rc<City>, n: usize) {
         sleep(rng.ms(200..2_500)).await;
         let request = Request {
             at: CityMs(0),
-            pickup: point(&city, &mut rng),
-            dropoff: point(&city, &mut rng),
+            pickup: random_point(&city, &mut rng),
+            dropoff: random_point(&city, &mut rng),
         };
         city.people.ride(me, request, rng.fork()).await;
         if has_wallet && n % 4 <= 1 {

@@ -247,11 +247,11 @@ impl Phone {
 
 /// Sends a GET request to one node, without a user and without retries. Returns status and body.
 pub async fn get_once(node: usize, path: &str) -> io::Result<(u16, Value)> {
-    once(ATTEMPT_TIMEOUT, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
+    send_once(ATTEMPT_TIMEOUT, request(&Party::Nobody, http(node), ("GET", path, None), "")).await
 }
 
 /// Returns the metrics of one node.
-pub async fn metrics(node: usize) -> io::Result<Counters> {
+pub async fn fetch_metrics(node: usize) -> io::Result<Counters> {
     let request = request(&Party::Nobody, http(node), ("GET", "/metrics", None), "");
     let response = network::exchange(request).await.map_err(io::Error::other)?;
     Ok(Counters::parse(&String::from_utf8_lossy(response.body())))
@@ -273,10 +273,10 @@ pub async fn sos_once_as(
     within: Duration,
     sent: (&str, &str, Option<&Value>),
 ) -> io::Result<(u16, Value)> {
-    once(within, request(party, sos(node), sent, "")).await
+    send_once(within, request(party, sos(node), sent, "")).await
 }
 
-async fn once(within: Duration, request: http::Request<Bytes>) -> io::Result<(u16, Value)> {
+async fn send_once(within: Duration, request: http::Request<Bytes>) -> io::Result<(u16, Value)> {
     let response = timeout(within, network::exchange(request)).await?.map_err(io::Error::other)?;
     Ok((response.status().as_u16(), json(response.body())))
 }

@@ -84,11 +84,14 @@ async fn probe_side(city: &City, phone: &mut Phone, me: DriverId, split: &Split,
 }
 
 /// Checks that every node shows recent positions of all drivers.
-pub async fn fresh(city: &City) {
+pub async fn check_positions_are_fresh(city: &City) {
     let mut phone = city.phone("surveyor");
     for node in city.cluster.running() {
         for tried in 1.. {
-            let stale = located::fresh(&name(node), &ages(city, &mut phone, node).await);
+            let stale = located::check_position_ages(
+                &name(node),
+                &fetch_position_ages(city, &mut phone, node).await,
+            );
             if stale.is_empty() {
                 break;
             }
@@ -101,7 +104,11 @@ pub async fn fresh(city: &City) {
     }
 }
 
-async fn ages(city: &City, phone: &mut Phone, node: usize) -> Vec<(String, Option<Duration>)> {
+async fn fetch_position_ages(
+    city: &City,
+    phone: &mut Phone,
+    node: usize,
+) -> Vec<(String, Option<Duration>)> {
     let (lat, lng) = CITY_CENTRE;
     let around = format!("/v1/nearby?lat={lat}&lng={lng}&radius_m=5000&limit=200");
     let shown =

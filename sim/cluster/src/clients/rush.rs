@@ -39,7 +39,7 @@ const LAST_ARRIVAL: Duration = Duration::from_secs(47);
 const POLL_INTERVAL: Duration = Duration::from_millis(700);
 
 /// Runs the clients until the last rider has a driver or has left.
-pub async fn hour(city: &Rc<City>) {
+pub async fn run_rush_hour(city: &Rc<City>) {
     let mut people = vec![spawn_local(Rc::clone(city).operate())];
     people.extend((0..city.plan.drivers).map(|n| spawn_local(drive(Rc::clone(city), n))));
     city.opened.set(true);

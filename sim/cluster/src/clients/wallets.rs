@@ -4,7 +4,7 @@
 //! `wallets` says the same. The shares of each split sum to its fare, and each confirmed one has arrived.
 
 use crate::clients::phone::{Party, Phone};
-use crate::clients::{City, settled};
+use crate::clients::{City, expect_success};
 use crate::invariants::Violation;
 use api::{Rider, Split};
 use futures_util::future::join_all;
@@ -30,10 +30,13 @@ fn rider(n: usize) -> RiderId {
 /// Credits the wallet of a new rider.
 pub(super) async fn fund(city: &City, rider: RiderId) {
     let mut phone = city.phone(&format!("cashier of {rider}"));
-    let policy = settled("reading the policy", phone.get("/v1/policy").await);
+    let policy = expect_success("reading the policy", phone.get("/v1/policy").await);
     let currency = &policy["policy"]["tariff"]["currency"];
     let credit = json!({ "kind": "CREDIT", "amount_minor": FUNDED_MINOR, "currency": currency });
-    settled("crediting a wallet", phone.post(&format!("/v1/riders/{rider}/wallet"), credit).await);
+    expect_success(
+        "crediting a wallet",
+        phone.post(&format!("/v1/riders/{rider}/wallet"), credit).await,
+    );
 }
 
 /// Lets the rider with the number `n` split their last fare with the next two riders, if it is paid.
@@ -72,7 +75,8 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
     let bills = payments.prepaid.iter().filter_map(|trip| payments.bills.get(trip));
     bills.for_each(|bill| spent.credit(bill));
     for n in 0..city.plan.riders {
-        let read = settled("reading a rider", phone.get(&format!("/v1/riders/{}", rider(n))).await);
+        let read =
+            expect_success("reading a rider", phone.get(&format!("/v1/riders/{}", rider(n))).await);
         for balance in from_value::<Rider>(read).expect("a rider").balances {
             books.add(&balance.currency, balance.balance_minor);
             spent.add(&balance.currency, balance.balance_minor - FUNDED_MINOR);
@@ -84,7 +88,8 @@ pub(super) async fn audit(city: &City, payments: &PaymentsAtEnd) -> Vec<Violatio
         );
     }
     for (trip, paid) in city.splits.take() {
-        let read = settled("reading a split", phone.get(&format!("/v1/trips/{trip}/split")).await);
+        let read =
+            expect_success("reading a split", phone.get(&format!("/v1/trips/{trip}/split")).await);
         let Split { total_minor, shares, .. } = from_value(read).expect("a split");
         let sum: u64 = shares.iter().map(|share| share.amount_minor).sum();
         let bill = payments.bills.get(&trip).map_or(0, |bill| bill.minor);

@@ -59,8 +59,8 @@ async fn probe(city: Rc<City>, group: u16, name: String) {
             phone.try_at(node, WRITE_TIMEOUT, ("POST", &path, &key, Some(&json!({})))).await;
         if response.is_ok() {
             let now = libc_overrides::now();
-            city.service.borrow_mut().acked(now, group);
-            city.takeovers.borrow_mut().acked(requested, now, group);
+            city.service.borrow_mut().record_ack(now, group);
+            city.takeovers.borrow_mut().record_ack(requested, now, group);
             sleep(PROBE_INTERVAL).await;
         } else {
             sleep(RETRY_DELAY).await;

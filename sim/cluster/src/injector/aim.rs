@@ -1,7 +1,7 @@
 //! Chooses the nodes that a fault hits, and checks whether the state of the cluster allows the
 //! fault.
 
-use super::{FaultInjector, Targets};
+use super::{FaultInjector, FaultTargets};
 use crate::plan::fault::{Fault, NodeSelector};
 use crate::world::hosts::MACHINES_MAX;
 use crate::world::replicas::Replicas;
@@ -12,9 +12,9 @@ const GROWTH_MAX: usize = 2;
 
 impl FaultInjector {
     /// The node that a fault hits now.
-    fn victim(
+    fn choose_victim(
         &self,
-        targets: &Targets<'_, '_>,
+        targets: &FaultTargets<'_, '_>,
         replicas: &Replicas,
         whom: NodeSelector,
     ) -> Result<usize, String> {
@@ -40,13 +40,13 @@ impl FaultInjector {
     /// All nodes that a fault hits now.
     pub(in crate::injector) fn victims(
         &self,
-        targets: &Targets<'_, '_>,
+        targets: &FaultTargets<'_, '_>,
         replicas: &Replicas,
         what: Fault,
     ) -> Result<Vec<usize>, String> {
         let on = targets.cluster.on();
         match (what, what.target_node()) {
-            (_, Some(whom)) => Ok(vec![self.victim(targets, replicas, whom)?]),
+            (_, Some(whom)) => Ok(vec![self.choose_victim(targets, replicas, whom)?]),
             (Fault::PowerLoss(_), None) => Ok(on),
             (Fault::RegionLoss, None) => Ok(targets.cluster.surviving_machines()),
             (Fault::MajorityLoss(_), None) => {
@@ -61,7 +61,7 @@ impl FaultInjector {
     /// Checks whether the state of the cluster allows this fault. The error says why not.
     pub(in crate::injector) fn check_preconditions(
         &self,
-        targets: &Targets<'_, '_>,
+        targets: &FaultTargets<'_, '_>,
         replicas: &Replicas,
         what: Fault,
         victims: &[usize],

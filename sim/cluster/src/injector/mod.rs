@@ -29,7 +29,7 @@ const FLAP_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A fault that has begun and not ended.
 #[derive(Debug)]
-struct Active {
+struct ActiveFault {
     fault: usize,
     began: Duration,
     until: Duration,
@@ -45,7 +45,7 @@ pub struct FaultInjector {
     links: Links,
     next: usize,
     waiting: BTreeSet<usize>,
-    active: Vec<Active>,
+    active: Vec<ActiveFault>,
     happened: BTreeMap<usize, FaultRecord>,
     /// Nodes that still ran when their failed disk was repaired, each with its fault and that time.
     /// They may have seen a sync fail, and may still stop.
@@ -78,7 +78,7 @@ pub struct InjectionReport {
 }
 
 /// Everything that a fault can change.
-struct Targets<'a, 'b> {
+struct FaultTargets<'a, 'b> {
     sim: &'a mut turmoil::Sim<'b>,
     cluster: &'a Cluster,
     city: &'a City,
@@ -114,7 +114,7 @@ impl FaultInjector {
     /// Begins and ends all faults that are due. Must be called after every step of the simulation.
     pub fn step(&mut self, sim: &mut turmoil::Sim<'_>, cluster: &Cluster, city: &City) {
         let now = sim.elapsed();
-        let targets = &mut Targets { sim, cluster, city, now };
+        let targets = &mut FaultTargets { sim, cluster, city, now };
         let faults = &self.plan.faults;
         while !self.healed && self.next < faults.len() && faults[self.next].at <= now {
             self.waiting.insert(self.next);
@@ -167,7 +167,7 @@ impl FaultInjector {
     }
 
     /// Begins a fault. The error says why it must wait.
-    fn begin(&mut self, targets: &mut Targets<'_, '_>, fault: usize) -> Result<(), String> {
+    fn begin(&mut self, targets: &mut FaultTargets<'_, '_>, fault: usize) -> Result<(), String> {
         let ScheduledFault { lasts, fault: what, .. } = self.plan.faults[fault];
         let now = targets.now;
         let cluster = targets.cluster;
@@ -207,12 +207,12 @@ impl FaultInjector {
                 let middle = victims[0];
                 self.links.cut(fault, links::pairs(shape, middle, &cluster.surviving_machines()));
             }
-            Fault::SlowLink(_, ms) => self.latency(targets, victims[0], Some((ms, ms))),
+            Fault::SlowLink(_, ms) => self.set_latency(targets, victims[0], Some((ms, ms))),
             Fault::JitteryLink(_, least, most) => {
-                self.latency(targets, victims[0], Some((least, most)))
+                self.set_latency(targets, victims[0], Some((least, most)))
             }
             Fault::LossyLink(_, ms) => {
-                self.latency(targets, victims[0], Some((1, ms.max(1))));
+                self.set_latency(targets, victims[0], Some((1, ms.max(1))));
             }
             Fault::SlowDisk(_, ms) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::from_millis(ms)));
@@ -231,7 +231,7 @@ impl FaultInjector {
                 targets.city.lines.set_known(victims[0], false);
             }
             Fault::Blank(_) => {
-                cluster.blank(targets.sim, victims[0]);
+                cluster.wipe_disks(targets.sim, victims[0]);
                 targets.city.emergencies.note_lost_disk();
                 targets.city.lines.set_known(victims[0], false);
             }
@@ -264,16 +264,16 @@ impl FaultInjector {
         let until = now + lasts;
         let flapped = (true, now);
         if what != Fault::Join {
-            self.active.push(Active { fault, began: now, until, what, victims, flapped });
+            self.active.push(ActiveFault { fault, began: now, until, what, victims, flapped });
         }
-        self.changed(targets, fault);
+        self.apply_network_changes(targets, fault);
         Ok(())
     }
 
     /// Restarts all machines but one, which it returns. `victim` starts with a wrong clock.
     fn power_cycle(
         &mut self,
-        targets: &mut Targets<'_, '_>,
+        targets: &mut FaultTargets<'_, '_>,
         victim: usize,
         offset_ms: i64,
     ) -> Option<usize> {
@@ -287,13 +287,13 @@ impl FaultInjector {
         off
     }
 
-    fn join(targets: &mut Targets<'_, '_>) -> usize {
+    fn join(targets: &mut FaultTargets<'_, '_>) -> usize {
         let index = targets.cluster.add(targets.sim);
         targets.city.lines.set_known(index, true);
         index
     }
 
-    fn latency(&self, targets: &Targets<'_, '_>, node: usize, ms: Option<(u64, u64)>) {
+    fn set_latency(&self, targets: &FaultTargets<'_, '_>, node: usize, ms: Option<(u64, u64)>) {
         let healthy = LATENCY;
         let (least, most) = ms.map_or(healthy, |(least, most)| {
             (Duration::from_millis(least), Duration::from_millis(most))
@@ -306,10 +306,14 @@ impl FaultInjector {
         }
     }
 
-    fn flap(&mut self, targets: &mut Targets<'_, '_>, at: usize) {
+    fn flap(&mut self, targets: &mut FaultTargets<'_, '_>, at: usize) {
         let now = targets.now;
-        let Active {
-            fault, what: Fault::Cut(shape @ CutShape::Flap(_)), ref victims, flapped, ..
+        let ActiveFault {
+            fault,
+            what: Fault::Cut(shape @ CutShape::Flap(_)),
+            ref victims,
+            flapped,
+            ..
         } = self.active[at]
         else {
             return;
@@ -327,8 +331,8 @@ impl FaultInjector {
         self.links.apply(targets.sim, targets.cluster.size());
     }
 
-    fn end(&mut self, targets: &mut Targets<'_, '_>, active: Active) {
-        let Active { fault, what, victims, began, .. } = active;
+    fn end(&mut self, targets: &mut FaultTargets<'_, '_>, active: ActiveFault) {
+        let ActiveFault { fault, what, victims, began, .. } = active;
         let cluster = targets.cluster;
         tracing::info!(
             target: "sim_cluster::fault", fault_index = fault, fault = ?what,
@@ -343,9 +347,11 @@ impl FaultInjector {
                 targets.city.lines.set_known(victims[0], true);
             }
             Fault::Pause(_) => cluster.with_disks(victims[0], |disk| disk.set_stalled(false)),
-            Fault::SlowLink(..) | Fault::JitteryLink(..) => self.latency(targets, victims[0], None),
+            Fault::SlowLink(..) | Fault::JitteryLink(..) => {
+                self.set_latency(targets, victims[0], None)
+            }
             Fault::LossyLink(..) => {
-                self.latency(targets, victims[0], None);
+                self.set_latency(targets, victims[0], None);
             }
             Fault::SlowDisk(..) => {
                 cluster.with_disks(victims[0], |disk| disk.slow_down(Duration::ZERO));
@@ -395,10 +401,10 @@ impl FaultInjector {
             Fault::Cut(_) | Fault::Join => {}
         }
         self.links.repair(fault);
-        self.changed(targets, fault);
+        self.apply_network_changes(targets, fault);
     }
 
-    fn restart(&mut self, targets: &mut Targets<'_, '_>, victims: &[usize]) {
+    fn restart(&mut self, targets: &mut FaultTargets<'_, '_>, victims: &[usize]) {
         for index in victims {
             if !targets.cluster.on().contains(index)
                 || targets.cluster.has_ended(targets.sim, *index)
@@ -412,7 +418,7 @@ impl FaultInjector {
 
     /// Restarts nodes that stopped themselves shortly after their failed disk was repaired. A node
     /// that stops later has another reason, and stays down.
-    fn restart_late_stoppers(&mut self, targets: &mut Targets<'_, '_>) {
+    fn restart_late_stoppers(&mut self, targets: &mut FaultTargets<'_, '_>) {
         self.stopping.retain(|_, (_, repaired)| targets.now <= *repaired + watch::STOP_TIMEOUT);
         for (victim, (fault, _)) in self.stopping.clone() {
             if targets.cluster.has_ended(targets.sim, victim) {
@@ -430,16 +436,16 @@ impl FaultInjector {
     }
 
     /// Applies the changes of this fault to the network, and records the time.
-    fn changed(&mut self, targets: &mut Targets<'_, '_>, fault: usize) {
+    fn apply_network_changes(&mut self, targets: &mut FaultTargets<'_, '_>, fault: usize) {
         self.last_change = targets.now;
         self.links.apply(targets.sim, targets.cluster.size());
-        targets.city.service.borrow_mut().changed();
+        targets.city.service.borrow_mut().record_fault_change();
         targets.city.takeovers.borrow_mut().mark_disturbed(fault);
         *targets.city.split.borrow_mut() = self.split(targets);
     }
 
     /// Ends all faults, and restarts all machines that are not lost.
-    fn heal(&mut self, targets: &mut Targets<'_, '_>) {
+    fn heal(&mut self, targets: &mut FaultTargets<'_, '_>) {
         self.healed = true;
         tracing::info!(target: "sim_cluster::fault", "all faults end");
         self.next = self.plan.faults.len();

@@ -1,7 +1,7 @@
 //! Checks during a simulation run: whether replicas are equal, which partitions could serve, the
 //! sides of a network partition, and whether a node detects that its disk fails.
 
-use super::{Active, FaultInjector, POLL_INTERVAL, Targets};
+use super::{ActiveFault, FaultInjector, FaultTargets, POLL_INTERVAL};
 use crate::clients::Split;
 use crate::invariants::{Violation, able};
 use crate::plan::fault::{CutShape, Fault};
@@ -23,7 +23,7 @@ impl FaultInjector {
     /// long enough.
     pub(in crate::injector) fn check_failing(
         &self,
-        targets: &Targets<'_, '_>,
+        targets: &FaultTargets<'_, '_>,
         victim: usize,
         stopped: bool,
         began: Duration,
@@ -45,8 +45,8 @@ impl FaultInjector {
     }
 
     /// The two sides of a cut, if they are fully separate and no other fault disturbs the links.
-    pub(in crate::injector) fn split(&self, targets: &Targets<'_, '_>) -> Option<Split> {
-        let disturbs = |active: &&Active| {
+    pub(in crate::injector) fn split(&self, targets: &FaultTargets<'_, '_>) -> Option<Split> {
+        let disturbs = |active: &&ActiveFault| {
             !matches!(active.what, Fault::Crash(..) | Fault::ClockJump(..) | Fault::Drain(_))
         };
         let mut disturbing = self.active.iter().filter(disturbs);
@@ -70,9 +70,9 @@ impl FaultInjector {
     }
 
     /// Compares replicas, and checks which partitions could serve.
-    pub(in crate::injector) fn look(&mut self, targets: &Targets<'_, '_>) {
+    pub(in crate::injector) fn look(&mut self, targets: &FaultTargets<'_, '_>) {
         let replicas = targets.cluster.replicas();
-        self.equality.look(&replicas);
+        self.equality.compare_replicas(&replicas);
         if !targets.city.opened.get() || targets.city.is_closed() {
             return;
         }
@@ -107,8 +107,8 @@ impl FaultInjector {
 
     /// Returns the running nodes that no fault slows down or gives a wrong time, and that exchange
     /// messages with a majority of such nodes.
-    fn healthy(&self, targets: &Targets<'_, '_>) -> Vec<usize> {
-        let impairs = |active: &&Active| {
+    fn healthy(&self, targets: &FaultTargets<'_, '_>) -> Vec<usize> {
+        let impairs = |active: &&ActiveFault| {
             matches!(active.what, Fault::Cut(CutShape::Flap(_)))
                 || !matches!(active.what, Fault::Cut(_) | Fault::Drain(_) | Fault::ClockJump(..))
         };
@@ -126,7 +126,7 @@ impl FaultInjector {
     }
 
     /// Records the state until the next look, for the liveness invariant.
-    fn record_period(&mut self, targets: &Targets<'_, '_>, replicas: &Replicas) {
+    fn record_period(&mut self, targets: &FaultTargets<'_, '_>, replicas: &Replicas) {
         let healthy = self.healthy(targets);
         let has_majority = (1..=PARTITIONS)
             .all(|group| self.could_have_leader(&healthy, replicas, GroupId(group)));
@@ -135,8 +135,9 @@ impl FaultInjector {
         }
         let unhealthy =
             (0..targets.cluster.size()).filter(|node| !healthy.contains(node)).map(http).collect();
-        let describe =
-            |it: &Active| format!("{} of {}", it.what.kind(), names(it.victims.iter().copied()));
+        let describe = |it: &ActiveFault| {
+            format!("{} of {}", it.what.kind(), names(it.victims.iter().copied()))
+        };
         let what = self.active.iter().map(describe).collect::<Vec<_>>().join(" + ");
         let [start, end] = [targets.now, targets.now + POLL_INTERVAL]
             .map(|at| u64::try_from(at.as_millis()).unwrap_or(u64::MAX));

@@ -23,7 +23,7 @@ pub struct ReplicaComparer {
 
 impl ReplicaComparer {
     /// Compares the current states of all replicas.
-    pub fn look(&mut self, replicas: &Replicas) {
+    pub fn compare_replicas(&mut self, replicas: &Replicas) {
         for (machine, all) in &replicas.0 {
             for (group, status) in all {
                 // A late message can create a replica that has no members and no data.

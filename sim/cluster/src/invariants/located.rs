@@ -40,7 +40,7 @@ pub fn check(probes: &[Probe]) -> Vec<Violation> {
 
 /// Checks the age of the positions that a node shows of drivers on duty. The age is `None` if it
 /// does not show the driver.
-pub fn fresh(node: &str, drivers: &[(String, Option<Duration>)]) -> Vec<Violation> {
+pub fn check_position_ages(node: &str, drivers: &[(String, Option<Duration>)]) -> Vec<Violation> {
     let stale = drivers.iter().filter(|(_, age)| age.is_none_or(|age| age > POSITION_AGE_MAX));
     stale
         .map(|(driver, age)| {
@@ -70,6 +70,6 @@ mod tests {
     fn a_driver_must_be_seen_at_a_recent_position() {
         let seconds = |s| Some(Duration::from_secs(s));
         let seen = [("a".to_owned(), seconds(3)), ("b".into(), seconds(21)), ("c".into(), None)];
-        assert_eq!(fresh("n1", &seen).len(), 2);
+        assert_eq!(check_position_ages("n1", &seen).len(), 2);
     }
 }

@@ -12,7 +12,7 @@ pub const INVARIANT: &str = "a majority serves";
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
-struct Partition {
+struct PartitionAvailability {
     /// Since when it could have served.
     able: Option<Duration>,
     acked: Duration,
@@ -22,7 +22,7 @@ struct Partition {
 /// The observations of all partitions.
 #[derive(Debug, Default)]
 pub struct WriteAvailability {
-    partitions: BTreeMap<u16, Partition>,
+    partitions: BTreeMap<u16, PartitionAvailability>,
     violations: Vec<Violation>,
 }
 
@@ -51,12 +51,12 @@ impl WriteAvailability {
     }
 
     /// Records that a fault began or ended.
-    pub fn changed(&mut self) {
+    pub fn record_fault_change(&mut self) {
         self.partitions.values_mut().for_each(|partition| partition.able = None);
     }
 
     /// Records that a write was acknowledged now.
-    pub fn acked(&mut self, now: Duration, group: u16) {
+    pub fn record_ack(&mut self, now: Duration, group: u16) {
         self.partitions.entry(group).or_default().acked = now;
     }
 
@@ -75,10 +75,10 @@ mod tests {
         for second in 0..30 {
             let now = Duration::from_secs(second);
             if changes.contains(&second) {
-                service.changed();
+                service.record_fault_change();
             }
             if acks.contains(&second) {
-                service.acked(now, 1);
+                service.record_ack(now, 1);
             }
             service.sample(now, 1, !unable.contains(&second), String::new);
         }

@@ -53,7 +53,7 @@ impl Takeovers {
     }
 
     /// Records an acknowledged write, with the time at which it was sent.
-    pub fn acked(&mut self, requested: Duration, now: Duration, group: u16) {
+    pub fn record_ack(&mut self, requested: Duration, now: Duration, group: u16) {
         if let Some(open) = self.open.get(&group)
             && requested >= open.at
         {
@@ -78,12 +78,12 @@ mod tests {
         let ms = Duration::from_millis;
         let mut takeovers = Takeovers::default();
         takeovers.begin(ms(100), 1, Kind::Crash, &[1, 2], true);
-        takeovers.acked(ms(90), ms(110), 1);
+        takeovers.record_ack(ms(90), ms(110), 1);
         assert_eq!(takeovers.done(), []);
-        takeovers.acked(ms(120), ms(900), 1);
+        takeovers.record_ack(ms(120), ms(900), 1);
         takeovers.mark_disturbed(1);
         takeovers.mark_disturbed(2);
-        takeovers.acked(ms(950), ms(1_100), 2);
+        takeovers.record_ack(ms(950), ms(1_100), 2);
         let crash = |took_ms, clean| Takeover { kind: Kind::Crash, took_ms, clean };
         assert_eq!(takeovers.done(), [crash(800, true), crash(1_000, false)]);
     }

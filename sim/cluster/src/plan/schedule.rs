@@ -174,7 +174,7 @@ impl Schedule {
             .filter(|(kind, _)| *kind != Kind::ClockJump || seed.is_multiple_of(2))
             .copied()
             .collect();
-        let faults = faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
+        let faults = choose_faults(&weights, FIRST_FAULT_AT_MS, HEAL_MS, &mut rng);
         let heal = Duration::from_millis(HEAL_MS);
         let end = Duration::from_millis(END_MS);
         // The seed is odd then, so there are no clock jumps.
@@ -288,7 +288,7 @@ impl Schedule {
     pub fn rush(seed: u64, weights: &FaultWeights) -> Self {
         let mut rng = SeededRng::of(seed, "rush");
         let sync_takes = rng.ms(2..20);
-        let faults = faults(weights, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
+        let faults = choose_faults(weights, RUSH_FIRST_MS, RUSH_HEAL_MS, &mut rng);
         Self {
             initial_nodes: RUSH_NODES,
             regions: 1,
@@ -345,7 +345,7 @@ impl Schedule {
 
 /// Chooses faults by their weights. The first begins within the given range, and the last at least
 /// a second before all faults end.
-fn faults(
+fn choose_faults(
     weights: &FaultWeights,
     first_ms: std::ops::Range<u64>,
     heal_ms: u64,

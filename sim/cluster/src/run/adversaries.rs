@@ -18,7 +18,7 @@ use crate::clients::network::Traffic;
 use crate::clients::phone::{
     ClientContext, Party, Phone, RetryMode, get_once, sos_once, sos_once_as,
 };
-use crate::clients::{settled, until};
+use crate::clients::{expect_success, poll_until};
 use crate::invariants::Violation;
 use crate::invariants::covered::{ClientStats, FaultRecord};
 use crate::plan::fault::Kind;
@@ -79,7 +79,7 @@ struct Ride {
 
 /// An emergency of a signed-in rider, with what support must see.
 #[derive(Debug, Clone)]
-struct Call {
+struct RaisedEmergency {
     incident: IncidentId,
     caller: Value,
 }
@@ -92,7 +92,7 @@ struct World {
     /// The policy is set, and faults may begin.
     is_open: Cell<bool>,
     rides: RefCell<Vec<Ride>>,
-    calls: RefCell<Vec<Call>>,
+    calls: RefCell<Vec<RaisedEmergency>>,
     /// The number of the stranger's requests that were refused.
     shed: Cell<usize>,
     violations: RefCell<Vec<Violation>>,
@@ -228,13 +228,13 @@ impl World {
         let mut operator = self.phone(Role::Operator, "operator");
         for node in 0..NODES {
             let is_ready = async || matches!(get_once(node, "/readyz").await, Ok((200, _)));
-            until("a node is ready", async || is_ready().await.then_some(())).await;
+            poll_until("a node is ready", async || is_ready().await.then_some(())).await;
         }
         let methods = json!(["CARD", "CASH"]);
         let change = json!({ "version": 0, "set": { "payment_methods": methods } });
-        settled("accepting cards", operator.send("PATCH", "/v1/policy", change).await);
+        expect_success("accepting cards", operator.send("PATCH", "/v1/policy", change).await);
         for node in 0..NODES {
-            until("a node accepts cards", async || {
+            poll_until("a node accepts cards", async || {
                 let view =
                     operator.try_at(node, SOS_TIMEOUT, ("GET", "/v1/policy", "", None)).await;
                 (view.ok()?["policy"]["payment_methods"] == methods).then_some(())
@@ -269,7 +269,7 @@ impl World {
         let incident = IncidentId::from_raw(u128::from(rider.rng().bits()) << 32);
         let path = format!("/v1/sos/{incident}");
         let tap = json!({ "entries": [{ "n": 0, "raised": {} }] });
-        self.calls.borrow_mut().push(Call { incident, caller });
+        self.calls.borrow_mut().push(RaisedEmergency { incident, caller });
         while libc_overrides::now() < END {
             let node = rider.node();
             match sos_once_as(rider.party(), node, SOS_TIMEOUT, ("POST", &path, Some(&tap))).await {
@@ -319,7 +319,7 @@ impl World {
         let support = Party::Bearer(token(Role::Support, "support"));
         let until = libc_overrides::now() + RECORDS_TIMEOUT;
         let calls = self.calls.borrow().clone();
-        for (Call { incident, caller }, node) in
+        for (RaisedEmergency { incident, caller }, node) in
             calls.iter().flat_map(|call| (0..NODES).map(move |node| (call, node)))
         {
             let path = format!("/v1/sos/{incident}");

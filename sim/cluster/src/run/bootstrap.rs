@@ -132,11 +132,11 @@ impl Simulation<'_> {
                 continue;
             }
             if let Some(machine) = changed.filter(|_| self.rng.percent(FAULT_AFTER_STEP_PCT)) {
-                self.fault(machine);
+                self.inject_fault(machine);
             } else if now >= next {
                 next = now + self.rng.ms(500..6_000);
                 let machine = self.rng.one_of(0..self.cluster.size());
-                self.fault(machine);
+                self.inject_fault(machine);
             }
         }
     }
@@ -197,7 +197,7 @@ impl Simulation<'_> {
     }
 
     /// Begins a fault that hits this machine, or also others.
-    fn fault(&mut self, machine: usize) {
+    fn inject_fault(&mut self, machine: usize) {
         let now = self.sim.elapsed();
         let (kind, victims) = match self.rng.one_of(0..10) {
             0..3 => (Kind::Crash, vec![machine]),
@@ -214,7 +214,7 @@ impl Simulation<'_> {
                 continue;
             }
             if kind == Kind::Blank {
-                self.cluster.blank(&mut self.sim, victim);
+                self.cluster.wipe_disks(&mut self.sim, victim);
                 self.wipes = (self.wipes.0 - 1, self.wipes.1 + 1);
             } else {
                 self.cluster.crash(&mut self.sim, victim, self.rng.one_of(0..2));

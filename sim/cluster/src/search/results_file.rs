@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 /// The build and the flags that a file belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Owner {
+struct BuildAndFlags {
     /// The hash of the program.
     build: u64,
     /// Its flags, without the seeds.
@@ -44,7 +44,7 @@ impl ResultsFile {
     pub fn open(path: &Path, flags: &[String]) -> Result<Self, ResultsFileError> {
         let failed = |error| ResultsFileError::Io(path.to_owned(), error);
         let program = std::env::current_exe().and_then(fs::read).map_err(failed)?;
-        let owner = Owner { build: frozen_hash(&program), flags: flags.to_owned() };
+        let owner = BuildAndFlags { build: frozen_hash(&program), flags: flags.to_owned() };
         let text = match fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -53,7 +53,7 @@ impl ResultsFile {
         let mut lines = text.lines();
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         let mut file = OpenOptions::new().create(true).append(true).open(path).map_err(failed)?;
-        match lines.next().map(serde_json::from_str::<Owner>) {
+        match lines.next().map(serde_json::from_str::<BuildAndFlags>) {
             _ if whole == 0 => {
                 file.set_len(0).map_err(failed)?;
                 writeln!(file, "{}", serde_json::json!(owner)).map_err(failed)?;

@@ -32,11 +32,11 @@ pub struct PanicCounts {
 #[derive(Debug)]
 pub struct ActorPanics {
     period: Range<Duration>,
-    state: Mutex<State>,
+    state: Mutex<PanicSchedule>,
 }
 
 #[derive(Debug)]
-struct State {
+struct PanicSchedule {
     rng: SeededRng,
     due_at: BTreeMap<(ActorKind, FailPoint), Duration>,
     counts: BTreeMap<ActorKind, PanicCounts>,
@@ -47,7 +47,7 @@ impl ActorPanics {
     pub fn new(seed: u64, period: Range<Duration>) -> Self {
         let rng = SeededRng::of(seed, "actor panics");
         let counts = ActorKind::ALL.iter().map(|kind| (*kind, PanicCounts::default())).collect();
-        Self { period, state: Mutex::new(State { rng, due_at: BTreeMap::new(), counts }) }
+        Self { period, state: Mutex::new(PanicSchedule { rng, due_at: BTreeMap::new(), counts }) }
     }
 
     /// Returns the callback for a node.
@@ -64,7 +64,7 @@ impl ActorPanics {
         if !self.period.contains(&now) {
             return false;
         }
-        let State { rng, due_at, counts } = &mut *self.state.lock();
+        let PanicSchedule { rng, due_at, counts } = &mut *self.state.lock();
         let due_at =
             due_at.entry((kind, point)).or_insert_with(|| self.period.start + rng.ms(INTERVAL_MS));
         if now < *due_at || !rng.percent(HIT_PCT) {

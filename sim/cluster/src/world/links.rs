@@ -33,7 +33,7 @@ impl End {
 
 /// The state of a link between two ends, the lesser first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct State {
+struct LinkState {
     held: bool,
     /// Whether messages from the first end to the second are lost.
     drops_forward: bool,
@@ -47,7 +47,7 @@ pub struct Links {
     /// Directed pairs: the second does not receive messages of the first.
     cuts: BTreeMap<usize, BTreeSet<(usize, usize)>>,
     held: BTreeMap<usize, usize>,
-    state: BTreeMap<(End, End), State>,
+    state: BTreeMap<(End, End), LinkState>,
 }
 
 /// Returns the directed pairs that a shape cuts between these machines. `middle` is the machine
@@ -121,11 +121,11 @@ impl Links {
         !self.cuts.values().any(|pairs| pairs.contains(&(from, to)))
     }
 
-    fn wanted(&self, a: End, b: End) -> State {
-        let (End::Machine(x), y) = (a, b) else { return State::default() };
+    fn wanted(&self, a: End, b: End) -> LinkState {
+        let (End::Machine(x), y) = (a, b) else { return LinkState::default() };
         match y {
-            End::City => State { held: self.is_paused(x), ..State::default() },
-            End::Machine(y) => State {
+            End::City => LinkState { held: self.is_paused(x), ..LinkState::default() },
+            End::Machine(y) => LinkState {
                 held: self.is_paused(x) || self.is_paused(y),
                 drops_forward: !self.delivers(x, y),
                 drops_backward: !self.delivers(y, x),
@@ -151,7 +151,7 @@ impl Links {
     }
 }
 
-fn transition(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: State, wanted: State) {
+fn transition(sim: &turmoil::Sim<'_>, (a, b): (&str, &str), now: LinkState, wanted: LinkState) {
     if wanted.held {
         if !now.held {
             sim.repair(a, b);

@@ -196,7 +196,7 @@ impl Machine {
             error += &format!(": {why}");
             cause = why.source();
         }
-        tracing::info!(index = self.index, error, "node exited");
+        tracing::info!(node_index = self.index, error, "node exited");
         self.exit_errors.borrow_mut().push(error);
         Ok(())
     }
@@ -394,14 +394,14 @@ impl Cluster {
     }
 
     /// Cuts a machine's power, and erases its disks.
-    pub fn blank(&self, sim: &mut turmoil::Sim<'_>, index: usize) {
+    pub fn wipe_disks(&self, sim: &mut turmoil::Sim<'_>, index: usize) {
         self.crash(sim, index, 0);
         self.machine(index).disks.take();
     }
 
     /// Removes a machine permanently.
     pub fn lose(&self, sim: &mut turmoil::Sim<'_>, index: usize) {
-        self.blank(sim, index);
+        self.wipe_disks(sim, index);
         self.machine(index).lost.set(true);
     }
 

@@ -34,7 +34,7 @@ fn now() -> WallMs {
     WallMs(u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
 }
 
-type Outcome<T> = Result<T, ProviderError>;
+type ProviderResult<T> = Result<T, ProviderError>;
 
 impl PaymentProvider for SimulatedProvider {
     fn post(&self, path: &str, form: String) {
@@ -90,7 +90,7 @@ impl SimulatedProvider {
         path: &str,
         form: String,
         key: Option<String>,
-    ) -> Outcome<(u16, Value)> {
+    ) -> ProviderResult<(u16, Value)> {
         let reply = {
             let mut emulator = self.0.lock();
             let request = Request {
@@ -125,7 +125,12 @@ impl SimulatedProvider {
     }
 
     /// The same for a request that must succeed.
-    async fn done(&self, path: &str, form: String, key: Option<String>) -> Outcome<Value> {
+    async fn request_expecting_success(
+        &self,
+        path: &str,
+        form: String,
+        key: Option<String>,
+    ) -> ProviderResult<Value> {
         match self.send("POST", path, form, key).await? {
             (200, body) => Ok(body),
             (_, body) => Err(ProviderError::Refused(body.to_string())),
@@ -133,13 +138,13 @@ impl SimulatedProvider {
     }
 
     /// Sends a request about an intent. Returns its state, also if it does not allow the request.
-    async fn about(
+    async fn request_intent(
         &self,
         method: &str,
         intent: IntentRef,
         what: &str,
         form: String,
-    ) -> Outcome<Intent> {
+    ) -> ProviderResult<Intent> {
         let IntentRef { intent, .. } = intent;
         let path = format!("payment_intents/{intent}{what}");
         let (status, body) = self.send(method, &path, form, None).await?;
@@ -149,7 +154,7 @@ impl SimulatedProvider {
         }
     }
 
-    fn intent(&self, id: &str) -> Outcome<Intent> {
+    fn intent(&self, id: &str) -> ProviderResult<Intent> {
         let emulator = self.0.lock();
         let known = emulator.account().intent(id);
         let known = known.map_err(|unknown| ProviderError::Refused(unknown.to_string()))?;
@@ -176,7 +181,7 @@ fn text(value: &Value, name: &str) -> String {
 }
 
 impl Provider for SimulatedProvider {
-    fn create(&self, new: NewIntent) -> BoxFuture<'_, Outcome<Intent>> {
+    fn create(&self, new: NewIntent) -> BoxFuture<'_, ProviderResult<Intent>> {
         Box::pin(async move {
             let NewIntent { payment, key, minor, currency, card } = new;
             let Card { customer, method, .. } = card;
@@ -184,12 +189,13 @@ impl Provider for SimulatedProvider {
                 "amount={minor}&currency={currency}&customer={customer}&payment_method={method}\
                  &metadata[payment]={payment}"
             );
-            let created = self.done("payment_intents", form, Some(key)).await?;
+            let created =
+                self.request_expecting_success("payment_intents", form, Some(key)).await?;
             self.intent(&text(&created, "id"))
         })
     }
 
-    fn find(&self, new: NewIntent) -> BoxFuture<'_, Outcome<Option<Intent>>> {
+    fn find(&self, new: NewIntent) -> BoxFuture<'_, ProviderResult<Option<Intent>>> {
         Box::pin(async move {
             let form = format!("customer={}&limit=100", new.card.customer);
             let (_, intents) = self.send("GET", "payment_intents", form, None).await?;
@@ -200,25 +206,25 @@ impl Provider for SimulatedProvider {
         })
     }
 
-    fn set_card(&self, intent: IntentRef, card: Card) -> BoxFuture<'_, Outcome<Intent>> {
+    fn set_card(&self, intent: IntentRef, card: Card) -> BoxFuture<'_, ProviderResult<Intent>> {
         let form = format!("payment_method={}", card.method);
-        Box::pin(self.about("POST", intent, "", form))
+        Box::pin(self.request_intent("POST", intent, "", form))
     }
 
-    fn confirm(&self, intent: IntentRef, payer: Payer) -> BoxFuture<'_, Outcome<Intent>> {
+    fn confirm(&self, intent: IntentRef, payer: Payer) -> BoxFuture<'_, ProviderResult<Intent>> {
         let form = format!("off_session={}", payer == Payer::Absent);
-        Box::pin(self.about("POST", intent, "/confirm", form))
+        Box::pin(self.request_intent("POST", intent, "/confirm", form))
     }
 
-    fn look_up(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Intent>> {
-        Box::pin(self.about("GET", intent, "", String::new()))
+    fn look_up(&self, intent: IntentRef) -> BoxFuture<'_, ProviderResult<Intent>> {
+        Box::pin(self.request_intent("GET", intent, "", String::new()))
     }
 
-    fn cancel(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Intent>> {
-        Box::pin(self.about("POST", intent, "/cancel", String::new()))
+    fn cancel(&self, intent: IntentRef) -> BoxFuture<'_, ProviderResult<Intent>> {
+        Box::pin(self.request_intent("POST", intent, "/cancel", String::new()))
     }
 
-    fn refund(&self, new: NewRefund) -> BoxFuture<'_, Outcome<RefundState>> {
+    fn refund(&self, new: NewRefund) -> BoxFuture<'_, ProviderResult<RefundState>> {
         Box::pin(async move {
             let NewRefund { intent, payment, number, key, minor, .. } = new;
             let form = format!(
@@ -226,7 +232,7 @@ impl Provider for SimulatedProvider {
                  &metadata[refund]={number}",
                 intent.intent
             );
-            self.done("refunds", form, Some(key)).await?;
+            self.request_expecting_success("refunds", form, Some(key)).await?;
             Ok(RefundState::Refunded)
         })
     }
@@ -236,7 +242,7 @@ impl Provider for SimulatedProvider {
         intent: IntentRef,
         _payment: PaymentId,
         number: u16,
-    ) -> BoxFuture<'_, Outcome<Option<RefundState>>> {
+    ) -> BoxFuture<'_, ProviderResult<Option<RefundState>>> {
         Box::pin(async move {
             let form = format!("payment_intent={}&limit=100", intent.intent);
             let (_, refunds) = self.send("GET", "refunds", form, None).await?;
@@ -248,9 +254,9 @@ impl Provider for SimulatedProvider {
         })
     }
 
-    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, Outcome<Returned>> {
+    fn returned(&self, intent: IntentRef) -> BoxFuture<'_, ProviderResult<Returned>> {
         Box::pin(async move {
-            let sum = async |list, left_out: &str| -> Outcome<u64> {
+            let sum = async |list, left_out: &str| -> ProviderResult<u64> {
                 let form = format!("payment_intent={}&limit=100", intent.intent);
                 let (_, all) = self.send("GET", list, form, None).await?;
                 let all = all["data"].as_array().into_iter().flatten();
@@ -265,19 +271,26 @@ impl Provider for SimulatedProvider {
     }
 
     /// Only webhooks need it, and a simulation has none.
-    fn payment_of(&self, _intent: IntentRef) -> BoxFuture<'_, Outcome<Option<PaymentId>>> {
+    fn payment_of(&self, _intent: IntentRef) -> BoxFuture<'_, ProviderResult<Option<PaymentId>>> {
         Box::pin(async { Ok(None) })
     }
 
-    fn start_setup(&self, rider: RiderId, card: Option<Card>) -> BoxFuture<'_, Outcome<Setup>> {
+    fn start_setup(
+        &self,
+        rider: RiderId,
+        card: Option<Card>,
+    ) -> BoxFuture<'_, ProviderResult<Setup>> {
         Box::pin(async move {
             let of_rider = format!("metadata[rider]={rider}");
             let customer = match card {
                 Some(card) => card.customer,
-                None => text(&self.done("customers", of_rider.clone(), None).await?, "id"),
+                None => text(
+                    &self.request_expecting_success("customers", of_rider.clone(), None).await?,
+                    "id",
+                ),
             };
             let form = format!("customer={customer}&{of_rider}");
-            let setup = self.done("setup_intents", form, None).await?;
+            let setup = self.request_expecting_success("setup_intents", form, None).await?;
             Ok(Setup {
                 reference: text(&setup, "id"),
                 client_secret: text(&setup, "client_secret"),
@@ -291,11 +304,15 @@ impl Provider for SimulatedProvider {
         _: RiderId,
         _: Option<Card>,
         _: String,
-    ) -> BoxFuture<'_, Outcome<Checkout>> {
+    ) -> BoxFuture<'_, ProviderResult<Checkout>> {
         Box::pin(async { Err(ProviderError::Refused("simulated riders have apps".to_owned())) })
     }
 
-    fn finish_setup(&self, rider: RiderId, setup: String) -> BoxFuture<'_, Outcome<Option<Card>>> {
+    fn finish_setup(
+        &self,
+        rider: RiderId,
+        setup: String,
+    ) -> BoxFuture<'_, ProviderResult<Option<Card>>> {
         Box::pin(async move {
             self.send("GET", &format!("setup_intents/{setup}"), String::new(), None).await?;
             let emulator = self.0.lock();
@@ -315,7 +332,7 @@ impl Provider for SimulatedProvider {
     }
 
     /// Only `hansom payments reconcile` reads statements, and it does not run in a simulation.
-    fn statement(&self, _wanted: StatementQuery) -> BoxFuture<'_, Outcome<StatementPage>> {
+    fn statement(&self, _wanted: StatementQuery) -> BoxFuture<'_, ProviderResult<StatementPage>> {
         Box::pin(async { Ok(StatementPage::default()) })
     }
 }

@@ -24,14 +24,14 @@ const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 /// The share of deliveries with each fault, in percent.
 const FAULT_PCT: u32 = 10;
 
-struct State {
+struct SinkState {
     rng: SeededRng,
     calm: bool,
     received: Received,
 }
 
 /// The sink.
-pub struct SimulatedSink(Mutex<State>);
+pub struct SimulatedSink(Mutex<SinkState>);
 
 impl std::fmt::Debug for SimulatedSink {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -43,7 +43,7 @@ impl SimulatedSink {
     /// Creates the sink of a run.
     pub fn new(seed: u64) -> Self {
         let rng = SeededRng::of(seed, "sink");
-        Self(Mutex::new(State { rng, calm: false, received: Received::default() }))
+        Self(Mutex::new(SinkState { rng, calm: false, received: Received::default() }))
     }
 
     /// Ends all faults.
@@ -76,7 +76,7 @@ impl SimulatedSink {
     /// Stores some messages. Returns the response, and how long it takes.
     fn store(&self, messages: &[Event]) -> (Duration, Result<(), SinkError>) {
         let mut state = self.0.lock();
-        let State { rng, calm, received } = &mut *state;
+        let SinkState { rng, calm, received } = &mut *state;
         let mut fault = || !*calm && rng.percent(FAULT_PCT);
         let is_lost = fault();
         let is_partial = fault();

@@ -51,11 +51,11 @@ pub struct Trace {
     detail: Detail,
     /// Whether lines are also printed at once. After an abort the trace would be lost.
     live: bool,
-    lines: Arc<Mutex<Lines>>,
+    lines: Arc<Mutex<TraceLines>>,
 }
 
 #[derive(Debug, Default)]
-struct Lines {
+struct TraceLines {
     hash: u64,
     /// The hash up to and including each line, and the first characters of the line.
     lines: VecDeque<(u64, Box<str>)>,
@@ -152,7 +152,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
         if attributes.metadata().name() == "node"
             && let Some(span) = context.span(id)
         {
-            let mut text = Text(String::new());
+            let mut text = FieldFormatter(String::new());
             attributes.record(&mut text);
             span.extensions_mut().insert(Host(text.0));
         }
@@ -160,7 +160,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let metadata = event.metadata();
-        let mut text = Text(String::new());
+        let mut text = FieldFormatter(String::new());
         let at_ms = libc_overrides::now().as_millis();
         let _ = write!(text.0, "{at_ms}");
         for span in context.event_scope(event).into_iter().flatten() {
@@ -174,9 +174,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Trace {
     }
 }
 
-struct Text(String);
+struct FieldFormatter(String);
 
-impl Visit for Text {
+impl Visit for FieldFormatter {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         let _ = match field.name() {
             "message" => write!(self.0, " {value:?}"),

@@ -7,8 +7,8 @@
 //! syncs for each ride; `hansom bench rides` counts those.
 
 use serde_json::{Value, json};
-use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, metrics};
-use sim_cluster::clients::{now_ms, open, settled, text};
+use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, fetch_metrics};
+use sim_cluster::clients::{expect_success, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
 use sim_harness::nodes::metrics::Counters;
@@ -43,18 +43,22 @@ impl People {
     async fn register(lines: &Rc<ClientContext>) -> Self {
         let phone = |name| Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
         let (mut rider, mut driver) = (phone("ada"), phone("dee"));
-        let ada = settled("registering", rider.post("/v1/riders", json!({ "name": "ada" })).await);
+        let ada =
+            expect_success("registering", rider.post("/v1/riders", json!({ "name": "ada" })).await);
         rider.sign_in(Party::Rider(text(&ada, "rider_id")));
         let dee = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
-        let id = text(&settled("registering", driver.post("/v1/drivers", dee).await), "driver_id");
+        let id = text(
+            &expect_success("registering", driver.post("/v1/drivers", dee).await),
+            "driver_id",
+        );
         driver.sign_in(Party::Driver(id.clone()));
         let path = format!("/v1/drivers/{id}");
-        settled("going online", driver.post(&format!("{path}/online"), json!({})).await);
+        expect_success("going online", driver.post(&format!("{path}/online"), json!({})).await);
         Self { rider, driver, path }
     }
 
     async fn post(&mut self, path: &str, body: Value) -> Value {
-        settled(path, self.driver.post(path, body).await)
+        expect_success(path, self.driver.post(path, body).await)
     }
 
     async fn ping(&mut self) {
@@ -66,10 +70,10 @@ impl People {
         let way = json!({
             "pickup": { "lat": 40.75, "lng": -73.98 }, "destination": { "lat": 40.75, "lng": -73.97 },
         });
-        settled("booking", self.rider.post("/v1/bookings", way).await);
+        expect_success("booking", self.rider.post("/v1/bookings", way).await);
         sleep(OFFER_DELAY).await;
         let offers = self.driver.get(&format!("{}/offers", self.path)).await;
-        let yes = json!({ "offer_id": settled("reading", offers)["offers"][0]["offer_id"] });
+        let yes = json!({ "offer_id": expect_success("reading", offers)["offers"][0]["offer_id"] });
         let trip = text(&self.post("/v1/trips/accept", yes).await, "trip_id");
         for step in ["arrive", "start", "end"] {
             self.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await;
@@ -96,7 +100,7 @@ impl People {
 async fn counters() -> Counters {
     let mut all = Counters::default();
     for node in 0..3 {
-        all.add(&metrics(node).await.expect("no node is down"));
+        all.add(&fetch_metrics(node).await.expect("no node is down"));
     }
     all
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode, get_once};
-use sim_cluster::clients::{ms, now_ms, open, settled, text};
+use sim_cluster::clients::{expect_success, ms, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
 use std::ops::Range;
@@ -31,9 +31,13 @@ async fn watch(town: u32) {
     let lines = ClientContext::to(HEALTHY.to_vec(), LONGEST, RetryMode::UntilEndOfRun);
     let mut phone = Phone::new(Party::Nobody, SeededRng::of(town.into(), "driver"), lines);
     let body = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
-    let id = text(&settled("registering", phone.post("/v1/drivers", body).await), "driver_id");
+    let id =
+        text(&expect_success("registering", phone.post("/v1/drivers", body).await), "driver_id");
     phone.sign_in(Party::Driver(id.clone()));
-    settled("going online", phone.post(&format!("/v1/drivers/{id}/online"), json!({})).await);
+    expect_success(
+        "going online",
+        phone.post(&format!("/v1/drivers/{id}/online"), json!({})).await,
+    );
     assert!(now() + Duration::from_secs(5) < WATCHED.start, "the cluster started too late");
     // The towns take turns, so that some ping and some search at each moment.
     sleep(Duration::from_millis(170) * town).await;

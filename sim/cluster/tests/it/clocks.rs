@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use sim_cluster::clients::phone::{
     ATTEMPT_TIMEOUT, ClientContext, Party, Phone, RetryMode, sos_once,
 };
-use sim_cluster::clients::{ms, now_ms, open, settled, text, until};
+use sim_cluster::clients::{expect_success, ms, now_ms, open, poll_until, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::{quiet_plan, visit_plan};
 use sim_cluster::world::nodes::{Cluster, ClusterSpec};
@@ -33,7 +33,10 @@ fn at(north_m: u32) -> Value {
 /// Posts a request. Equal numbers give equal idempotency keys.
 async fn post_keyed(key: u64, party: &Party, path: &str, body: Value) -> Value {
     let lines = ClientContext::to(vec![0, 1, 2], LONGEST, RetryMode::UntilEndOfRun);
-    settled(path, Phone::new(party.clone(), SeededRng::of(key, path), lines).post(path, body).await)
+    expect_success(
+        path,
+        Phone::new(party.clone(), SeededRng::of(key, path), lines).post(path, body).await,
+    )
 }
 
 async fn post(party: &Party, path: &str, body: Value) -> Value {
@@ -42,7 +45,10 @@ async fn post(party: &Party, path: &str, body: Value) -> Value {
 
 async fn get(path: &str) -> Value {
     let lines = ClientContext::to(vec![0, 1, 2], LONGEST, RetryMode::UntilEndOfRun);
-    settled(path, Phone::new(Party::Nobody, SeededRng::of(ms(), path), lines).get(path).await)
+    expect_success(
+        path,
+        Phone::new(Party::Nobody, SeededRng::of(ms(), path), lines).get(path).await,
+    )
 }
 
 async fn new_rider() -> Party {
@@ -72,7 +78,7 @@ async fn ride(rider: &Party) {
     post(&driver, &format!("{path}/online"), json!({})).await;
     ping(0).await;
     post(rider, "/v1/bookings", json!({ "pickup": at(0), "destination": at(600) })).await;
-    let offer = until("the driver has an offer", async || {
+    let offer = poll_until("the driver has an offer", async || {
         ping(0).await;
         get(&format!("{path}/offers")).await["offers"].get(0).cloned()
     });

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
-use sim_cluster::clients::{ms, now_ms, open, settled, text};
+use sim_cluster::clients::{expect_success, ms, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
 use std::rc::Rc;
@@ -50,11 +50,11 @@ impl Town {
     }
 
     async fn post(&self, party: Party, path: &str, body: Value) -> Value {
-        settled(path, self.phone(party).post(path, body).await)
+        expect_success(path, self.phone(party).post(path, body).await)
     }
 
     async fn get(&self, path: &str) -> Value {
-        settled(path, self.phone(Party::Nobody).get(path).await)
+        expect_success(path, self.phone(Party::Nobody).get(path).await)
     }
 
     /// Returns a new driver who is online, and whose phone keeps sending one position.
@@ -68,7 +68,7 @@ impl Town {
             loop {
                 let mut position = at(north_m);
                 position["ts"] = now_ms().into();
-                settled("pinging", phone.post(&path, position).await);
+                expect_success("pinging", phone.post(&path, position).await);
                 sleep(PING_INTERVAL).await;
             }
         });

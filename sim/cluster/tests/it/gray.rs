@@ -4,7 +4,7 @@
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
-use sim_cluster::clients::{live_map, now_ms, open, settled, text};
+use sim_cluster::clients::{expect_success, live_map, now_ms, open, text};
 use sim_cluster::plan::variant::{GRAY_DELAY_MS, GRAY_DURATION};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with;
@@ -64,10 +64,11 @@ async fn serve(town: u8, lines: &Rc<ClientContext>) {
     let place = move |lat: f64| json!({ "lat": lat, "lng": f64::from(town) });
     let mut office = phone(Party::Nobody, "office");
     let new = json!({ "name": "dee", "vehicle": { "type": "SEDAN" }, "kyc_verified": true });
-    let id = text(&settled("registering", office.post("/v1/drivers", new).await), "driver_id");
+    let id =
+        text(&expect_success("registering", office.post("/v1/drivers", new).await), "driver_id");
     let path = |last: &str| format!("/v1/drivers/{id}/{last}");
     let mut driver = phone(Party::Driver(id.clone()), "driver");
-    settled("going online", driver.post(&path("online"), json!({})).await);
+    expect_success("going online", driver.post(&path("online"), json!({})).await);
     let (mut tracker, location) = (phone(Party::Driver(id.clone()), "tracker"), path("location"));
     spawn_local(async move {
         loop {
@@ -77,16 +78,17 @@ async fn serve(town: u8, lines: &Rc<ClientContext>) {
             sleep(PING_INTERVAL).await;
         }
     });
-    let rider = settled("registering", office.post("/v1/riders", json!({ "name": "ada" })).await);
+    let rider =
+        expect_success("registering", office.post("/v1/riders", json!({ "name": "ada" })).await);
     let mut rider = phone(Party::Rider(text(&rider, "rider_id")), "rider");
     for number in 0..=LATER_RIDES {
         sleep((FAULT_AT + GRAY_DURATION * number / LATER_RIDES).saturating_sub(now())).await;
         let ride = async {
             let route = json!({ "pickup": place(10.0), "destination": place(10.003) });
-            settled("booking", rider.post("/v1/bookings", route).await);
+            expect_success("booking", rider.post("/v1/bookings", route).await);
             let trip = loop {
                 sleep(POLL_INTERVAL).await;
-                let offers = settled("reading offers", driver.get(&path("offers")).await);
+                let offers = expect_success("reading offers", driver.get(&path("offers")).await);
                 let Some(offer) = offers["offers"].get(0) else { continue };
                 let accept = json!({ "offer_id": offer["offer_id"] });
                 if let Ok(trip) = driver.post("/v1/trips/accept", accept).await {
@@ -94,7 +96,10 @@ async fn serve(town: u8, lines: &Rc<ClientContext>) {
                 }
             };
             for step in ["start", "end"] {
-                settled(step, driver.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await);
+                expect_success(
+                    step,
+                    driver.post(&format!("/v1/trips/{trip}/{step}"), json!({})).await,
+                );
             }
         };
         let ridden = timeout(RIDE_TIMEOUT, Box::pin(ride)).await;

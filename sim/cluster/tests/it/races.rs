@@ -6,7 +6,7 @@ use crate::number;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, Refused, RetryMode};
-use sim_cluster::clients::{now_ms, open, settled, text, until};
+use sim_cluster::clients::{expect_success, now_ms, open, poll_until, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
 use sim_cluster::world::libc_overrides;
@@ -104,7 +104,7 @@ impl Town {
         let mut people = Vec::new();
         for who in [format!("rider {n}"), format!("other rider {n}")] {
             let mut rider = phone(&who);
-            let known = settled(
+            let known = expect_success(
                 "registering",
                 rider.post("/v1/riders", json!({ "name": who, "external_id": who })).await,
             );
@@ -116,7 +116,7 @@ impl Town {
             let mut driver = phone(&who);
             let vehicle = json!({ "type": "SEDAN" });
             let body = json!({ "name": who, "external_id": who, "vehicle": vehicle, "kyc_verified": true });
-            let known = settled("registering", driver.post("/v1/drivers", body).await);
+            let known = expect_success("registering", driver.post("/v1/drivers", body).await);
             let id = text(&known, "driver_id");
             driver.sign_in(Party::Driver(id.clone()));
             drivers.push((driver, id));
@@ -131,12 +131,15 @@ impl Town {
     /// Brings the first `how_many` drivers online, and sends their positions.
     async fn work(&mut self, how_many: usize) {
         for (driver, id) in &mut self.drivers[..how_many] {
-            settled(
+            expect_success(
                 "going online",
                 driver.post(&format!("/v1/drivers/{id}/online"), json!({})).await,
             );
             let fix = json!({ "lat": self.lat, "lng": -73.98, "ts": now_ms() });
-            settled("pinging", driver.post(&format!("/v1/drivers/{id}/location"), fix).await);
+            expect_success(
+                "pinging",
+                driver.post(&format!("/v1/drivers/{id}/location"), fix).await,
+            );
         }
     }
 
@@ -144,7 +147,7 @@ impl Town {
         let body = json!({
             "pickup": { "lat": lat, "lng": -73.98 }, "destination": { "lat": lat, "lng": -73.97 },
         });
-        text(&settled("booking", rider.post("/v1/bookings", body).await), "booking_id")
+        text(&expect_success("booking", rider.post("/v1/bookings", body).await), "booking_id")
     }
 
     /// Waits until a driver has an offer of this booking.
@@ -152,13 +155,13 @@ impl Town {
         let (phone, id) = &mut self.drivers[driver];
         for _ in 0..600 {
             let offers = phone.get(&format!("/v1/drivers/{id}/offers")).await;
-            let offers = settled("reading offers", offers);
+            let offers = expect_success("reading offers", offers);
             if let Some(offer) = offers["offers"].get(0).filter(|it| it["booking_id"] == booking) {
                 return offer.clone();
             }
             // Positions get too old if no driver sends new ones.
             let fix = json!({ "lat": self.lat, "lng": -73.98, "ts": now_ms() });
-            settled("pinging", phone.post(&format!("/v1/drivers/{id}/location"), fix).await);
+            expect_success("pinging", phone.post(&format!("/v1/drivers/{id}/location"), fix).await);
             sleep(Duration::from_millis(50)).await;
         }
         panic!("driver {id} got no offer of {booking}");
@@ -170,7 +173,8 @@ impl Town {
         let booking = Self::book(self.lat, &mut self.rider).await;
         let offer = self.offer(0, &booking).await;
         let yes = json!({ "offer_id": offer["offer_id"] });
-        let trip = settled("accepting", self.drivers[0].0.post("/v1/trips/accept", yes).await);
+        let trip =
+            expect_success("accepting", self.drivers[0].0.post("/v1/trips/accept", yes).await);
         (booking, text(&trip, "trip_id"))
     }
 
@@ -199,20 +203,20 @@ impl Town {
     }
 
     async fn trip(&mut self, trip: &str) -> Value {
-        settled("reading", self.rider.get(&format!("/v1/trips/{trip}")).await)
+        expect_success("reading", self.rider.get(&format!("/v1/trips/{trip}")).await)
     }
 
     /// Ends everything: no booking is active, and all drivers are offline.
     async fn rest(&mut self) {
         let Party::Rider(rider) = self.rider.party().clone() else { panic!("a rider") };
-        let known = settled("reading", self.rider.get(&format!("/v1/riders/{rider}")).await);
+        let known = expect_success("reading", self.rider.get(&format!("/v1/riders/{rider}")).await);
         if let Some(booking) = known["active_booking_id"].as_str() {
             let path = format!("/v1/bookings/{booking}/cancel");
-            settled("cancelling", self.rider.post(&path, json!({})).await);
+            expect_success("cancelling", self.rider.post(&path, json!({})).await);
         }
         for (driver, id) in &mut self.drivers {
             let path = format!("/v1/drivers/{id}/offline");
-            until("a driver is free", async || {
+            poll_until("a driver is free", async || {
                 driver.post(&path, json!({})).await.is_ok().then_some(())
             })
             .await;
@@ -240,11 +244,13 @@ fn race_a_driver_and_rider_cancel_at_once_and_one_cancel_counts() {
         // Only if the driver cancels, the cluster searches again for the rider.
         let by_driver = driver.is_ok();
         assert_eq!(now["replaced_by"].is_string(), by_driver, "{now}");
-        let old = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        let old =
+            expect_success("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
         let by = if by_driver { "DRIVER" } else { "RIDER" };
         assert_eq!((&old["status"], &old["cancelled_by"]), (&json!("CANCELLED"), &json!(by)));
         if let Some(next) = now["replaced_by"].as_str() {
-            let next = settled("reading", town.rider.get(&format!("/v1/bookings/{next}")).await);
+            let next =
+                expect_success("reading", town.rider.get(&format!("/v1/bookings/{next}")).await);
             assert_eq!(next["replaces"], booking);
         }
         town.rest().await;
@@ -265,7 +271,7 @@ fn race_b_a_start_and_a_cancel_never_both_happen() {
         assert_eq!(happened, (usize::from(driver.is_ok()), usize::from(rider.is_ok())), "{now}");
         if driver.is_ok() {
             let end = format!("/v1/trips/{trip}/end");
-            settled("ending", town.drivers[0].0.post(&end, json!({})).await);
+            expect_success("ending", town.drivers[0].0.post(&end, json!({})).await);
         }
         town.rest().await;
         (town, (response_code(&driver), response_code(&rider)))
@@ -278,7 +284,7 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
     let seen = endings(&[], |mut town| async move {
         let (_, trip) = town.ride().await;
         let start = format!("/v1/trips/{trip}/start");
-        settled("starting", town.drivers[0].0.post(&start, json!({})).await);
+        expect_success("starting", town.drivers[0].0.post(&start, json!({})).await);
         let end = format!("/v1/trips/{trip}/end");
         // The driver uses an old and a new phone, each with its own idempotency keys.
         let Party::Driver(id) = town.drivers[0].0.party().clone() else { panic!("a driver") };
@@ -304,7 +310,7 @@ fn race_c_a_trip_that_is_ended_twice_is_charged_once() {
         let winner = one.as_ref().or(two.as_ref()).expect("one request succeeded");
         assert_eq!(now["fare"], winner["fare"], "the trip has the fare that the response showed");
         let receipt =
-            settled("reading", town.rider.get(&format!("/v1/trips/{trip}/receipt")).await);
+            expect_success("reading", town.rider.get(&format!("/v1/trips/{trip}/receipt")).await);
         assert_eq!(receipt["total_minor"], now["fare"]["total_minor"], "{receipt}");
         town.rest().await;
         (town, (response_code(&one), response_code(&two)))
@@ -335,8 +341,8 @@ fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
         let (winner, loser) = if one.is_ok() { (id_a.clone(), 1) } else { (id_b.clone(), 0) };
         let (phone, id) = &mut town.drivers[loser];
         let path = format!("/v1/drivers/{id}");
-        until("the loser is free", async || {
-            let known = settled("reading", phone.get(&path).await);
+        poll_until("the loser is free", async || {
+            let known = expect_success("reading", phone.get(&path).await);
             (known["can_accept_bookings"] == true).then_some(())
         })
         .await;
@@ -344,10 +350,11 @@ fn race_d_of_two_drivers_who_accept_one_has_the_ride() {
             libc_overrides::now() - decided < RELEASE_TIMEOUT + Duration::from_millis(500),
             "freed late"
         );
-        let known = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        let known =
+            expect_success("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
         assert_eq!((&known["status"], &known["driver_id"]), (&json!("ASSIGNED"), &json!(winner)));
         let cancel = format!("/v1/trips/{}/cancel", text(&known, "trip_id"));
-        settled("cancelling", town.rider.post(&cancel, json!({})).await);
+        expect_success("cancelling", town.rider.post(&cancel, json!({})).await);
         town.rest().await;
         (town, (response_code(&one), response_code(&two)))
     });
@@ -388,12 +395,13 @@ fn race_e_a_driver_who_accepts_two_offers_has_the_one_that_stands() {
             old.post("/v1/trips/accept", json!({ "offer_id": gone["offer_id"] })).await
         };
         let (one, two) = tokio::join!(one, two);
-        let known = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        let known =
+            expect_success("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
         assert_eq!(known["status"], "ASSIGNED");
         let cancel = format!("/v1/trips/{}/cancel", text(&known, "trip_id"));
-        settled("cancelling", town.rider.post(&cancel, json!({})).await);
+        expect_success("cancelling", town.rider.post(&cancel, json!({})).await);
         let cancel = format!("/v1/bookings/{gone_booking}/cancel");
-        settled("cancelling", town.other.post(&cancel, json!({})).await);
+        expect_success("cancelling", town.other.post(&cancel, json!({})).await);
         town.rest().await;
         (town, (response_code(&one), response_code(&two)))
     });
@@ -413,8 +421,9 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
         let (driver, id) = &mut town.drivers[0];
         let accepted = driver.post("/v1/trips/accept", yes).await;
         let path = format!("/v1/drivers/{id}");
-        let known = settled("reading", driver.get(&path).await);
-        let now = settled("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
+        let known = expect_success("reading", driver.get(&path).await);
+        let now =
+            expect_success("reading", town.rider.get(&format!("/v1/bookings/{booking}")).await);
         let end = match &accepted {
             Ok(trip) => {
                 assert_eq!(
@@ -423,7 +432,7 @@ fn race_f_an_accept_beside_the_end_of_the_offers_time_is_in_time_or_not() {
                 );
                 assert_eq!(now["trip_id"], trip["trip_id"]);
                 let cancel = format!("/v1/trips/{}/cancel", text(trip, "trip_id"));
-                settled("cancelling", town.rider.post(&cancel, json!({})).await);
+                expect_success("cancelling", town.rider.post(&cancel, json!({})).await);
                 "assigned"
             }
             Err(_) => {

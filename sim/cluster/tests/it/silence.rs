@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
-use sim_cluster::clients::{now_ms, open, settled, text};
+use sim_cluster::clients::{expect_success, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit;
 use sim_cluster::world::libc_overrides;
@@ -28,12 +28,12 @@ impl OnDuty {
         let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
         let vehicle = json!({ "type": "SEDAN" });
         let body = json!({ "name": name, "vehicle": vehicle, "kyc_verified": true });
-        let driver = settled("registering", phone.post("/v1/drivers", body).await);
+        let driver = expect_success("registering", phone.post("/v1/drivers", body).await);
         let id = text(&driver, "driver_id");
         phone.sign_in(Party::Driver(id.clone()));
         let mut driver = Self { phone, path: format!("/v1/drivers/{id}") };
         let online = format!("{}/online", driver.path);
-        settled("going online", driver.phone.post(&online, json!({})).await);
+        expect_success("going online", driver.phone.post(&online, json!({})).await);
         driver.ping().await;
         driver
     }
@@ -41,11 +41,11 @@ impl OnDuty {
     async fn ping(&mut self) {
         let fix = json!({ "lat": 40.75, "lng": -73.98, "ts": now_ms() });
         let path = format!("{}/location", self.path);
-        settled("pinging", self.phone.post(&path, fix).await);
+        expect_success("pinging", self.phone.post(&path, fix).await);
     }
 
     async fn status(&mut self) -> String {
-        text(&settled("reading", self.phone.get(&self.path).await), "status")
+        text(&expect_success("reading", self.phone.get(&self.path).await), "status")
     }
 }
 

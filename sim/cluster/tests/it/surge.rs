@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 use sim_cluster::clients::phone::{ClientContext, Party, Phone, RetryMode};
 use sim_cluster::clients::prices::{sedan, surge_line, surge_of};
-use sim_cluster::clients::{CITY_CENTRE, now_ms, open, settled, text};
+use sim_cluster::clients::{CITY_CENTRE, expect_success, now_ms, open, text};
 use sim_cluster::random::SeededRng;
 use sim_cluster::run::visit_with_crashes;
 use sim_cluster::world::libc_overrides;
@@ -41,7 +41,7 @@ fn ride() -> Value {
 async fn rider(name: &str, lines: &Rc<ClientContext>) -> Phone {
     let mut phone = Phone::new(Party::Nobody, SeededRng::of(1, name), Rc::clone(lines));
     let body = json!({ "name": name, "external_id": name });
-    let known = settled("registering", phone.post("/v1/riders", body).await);
+    let known = expect_success("registering", phone.post("/v1/riders", body).await);
     phone.sign_in(Party::Rider(text(&known, "rider_id")));
     phone
 }
@@ -60,12 +60,12 @@ async fn surges(rider: &mut Phone) -> Vec<f64> {
 async fn book(rider: &mut Phone, shown: &Value) -> f64 {
     let mut body = ride();
     body["quote"] = shown["quote"].clone();
-    let booking = settled("booking", rider.post("/v1/bookings", body).await);
+    let booking = expect_success("booking", rider.post("/v1/bookings", body).await);
     booking["surge_multiplier"].as_f64().expect("a factor")
 }
 
 async fn shown(rider: &mut Phone) -> Value {
-    sedan(&settled("requesting a quote", rider.post("/v1/quotes", ride()).await))
+    sedan(&expect_success("requesting a quote", rider.post("/v1/quotes", ride()).await))
 }
 
 /// Returns the node that is off at a time.
@@ -89,14 +89,14 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
             let mut operator =
                 Phone::new(Party::Nobody, SeededRng::of(1, "ann"), Rc::clone(&lines));
             let policy = json!({ "version": 0, "body": { "base": { "surge_max_bp": 20_000 } } });
-            settled("allowing surge", operator.put("/v1/documents/policy", policy).await);
+            expect_success("allowing surge", operator.put("/v1/documents/policy", policy).await);
             let mut early = rider("early", &lines).await;
             let mut late = rider("late", &lines).await;
 
             sleep(BOOKED_AT.saturating_sub(libc_overrides::now())).await;
             for n in 0..RIDERS {
                 let mut rider = rider(&format!("rider {n}"), &lines).await;
-                settled("booking", rider.post("/v1/bookings", ride()).await);
+                expect_success("booking", rider.post("/v1/bookings", ride()).await);
             }
             let mut here = Vec::new();
             let mut quote = Value::Null;
@@ -117,7 +117,7 @@ fn all_nodes_show_one_surge_and_nobody_pays_more_than_they_were_shown() {
             assert!(surge_of(&quote) > 1.0, "no crash ends the surge at once: {here:?}");
 
             let off = json!({ "body": true });
-            settled("turning surge off", operator.put("/v1/documents/off.surge", off).await);
+            expect_success("turning surge off", operator.put("/v1/documents/off.surge", off).await);
             sleep(SURGE_OFF_TIMEOUT).await;
             let line = surges(&mut late).await;
             assert!(line.iter().all(|surge| *surge == 1.0), "{line:?}");

@@ -65,12 +65,12 @@ impl BenchCluster {
             .map_err(|error| BenchError::Protocol(error.to_string()))?;
         let stage = Self { cluster: Mutex::new(cluster), client, _directory: directory };
         for node_index in 0..nodes {
-            stage.ready(node_index).await.map_err(|error| stage.with_logs(error))?;
+            stage.wait_until_ready(node_index).await.map_err(|error| stage.with_logs(error))?;
         }
         Ok(stage)
     }
 
-    async fn ready(&self, node_index: usize) -> Result<(), BenchError> {
+    async fn wait_until_ready(&self, node_index: usize) -> Result<(), BenchError> {
         let waiting = async {
             while self.text_of(node_index, "/readyz").await.is_none() {
                 self.cluster.lock().check_running()?;
@@ -112,7 +112,7 @@ impl BenchCluster {
     }
 
     /// Number of pings that the cells of each node have applied so far.
-    pub(super) async fn applied(&self) -> Vec<f64> {
+    pub(super) async fn fetch_applied_pings(&self) -> Vec<f64> {
         let mut each = Vec::new();
         for node_index in 0..self.addresses().len() {
             let text = self.text_of(node_index, "/metrics").await.unwrap_or_default();
@@ -130,11 +130,14 @@ impl BenchCluster {
     /// Restarts a killed node, and waits until it serves.
     pub(super) async fn restart(&self, node_index: usize) -> Result<(), BenchError> {
         self.cluster.lock().spawn(node_index)?;
-        self.ready(node_index).await
+        self.wait_until_ready(node_index).await
     }
 
     /// Returns the owner of the cell at a place.
-    pub(super) async fn owner(&self, place: Point) -> Result<Option<NodeId>, BenchError> {
+    pub(super) async fn fetch_cell_owner(
+        &self,
+        place: Point,
+    ) -> Result<Option<NodeId>, BenchError> {
         let response = self.client.lookup(&format!("{},{}", place.lat(), place.lng())).send().await;
         response.map(|lookup| lookup.owner).map_err(|error| BenchError::Protocol(error.to_string()))
     }

@@ -35,10 +35,10 @@ pub(super) trait Protocol: Send + 'static {
 
 /// The stage of a measurement, shared by all connections.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Phase(Arc<Shared>);
+pub(super) struct Phase(Arc<PhaseState>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct PhaseState {
     stage: AtomicU8,
     counted_from_us: AtomicU64,
 }

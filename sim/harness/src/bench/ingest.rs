@@ -48,7 +48,7 @@ Examples:
   hansom bench ingest --nodes 3 --skew 50 --warm 20")]
 pub struct IngestArgs {
     /// Number of registered drivers on duty. Each number gets a row.
-    #[arg(long, default_value = "100000", value_delimiter = ',', value_name = "N,...", value_parser = drivers)]
+    #[arg(long, default_value = "100000", value_delimiter = ',', value_name = "N,...", value_parser = parse_driver_count)]
     pub drivers: Vec<usize>,
     /// Pings in a frame.
     #[arg(long, default_value_t = 64, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=4_096))]
@@ -93,7 +93,7 @@ pub struct IngestArgs {
 /// Maximum number of drivers for which the nodes have room in a city of this size.
 const DRIVERS_MAX: usize = 2_000_000;
 
-pub(super) fn drivers(text: &str) -> Result<usize, String> {
+pub(super) fn parse_driver_count(text: &str) -> Result<usize, String> {
     let parsed = text.parse::<usize>().ok().filter(|n| (1..=DRIVERS_MAX).contains(n));
     parsed.ok_or_else(|| format!("must be 1 to {DRIVERS_MAX}"))
 }
@@ -134,7 +134,7 @@ impl IngestArgs {
 }
 
 /// What all rows share.
-struct Bench<'a> {
+struct IngestBench<'a> {
     args: &'a IngestArgs,
     stage: &'a BenchCluster,
     drivers: &'a [DriverId],
@@ -159,7 +159,7 @@ pub async fn run(
     let began = clock.mono();
     let drivers = stage.register(most).await?;
     let registering_s = clock.mono().since(began) as f64 / 1_000.0;
-    let mut bench = Bench {
+    let mut bench = IngestBench {
         args,
         stage: &stage,
         drivers: &drivers,
@@ -171,7 +171,7 @@ pub async fn run(
     for run in 1..=runs {
         bench.series.clear();
         let (rows, notes) =
-            bench.rows(run == runs).await.map_err(|error| stage.with_logs(error))?;
+            bench.measure_rows(run == runs).await.map_err(|error| stage.with_logs(error))?;
         let killed = match args.kill {
             true => Some(bench.kill(most).await.map_err(|error| stage.with_logs(error))?),
             false => None,
@@ -193,9 +193,9 @@ pub async fn run(
     Ok(Measurements { bench: "ingest", runs: reports, series: bench.series })
 }
 
-impl Bench<'_> {
+impl IngestBench<'_> {
     /// Measures every row once.
-    async fn rows(&mut self, last: bool) -> Result<(Vec<Row>, Vec<String>), BenchError> {
+    async fn measure_rows(&mut self, last: bool) -> Result<(Vec<Row>, Vec<String>), BenchError> {
         let mut rows = Vec::new();
         let mut notes = Vec::new();
         for plan in self.args.scenarios() {
@@ -207,13 +207,13 @@ impl Bench<'_> {
                 None => notes.push("redis-server is not installed: nothing is compared".into()),
                 Some(version) => {
                     for plan in self.args.scenarios() {
-                        rows.push(self.redis(plan, &version).await?);
+                        rows.push(self.measure_redis(plan, &version).await?);
                     }
                 }
             },
             Some(Baseline::Axum) => {
-                rows.push(self.json(JsonTarget::Bare).await?);
-                rows.push(self.json(JsonTarget::Node).await?);
+                rows.push(self.measure_json(JsonTarget::Bare).await?);
+                rows.push(self.measure_json(JsonTarget::Node).await?);
             }
         }
         Ok((rows, notes))
@@ -252,11 +252,11 @@ impl Bench<'_> {
         let what = plan.name();
         let pacing = self.pacing(window, plan.batch, protocols.len());
         let load = RunningLoad::load(protocols, &pacing, &phase, self.clock);
-        let applied_before = self.stage.applied().await;
+        let applied_before = self.stage.fetch_applied_pings().await;
         let duration = self.args.duration();
         let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
-        let (protocols, samples) = load.ended().await?;
-        let applied_after = self.stage.applied().await;
+        let (protocols, samples) = load.wait_until_ended().await?;
+        let applied_after = self.stage.fetch_applied_pings().await;
         let mut results = PingResults::default();
         protocols.iter().for_each(|protocol| results.add(protocol.results));
         self.at = protocols.iter().map(|protocol| protocol.car_group.at()).max().unwrap_or(self.at);
@@ -296,7 +296,7 @@ impl Bench<'_> {
         usage: impl Fn() -> Usage,
     ) -> Result<(Vec<T>, Row), BenchError> {
         let span = measure_usage(phase, self.args.duration(), self.clock, usage, &what).await;
-        let (protocols, samples) = load.ended().await?;
+        let (protocols, samples) = load.wait_until_ended().await?;
         let row = self.row(what, plan, &samples, span);
         Ok((protocols, row))
     }

@@ -44,7 +44,7 @@ impl<T: Protocol> RunningLoad<T> {
 
     /// Waits until all connections have ended. Returns their protocol states, and all samples that
     /// count.
-    pub(super) async fn ended(mut self) -> Result<(Vec<T>, Vec<Sample>), BenchError> {
+    pub(super) async fn wait_until_ended(mut self) -> Result<(Vec<T>, Vec<Sample>), BenchError> {
         let mut protocols = Vec::new();
         let mut samples = Vec::new();
         while let Some(done) = self.0.join_next().await {

@@ -36,7 +36,7 @@ Examples:
   hansom bench nearby --quotes")]
 pub struct NearbyArgs {
     /// Number of registered drivers on duty.
-    #[arg(long, default_value = "100000", value_name = "N", value_parser = super::ingest::drivers)]
+    #[arg(long, default_value = "100000", value_name = "N", value_parser = super::ingest::parse_driver_count)]
     pub drivers: usize,
     /// Number of connections that search, spread over the nodes.
     #[arg(long, default_value_t = 8, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1_024))]
@@ -216,7 +216,7 @@ impl Protocol for SearchProtocol {
     }
 }
 
-struct Bench<'a> {
+struct NearbyBench<'a> {
     args: &'a NearbyArgs,
     stage: &'a BenchCluster,
     clock: &'a Arc<dyn Clock>,
@@ -234,7 +234,8 @@ pub async fn run(
     let stage = BenchCluster::start(usize::from(args.nodes), flags, Arc::clone(&clock)).await?;
     let drivers: Vec<DriverId> = stage.register(args.drivers).await?;
     let car_groups = CarGroup::spread(&drivers, PING_CONNECTIONS.min(drivers.len()), 0, 1);
-    let mut bench = Bench { args, stage: &stage, clock: &clock, car_groups, series: Vec::new() };
+    let mut bench =
+        NearbyBench { args, stage: &stage, clock: &clock, car_groups, series: Vec::new() };
     let mut reports = Vec::new();
     for run in 1..=runs {
         bench.series.clear();
@@ -244,15 +245,15 @@ pub async fn run(
     Ok(Measurements { bench: "nearby", runs: reports, series: bench.series })
 }
 
-impl Bench<'_> {
+impl NearbyBench<'_> {
     async fn report(&mut self, run: u32) -> Result<Report, BenchError> {
         let before = self.park_cars().await?;
-        let alone = self.row(run, None).await?;
-        let mixed = self.row(run, Some(self.args.mixed_searches)).await?;
+        let alone = self.measure_row(run, None).await?;
+        let mixed = self.measure_row(run, Some(self.args.mixed_searches)).await?;
         let &NearbyArgs { nodes, drivers, nearest, radius_m, .. } = self.args;
         let mut rows = vec![alone, mixed];
         if self.args.quotes {
-            rows.extend(self.calls(run).await?);
+            rows.extend(self.measure_calls(run).await?);
         }
         Ok(Report { city: CITY.into(), nodes, drivers, nearest, radius_m, before, rows })
     }
@@ -295,14 +296,18 @@ impl Bench<'_> {
 
     /// Ends the pings. Returns how many of those that count were applied.
     async fn stop_pings(&mut self, load: RunningLoad<PingProtocol>) -> Result<u64, BenchError> {
-        let (protocols, _) = load.ended().await?;
+        let (protocols, _) = load.wait_until_ended().await?;
         let applied = protocols.iter().map(|protocol| protocol.results.applied).sum();
         self.car_groups = protocols.into_iter().map(|protocol| protocol.car_group).collect();
         Ok(applied)
     }
 
     /// Measures searches: as many as possible over parked cars, or a fixed rate over moving cars.
-    async fn row(&mut self, run: u32, searches_per_s: Option<u32>) -> Result<Row, BenchError> {
+    async fn measure_row(
+        &mut self,
+        run: u32,
+        searches_per_s: Option<u32>,
+    ) -> Result<Row, BenchError> {
         let phase = Phase::default();
         let args = self.args;
         let pings_per_s = match searches_per_s {
@@ -328,7 +333,7 @@ impl Bench<'_> {
         };
         let duration = (WARM_UP, Duration::from_secs(args.seconds));
         let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), &what).await;
-        let (protocols, samples) = searching.ended().await?;
+        let (protocols, samples) = searching.wait_until_ended().await?;
         let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what.as_str(), &samples));
         let row = build_row(what, &samples, span, applied, &protocols);

@@ -69,10 +69,13 @@ impl Protocol for Commands {
             let old = cell(before);
             let new = cell(car.point());
             let driver = format!("d:{id}");
-            command(&["HGET", &driver, "cell"], to);
-            command(&["ZREM", &old, &id], to);
-            command(&["ZADD", &new, &at, &id], to);
-            command(&["HSET", &driver, "cell", &new, "lat", &lat, "lng", &lng, "at", &at], to);
+            append_command(&["HGET", &driver, "cell"], to);
+            append_command(&["ZREM", &old, &id], to);
+            append_command(&["ZADD", &new, &at, &id], to);
+            append_command(
+                &["HSET", &driver, "cell", &new, "lat", &lat, "lng", &lng, "at", &at],
+                to,
+            );
         }
         true
     }
@@ -98,16 +101,16 @@ fn cell(point: Point) -> String {
 }
 
 /// Appends a command.
-fn command(words: &[&str], to: &mut Vec<u8>) {
-    counted(b'*', words.len(), to);
+fn append_command(words: &[&str], to: &mut Vec<u8>) {
+    append_length_prefix(b'*', words.len(), to);
     for word in words {
-        counted(b'$', word.len(), to);
+        append_length_prefix(b'$', word.len(), to);
         to.extend_from_slice(word.as_bytes());
         to.extend_from_slice(b"\r\n");
     }
 }
 
-fn counted(mark: u8, number: usize, to: &mut Vec<u8>) {
+fn append_length_prefix(mark: u8, number: usize, to: &mut Vec<u8>) {
     to.push(mark);
     to.extend_from_slice(number.to_string().as_bytes());
     to.extend_from_slice(b"\r\n");

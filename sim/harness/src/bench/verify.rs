@@ -134,7 +134,7 @@ async fn find_missing(
     }
     let pacing = Pacing { window, per_s: None, flush_bytes: FLUSH_BYTES };
     let (protocols, _) =
-        RunningLoad::load(protocols, &pacing, &Phase::default(), clock).ended().await?;
+        RunningLoad::load(protocols, &pacing, &Phase::default(), clock).wait_until_ended().await?;
     Ok(protocols.into_iter().flat_map(|protocol| protocol.missing).collect())
 }
 

@@ -340,7 +340,7 @@ impl FaultRunner<'_> {
 
     /// Chooses the node index that a fault hits: the one that leads the most partitions, or a
     /// random one.
-    fn victim(&self, partitions: &Partitions, fault: &mut Fault) -> usize {
+    fn choose_victim(&self, partitions: &Partitions, fault: &mut Fault) -> usize {
         let node_indexes = 0..self.injector.node_count();
         let cluster = self.injector.cluster();
         let any = fault.rng.below(node_indexes.end);

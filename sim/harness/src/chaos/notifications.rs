@@ -72,12 +72,12 @@ pub(super) fn event_of(notification: &str) -> Option<EventId> {
 
 /// The services without their clock.
 #[derive(Debug)]
-struct State {
+struct ServicesState {
     fault_generator: FaultGenerator,
     journal: DeliveryLog,
 }
 
-impl State {
+impl ServicesState {
     fn handle(&mut self, request: &Request, now: WallMs) -> Reply {
         let reply = |status, body: &str| {
             let body = body.to_owned();
@@ -135,12 +135,12 @@ impl State {
 }
 
 #[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
+struct ServerState {
+    state: Mutex<ServicesState>,
     clock: Arc<dyn Clock>,
 }
 
-impl Shared {
+impl ServerState {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
@@ -154,7 +154,7 @@ impl Shared {
 /// The services at a port, until they are dropped.
 #[derive(Debug)]
 pub(super) struct NotificationServices {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     port: u16,
     _task: JoinSet<()>,
 }
@@ -169,8 +169,8 @@ impl NotificationServices {
         let listener = TcpListener::bind(at).await?;
         let port = listener.local_addr()?.port();
         let fault_generator = FaultGenerator::new(SeededRng::of(seed, "notices"));
-        let state = Mutex::new(State { fault_generator, journal: DeliveryLog::default() });
-        let shared = Arc::new(Shared { state, clock });
+        let state = Mutex::new(ServicesState { fault_generator, journal: DeliveryLog::default() });
+        let shared = Arc::new(ServerState { state, clock });
         let mut task = JoinSet::new();
         let responding = Arc::clone(&shared);
         task.spawn(serve(listener, move |request| Arc::clone(&responding).respond(request)));

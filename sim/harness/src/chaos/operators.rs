@@ -279,7 +279,7 @@ impl<'a> Operators<'a> {
     /// Reads the list of all bookings with a driver. Keeps it if no part is missing.
     async fn read_list(&mut self) {
         let from_ms = self.history.now_ms();
-        let read = timeout(LIST_TIMEOUT, self.assigned()).await;
+        let read = timeout(LIST_TIMEOUT, self.fetch_assigned_bookings()).await;
         let to_ms = self.history.now_ms();
         if let Ok(Some(bookings)) = read {
             self.lists.push(WholeList { from_ms, to_ms, bookings });
@@ -288,7 +288,7 @@ impl<'a> Operators<'a> {
 
     /// Returns all bookings with a driver. Each page comes from some node. A page that lacks a part
     /// is read again, without a limit.
-    async fn assigned(&mut self) -> Option<Vec<BookingId>> {
+    async fn fetch_assigned_bookings(&mut self) -> Option<Vec<BookingId>> {
         let mut listed = Vec::new();
         let mut cursor = String::new();
         loop {
@@ -349,7 +349,7 @@ impl<'a> Operators<'a> {
             };
             let responded = self.client.mono();
             for node_index in 0..self.node_indexes.len() {
-                while !self.has(node_index, version).await {
+                while !self.node_has_version(node_index, version).await {
                     if self.client.mono().since(responded) > PROPAGATION_TIMEOUT_MS {
                         let what =
                             format!("node {} lacked version {version} after 2 s", node_index + 1);
@@ -397,7 +397,7 @@ impl<'a> Operators<'a> {
         Some(Line { node: format!("node {}", node_index + 1), surges })
     }
 
-    async fn has(&self, node_index: usize, version: u64) -> bool {
+    async fn node_has_version(&self, node_index: usize, version: u64) -> bool {
         let known: Option<Version> =
             self.read_at(node_index, &format!("/v1/documents/{POLICY}")).await;
         known.is_some_and(|known| known.version >= version)
@@ -434,7 +434,7 @@ impl<'a> Operators<'a> {
 
     /// Checks the history, the lists and the rides, after all clients have stopped.
     pub(super) async fn audit(mut self) -> (OperatorStats, Vec<Violation>) {
-        match self.versions().await {
+        match self.fetch_versions().await {
             Some(history) => {
                 let wrong = documents::check(&self.acked, &history).into_iter();
                 self.violations.extend(wrong.map(|what| Violation::new("documents", what)));
@@ -447,13 +447,13 @@ impl<'a> Operators<'a> {
         self.violations.extend(wrong.into_iter().map(|what| Violation::new("whole lists", what)));
         let wrong = cars::check(&self.shown, self.parked.len()).into_iter();
         self.violations.extend(wrong.map(|what| Violation::new("cars stay", what)));
-        let rides = self.rides().await;
+        let rides = self.fetch_recent_rides().await;
         let wrong = cities::check(&rides, &self.homes).into_iter();
         self.violations.extend(wrong.map(|what| Violation::new("cities", what)));
         (self.done, self.violations)
     }
 
-    async fn versions(&mut self) -> Option<Vec<Version>> {
+    async fn fetch_versions(&mut self) -> Option<Vec<Version>> {
         let mut history = Vec::new();
         let mut cursor = String::new();
         loop {
@@ -468,7 +468,7 @@ impl<'a> Operators<'a> {
     }
 
     /// Returns the bookings of the last minutes.
-    async fn rides(&mut self) -> Vec<Ride> {
+    async fn fetch_recent_rides(&mut self) -> Vec<Ride> {
         let mut rides = Vec::new();
         let mut cursor = String::new();
         loop {

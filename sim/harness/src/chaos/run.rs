@@ -188,7 +188,7 @@ impl Settings {
         };
         let mut operators = Operators::new(&client, &history, (&city, &people), clock, seed)?;
         operators.park_cars().await?;
-        let emergencies = self.emergencies(injector, &history, clock)?;
+        let emergencies = self.set_up_emergencies(injector, &history, clock)?;
         let limits = flags::limits(&habits, &city.roads);
         let open = workload.open(city, &people).await?;
         let board = RunState::new(Arc::clone(clock), self.lasts);
@@ -382,7 +382,7 @@ impl Settings {
     }
 
     /// Creates the callers and the support team, and lets the dispatch centre fail now and then.
-    fn emergencies(
+    fn set_up_emergencies(
         &self,
         injector: &FaultInjector,
         history: &Arc<History>,

@@ -93,7 +93,7 @@ impl Violations {
 /// Checks the emergencies of a run. Returns the violations sorted, without duplicates.
 pub fn check_incidents(observations: &[Observation], at_end: &IncidentsAtEnd) -> Vec<Violation> {
     let mut found = Violations(Vec::new());
-    let timelines = timelines(observations, &mut found);
+    let timelines = build_timelines(observations, &mut found);
     for (incident, timeline) in &timelines {
         taps_get_responses(*incident, timeline, at_end, &mut found);
         the_centre_is_informed(*incident, timeline, at_end, &mut found);
@@ -125,7 +125,7 @@ fn of<'a>(timelines: &'a mut Timelines, incident: &IncidentId) -> &'a mut Timeli
     timelines.entry(*incident).or_default()
 }
 
-fn timelines(observations: &[Observation], found: &mut Violations) -> Timelines {
+fn build_timelines(observations: &[Observation], found: &mut Violations) -> Timelines {
     let mut timelines = Timelines::new();
     for Observation { at_ms, operation } in observations {
         let Operation::Incident(what) = operation else { continue };

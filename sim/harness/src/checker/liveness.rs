@@ -119,7 +119,7 @@ pub fn overloads(observations: &[Observation]) -> Vec<Range<u64>> {
             took_ms => (took_ms >= limit_ms).then_some(period),
         }
     };
-    let Evidence { waits, .. } = Evidence::of(observations);
+    let IndexedHistory { waits, .. } = IndexedHistory::of(observations);
     let waits = waits.values().flatten().map(|wait| wait.period.clone());
     observations.iter().filter_map(slow).chain(periods::more_than(WAITING_MAX, waits)).collect()
 }
@@ -145,7 +145,7 @@ pub fn check(
     limits: &Limits,
     excluded: impl IntoIterator<Item = Range<u64>>,
 ) -> (Coverage, Vec<Violation>) {
-    let evidence = Evidence::of(observations);
+    let evidence = IndexedHistory::of(observations);
     let fleet = Fleet::of(&evidence, at_end, limits, &[]);
     let excluded = Periods::of(excluded);
     let is_long = |period: &Range<u64>| period.end - period.start >= limits.within_ms;
@@ -184,13 +184,13 @@ pub fn check(
 
 /// A period in which a booking certainly searched, and had no offer.
 #[derive(Debug)]
-struct Wait<'a> {
+struct WaitForOffer<'a> {
     /// The response with which it begins.
     search: &'a Searching,
     period: Range<u64>,
 }
 
-impl Wait<'_> {
+impl WaitForOffer<'_> {
     /// Returns from when a driver may certainly be asked.
     fn asks_from_ms(&self, driver: DriverId, backoff_ms: u64) -> u64 {
         let offers = self.search.offers.iter().filter(|offer| offer.driver == driver);
@@ -236,14 +236,14 @@ impl CarLog {
 
 /// The history by booking and by driver.
 #[derive(Debug, Default)]
-struct Evidence<'a> {
-    waits: BTreeMap<BookingId, Vec<Wait<'a>>>,
+struct IndexedHistory<'a> {
+    waits: BTreeMap<BookingId, Vec<WaitForOffer<'a>>>,
     cars: BTreeMap<DriverId, CarLog>,
     /// When and where rides ended, in order of time.
     drop_offs: Vec<(u64, Point)>,
 }
 
-impl<'a> Evidence<'a> {
+impl<'a> IndexedHistory<'a> {
     fn of(observations: &'a [Observation]) -> Self {
         let mut evidence = Self::default();
         for Observation { at_ms, operation } in observations {
@@ -266,7 +266,7 @@ impl<'a> Evidence<'a> {
                 let waits = self.waits.entry(search.booking).or_default();
                 match waits.last_mut().filter(|last| last.search.offers == search.offers) {
                     Some(last) => last.period.end = search.sent_ms,
-                    None => waits.push(Wait { search, period: at_ms..at_ms }),
+                    None => waits.push(WaitForOffer { search, period: at_ms..at_ms }),
                 }
             }
             DispatchObservation::Parked { driver, at } => {
@@ -307,7 +307,7 @@ struct Fleet<'a> {
 
 impl<'a> Fleet<'a> {
     fn of(
-        evidence: &'a Evidence<'_>,
+        evidence: &'a IndexedHistory<'_>,
         at_end: &AtEnd,
         limits: &'a Limits,
         faults: &[FaultPeriod],
@@ -326,7 +326,7 @@ impl<'a> Fleet<'a> {
     /// Returns the parts of `during` in which one car was available to a booking for `least_ms` or more.
     fn available(
         &self,
-        wait: &Wait<'_>,
+        wait: &WaitForOffer<'_>,
         during: Range<u64>,
         least_ms: u64,
     ) -> impl Iterator<Item = (DriverId, Range<u64>)> {

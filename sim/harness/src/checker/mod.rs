@@ -425,14 +425,14 @@ fn who(driver: Option<DriverId>, trip: Option<TripId>) -> String {
 
 /// An interval in which a driver certainly had a trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Span {
+struct BusyInterval {
     from_ms: u64,
     to_ms: u64,
     trip: TripId,
 }
 
 fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violation>) {
-    let mut by_acks: BTreeMap<DriverId, Vec<Span>> = BTreeMap::new();
+    let mut by_acks: BTreeMap<DriverId, Vec<BusyInterval>> = BTreeMap::new();
     for accept in &index.accepts {
         let mut to_ms = index.earliest_end_ms(accept.trip, accept.booking);
         let record = at_end.trips.get(&accept.trip).and_then(Read::is);
@@ -447,12 +447,12 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
         };
         // If the trip was over before the driver got the response, there is no certain interval.
         if to_ms > from_ms {
-            let span = Span { from_ms, to_ms, trip: accept.trip };
+            let span = BusyInterval { from_ms, to_ms, trip: accept.trip };
             by_acks.entry(accept.driver).or_default().push(span);
         }
     }
-    overlaps(by_acks, at_end, 0, Evidence::Acks, found);
-    let mut by_records: BTreeMap<DriverId, Vec<Span>> = BTreeMap::new();
+    report_overlaps(by_acks, at_end, 0, Evidence::Acks, found);
+    let mut by_records: BTreeMap<DriverId, Vec<BusyInterval>> = BTreeMap::new();
     let steps = at_end.trips.values().filter_map(Read::is).flat_map(|trip| &trip.path);
     let mut times: Vec<u64> = steps.map(|(_, at_ms)| *at_ms).collect();
     times.sort_unstable();
@@ -469,33 +469,34 @@ fn no_driver_has_two_trips(index: &Index, at_end: &AtEnd, found: &mut Vec<Violat
             continue;
         }
         let to_ms = if status.is_over() { last.1 } else { u64::MAX };
-        let span = Span { from_ms: first.1, to_ms, trip: *trip };
+        let span = BusyInterval { from_ms: first.1, to_ms, trip: *trip };
         by_records.entry(*driver).or_default().push(span);
     }
-    overlaps(by_records, at_end, CLOCK_SKEW_TOLERANCE_MS, Evidence::Records, found);
+    report_overlaps(by_records, at_end, CLOCK_SKEW_TOLERANCE_MS, Evidence::Records, found);
 }
 
 /// Reports each interval that begins during others, unless their riders share the car and fit into it.
-fn overlaps(
-    spans: BTreeMap<DriverId, Vec<Span>>,
+fn report_overlaps(
+    spans: BTreeMap<DriverId, Vec<BusyInterval>>,
     at_end: &AtEnd,
     slack_ms: u64,
     evidence: Evidence,
     found: &mut Vec<Violation>,
 ) {
-    let record = |span: &Span| at_end.trips.get(&span.trip)?.is();
-    let seats = |span: &Span| {
+    let record = |span: &BusyInterval| at_end.trips.get(&span.trip)?.is();
+    let seats = |span: &BusyInterval| {
         Some(u32::from(at_end.bookings.get(&record(span)?.booking)?.is()?.shared_seats?))
     };
     for (driver, mut spans) in spans {
         spans.sort_unstable();
-        let mut open: Vec<Span> = Vec::new();
+        let mut open: Vec<BusyInterval> = Vec::new();
         for span in spans {
-            let Span { from_ms, trip, .. } = span;
+            let BusyInterval { from_ms, trip, .. } = span;
             open.retain(|before| {
                 before.trip != trip && from_ms.saturating_add(slack_ms) < before.to_ms
             });
-            let excludes = |before: &&Span| seats(before).is_none() || seats(&span).is_none();
+            let excludes =
+                |before: &&BusyInterval| seats(before).is_none() || seats(&span).is_none();
             if let Some(before) = open.iter().filter(excludes).max_by_key(|before| before.to_ms) {
                 found.push(Violation::TwoTrips {
                     driver,

@@ -114,8 +114,10 @@ impl Client {
         };
         let response = call.send_observed(&mut watch).await;
         match &response {
-            Err(failure) if is_overload(failure) => self.counters.outcome("refused to the end"),
-            Err(Failure::OutcomeUnknown(_)) => self.counters.outcome("gave up"),
+            Err(failure) if is_overload(failure) => {
+                self.counters.count_outcome("refused to the end")
+            }
+            Err(Failure::OutcomeUnknown(_)) => self.counters.count_outcome("gave up"),
             Ok(_) | Err(Failure::Refused(_) | Failure::Unreadable(_)) => {
                 self.counters.settled.inc()
             }
@@ -211,7 +213,9 @@ impl CallObserver for AttemptCounter<'_> {
             |failed: &Vec<String>| failed.len() >= tries as usize || tried.after_ms > within_ms;
         if self.failed.as_ref().is_some_and(late) {
             let tries = self.failed.take().unwrap_or_default().join(", ");
-            self.client.counters.late(format!("{}: {tries}", self.name), self.quorum_epoch);
+            self.client
+                .counters
+                .count_late_request(format!("{}: {tries}", self.name), self.quorum_epoch);
         }
     }
 }
@@ -223,7 +227,7 @@ impl AttemptCounter<'_> {
         match came {
             AttemptResult::Nothing(none) => {
                 counters.no_response.inc();
-                counters.outcome(none.as_str());
+                counters.count_outcome(none.as_str());
                 Some(none.to_string())
             }
             AttemptResult::Response { status, code, detail, served_by, hops, is_final } => {
@@ -231,7 +235,7 @@ impl AttemptCounter<'_> {
                     counters.taken[node_index].inc();
                 }
                 let outcome = format!("{status} {code}");
-                counters.outcome(outcome.trim_end());
+                counters.count_outcome(outcome.trim_end());
                 // The number of hops of a refusal means little: a node that cannot reach the owner
                 // has forwarded nothing.
                 if let (true, Some(hops), Some(by)) = (code.is_empty(), hops, served_by) {

@@ -59,7 +59,7 @@ impl Samples {
 
 /// Counters by the content of responses.
 #[derive(Debug, Default)]
-struct Responses {
+struct ResponseCounters {
     /// By outcome, such as `201`, `409 DRIVER_BUSY` or `no connection`.
     outcomes: BTreeMap<String, u64>,
     /// By the name of the node that served the request.
@@ -145,7 +145,7 @@ pub struct ClientCounters {
     quorum_epoch: AtomicU64,
     hops_stable: [Counter; HOPS],
     hops_changing: [Counter; HOPS],
-    responses: Mutex<Responses>,
+    responses: Mutex<ResponseCounters>,
 }
 
 impl ClientCounters {
@@ -244,7 +244,7 @@ impl ClientCounters {
     }
 
     /// Counts the outcome of one try.
-    pub fn outcome(&self, outcome: &str) {
+    pub fn count_outcome(&self, outcome: &str) {
         let mut responses = self.responses.lock();
         match responses.outcomes.get_mut(outcome) {
             Some(n) => *n += 1,
@@ -255,7 +255,7 @@ impl ClientCounters {
     }
 
     /// Counts a late request that began in period `era`, and keeps a description of its tries.
-    pub fn late(&self, explanation: String, quorum_epoch: u64) {
+    pub fn count_late_request(&self, explanation: String, quorum_epoch: u64) {
         if self.overlaps_quorum_loss(quorum_epoch) {
             self.late_apart.inc();
             return;
@@ -305,8 +305,8 @@ mod tests {
         counters.set_quorum_lost(false);
         assert!(counters.overlaps_quorum_loss(before) && counters.overlaps_quorum_loss(within));
         assert!(!counters.overlaps_quorum_loss(counters.quorum_epoch()));
-        counters.late("after".into(), counters.quorum_epoch());
-        counters.late("within".into(), within);
+        counters.count_late_request("after".into(), counters.quorum_epoch());
+        counters.count_late_request("within".into(), within);
         assert_eq!((counters.late.get(), counters.late_apart.get()), (1, 1));
         assert_eq!(counters.late_calls(), ["after"]);
     }

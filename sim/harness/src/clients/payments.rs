@@ -127,7 +127,7 @@ impl Payments {
     }
 
     /// Chooses how a rider pays for the next ride. `None` means by card.
-    pub(crate) fn method(&self, rider: RiderId, rng: &mut SeededRng) -> Option<String> {
+    pub(crate) fn choose_method(&self, rider: RiderId, rng: &mut SeededRng) -> Option<String> {
         let in_cash = (rng.below(CASH_ONE_IN) == 0).then_some(CASH);
         self.methods.lock().get(&rider).copied().or(in_cash).map(str::to_owned)
     }

@@ -136,7 +136,7 @@ impl Population {
     }
 
     /// Lets drivers hurry and cancel no more, so that the last rides end within a known time.
-    pub fn wind_down(&self) {
+    pub fn hurry_remaining_rides(&self) {
         self.context.winding_down.send_replace(true);
     }
 

@@ -18,11 +18,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// The region in which a run begins.
-const FIRST: u16 = 1;
+const FIRST_REGION: u16 = 1;
 /// A phone leaves a region after this time without a response. Real ones wait 10 s.
 const LEAVE_AFTER_MS: u64 = 2_000;
-/// The pause between two requests of the phone that chooses.
-const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause between two requests of the phone that decides when to fail over.
+const FAILOVER_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// How long riders wait until their trip appears in the next region. Real ones wait 60 s.
 const RESTORE_TIMEOUT_MS: u64 = 12_000;
 /// Number of stages at which trips of a crowd wait.
@@ -48,7 +48,7 @@ pub(crate) struct ActiveRegion {
 impl ActiveRegion {
     /// Creates the region of a run in which a crowd of trips waits. `crowd` is 0 if none does.
     pub(crate) fn new(crowd: usize) -> Self {
-        Self { number: watch::Sender::new(FIRST), crowd, with_driver: Mutex::default() }
+        Self { number: watch::Sender::new(FIRST_REGION), crowd, with_driver: Mutex::default() }
     }
 
     /// The number of the region.
@@ -58,7 +58,7 @@ impl ActiveRegion {
 
     /// Whether clients have left the first region.
     pub(crate) fn has_changed(&self) -> bool {
-        self.number() != FIRST
+        self.number() != FIRST_REGION
     }
 
     /// Waits until clients use another region than this one.
@@ -98,7 +98,7 @@ impl ActiveRegion {
 
     /// Whether this trip waits at this stage, of three, until the region is lost.
     pub(crate) fn pauses_trip(&self, trip: TripId, stage: u128) -> bool {
-        self.crowd > 0 && self.number() == FIRST && trip.to_raw() % STAGES == stage
+        self.crowd > 0 && self.number() == FIRST_REGION && trip.to_raw() % STAGES == stage
     }
 
     /// The time from the first trip of the crowd that goes on to the last one, in seconds.
@@ -134,7 +134,7 @@ pub(crate) async fn left_by_phone(
     let phone = Client::new(Config::new(nodes, 0), clock)?.with_regions(policy);
     while phone.region().is_none_or(|region| region.get() == first) {
         let _response = phone.driver(driver).await;
-        tokio::time::sleep(REQUEST_INTERVAL).await;
+        tokio::time::sleep(FAILOVER_PROBE_INTERVAL).await;
     }
     Ok(())
 }
@@ -154,7 +154,7 @@ mod tests {
         let region = ActiveRegion::new(0);
         assert!(!region.has_changed());
         region.move_on((&addresses, &next), &history);
-        region.wait_for_change(FIRST).await;
+        region.wait_for_change(FIRST_REGION).await;
         assert_eq!(
             (region.number(), addresses.at(0), addresses.at(1)),
             (2, address(3), address(4))

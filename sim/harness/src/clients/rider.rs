@@ -185,7 +185,8 @@ async fn book(
     let address = |place| Some(context.roads.roads()?.name_of(place)?.name.into());
     new_booking.pickup.address = address(request.pickup);
     new_booking.destination.address = address(request.dropoff);
-    new_booking.payment_method = context.payments.as_ref().and_then(|it| it.method(rider, rng));
+    new_booking.payment_method =
+        context.payments.as_ref().and_then(|it| it.choose_method(rider, rng));
     // The place decides, so that a run with tips draws the same random numbers as one without.
     new_booking.tip_minor =
         (context.habits.tips && request.pickup.to_e7().0 % 3 == 0).then_some(100);
@@ -197,7 +198,7 @@ async fn book(
     for left in (0..PRICES_MAX).rev() {
         if std::mem::take(&mut needs_quote)
             && let Some(RideQuote { quote, surge, .. }) =
-                price(context, rider, (&new_booking, gives_up_ms), rng).await
+                request_quote(context, rider, (&new_booking, gives_up_ms), rng).await
         {
             new_booking.quote = Some(quote);
             shown = Some(surge);
@@ -263,7 +264,7 @@ async fn book(
 }
 
 /// Requests a quote. The rider then books at this price.
-async fn price(
+async fn request_quote(
     context: &ClientContext,
     rider: RiderId,
     (booking, gives_up_ms): (&NewBooking, u64),

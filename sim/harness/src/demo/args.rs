@@ -464,7 +464,7 @@ impl Args {
 
     fn city(&self) -> Result<City, DemoError> {
         if let Some(extract) = &self.osm {
-            return osm::city(extract, self.fleet_size, self.seed);
+            return osm::build_city(extract, self.fleet_size, self.seed);
         }
         if let Some(trips) = self.under_way {
             return Ok(crowd::city(self.seed, trips.into(), self.speed()));
@@ -477,7 +477,7 @@ impl Args {
                         .into(),
                 ));
             }
-            let streets = self.streets()?;
+            let streets = self.open_roads()?;
             return Ok(match streets {
                 Some(roads) => synthetic::on_streets(self.plan(), roads),
                 None if self.has_two_towns() => synthetic::two_towns_with_streets(self.plan())?,
@@ -497,7 +497,7 @@ impl Args {
     }
 
     /// Opens or creates the roads of --roads.
-    fn streets(&self) -> Result<Option<Roads>, DemoError> {
+    fn open_roads(&self) -> Result<Option<Roads>, DemoError> {
         let settings = roads::Settings::default();
         Ok(match &self.roads {
             None => None,
@@ -535,7 +535,7 @@ impl Args {
             None => self.cars_at_pickups(&requests)?,
         };
         let network = self.network.clone().or_else(|| in_data("edges_16h_17h"));
-        let roads = match (self.streets()?, network) {
+        let roads = match (self.open_roads()?, network) {
             (Some(roads), _) => Routes::streets(roads),
             (None, Some(edges)) => {
                 let map = Map::read(&self.junctions(&edges), &edges, &ProgressBar::hidden())?;

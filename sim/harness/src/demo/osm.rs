@@ -34,7 +34,11 @@ const MARGIN: f64 = 0.002;
 const PICKUP_CAP_MS: u32 = 30 * 60_000;
 
 /// Builds the streets of an extract, and invents cars and rides on them.
-pub(super) fn city(extract: &Path, cars: Option<usize>, seed: u64) -> Result<City, DemoError> {
+pub(super) fn build_city(
+    extract: &Path,
+    cars: Option<usize>,
+    seed: u64,
+) -> Result<City, DemoError> {
     print_status(&format!("building the streets and the map of {}", extract.display()));
     let bar = ProgressBar::no_length();
     // The template is a valid constant. Without the style, the bar would work as well.

@@ -45,7 +45,7 @@ struct Difference {
 }
 
 #[derive(Debug, Deserialize)]
-struct Reconciled {
+struct ReconcileOutput {
     differences: Vec<Difference>,
 }
 
@@ -64,12 +64,12 @@ pub(crate) async fn reconcile(
         command.args(["payments", "reconcile", "--json", "--node", &format!("http://{node}")]);
         command.arg(format!("--set=payments.json_file={}", settings.path().display()));
         let output = command.output().await?;
-        let read: Result<Reconciled, _> = serde_json::from_slice(&output.stdout);
+        let read: Result<ReconcileOutput, _> = serde_json::from_slice(&output.stdout);
         let said = || std::io::Error::other(String::from_utf8_lossy(&output.stderr).into_owned());
         read.map_err(|_| said())
     };
     match compare.await {
-        Ok(Reconciled { differences }) => {
+        Ok(ReconcileOutput { differences }) => {
             let text = |one: Difference| format!("{}: {}", one.payment_id, one.what);
             differences.into_iter().map(text).collect()
         }

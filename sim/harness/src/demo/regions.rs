@@ -86,10 +86,10 @@ impl Regions {
         let first = Cluster::start(plan(1, &keys.first)).map_err(failed)?;
         let first = FaultInjector::new(first, Arc::clone(clock));
         // The first region uses its ports when it is ready, so the second one gets others.
-        ready(&first, run_dir, clock).await?;
+        wait_until_ready(&first, run_dir, clock).await?;
         let second = Cluster::start(plan(2, &keys.second));
         let second = FaultInjector::new(second.map_err(failed)?, Arc::clone(clock));
-        ready(&second, run_dir, clock).await?;
+        wait_until_ready(&second, run_dir, clock).await?;
         let addresses = first.addresses();
         let addresses = NodeAddresses::new(
             (0..addresses.node_count()).map(|node_index| addresses.at(node_index)).collect(),
@@ -118,7 +118,7 @@ impl Regions {
 }
 
 /// Waits until the nodes of a region are ready.
-async fn ready(
+async fn wait_until_ready(
     region: &FaultInjector,
     run_dir: &Path,
     clock: &Arc<dyn Clock>,

@@ -47,7 +47,7 @@ impl NatsConnection {
     /// Sends a request about streams, and returns the response.
     pub(super) async fn request(&mut self, what: &str, body: &Value) -> io::Result<Value> {
         self.publish(what, body).await?;
-        Ok(serde_json::from_slice(&self.frame().await?.body)?)
+        Ok(serde_json::from_slice(&self.read_frame().await?.body)?)
     }
 
     /// Requests the messages of a stream from a sequence number on.
@@ -64,7 +64,7 @@ impl NatsConnection {
     /// Returns the sequence number and the body of the next message.
     pub(super) async fn next(&mut self) -> io::Result<(u64, Vec<u8>)> {
         loop {
-            let Frame { reply, body } = self.frame().await?;
+            let Frame { reply, body } = self.read_frame().await?;
             if let Some(reply) = reply {
                 // $JS.ACK.stream.consumer.deliveries.sequence.and more
                 let sequence = reply.split('.').nth(5).and_then(|number| number.parse().ok());
@@ -77,7 +77,7 @@ impl NatsConnection {
         }
     }
 
-    async fn frame(&mut self) -> io::Result<Frame> {
+    async fn read_frame(&mut self) -> io::Result<Frame> {
         loop {
             let mut line = String::new();
             if self.stream.read_line(&mut line).await? == 0 {

@@ -38,7 +38,7 @@ pub(crate) struct Partition {
 }
 
 #[derive(Debug, Deserialize)]
-struct Response {
+struct PartitionsResponse {
     partitions: Vec<Partition>,
 }
 
@@ -106,7 +106,8 @@ impl Partitions {
         let reports_by_node = stream::iter(nodes).map(|(address, name)| async move {
             let text =
                 timeout(RESPONSE_TIMEOUT, client.get_text_at(*address, "/v1/cluster/partitions"));
-            let response: Response = serde_json::from_str(&text.await.ok()?.ok()?).ok()?;
+            let response: PartitionsResponse =
+                serde_json::from_str(&text.await.ok()?.ok()?).ok()?;
             Some((name.clone(), response.partitions))
         });
         let reports: Vec<_> = reports_by_node.buffer_unordered(nodes.len().max(1)).collect().await;
@@ -292,7 +293,7 @@ mod tests {
         let text = r#"{"node":"n1","partitions":[
             {"group":1,"leader":"n2","term":5,"wanted":["n2"],"voters":["n2"],"learners":[]},
             {"group":2,"leader":null,"wanted":["n2"],"term":null,"voters":null,"learners":null}]}"#;
-        let response: Response = serde_json::from_str(text).unwrap();
+        let response: PartitionsResponse = serde_json::from_str(text).unwrap();
         assert_eq!(response.partitions[0].voters, Some(names(&["n2"])));
         assert_eq!((response.partitions[1].term, response.partitions[1].applied), (None, None));
     }

@@ -233,7 +233,7 @@ impl Account {
     }
 
     /// Creates an id. Later ones are greater.
-    fn id(&mut self, prefix: &str) -> Result<String, Refusal> {
+    fn next_id(&mut self, prefix: &str) -> Result<String, Refusal> {
         if self.made >= OBJECTS_MAX {
             return Err(Refusal::Internal);
         }
@@ -247,7 +247,7 @@ impl Account {
         metadata: Metadata,
         now: WallMs,
     ) -> Result<&Customer, Refusal> {
-        let id = self.id("cus")?;
+        let id = self.next_id("cus")?;
         let customer = Customer { id: id.clone(), metadata, created: now };
         Ok(self.customers.entry(id).or_insert(customer))
     }
@@ -262,7 +262,7 @@ impl Account {
         if let Some(customer) = &customer {
             require(&self.customers, customer)?;
         }
-        let id = self.id("seti")?;
+        let id = self.next_id("seti")?;
         let setup = SetupIntent {
             secret: format!("{id}_secret_{:08x}", !self.tag),
             id: id.clone(),
@@ -298,7 +298,7 @@ impl Account {
                 return Err(Refusal::Declined { intent: None, why: Decline::Generic });
             }
             (Some(card), SetupStatus::RequiresPaymentMethod | SetupStatus::RequiresAction) => {
-                let id = self.id("pm")?;
+                let id = self.next_id("pm")?;
                 let saved = SavedCard { id: id.clone(), customer, card, created: now };
                 self.cards.insert(id.clone(), saved);
                 let status = match card {
@@ -335,7 +335,7 @@ impl Account {
         if let Some(card) = &card {
             self.card_of(card, customer.as_deref())?;
         }
-        let id = self.id("pi")?;
+        let id = self.next_id("pi")?;
         let status = match card {
             Some(_) => IntentStatus::RequiresConfirmation,
             None => IntentStatus::RequiresPaymentMethod,
@@ -455,10 +455,10 @@ impl Account {
         if self.charged_card(id) == Some(TestCard::Disputed) {
             let status = DisputeStatus::NeedsResponse;
             let dispute =
-                Dispute { id: self.id("dp")?, intent: id.to_owned(), status, created: now };
+                Dispute { id: self.next_id("dp")?, intent: id.to_owned(), status, created: now };
             self.disputes.insert(dispute.id.clone(), dispute);
         }
-        let charge = Charge { id: self.id("ch")?, at: now };
+        let charge = Charge { id: self.next_id("ch")?, at: now };
         let intent = self.intents.get_mut(id).ok_or(Refusal::Internal)?;
         self.charges.insert(charge.id.clone(), id.to_owned());
         intent.status = IntentStatus::Succeeded;
@@ -509,7 +509,7 @@ impl Account {
         if amount > left {
             return Err(Refusal::TooLarge { left });
         }
-        let id = self.id("re")?;
+        let id = self.next_id("re")?;
         let charged = self.intents.get_mut(intent).ok_or(Refusal::Internal)?;
         charged.refunded += amount;
         let intent = intent.to_owned();

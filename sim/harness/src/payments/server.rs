@@ -32,13 +32,13 @@ const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The emulator at an address, until it is dropped.
 #[derive(Debug)]
 pub struct ProviderServer {
-    provider: Arc<Shared>,
+    provider: Arc<ServerState>,
     address: SocketAddr,
     _task: JoinSet<()>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct ServerState {
     emulator: Mutex<Emulator>,
     clock: Arc<dyn Clock>,
     /// The nodes that get webhooks. A random one gets each.
@@ -72,7 +72,7 @@ impl ProviderServer {
         let listen = |source| ServerError::Listen { address, source };
         let listener = TcpListener::bind(address).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        let provider = Arc::new(Shared {
+        let provider = Arc::new(ServerState {
             emulator: Mutex::new(emulator),
             clock,
             nodes: Mutex::default(),
@@ -122,7 +122,7 @@ impl ProviderServer {
     }
 }
 
-impl Shared {
+impl ServerState {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,

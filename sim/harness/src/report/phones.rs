@@ -23,7 +23,7 @@ pub struct PhoneBackupStats {
 
 /// A trip, in milliseconds of the run.
 #[derive(Debug, Default)]
-struct Ride {
+struct TripTimes {
     began_ms: Option<u64>,
     copied_ms: Option<u64>,
     ended_ms: Option<u64>,
@@ -53,7 +53,7 @@ fn step_of(what: &Operation) -> Option<(TripId, u32)> {
 impl PhoneBackupStats {
     /// Computes the figures.
     pub fn of(observations: &[Observation]) -> Self {
-        let mut rides: BTreeMap<TripId, Ride> = BTreeMap::new();
+        let mut rides: BTreeMap<TripId, TripTimes> = BTreeMap::new();
         let mut figures = Self::default();
         let mut after_ms = Vec::new();
         let mut bytes = Vec::new();
@@ -92,7 +92,7 @@ impl PhoneBackupStats {
         let last_ms = observations.last().map_or(0, |observations| observations.at_ms);
         let mut under_way_ms = 0;
         let mut covered_ms = 0;
-        for Ride { began_ms, copied_ms, ended_ms, .. } in rides.into_values() {
+        for TripTimes { began_ms, copied_ms, ended_ms, .. } in rides.into_values() {
             let ended_ms = ended_ms.unwrap_or(last_ms);
             let until_end = |from: Option<u64>| from.map_or(0, |ms| ended_ms.saturating_sub(ms));
             under_way_ms += until_end(began_ms);

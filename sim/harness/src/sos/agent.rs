@@ -43,7 +43,7 @@ pub enum Outcome {
 
 /// What the agent knows of an incident.
 #[derive(Debug)]
-struct Case {
+struct KnownIncident {
     row: Incident,
     /// When the agent read that it is open, or that it is closed.
     since: MonoMs,
@@ -70,7 +70,7 @@ const fn rank(state: IncidentState) -> u8 {
 /// An agent.
 #[derive(Debug, Default)]
 pub struct Agent {
-    cases: BTreeMap<IncidentId, Case>,
+    cases: BTreeMap<IncidentId, KnownIncident>,
     winding_down: bool,
     seen: Vec<IncidentObservation>,
 }
@@ -100,12 +100,13 @@ impl Agent {
     pub fn read(&mut self, row: Incident, now: MonoMs) {
         let incident = row.incident_id;
         let must_call = row.tasks.iter().any(|task| task.task == CALL_CENTRE);
-        let case = self.cases.entry(incident).or_insert_with(|| Case::new(row.clone(), now));
+        let case =
+            self.cases.entry(incident).or_insert_with(|| KnownIncident::new(row.clone(), now));
         let was_closed = case.row.state == IncidentState::Closed;
         let is_open = row.state != IncidentState::Closed;
         let is_lost = now.since(case.since) >= Self::LOST_AFTER_MS && row.taps == case.row.taps;
         if was_closed && is_open && (row.taps > case.row.taps || is_lost) {
-            *case = Case::new(row, now);
+            *case = KnownIncident::new(row, now);
         } else if (row.taps, rank(row.state)) < (case.row.taps, rank(case.row.state)) {
             return;
         } else {
@@ -119,7 +120,7 @@ impl Agent {
         }
     }
 
-    /// Returns the next request, if one is due. [`Self::ended`] must follow.
+    /// Returns the next request, if one is due. [`Self::handle_result`] must follow.
     pub fn next(&mut self, now: MonoMs) -> Option<(IncidentId, Act)> {
         let winding_down = self.winding_down;
         let due = self.cases.iter_mut().find_map(|(incident, case)| {
@@ -135,7 +136,7 @@ impl Agent {
     }
 
     /// Takes the result of a request.
-    pub fn ended(&mut self, incident: IncidentId, act: Act, outcome: Outcome, now: MonoMs) {
+    pub fn handle_result(&mut self, incident: IncidentId, act: Act, outcome: Outcome, now: MonoMs) {
         let Some(case) = self.cases.get_mut(&incident) else { return };
         match outcome {
             Outcome::Done(row) => {
@@ -156,7 +157,7 @@ impl Agent {
     }
 }
 
-impl Case {
+impl KnownIncident {
     const fn new(row: Incident, now: MonoMs) -> Self {
         let next_at = Some(now);
         Self { row, since: now, next_at, read: None, must_call: false, done: BTreeSet::new() }
@@ -221,22 +222,32 @@ mod tests {
         assert_eq!(agent.next(MonoMs(999)), None);
         assert_eq!(agent.next(MonoMs(1_000)), Some((ID, Act::Acknowledge)));
         assert_eq!(agent.next(MonoMs(1_001)), None, "a request is under way");
-        agent.ended(ID, Act::Acknowledge, done(IncidentState::Acknowledged, 1), MonoMs(1_050));
+        agent.handle_result(
+            ID,
+            Act::Acknowledge,
+            done(IncidentState::Acknowledged, 1),
+            MonoMs(1_050),
+        );
         // A node that does not know it yet.
         agent.read(row(IncidentState::Open, 1, &[]), MonoMs(1_100));
         assert_eq!(agent.next(MonoMs(1_100)), None);
         agent.read(row(IncidentState::Acknowledged, 1, &[3]), MonoMs(5_100));
         assert_eq!(agent.take_seen(), [IncidentObservation::TaskShown { incident: ID }]);
         assert_eq!(agent.next(MonoMs(5_100)), Some((ID, Act::Finish(3))));
-        agent.ended(ID, Act::Finish(3), done(IncidentState::Acknowledged, 1), MonoMs(5_200));
+        agent.handle_result(
+            ID,
+            Act::Finish(3),
+            done(IncidentState::Acknowledged, 1),
+            MonoMs(5_200),
+        );
         assert_eq!((agent.next(MonoMs(12_000)), agent.is_idle()), (None, false));
         // The caller presses the button again while the agent thinks.
         agent.read(row(IncidentState::Acknowledged, 2, &[]), MonoMs(12_500));
         assert_eq!(agent.next(MonoMs(13_000)), Some((ID, Act::Close(1))));
-        agent.ended(ID, Act::Close(1), Outcome::Failed, MonoMs(13_100));
+        agent.handle_result(ID, Act::Close(1), Outcome::Failed, MonoMs(13_100));
         assert_eq!(agent.next(MonoMs(13_600)), None);
         assert_eq!(agent.next(MonoMs(14_600)), Some((ID, Act::Close(2))));
-        agent.ended(ID, Act::Close(2), done(IncidentState::Closed, 2), MonoMs(14_700));
+        agent.handle_result(ID, Act::Close(2), done(IncidentState::Closed, 2), MonoMs(14_700));
         let requested = |taps| IncidentObservation::CloseRequested { incident: ID, taps };
         let acked = IncidentObservation::CloseAcked { incident: ID, taps: 2 };
         assert_eq!(agent.take_seen(), [requested(1), requested(2), acked]);
@@ -259,7 +270,7 @@ mod tests {
         agent.hurry();
         agent.read(row(IncidentState::Open, 1, &[]), MonoMs(0));
         assert_eq!(agent.next(MonoMs(0)), Some((ID, Act::Close(1))));
-        agent.ended(ID, Act::Close(1), done(IncidentState::Closed, 1), MonoMs(50_000));
+        agent.handle_result(ID, Act::Close(1), done(IncidentState::Closed, 1), MonoMs(50_000));
         agent.read(row(IncidentState::Open, 1, &[]), MonoMs(60_000));
         assert!(agent.is_idle(), "that node may not know it yet");
         agent.read(row(IncidentState::Open, 1, &[]), MonoMs(65_000));

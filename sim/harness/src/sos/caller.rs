@@ -197,7 +197,7 @@ impl Caller {
     }
 
     /// Takes the response to a request.
-    pub fn responded(&mut self, request: &SosRequest, response: SosResponse) {
+    pub fn handle_response(&mut self, request: &SosRequest, response: SosResponse) {
         if self.broke {
             return;
         }
@@ -243,7 +243,7 @@ mod tests {
             match caller.step(now, WallMs(now.0)) {
                 Step::Send(request) => {
                     sent.extend(request.upload.entries.iter().map(|entry| entry.n));
-                    caller.responded(&request, response.clone());
+                    caller.handle_response(&request, response.clone());
                 }
                 Step::Wait(ms) => now = now.plus_ms(ms),
                 Step::Done => break,
@@ -289,7 +289,7 @@ mod tests {
             !caller.take_seen().iter().any(|it| matches!(it, IncidentObservation::Broke { .. }))
         );
         let Step::Send(request) = caller.step(MonoMs(2_300), WallMs(2_300)) else { panic!() };
-        caller.responded(&request, receipt(2, IncidentState::Open));
+        caller.handle_response(&request, receipt(2, IncidentState::Open));
         let entries: Vec<u32> = request.upload.entries.iter().map(|entry| entry.n).collect();
         assert!(!entries.is_empty() && !entries.contains(&0), "the tap got its response before");
         assert_eq!(

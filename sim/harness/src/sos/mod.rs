@@ -99,7 +99,7 @@ impl Emergencies {
     /// true. Then support closes everything, and all phones finish.
     pub(crate) async fn run(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
         tokio::select! {
-            () = self.callers(times_ms, over) => {}
+            () = self.run_emergency_callers(times_ms, over) => {}
             never = self.support.work() => match never {},
             never = self.reach.watch() => match never {},
         }
@@ -107,7 +107,7 @@ impl Emergencies {
         *finished = Some(self.clock.mono());
     }
 
-    async fn callers(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
+    async fn run_emergency_callers(&self, times_ms: impl Iterator<Item = u64>, over: &AtomicBool) {
         let (hurry, winding_down) = watch::channel(false);
         let mut rng = SeededRng::of(self.seed, "emergencies");
         let mut rides = Rides::default();

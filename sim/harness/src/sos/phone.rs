@@ -70,7 +70,7 @@ impl Phones {
                 }
                 Step::Wait(ms) => tokio::select! {
                     Some(Ok((request, response))) = responses.join_next() => {
-                        caller.responded(&request, response);
+                        caller.handle_response(&request, response);
                         self.note(caller.take_seen());
                     }
                     () = sleep(Duration::from_millis(ms)) => {}

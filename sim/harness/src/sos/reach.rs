@@ -56,7 +56,7 @@ impl ReachabilityProber {
                 since_ms = None;
             } else if let Some(from_ms) = since_ms.replace(sent_ms) {
                 let mut reach = self.reach.lock();
-                reach.served(node_index, from_ms, sent_ms);
+                reach.record_uptime(node_index, from_ms, sent_ms);
             }
             sleep(PROBE_INTERVAL).await;
         }

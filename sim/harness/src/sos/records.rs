@@ -44,7 +44,7 @@ pub struct NodeReachability(BTreeMap<usize, Vec<(u64, u64)>>);
 impl NodeReachability {
     /// Records that a node served without a break between these times. The calls for one node must
     /// be in order of time.
-    pub fn served(&mut self, node_index: usize, from_ms: u64, to_ms: u64) {
+    pub fn record_uptime(&mut self, node_index: usize, from_ms: u64, to_ms: u64) {
         let times = self.0.entry(node_index).or_default();
         match times.last_mut() {
             Some((_, end)) if *end >= from_ms => *end = to_ms.max(*end),
@@ -85,7 +85,7 @@ mod tests {
         for (node_index, from_ms, to_ms) in
             [(0, 0, 100), (0, 100, 200), (0, 500, 900), (1, 150, 450)]
         {
-            reach.served(node_index, from_ms, to_ms);
+            reach.record_uptime(node_index, from_ms, to_ms);
         }
         assert_eq!(reach.first_after(0, 150), Some(150));
         assert_eq!(reach.first_after(100, 150), Some(300), "by the other node");

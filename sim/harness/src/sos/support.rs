@@ -151,7 +151,7 @@ impl Support {
             tokio::select! {
                 Some(Ok((incident, act, outcome))) = requests.join_next() => {
                     let now = self.clock.mono();
-                    self.with_agent(|agent| agent.ended(incident, act, outcome, now));
+                    self.with_agent(|agent| agent.handle_result(incident, act, outcome, now));
                 }
                 () = sleep(ACTION_INTERVAL) => {}
             }

@@ -196,14 +196,18 @@ impl Layout {
 
     /// Returns a place where a ride may begin or end.
     pub fn random_junction(&self, rng: &mut ChaCha8Rng) -> u32 {
-        if rng.random_range(0..100) < self.style.busy_pct { self.busy(rng) } else { self.home(rng) }
+        if rng.random_range(0..100) < self.style.busy_pct {
+            self.random_busy_junction(rng)
+        } else {
+            self.random_home(rng)
+        }
     }
 
-    fn home(&self, rng: &mut ChaCha8Rng) -> u32 {
+    fn random_home(&self, rng: &mut ChaCha8Rng) -> u32 {
         rng.random_range(0..self.grid.junctions())
     }
 
-    fn busy(&self, rng: &mut ChaCha8Rng) -> u32 {
+    fn random_busy_junction(&self, rng: &mut ChaCha8Rng) -> u32 {
         let Grid { columns, rows, .. } = self.grid;
         let (east_pct, north_pct) = self.style.busy[rng.random_range(0..self.style.busy.len())];
         let spread = i64::from(columns.max(rows)) * self.style.spread_pct / 100;
@@ -229,8 +233,8 @@ impl Layout {
         for _ in 0..DRAWS_MAX {
             ends = match (is_directed, is_inward) {
                 (false, _) => (self.random_junction(rng), self.random_junction(rng)),
-                (true, true) => (self.home(rng), self.busy(rng)),
-                (true, false) => (self.busy(rng), self.home(rng)),
+                (true, true) => (self.random_home(rng), self.random_busy_junction(rng)),
+                (true, false) => (self.random_busy_junction(rng), self.random_home(rng)),
             };
             let distance_m = self.grid.distance_m(ends.0, ends.1);
             if distance_m > 0.0 && rng.random::<f64>() < (-distance_m / self.style.ride_m).exp() {

@@ -38,7 +38,7 @@ pub fn run(args: &Args, half: CitySplit, clock: &dyn Clock) -> Result<(), Compar
         places.push(trial::run_city(&town, args, &contenders, clock, &bar));
     }
     if let Some(directory) = &args.traces {
-        let town = traces::town(directory, half, &step)?;
+        let town = traces::read_town(directory, half, &step)?;
         places.push(trial::run_city(&town, args, &contenders, clock, &bar));
     }
     bar.finish_and_clear();

@@ -40,13 +40,13 @@ impl Report {
         );
         let policies = self.places.first().map_or(0, |place| place.rows.len());
         for policy in 0..policies {
-            self.section(policy, &mut out);
+            self.write_section(policy, &mut out);
         }
-        self.summary(&mut out);
+        self.write_summary(&mut out);
         out
     }
 
-    fn section(&self, policy: usize, out: &mut String) {
+    fn write_section(&self, policy: usize, out: &mut String) {
         let mut grid = comfy_table::Table::new();
         grid.load_preset(ASCII_MARKDOWN).set_header([
             "city",
@@ -79,7 +79,7 @@ impl Report {
         let _infallible = writeln!(out, "\n## {name}\n\n{grid}");
     }
 
-    fn summary(&self, out: &mut String) {
+    fn write_summary(&self, out: &mut String) {
         let mut grid = comfy_table::Table::new();
         grid.load_preset(ASCII_MARKDOWN).set_header([
             "policy",

@@ -192,7 +192,7 @@ fn traces_become_a_city_in_which_cars_are_as_fast() {
     std::fs::write(directory.path().join("trips.csv.gz"), format!("TRIP_ID,POLYLINE\n{rows}"))
         .unwrap();
     let [tune, holdout] = [CitySplit::Tune, CitySplit::Holdout]
-        .map(|half| traces::town(directory.path(), half, &|| {}).unwrap());
+        .map(|half| traces::read_town(directory.path(), half, &|| {}).unwrap());
     assert_eq!((tune.cars, holdout.cars), (4, 4));
     let ends = |town: &Town| -> BTreeSet<(u32, u32)> {
         town.city.requests.iter().map(|ride| (ride.from, ride.to)).collect()
@@ -202,6 +202,7 @@ fn traces_become_a_city_in_which_cars_are_as_fast() {
         let ms = tune.city.network.ms(from, to);
         assert!((240_000..360_000).contains(&ms), "{ms} ms instead of 300 s");
     }
-    let none = traces::town(&directory.path().join("none"), CitySplit::Tune, &|| {}).unwrap_err();
+    let none =
+        traces::read_town(&directory.path().join("none"), CitySplit::Tune, &|| {}).unwrap_err();
     assert!(none.to_string().contains("trips.csv.gz"), "{none}");
 }

@@ -53,7 +53,7 @@ impl SpeedSamples {
 }
 
 /// Reads the traces of a directory. Every second ride belongs to the half that tunes.
-pub fn town(
+pub fn read_town(
     directory: &Path,
     half: CitySplit,
     step: &(dyn Fn() + Sync),

@@ -58,12 +58,12 @@ impl Report {
              `{command}`\n\n{policy_changes}\n"
         );
         for table in &self.tables {
-            self.section(table, &mut out);
+            self.write_section(table, &mut out);
         }
         out
     }
 
-    fn section(&self, table: &Table, out: &mut String) {
+    fn write_section(&self, table: &Table, out: &mut String) {
         // Writing to a string cannot fail.
         let _infallible = writeln!(out, "\n## {} cars, {}\n", table.cars, table.world);
         let mut grid = comfy_table::Table::new();
@@ -130,10 +130,10 @@ impl Report {
                 writeln!(out, "* published, {policy}: {share:.2} % served, wait {wait_mean_s} s");
         }
         if let Some((bound_min, plain)) = table.bound_min.zip(table.row(Role::Plain)) {
-            costs(table, bound_min, plain.mean.cost_min, out);
+            write_costs(table, bound_min, plain.mean.cost_min, out);
         }
         if table.row(Role::Sharing).is_some() {
-            sharing(table, out);
+            write_sharing(table, out);
         }
         if let Some(Row { mean, .. }) = table.row(Role::Scheduling) {
             let [served, on_time, others] =
@@ -145,12 +145,12 @@ impl Report {
             );
         }
         if table.row(Role::Advising).is_some() {
-            advice(table, out);
+            write_advice(table, out);
         }
         if !table.swept.is_empty() {
-            sweep(table, out);
+            write_cap_sweep(table, out);
         }
-        surge::section(&table.rows, out);
+        surge::write_section(&table.rows, out);
     }
 }
 
@@ -171,7 +171,7 @@ fn write_comparison(table: &Table, ours: &Row, out: &mut String) {
 }
 
 /// Writes what sharing gains, and what it costs the riders.
-fn sharing(table: &Table, out: &mut String) {
+fn write_sharing(table: &Table, out: &mut String) {
     let mut grid = comfy_table::Table::new();
     grid.load_preset(ASCII_MARKDOWN).set_header([
         "policy",
@@ -206,7 +206,7 @@ fn sharing(table: &Table, out: &mut String) {
 }
 
 /// Writes what advice gains, and what it costs the drivers.
-fn advice(table: &Table, out: &mut String) {
+fn write_advice(table: &Table, out: &mut String) {
     let mut grid = comfy_table::Table::new();
     grid.load_preset(ASCII_MARKDOWN).set_header([
         "policy",
@@ -230,7 +230,7 @@ fn advice(table: &Table, out: &mut String) {
 }
 
 /// Writes the cost of each policy as in the published runs, and the lower bound for every policy.
-fn costs(table: &Table, bound_min: f64, plain: f64, out: &mut String) {
+fn write_costs(table: &Table, bound_min: f64, plain: f64, out: &mut String) {
     let mut grid = comfy_table::Table::new();
     grid.load_preset(ASCII_MARKDOWN).set_header([
         "policy",
@@ -261,7 +261,7 @@ fn costs(table: &Table, bound_min: f64, plain: f64, out: &mut String) {
 }
 
 /// Writes the results of every policy with every cap, so that an operator can choose one.
-fn sweep(table: &Table, out: &mut String) {
+fn write_cap_sweep(table: &Table, out: &mut String) {
     let mut grid = comfy_table::Table::new();
     let header = ["cap"].into_iter().chain(FAMILIES);
     grid.load_preset(ASCII_MARKDOWN).set_header(header);

@@ -7,7 +7,7 @@ use comfy_table::presets::ASCII_MARKDOWN;
 use std::fmt::Write as _;
 
 /// Writes the figures of the rules for surge. Writes nothing if none ran.
-pub(super) fn section(rows: &[Row], out: &mut String) {
+pub(super) fn write_section(rows: &[Row], out: &mut String) {
     let rows: Vec<&Row> = rows.iter().filter(|row| row.mean.surge.is_some()).collect();
     let Some(first) = rows.first().copied() else { return };
     let mut grid = comfy_table::Table::new();

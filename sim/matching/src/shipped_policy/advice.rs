@@ -2,14 +2,14 @@
 
 use super::cells::IdleTimes;
 use super::rides::need;
-use super::{Run, SimEvent, car_of, driver};
+use super::{PolicyRun, SimEvent, car_of, driver};
 use domain::geo::{self, FlatProjection};
 use domain::matching::advice::{self, Call};
 use domain::positions::index::Query;
 use proto::record::positions::cell::StatusFilter;
 use proto::{DriverId, MonoMs, Scope, WallMs};
 
-impl Run<'_, '_> {
+impl PolicyRun<'_, '_> {
     /// Calls an idle car to the area of a rider.
     pub(super) fn advise(&mut self, now_ms: u64, rider: usize, chosen: Option<DriverId>) {
         let (policy, roads, now) = (&self.ours.policy, self.fleet.roads, WallMs(now_ms));

@@ -167,7 +167,7 @@ struct DriverActor {
     goal: Option<u32>,
 }
 
-struct Run<'s, 'a> {
+struct PolicyRun<'s, 'a> {
     fleet: &'s mut Fleet<'a>,
     ours: &'s ShippedPolicy,
     draws: Draws,
@@ -207,7 +207,7 @@ pub fn run(
     let riders = fleet.requests.len();
     let cars = fleet.cars.len();
     let numbers = (0..riders).map(|rider| (booking(rider), rider)).collect();
-    let mut run = Run {
+    let mut run = PolicyRun {
         queue,
         actors: (0..riders).map(|_| DispatchActor::default()).collect(),
         driver_actors: (0..cars).map(|_| DriverActor::default()).collect(),
@@ -263,7 +263,7 @@ fn car_of(driver: DriverId) -> usize {
     usize::try_from(driver.to_raw()).unwrap_or(usize::MAX)
 }
 
-impl Run<'_, '_> {
+impl PolicyRun<'_, '_> {
     fn handle_event(&mut self, now_ms: u64, due: SimEvent) {
         match due {
             SimEvent::Request(rider) => {

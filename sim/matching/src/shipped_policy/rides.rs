@@ -1,7 +1,7 @@
 //! The steps of a ride: search, offer, pickup, and replacement of the car. Nodes that die are also
 //! here.
 
-use super::{NODES, PING_MS, REFILL_MS, Run, SimEvent, TAKEOVER_MS, booking, car_of, driver};
+use super::{NODES, PING_MS, PolicyRun, REFILL_MS, SimEvent, TAKEOVER_MS, booking, car_of, driver};
 use crate::fleet::{Arrival, ArrivalKind, DWELL_MS, Rider};
 use crate::surge::{self, Cars};
 use domain::geo;
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 /// Maximum number of drivers that a search for a better one considers.
 const REASSIGN_SEARCH_LIMIT: u16 = 8;
 
-impl Run<'_, '_> {
+impl PolicyRun<'_, '_> {
     /// Searches the cells, and adds what the actor adds: driving times, and trips that end soon.
     pub(in crate::shipped_policy) fn search(
         &mut self,
@@ -52,7 +52,7 @@ impl Run<'_, '_> {
         self.crowded += u64::from(cost::is_crowded(policy, crowd));
         let max = dispatch::candidates_max(policy, radius_m);
         let ending_m = cost::ending_m(policy, None, crowd);
-        let (near, ending, partial) = self.near(now_ms, rider, radius_m, (max, ending_m));
+        let (near, ending, partial) = self.find_nearby(now_ms, rider, radius_m, (max, ending_m));
         let mut candidates: Vec<Prospect> =
             near.into_iter().map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
         candidates.extend(ending.into_iter().map(|it| self.soon_free_driver(now_ms, rider, it)));
@@ -62,7 +62,7 @@ impl Run<'_, '_> {
         Findings { candidates, waiting, crowd, partial, ..Findings::default() }
     }
 
-    fn near(
+    fn find_nearby(
         &mut self,
         now_ms: u64,
         rider: usize,
@@ -291,7 +291,8 @@ impl Run<'_, '_> {
         let left_ms = known.pickup_ms.saturating_sub(now_ms);
         let policy = &self.ours.policy;
         let Some(in_ms) = reassign::next_check_in_ms(policy, left_ms, known.swaps) else { return };
-        let (near, ..) = self.near(now_ms, rider, SEARCH_RADII_M[1], (REASSIGN_SEARCH_LIMIT, 0));
+        let (near, ..) =
+            self.find_nearby(now_ms, rider, SEARCH_RADII_M[1], (REASSIGN_SEARCH_LIMIT, 0));
         let free = near.into_iter().filter(|candidate| self.is_to_be_had(now_ms, candidate));
         let prospects: Vec<Prospect> =
             free.map(|candidate| self.prospect(now_ms, rider, candidate)).collect();
@@ -325,7 +326,7 @@ impl Run<'_, '_> {
             return None;
         }
         in_time.retain(|(car, ..)| !but_not.contains(&driver(*car)));
-        let (near, ..) = self.near(now_ms, rider, WIDEST_RADIUS_M, (CANDIDATES_MAX, 0));
+        let (near, ..) = self.find_nearby(now_ms, rider, WIDEST_RADIUS_M, (CANDIDATES_MAX, 0));
         let free: Vec<Candidate> =
             near.into_iter().filter(|it| self.is_to_be_had(now_ms, it)).collect();
         let policy = &self.ours.policy;

@@ -2,7 +2,7 @@
 //! booking's actor adds for the insertion.
 
 use super::rides::need;
-use super::{Run, car_of};
+use super::{PolicyRun, car_of};
 use crate::fleet::{self, SEATS};
 use domain::matching::dispatch::{Prospect, RankedCandidate, cost};
 use domain::matching::insertion::{self, Limits, Waypoint};
@@ -17,7 +17,7 @@ use proto::{MonoMs, WallMs};
 /// insertion starts where the car is by then, because a car that has missed its turn needs a block more.
 const LEAD_MS: u64 = 2_000;
 
-impl Run<'_, '_> {
+impl PolicyRun<'_, '_> {
     /// Decides whether a rider books a shared ride. Larger parties may not.
     pub(super) fn choose(&mut self, rider: usize) {
         self.fleet.riders[rider].shares = self.fleet.requests[rider].passengers <= SHARED_SEATS_MAX

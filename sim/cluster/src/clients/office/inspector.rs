@@ -2,7 +2,7 @@
 //! riders see parked cars, and let both sides rate a trip twice.
 
 use crate::clients::phone::{ATTEMPT_TIMEOUT, Party, Phone};
-use crate::clients::{CITY_CENTRE, City, id, ms, now_ms, settled};
+use crate::clients::{CITY_CENTRE, City, expect_success, id, ms, now_ms};
 use crate::invariants::Violation;
 use api::{BookingList, Cars};
 use proto::record::VehicleType;
@@ -37,7 +37,7 @@ const PLACES: [(f64, f64); 3] = [
 
 /// What the inspector has seen.
 #[derive(Debug, Default)]
-pub(super) struct Observed {
+pub(super) struct InspectorFindings {
     lists: Vec<WholeList>,
     /// For each minute of a node's clock, all places at which nodes showed the parked cars.
     shown: BTreeMap<u64, BTreeSet<Point>>,
@@ -46,10 +46,10 @@ pub(super) struct Observed {
 }
 
 /// Observes until all faults have ended.
-pub(super) async fn run(city: &City) -> Observed {
+pub(super) async fn run(city: &City) -> InspectorFindings {
     let mut phone = city.phone("list reader");
     let mut parked = park(city).await;
-    let mut observed = Observed::default();
+    let mut observed = InspectorFindings::default();
     while !city.is_closing() {
         observed.lists.extend(read_list(&mut phone).await);
         observed.look_at_cars(city, &mut phone, &mut parked).await;
@@ -72,7 +72,10 @@ async fn park(city: &City) -> Vec<(DriverId, Phone)> {
         });
         let me: DriverId = id(&city.register(&mut phone, "/v1/drivers", body).await, "driver_id");
         phone.sign_in(Party::Driver(me.to_string()));
-        settled("going online", phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await);
+        expect_success(
+            "going online",
+            phone.post(&format!("/v1/drivers/{me}/online"), json!({})).await,
+        );
         parked.push((me, phone));
     }
     parked
@@ -117,7 +120,7 @@ fn last_ended(seen: &[Observation]) -> Option<(TripId, [Party; 2])> {
     Some((*trip, [Party::Rider(rider.to_string()), Party::Driver(driver.to_string())]))
 }
 
-impl Observed {
+impl InspectorFindings {
     /// Reports the positions of the parked cars, and looks where a node shows them to riders.
     async fn look_at_cars(
         &mut self,

@@ -3,7 +3,7 @@
 
 use super::{END, FAULTS_END, Ride, World};
 use crate::clients::phone::Phone;
-use crate::clients::{id, now_ms, settled, text};
+use crate::clients::{expect_success, id, now_ms, text};
 use crate::world::libc_overrides;
 use node::auth::Role;
 use proto::{DriverId, RiderId, TripId};
@@ -22,7 +22,7 @@ const SOS_PCT: u32 = 50;
 
 /// What a driver does with a ride.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Drive {
+enum DriverBehavior {
     Honest,
     /// Sends the end right after the start.
     AtOnce,
@@ -34,7 +34,7 @@ enum Drive {
 
 /// How a rider pays, or does not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Pay {
+enum PaymentBehavior {
     Card,
     /// Has saved a card that is declined.
     Declined,
@@ -64,7 +64,8 @@ pub(super) async fn work(world: &World, number: usize) {
     let vehicle = json!({ "type": "SEDAN", "plate": plate(number) });
     let new =
         json!({ "name": name, "external_id": name, "kyc_verified": true, "vehicle": vehicle });
-    let me = id(&settled("registering", operator.post("/v1/drivers", new).await), "driver_id");
+    let me =
+        id(&expect_success("registering", operator.post("/v1/drivers", new).await), "driver_id");
     let mut shift = Shift {
         world,
         number,
@@ -107,8 +108,8 @@ impl Shift<'_> {
     }
 
     async fn ride(&mut self, ride: usize) {
-        use Drive::{AtOnce, FromTheFuture, Honest, Invented};
-        use Pay::{Card, Cash, CashDenied, Declined, RemovesCard};
+        use DriverBehavior::{AtOnce, FromTheFuture, Honest, Invented};
+        use PaymentBehavior::{Card, Cash, CashDenied, Declined, RemovesCard};
         let drive = pick(&mut self.phone, &[Honest, Honest, AtOnce, Invented, FromTheFuture]);
         let pay =
             pick(&mut self.phone, &[Card, Card, Card, Declined, RemovesCard, Cash, CashDenied]);
@@ -119,7 +120,10 @@ impl Shift<'_> {
         tracing::info!(target: "sim_cluster", %trip, ?drive, ?pay, "ride begins");
 
         let began = libc_overrides::now();
-        settled("starting", self.phone.post(&format!("/v1/trips/{trip}/start"), json!({})).await);
+        expect_success(
+            "starting",
+            self.phone.post(&format!("/v1/trips/{trip}/start"), json!({})).await,
+        );
         if pay == RemovesCard {
             let _maybe_refused =
                 rider.send("DELETE", &format!("/v1/riders/{who}/card"), json!({})).await;
@@ -131,14 +135,19 @@ impl Shift<'_> {
         }
         self.drive(trip, drive).await;
         let path = format!("/v1/trips/{trip}");
-        settled("ending", self.phone.post(&format!("{path}/end"), json!({})).await);
+        expect_success("ending", self.phone.post(&format!("{path}/end"), json!({})).await);
         let took = libc_overrides::now().saturating_sub(began);
         if matches!(pay, Cash | CashDenied) {
             let report = json!({ "paid": pay == Cash });
-            settled("reporting cash", self.phone.post(&format!("{path}/cash"), report).await);
+            expect_success(
+                "reporting cash",
+                self.phone.post(&format!("{path}/cash"), report).await,
+            );
         }
-        let receipt =
-            settled("reading a receipt", self.accountant.get(&format!("{path}/receipt")).await);
+        let receipt = expect_success(
+            "reading a receipt",
+            self.accountant.get(&format!("{path}/receipt")).await,
+        );
         let distance_km = receipt["trip_summary"]["distance_km"].as_f64();
         let minor = |field: &str| receipt[field].as_u64().unwrap_or_else(|| panic!("{receipt}"));
         self.world.rides.borrow_mut().push(Ride {
@@ -156,20 +165,23 @@ impl Shift<'_> {
     async fn book_and_accept_ride(
         &mut self,
         name: &str,
-        pay: Pay,
+        pay: PaymentBehavior,
     ) -> Option<(Phone, RiderId, TripId)> {
         let new = json!({ "name": name, "external_id": name });
-        let who: RiderId =
-            id(&settled("registering", self.operator.post("/v1/riders", new).await), "rider_id");
+        let who: RiderId = id(
+            &expect_success("registering", self.operator.post("/v1/riders", new).await),
+            "rider_id",
+        );
         let mut rider = self.world.phone(Role::Rider, name);
-        let in_cash = matches!(pay, Pay::Cash | Pay::CashDenied);
+        let in_cash = matches!(pay, PaymentBehavior::Cash | PaymentBehavior::CashDenied);
         if !in_cash {
             let path = format!("/v1/riders/{who}/card");
-            let setup = settled("saving a card", rider.post(&path, json!({})).await);
-            let card = if pay == Pay::Declined { TestCard::Declined } else { TestCard::Pays };
+            let setup = expect_success("saving a card", rider.post(&path, json!({})).await);
+            let card =
+                if pay == PaymentBehavior::Declined { TestCard::Declined } else { TestCard::Pays };
             let reference = text(&setup, "setup");
             self.world.provider.save_card(&reference, &text(&setup, "client_secret"), card);
-            settled("using a card", rider.put(&path, json!({ "setup": reference })).await);
+            expect_success("using a card", rider.put(&path, json!({ "setup": reference })).await);
         }
         let mine = format!("/v1/drivers/{}", self.me);
         // The last ride may not have released the driver yet.
@@ -179,8 +191,10 @@ impl Shift<'_> {
         let (pickup, destination) = (self.north(0), self.north(RIDE_M));
         let new_booking =
             json!({ "pickup": pickup, "destination": destination, "payment_method": method });
-        let booking =
-            text(&settled("booking", rider.post("/v1/bookings", new_booking).await), "booking_id");
+        let booking = text(
+            &expect_success("booking", rider.post("/v1/bookings", new_booking).await),
+            "booking_id",
+        );
         while libc_overrides::now() < END {
             let offers = self.phone.try_once("GET", &format!("{mine}/offers"), None).await;
             if let Some(offer) = offers.unwrap_or_default()["offers"].get(0) {
@@ -199,27 +213,30 @@ impl Shift<'_> {
     }
 
     /// Sends the positions between start and end.
-    async fn drive(&mut self, trip: TripId, drive: Drive) {
+    async fn drive(&mut self, trip: TripId, drive: DriverBehavior) {
         let (way_m, every) = match drive {
-            Drive::AtOnce => return,
-            Drive::Honest => (RIDE_M, POSITION_INTERVAL),
-            Drive::Invented => (10 * RIDE_M, POSITION_INTERVAL / 2),
-            Drive::FromTheFuture => (10 * RIDE_M, Duration::ZERO),
+            DriverBehavior::AtOnce => return,
+            DriverBehavior::Honest => (RIDE_M, POSITION_INTERVAL),
+            DriverBehavior::Invented => (10 * RIDE_M, POSITION_INTERVAL / 2),
+            DriverBehavior::FromTheFuture => (10 * RIDE_M, Duration::ZERO),
         };
         let mut locations = Vec::new();
         for n in 0..=POSITIONS {
             let metres = way_m * n / POSITIONS;
             let mut point = self.north(metres);
-            let ahead_ms = if drive == Drive::FromTheFuture { 6_000 * n } else { 0 };
+            let ahead_ms = if drive == DriverBehavior::FromTheFuture { 6_000 * n } else { 0 };
             point["recorded_at_ms"] = json!(now_ms() + u64::from(ahead_ms));
             locations.push(point);
-            if drive != Drive::FromTheFuture {
+            if drive != DriverBehavior::FromTheFuture {
                 self.ping(metres).await;
             }
             sleep(every).await;
         }
         let upload = json!({ "locations": locations });
-        settled("uploading", self.phone.post(&format!("/v1/trips/{trip}/location"), upload).await);
+        expect_success(
+            "uploading",
+            self.phone.post(&format!("/v1/trips/{trip}/location"), upload).await,
+        );
     }
 
     /// Lets support decide some holds. Then the driver requests all that they have earned, and the
@@ -227,7 +244,7 @@ impl Shift<'_> {
     async fn settle(&mut self) {
         let me = self.me;
         let adjustments = format!("/v1/drivers/{me}/adjustments");
-        let holds = settled("listing holds", self.support.get("/v1/holds").await);
+        let holds = expect_success("listing holds", self.support.get("/v1/holds").await);
         let holds = holds["holds"].as_array().into_iter().flatten();
         for hold in holds.filter(|hold| id::<DriverId>(hold, "driver_id") == me) {
             let Some(kind) =
@@ -243,7 +260,7 @@ impl Shift<'_> {
             let _maybe_over = self.support.post(&adjustments, decision).await;
         }
         let driver =
-            settled("reading a driver", self.phone.get(&format!("/v1/drivers/{me}")).await);
+            expect_success("reading a driver", self.phone.get(&format!("/v1/drivers/{me}")).await);
         let minor = |field: &str| driver["balances"][0][field].as_i64().unwrap_or(0);
         let (balance, held) = (minor("balance_minor"), minor("held_minor"));
         self.world.check_claim(me, self.paid_out_minor + balance);

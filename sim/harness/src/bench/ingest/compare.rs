@@ -8,7 +8,7 @@ use super::super::load::{FLUSH_BYTES, RunningLoad};
 use super::super::redis::{self, Commands};
 use super::super::traffic::CarGroup;
 use super::row::Ratio;
-use super::{Bench, Row, Scenario};
+use super::{IngestBench, Row, Scenario};
 use crate::bench::raw_http::{self, PingRequests, RawConnection};
 use proto::units::Clock;
 use std::net::SocketAddr;
@@ -23,9 +23,13 @@ pub(super) enum JsonTarget {
     Node,
 }
 
-impl Bench<'_> {
+impl IngestBench<'_> {
     /// Sends the same pings to Redis.
-    pub(super) async fn redis(&mut self, plan: Scenario, version: &str) -> Result<Row, BenchError> {
+    pub(super) async fn measure_redis(
+        &mut self,
+        plan: Scenario,
+        version: &str,
+    ) -> Result<Row, BenchError> {
         let server = redis::start().await?;
         let phase = Phase::default();
         let mut protocols = Vec::new();
@@ -43,7 +47,7 @@ impl Bench<'_> {
     }
 
     /// Sends one ping as JSON in each request.
-    pub(super) async fn json(&mut self, who: JsonTarget) -> Result<Row, BenchError> {
+    pub(super) async fn measure_json(&mut self, who: JsonTarget) -> Result<Row, BenchError> {
         let drivers = self.drivers.len();
         let plan = Scenario { drivers, batch: 1, skew_pct: 0 };
         let bare = match who {
@@ -72,7 +76,7 @@ impl Bench<'_> {
         let usage = || bare.as_ref().map_or_else(|| self.stage.usage(), BaselineServer::usage);
         let span =
             super::measure_usage(&phase, self.args.duration(), self.clock, usage, what).await;
-        let (protocols, samples) = load.ended().await?;
+        let (protocols, samples) = load.wait_until_ended().await?;
         self.at = self.clock.wall().max(self.at);
         let refused = protocols.iter().map(|protocol| protocol.other).sum();
         let row = self.row(what.to_owned(), plan, &samples, span);

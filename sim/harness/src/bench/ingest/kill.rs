@@ -14,7 +14,7 @@ use super::super::progress::wait;
 use super::super::series::latencies_ms;
 use super::super::traffic::Area;
 use super::super::verify::nearby_query;
-use super::{Bench, Scenario};
+use super::{IngestBench, Scenario};
 use crate::random::SeededRng;
 use crate::stats::Distribution;
 use api::client::edge::EdgeClient;
@@ -82,13 +82,13 @@ impl KillReport {
 }
 
 /// A place in the killed node's cells.
-struct Place {
+struct ProbedPlace {
     client: EdgeClient,
     near: Near,
     before: BTreeSet<DriverId>,
 }
 
-impl Place {
+impl ProbedPlace {
     async fn open(at: SocketAddr, center: Point) -> Result<Self, BenchError> {
         let mut client = EdgeClient::connect(at, None).await.map_err(protocol_error)?;
         let near = Near { fresh_ms: 0, ..nearby_query(center, RADIUS_M, SEARCH_LIMIT) };
@@ -121,7 +121,7 @@ impl Place {
     }
 }
 
-impl Bench<'_> {
+impl IngestBench<'_> {
     /// Kills the last node under load, and restarts it.
     pub(super) async fn kill(&mut self, drivers: usize) -> Result<KillReport, BenchError> {
         let batch = usize::from(self.args.batch);
@@ -146,7 +146,7 @@ impl Bench<'_> {
         let period_ms = drivers as f64 * 1_000.0 / f64::from(rate);
         let warm = Duration::from_secs_f64(2.0 * period_ms / 1_000.0).max(PARKED_WARM_UP);
         wait(warm, "killing a node under load: cars stand still").await;
-        let places = self.places(&edges, victim).await?;
+        let places = self.choose_places(&edges, victim).await?;
         phase.count(self.clock.precise_us());
         let killed = self.clock.mono();
         self.stage.kill(victim);
@@ -166,7 +166,7 @@ impl Bench<'_> {
             }
         }
         phase.end();
-        let (protocols, samples) = load.ended().await?;
+        let (protocols, samples) = load.wait_until_ended().await?;
         let mut results = PingResults::default();
         protocols.iter().for_each(|protocol| results.add(protocol.results));
         self.at = protocols.iter().map(|protocol| protocol.car_group.at()).max().unwrap_or(self.at);
@@ -187,11 +187,11 @@ impl Bench<'_> {
     }
 
     /// Chooses places in cells of the node at a node index. Each gets a connection to another node.
-    async fn places(
+    async fn choose_places(
         &self,
         edges: &[SocketAddr],
         node_index: usize,
-    ) -> Result<Vec<Place>, BenchError> {
+    ) -> Result<Vec<ProbedPlace>, BenchError> {
         let mut rng = SeededRng::of(1, "places");
         let area = Area::city();
         let owner = NodeId(node_index as u64 + 1);
@@ -199,10 +199,10 @@ impl Bench<'_> {
         for _ in 0..TRIES_MAX {
             let (lat, lng) = area.random_point(&mut rng);
             let center = Point::from_e7(lat, lng).map_err(protocol_error)?;
-            if self.stage.owner(center).await? != Some(owner) {
+            if self.stage.fetch_cell_owner(center).await? != Some(owner) {
                 continue;
             }
-            places.push(Place::open(edges[places.len() % edges.len()], center).await?);
+            places.push(ProbedPlace::open(edges[places.len() % edges.len()], center).await?);
             if places.len() == PLACES {
                 break;
             }

@@ -6,7 +6,7 @@ use super::super::connection::{Pacing, Phase, Protocol};
 use super::super::load::{FLUSH_BYTES, RunningLoad, measure_usage};
 use super::super::series::Series;
 use super::super::traffic::Area;
-use super::{Bench, PARKED_PING_INTERVAL_S, Row, WARM_UP, build_row};
+use super::{NearbyBench, PARKED_PING_INTERVAL_S, Row, WARM_UP, build_row};
 use crate::bench::raw_http::{self, RawConnection};
 use crate::random::SeededRng;
 use std::time::Duration;
@@ -101,9 +101,9 @@ impl Protocol for HttpProtocol {
     }
 }
 
-impl Bench<'_> {
+impl NearbyBench<'_> {
     /// Measures all requests over parked cars.
-    pub(super) async fn calls(&mut self, run: u32) -> Result<[Row; 3], BenchError> {
+    pub(super) async fn measure_calls(&mut self, run: u32) -> Result<[Row; 3], BenchError> {
         let search = Call::Search { nearest: self.args.nearest, radius_m: self.args.radius_m };
         let search = self.call(run, search).await?;
         Ok([search, self.call(run, Call::Quote).await?, self.call(run, Call::People).await?])
@@ -130,7 +130,7 @@ impl Bench<'_> {
         let calling = RunningLoad::load(protocols, &pacing, &phase, self.clock);
         let duration = (WARM_UP, Duration::from_secs(self.args.seconds));
         let span = measure_usage(&phase, duration, self.clock, || self.stage.usage(), what).await;
-        let (protocols, samples) = calling.ended().await?;
+        let (protocols, samples) = calling.wait_until_ended().await?;
         let applied = self.stop_pings(pinging).await?;
         self.series.push(Series::of(what, &samples));
         let partial = protocols.iter().map(|protocol| protocol.partial).sum();

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 /// The times of one ride, in milliseconds of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Ride {
+struct RideTimes {
     /// When the rider first sent the booking request.
     sent_ms: u64,
     /// When the first offer reached a driver's phone.
@@ -22,7 +22,7 @@ struct Ride {
 pub(super) struct RideLog {
     /// Number of history entries that were read.
     pub(super) known: usize,
-    rides: BTreeMap<BookingId, Ride>,
+    rides: BTreeMap<BookingId, RideTimes>,
     /// Offers that arrived before the rider's booking was acknowledged.
     early: BTreeMap<BookingId, u64>,
 }
@@ -45,7 +45,7 @@ impl RideLog {
             match operation {
                 Operation::BookingAcked { booking, sent_ms, .. } => {
                     let offered_ms = self.early.remove(booking);
-                    let ride = Ride { sent_ms: *sent_ms, offered_ms, assigned_ms: None };
+                    let ride = RideTimes { sent_ms: *sent_ms, offered_ms, assigned_ms: None };
                     self.rides.insert(*booking, ride);
                 }
                 Operation::OfferSeen { booking, .. } => match self.rides.get_mut(booking) {
@@ -79,7 +79,8 @@ impl RideLog {
     /// bookings were never acknowledged are only in that number.
     pub(super) fn outcomes(&self, when: &Range<u64>, requested: usize) -> RideOutcomes {
         let rides = || self.rides.values().filter(|ride| when.contains(&ride.sent_ms));
-        let offer_ms = |ride: &Ride| Some(ride.offered_ms?.saturating_sub(ride.sent_ms) as f64);
+        let offer_ms =
+            |ride: &RideTimes| Some(ride.offered_ms?.saturating_sub(ride.sent_ms) as f64);
         let mut waits: Vec<f64> = rides().filter_map(offer_ms).collect();
         waits.resize(requested.max(waits.len()), f64::INFINITY);
         let assigned = rides().filter(|ride| ride.assigned_ms.is_some()).count();

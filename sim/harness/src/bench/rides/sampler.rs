@@ -117,26 +117,27 @@ impl Sampler<'_> {
     /// Lets the nodes come to rest, and returns the CPU time of all of them then, in percent of a core.
     pub(super) async fn cpu_at_rest_pct(&self) -> f64 {
         tokio::time::sleep(IDLE_PERIOD).await;
-        let before = self.totals().await;
+        let before = self.read_totals().await;
         tokio::time::sleep(IDLE_PERIOD).await;
-        self.second(&before, &self.totals().await).cpu_pct.iter().sum()
+        self.second(&before, &self.read_totals().await).cpu_pct.iter().sum()
     }
 
     /// Reads the figures until it is dropped.
     pub(super) async fn run(&self) -> Infallible {
-        let mut before = self.totals().await;
+        let mut before = self.read_totals().await;
         loop {
             tokio::time::sleep(SAMPLE_INTERVAL).await;
-            let now = self.totals().await;
+            let now = self.read_totals().await;
             let second = self.second(&before, &now);
             self.seconds.lock().push(second);
             before = now;
         }
     }
 
-    async fn totals(&self) -> Totals {
+    async fn read_totals(&self) -> Totals {
         let processes = self.injector.cluster().processes();
-        let reads = (0..self.injector.node_count()).map(|node_index| self.counters(node_index));
+        let reads =
+            (0..self.injector.node_count()).map(|node_index| self.fetch_counters(node_index));
         let counted = futures_util::future::join_all(reads).await;
         Totals {
             at_ms: self.history.now_ms(),
@@ -153,7 +154,7 @@ impl Sampler<'_> {
         }
     }
 
-    async fn counters(&self, node_index: usize) -> Option<Counters> {
+    async fn fetch_counters(&self, node_index: usize) -> Option<Counters> {
         let requested =
             tokio::time::timeout(METRICS_TIMEOUT, self.client.get_text(node_index, "/metrics"));
         Some(Counters::parse(&requested.await.ok()?.ok()?))

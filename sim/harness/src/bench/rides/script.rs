@@ -74,7 +74,7 @@ impl<'a> Script<'a> {
         let cpu_without_rides_pct = self.watch.cpu_at_rest_pct().await;
         let capacity_per_s = match self.args.rate {
             Some(rate) => rate,
-            None => self.capacity().await,
+            None => self.find_capacity().await,
         };
         let held_per_s = capacity_per_s * f64::from(self.args.load) / 100.0;
         self.watch.rate.set(held_per_s);
@@ -125,7 +125,7 @@ impl<'a> Script<'a> {
     }
 
     /// Finds the highest rate that holds for the full time.
-    async fn capacity(&self) -> f64 {
+    async fn find_capacity(&self) -> f64 {
         let most_per_s = f64::from(self.args.fleet()) / CARS_PER_RIDE_PER_S;
         let mut search = CapacitySearch::up_to(most_per_s);
         let mut log = RideLog::default();

@@ -20,7 +20,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        let victim = self.victim(partitions, &mut fault);
+        let victim = self.choose_victim(partitions, &mut fault);
         let _led = self.record_victims(&[victim], partitions, record);
         let days = OFFSETS_DAYS[fault.rng.below(OFFSETS_DAYS.len())];
         record.what = format!("({days:+} days)");

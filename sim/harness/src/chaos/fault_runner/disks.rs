@@ -63,7 +63,7 @@ impl FaultRunner<'_> {
             record.skipped = Some(lacking);
             return Ok(());
         }
-        let node_index = self.victim(partitions, &mut fault);
+        let node_index = self.choose_victim(partitions, &mut fault);
         let _led = self.record_victims(&[node_index], partitions, record);
         let name = || self.injector.cluster().name(node_index);
         let (old, data) = (name(), self.injector.cluster().data(node_index));

@@ -28,7 +28,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let victim = self.victim(partitions, &mut fault);
+        let victim = self.choose_victim(partitions, &mut fault);
         let shape = choose_links(fault.kind, self.injector.node_count(), victim, &mut fault.rng);
         let led = self.record_victims(&shape.victims, partitions, record);
         let how = if fault.rng.chance(SILENT_CUT_PROBABILITY) {
@@ -86,7 +86,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let victim = self.victim(partitions, &mut fault);
+        let victim = self.choose_victim(partitions, &mut fault);
         let _led = self.record_victims(&[victim], partitions, record);
         let others = self.others(&[victim]);
         // During another fault, two of three replicas may depend on this link.
@@ -121,7 +121,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let victim = self.victim(partitions, &mut fault);
+        let victim = self.choose_victim(partitions, &mut fault);
         let shape = choose_links(fault.kind, self.injector.node_count(), victim, &mut fault.rng);
         let _led = self.record_victims(&shape.victims, partitions, record);
         let jitter_ms = GRAY_JITTERS_MS[fault.rng.below(GRAY_JITTERS_MS.len())];

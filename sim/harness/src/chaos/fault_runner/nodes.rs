@@ -59,14 +59,14 @@ impl FaultRunner<'_> {
     ) -> Result<(), Failure> {
         let (all, downtime) = (self.injector.node_count(), fault.lasts);
         let crash = if fault.kind == Kind::Kill {
-            Crash::Restart { node_index: self.victim(partitions, &mut fault), downtime }
+            Crash::Restart { node_index: self.choose_victim(partitions, &mut fault), downtime }
         } else if fault.kind == Kind::Wipe {
             // The loss of another disk could destroy a majority of a partition.
             record.skipped = self.replication_problem().await;
             if record.skipped.is_some() {
                 return Ok(());
             }
-            Crash::DiskLoss { node_index: self.victim(partitions, &mut fault) }
+            Crash::DiskLoss { node_index: self.choose_victim(partitions, &mut fault) }
         } else {
             let count = if fault.kind == Kind::KillAll { all } else { all / 2 + 1 };
             Crash::Outage { node_indexes: fault.rng.sample(all, count), downtime }
@@ -98,7 +98,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let node_index = self.victim(partitions, &mut fault);
+        let node_index = self.choose_victim(partitions, &mut fault);
         let led = self.record_victims(&[node_index], partitions, record);
         self.locator.set_down(node_index, true);
         record.at_ms = self.board.ms();
@@ -136,7 +136,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) -> Result<(), Failure> {
-        let node_index = self.victim(partitions, &mut fault);
+        let node_index = self.choose_victim(partitions, &mut fault);
         let _led = self.record_victims(&[node_index], partitions, record);
         let newcomer = self.injector.cluster().start_joiner(node_index)?;
         record.what = format!("-> {newcomer}");
@@ -241,7 +241,7 @@ impl FaultRunner<'_> {
         partitions: &Partitions,
         record: &mut FaultRecord,
     ) {
-        let node_index = self.victim(partitions, &mut fault);
+        let node_index = self.choose_victim(partitions, &mut fault);
         let _led = self.record_victims(&[node_index], partitions, record);
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let core = fault.rng.below(cores);

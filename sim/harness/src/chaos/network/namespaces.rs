@@ -41,10 +41,10 @@ const UNUSED_MAC_ADDRESS: &str = "02:79:00:00:00:00";
 
 /// The nodes' namespaces. Clones are cheap.
 #[derive(Debug, Clone)]
-pub(in super::super) struct Namespaces(Arc<Inner>);
+pub(in super::super) struct Namespaces(Arc<NamespacesState>);
 
 #[derive(Debug)]
-struct Inner {
+struct NamespacesState {
     states: Arc<LinkStates>,
     /// The node index and the path of the small disk, if there is one.
     small: Option<(usize, PathBuf)>,
@@ -99,7 +99,7 @@ impl Namespaces {
         let states: Arc<LinkStates> = Arc::default();
         let relay = Relay::start((HUB_ADDRESS, TUNNEL_PORT), Arc::clone(&states), rng).await?;
         let local_ports = Mutex::default();
-        Ok(Self(Arc::new(Inner { states, small, local_ports, _relay: relay })))
+        Ok(Self(Arc::new(NamespacesState { states, small, local_ports, _relay: relay })))
     }
 
     pub(super) fn states(&self) -> &LinkStates {

@@ -42,10 +42,10 @@ const FIRST_NODES: usize = 7;
 
 /// The nodes' proxies. Clones are cheap.
 #[derive(Debug, Clone)]
-pub(in super::super) struct Proxies(Arc<Inner>);
+pub(in super::super) struct Proxies(Arc<ProxiesState>);
 
 #[derive(Debug)]
-struct Inner {
+struct ProxiesState {
     states: LinkStates,
     clock: Arc<dyn Clock>,
     /// The ports of all nodes, which have different addresses.
@@ -85,7 +85,7 @@ impl Proxies {
         let states = LinkStates::default();
         let running = Mutex::default();
         let rng = Mutex::new(rng);
-        Ok(Self(Arc::new(Inner { states, clock, http, peer, edge, sos, rng, running })))
+        Ok(Self(Arc::new(ProxiesState { states, clock, http, peer, edge, sos, rng, running })))
     }
 
     pub(super) fn states(&self) -> &LinkStates {
@@ -107,12 +107,12 @@ impl Proxies {
         listener.set_nonblocking(true)?;
         let listener = TcpListener::from_std(listener)?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(self.clone().streams(id, listener, self.rng()));
+        tasks.spawn(self.clone().accept_connections(id, listener, self.rng()));
         self.0.running.lock().insert(id, tasks);
         Ok(())
     }
 
-    async fn streams(self, id: usize, listener: TcpListener, mut rng: SeededRng) {
+    async fn accept_connections(self, id: usize, listener: TcpListener, mut rng: SeededRng) {
         // All connections end with the proxy.
         let mut connections = JoinSet::new();
         loop {
@@ -128,11 +128,17 @@ impl Proxies {
             if self.0.states.of(there).cut == Some(CutMode::Refused) {
                 continue;
             }
-            connections.spawn(self.clone().connection(caller, there, back, rng.fork()));
+            connections.spawn(self.clone().proxy_connection(caller, there, back, rng.fork()));
         }
     }
 
-    async fn connection(self, caller: TcpStream, there: Link, back: Link, mut rng: SeededRng) {
+    async fn proxy_connection(
+        self,
+        caller: TcpStream,
+        there: Link,
+        back: Link,
+        mut rng: SeededRng,
+    ) {
         let Ok(node) = TcpStream::connect(self.upstream_address(there.1)).await else { return };
         if caller.set_nodelay(true).is_err() || node.set_nodelay(true).is_err() {
             return;

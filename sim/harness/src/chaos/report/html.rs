@@ -63,8 +63,8 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
          <div class=\"verdict\"><span class=\"badge {word}\">{word}</span><span>{}</span></div>",
         escaped(&sentence)
     );
-    cards(&mut out, report);
-    violations(&mut out, report);
+    write_summary_cards(&mut out, report);
+    write_violations_html(&mut out, report);
     let _infallible = writeln!(out, "<h2>The run</h2>\n{}", timeline::svg(report));
     by_kind(&mut out, report);
     let _infallible = writeln!(out, "<h2>Figures</h2>\n<table class=\"words\"><tbody>");
@@ -74,8 +74,12 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
         let _infallible = writeln!(out, "<tr><td>{name}</td><td>{value}</td></tr>");
     }
     out.push_str("</tbody></table>\n");
-    list(&mut out, "Every fault", &report.faults.iter().map(line).collect::<Vec<_>>());
-    list(&mut out, "Requests without a final response after 8 tries or 5 s", &report.late_calls);
+    write_list(&mut out, "Every fault", &report.faults.iter().map(line).collect::<Vec<_>>());
+    write_list(
+        &mut out,
+        "Requests without a final response after 8 tries or 5 s",
+        &report.late_calls,
+    );
     let _infallible = writeln!(
         out,
         "<h2>How the run is checked</h2>\n<p>{CHECKS_EXPLANATION}</p>\n\
@@ -85,7 +89,7 @@ pub(in super::super) fn page(report: &ChaosReport) -> String {
     out
 }
 
-fn cards(out: &mut String, report: &ChaosReport) {
+fn write_summary_cards(out: &mut String, report: &ChaosReport) {
     let figures = &report.figures;
     let s = |ms: f64| format!("{:.2} s", ms / 1000.0);
     let cards = [
@@ -111,7 +115,7 @@ fn cards(out: &mut String, report: &ChaosReport) {
     out.push_str("</div>\n");
 }
 
-fn violations(out: &mut String, report: &ChaosReport) {
+fn write_violations_html(out: &mut String, report: &ChaosReport) {
     if report.violations.is_empty() {
         return;
     }
@@ -157,7 +161,7 @@ fn line(record: &super::FaultRecord) -> String {
     line
 }
 
-fn list(out: &mut String, name: &str, lines: &[String]) {
+fn write_list(out: &mut String, name: &str, lines: &[String]) {
     if lines.is_empty() {
         return;
     }

@@ -64,7 +64,7 @@ fn colour(kind: Kind) -> &'static str {
 pub(super) fn svg(report: &ChaosReport) -> String {
     let last_ms = report.seconds.last().map_or(0, |second| second.at_ms);
     let last_ms = report.faults.iter().map(|one| one.healed_ms).fold(last_ms, u64::max).max(1);
-    let frame = Frame { last_ms: last_ms as f64 };
+    let frame = TimelineChart { last_ms: last_ms as f64 };
     let lanes = LANE_HEIGHT * report.setup.nodes as f64;
     let lanes_top = TOP + RATES_HEIGHT + GAP;
     let dots_top = TOP + RATES_HEIGHT + GAP + lanes + GAP;
@@ -77,19 +77,19 @@ pub(super) fn svg(report: &ChaosReport) -> String {
          font-family=\"system-ui, sans-serif\" font-size=\"11\" role=\"img\">"
     );
     frame.shade_quorum_loss(&mut out, &report.seconds, dots_top + DOTS_HEIGHT);
-    frame.rates(&mut out, &report.seconds);
-    frame.lanes(&mut out, lanes_top, &report.faults, report.setup.nodes);
-    frame.dots(&mut out, dots_top, &report.faults);
-    legend(&mut out, height - 8.0);
+    frame.draw_rates(&mut out, &report.seconds);
+    frame.draw_fault_lanes(&mut out, lanes_top, &report.faults, report.setup.nodes);
+    frame.draw_takeover_times(&mut out, dots_top, &report.faults);
+    draw_legend(&mut out, height - 8.0);
     out.push_str("</svg>\n");
     out
 }
 
-struct Frame {
+struct TimelineChart {
     last_ms: f64,
 }
 
-impl Frame {
+impl TimelineChart {
     fn x(&self, ms: f64) -> f64 {
         LEFT + (WIDTH - LEFT - RIGHT) * (ms / self.last_ms).min(1.0)
     }
@@ -108,10 +108,10 @@ impl Frame {
         }
     }
 
-    fn rates(&self, out: &mut String, seconds: &[SecondStats]) {
+    fn draw_rates(&self, out: &mut String, seconds: &[SecondStats]) {
         let points = downsample(seconds);
         let most = points.iter().map(|(_, settled, repeated)| settled.max(*repeated));
-        let axes = panel(out, TOP, RATES_HEIGHT, most.fold(0.0, f64::max), "requests/s");
+        let axes = draw_panel(out, TOP, RATES_HEIGHT, most.fold(0.0, f64::max), "requests/s");
         let line = |of: fn(&(f64, f64, f64)) -> f64| {
             let places = points.iter().map(|p| format!("{:.1},{:.1}", self.x(p.0), axes.y(of(p))));
             places.collect::<Vec<_>>().join(" ")
@@ -137,7 +137,13 @@ impl Frame {
         }
     }
 
-    fn lanes(&self, out: &mut String, top: f64, records: &[FaultRecord], node_indexes: usize) {
+    fn draw_fault_lanes(
+        &self,
+        out: &mut String,
+        top: f64,
+        records: &[FaultRecord],
+        node_indexes: usize,
+    ) {
         for node_index in 0..node_indexes {
             let y = top + LANE_HEIGHT * node_index as f64;
             text(
@@ -175,11 +181,11 @@ impl Frame {
         }
     }
 
-    fn dots(&self, out: &mut String, top: f64, records: &[FaultRecord]) {
+    fn draw_takeover_times(&self, out: &mut String, top: f64, records: &[FaultRecord]) {
         let slowest = |record: &FaultRecord| record.slowest_ms().map(|ms| ms as f64);
         let most = records.iter().filter_map(slowest).fold(TAKEOVER_BOUND_MS, f64::max);
-        let axes = panel(out, top, DOTS_HEIGHT, most, "ms, slowest takeover");
-        axes.ticks(out, (0..=TICKS).map(|tick| self.tick(tick)));
+        let axes = draw_panel(out, top, DOTS_HEIGHT, most, "ms, slowest takeover");
+        axes.draw_ticks(out, (0..=TICKS).map(|tick| self.tick(tick)));
         let _infallible = writeln!(
             out,
             "<line x1=\"{LEFT}\" y1=\"{0:.1}\" x2=\"{1}\" y2=\"{0:.1}\" stroke=\"#c00\" \
@@ -237,14 +243,14 @@ fn downsample(seconds: &[SecondStats]) -> Vec<(f64, f64, f64)> {
 }
 
 /// Draws an empty panel for values up to `most`, with their unit above it.
-fn panel(out: &mut String, top: f64, height: f64, most: f64, unit: &str) -> Axes {
+fn draw_panel(out: &mut String, top: f64, height: f64, most: f64, unit: &str) -> Axes {
     let axes = Axes::new(LEFT..WIDTH - RIGHT, top..top + height, most);
     axes.grid_lines(out, 2);
     text(out, LEFT, top - 6.0, "start", unit);
     axes
 }
 
-fn legend(out: &mut String, y: f64) {
+fn draw_legend(out: &mut String, y: f64) {
     let mut x = LEFT;
     let lines = [("settled", "#009e73"), ("retries", "#d55e0066")];
     let bars = FAMILIES.iter().map(|(name, colour, _)| (*name, *colour));

@@ -81,7 +81,7 @@ impl Run {
 fn clean() -> Run {
     let mut run = Run { seen: vec![], at_end: IncidentsAtEnd::default() };
     let mut reach = NodeReachability::default();
-    (0..3).for_each(|node_index| reach.served(node_index, 0, 60_000));
+    (0..3).for_each(|node_index| reach.record_uptime(node_index, 0, 60_000));
     run.at_end.reach = reach;
     for (incident, at_ms) in [(id(1), 1_000), (id(2), 2_000)] {
         run.tap(incident, 0, at_ms);
@@ -114,8 +114,8 @@ fn a_tap_without_a_response_is_found_while_a_node_serves() {
     run.is_guilty_of(IncidentInvariant::Accepted, &["at 4001 ms"]);
     // No node served for two seconds until 8 s.
     run.at_end.reach = NodeReachability::default();
-    run.at_end.reach.served(0, 0, 3_900);
-    run.at_end.reach.served(1, 6_000, 60_000);
+    run.at_end.reach.record_uptime(0, 0, 3_900);
+    run.at_end.reach.record_uptime(1, 6_000, 60_000);
     assert_eq!(run.verdict(), [""; 0]);
 }
 

@@ -6,7 +6,7 @@
 //! rider or a driver sees an offer. So it includes the times in which no node responded.
 
 use super::periods::Periods;
-use super::{Evidence, Fleet, Limits, Wait};
+use super::{Fleet, IndexedHistory, Limits, WaitForOffer};
 use crate::checker::Violation;
 use crate::history::dispatch::DispatchObservation;
 use crate::history::{AtEnd, Observation, Operation};
@@ -100,7 +100,7 @@ pub fn check(
     limits: &Limits,
     faults: &[FaultPeriod],
 ) -> (Availability, Vec<Violation>) {
-    let evidence = Evidence::of(observations);
+    let evidence = IndexedHistory::of(observations);
     let fleet = Fleet::of(&evidence, at_end, limits, faults);
     let outages =
         Periods::of(faults.iter().filter(|it| !it.has_majority).map(|it| it.period.clone()));
@@ -118,7 +118,7 @@ pub fn check(
     for (booking, waits) in &evidence.waits {
         let search = waits[0].search;
         let (end_ms, is_offered) = ends.get(booking).copied().unwrap_or((last_ms, false));
-        let first = Wait { search, period: search.sent_ms..end_ms };
+        let first = WaitForOffer { search, period: search.sent_ms..end_ms };
         // A replacement may have had its first offer before its rider first polled it.
         if !first.period.is_empty() {
             counts += count(&fleet, &first, is_offered, &outages, faults);
@@ -150,7 +150,7 @@ pub fn check(
 /// Counts one booking, by the wait for its first offer.
 fn count(
     fleet: &Fleet<'_>,
-    wait: &Wait<'_>,
+    wait: &WaitForOffer<'_>,
     is_offered: bool,
     outages: &Periods,
     faults: &[FaultPeriod],

@@ -68,7 +68,7 @@ impl TripBackups {
         let _alone = self.exchange.lock().await;
         // The semaphore is never closed.
         let _place = exchanges.acquire().await;
-        let phone = Phone { context, driver, store: &self.store };
+        let phone = PhoneCopyStore { context, driver, store: &self.store };
         match Box::pin(context.client.api.back_up(driver, APP, &phone)).await {
             Ok(_) => Ok(()),
             Err(error) => Err(Duration::from_millis(error.retry_after_ms().unwrap_or(0))),
@@ -99,13 +99,13 @@ pub(super) async fn keep_current(
 }
 
 /// The store of a phone. Each new copy is in the history.
-struct Phone<'a> {
+struct PhoneCopyStore<'a> {
     context: &'a ClientContext,
     driver: DriverId,
     store: &'a InMemory,
 }
 
-impl Store for Phone<'_> {
+impl Store for PhoneCopyStore<'_> {
     fn list(&self) -> Result<Vec<BackupKey>, StoreError> {
         self.store.list()
     }

@@ -191,7 +191,7 @@ fn handle_message(
     let down = match serde_json::from_str::<DriverMessage>(text) {
         Ok(down) => down,
         Err(error) => {
-            context.counters.outcome("unreadable frame");
+            context.counters.count_outcome("unreadable frame");
             let code = "UNREADABLE".into();
             let detail = format!("{error}: {text}");
             context.history.note(Operation::Refused { request: "socket".into(), code, detail });
@@ -209,7 +209,7 @@ fn handle_message(
         // under way, its response will bring the trip.
         DriverMessage::Trip { trip_id, .. } => on_trip(context, me, trip_id, rng, jobs),
         DriverMessage::Error { code, detail: _ } => {
-            context.counters.outcome(&format!("socket error {code}"))
+            context.counters.count_outcome(&format!("socket error {code}"))
         }
         DriverMessage::OffDuty { .. } => {
             context.history.note_dispatch(DispatchObservation::Unavailable { driver: me.id });

@@ -60,7 +60,7 @@ pub(crate) async fn read_payments(
                 payment.status != PaymentStatus::Processing && payment.refunded_minor == made;
             (!done).then_some(*id)
         }));
-        at_end.accounts = payments.accounts(seed).await;
+        at_end.accounts = payments.fetch_accounts(seed).await;
         let agreed = |accounts: &Accounts| {
             total(accounts, "transfers").is_zero()
                 && total(accounts, "provider") == at_end.statement.balance()
@@ -120,7 +120,7 @@ impl Payments {
 
     /// Returns the accounts of all partitions. `None` if some partition did not respond. Records
     /// accounts that do not sum to zero.
-    pub(crate) async fn accounts(&self, seed: u64) -> Option<Accounts> {
+    pub(crate) async fn fetch_accounts(&self, seed: u64) -> Option<Accounts> {
         let mut rng = SeededRng::of(seed, &format!("books at {}", self.history.now_ms()));
         let accounts = self.client.send(self.client.api.accounts(), &mut rng).await.ok()?;
         for what in unbalanced(&accounts) {

@@ -50,7 +50,7 @@ pub(crate) struct Loopback {
 }
 
 impl Loopback {
-    fn port(&mut self) -> io::Result<SocketAddr> {
+    fn allocate_port(&mut self) -> io::Result<SocketAddr> {
         let address = ports::free(&self.taken)?;
         self.taken.push(address);
         Ok(address)
@@ -59,10 +59,10 @@ impl Loopback {
 
 impl Sandbox for Loopback {
     fn allocate(&mut self, _id: usize, _node_index: usize) -> io::Result<NodeResources> {
-        let http = self.port()?;
-        let peer = self.port()?;
-        let edge = self.port()?;
-        let sos = self.port()?;
+        let http = self.allocate_port()?;
+        let peer = self.allocate_port()?;
+        let edge = self.allocate_port()?;
+        let sos = self.allocate_port()?;
         Ok(NodeResources { http, peer, advertised: None, edge, sos, data: None })
     }
 

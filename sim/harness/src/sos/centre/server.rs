@@ -21,13 +21,13 @@ const BODY_MAX: usize = 64 << 10;
 /// The dispatch centre at an address, until it is dropped.
 #[derive(Debug)]
 pub struct CentreServer {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
     address: SocketAddr,
     _task: JoinSet<()>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct ServerState {
     centre: Mutex<DispatchCentre>,
     clock: Arc<dyn Clock>,
     /// Called with each request that can be read.
@@ -54,7 +54,7 @@ impl CentreServer {
         let listen = |source| ListenError { address, source };
         let listener = TcpListener::bind(address).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        let shared = Arc::new(Shared { centre: Mutex::new(centre), clock, log_request });
+        let shared = Arc::new(ServerState { centre: Mutex::new(centre), clock, log_request });
         let mut task = JoinSet::new();
         let responding = Arc::clone(&shared);
         task.spawn(serve(listener, move |request| Arc::clone(&responding).respond(request)));
@@ -74,7 +74,7 @@ impl CentreServer {
     }
 }
 
-impl Shared {
+impl ServerState {
     async fn respond(
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
