@@ -329,6 +329,8 @@ async fn driver_step(
     report: Option<StepReport>,
     idempotency: Option<Idempotency>,
 ) -> Reply {
+    // Staff are not in the car. On a node without keys, phones count as operators too, but have no token.
+    let report = report.filter(|_| call.staff().is_none() || call.token().is_none());
     let request =
         DriverStep { trip, driver: call.driver()?, step, staff: call.staff(), idempotency, report };
     let served = app.router.send(request, call.context()).await;

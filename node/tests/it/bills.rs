@@ -142,6 +142,19 @@ async fn a_dispatcher_and_a_driver_cannot_charge_a_long_ride_for_a_short_one() {
 }
 
 #[tokio::test]
+async fn a_dispatcher_cannot_backdate_a_step_in_the_drivers_name() {
+    let mut it = Scenario::new("").await;
+    it.book(it.rider.clone(), json!({})).await;
+    for step in ["/start", "/end"] {
+        it.firm.clock.pass(120);
+        let request = it.dispatcher.request(&format!("POST {}", it.path(step))).driver(&it.dee);
+        let trip = request.header("x-step-age-ms", "99000").send().await.ok();
+        assert_eq!(trip["transitions"].as_array().unwrap().last().unwrap()["age_ms"], Value::Null);
+    }
+    it.firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_dispatcher_cannot_charge_a_ride_that_took_no_time() {
     let mut it = Scenario::new("").await;
     it.book(it.dispatcher.clone(), json!({ "destination": north(71_000), "agreed_minor": 90_000 }))

@@ -179,7 +179,7 @@ proptest! {
 }
 
 /// Returns a private trip that has ended after an honest drive of its quoted way. It took as long as quoted.
-fn driven(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
+fn completed_trip(quote: Quote, ending: Ending, waited_ms: Option<u32>) -> Trip {
     let step = |sequence, to, at_ms| Transition {
         age_ms: None,
         staff: None,
@@ -218,7 +218,8 @@ fn positions_that_are_rejected_as_jumps_count_as_missing() {
         ((1_110, 150), (12_231, Measure::Trail, None)),
     ];
     for ((jumps_from_s, top_speed_kmh), expected) in rows {
-        let honest = driven(quote(tariff(), ONE_BP, 13_000, 1_200), Ending::default(), None);
+        let honest =
+            completed_trip(quote(tariff(), ONE_BP, 13_000, 1_200), Ending::default(), None);
         let mut trip = Trip { meter: Meter::default(), top_speed_kmh, ..honest };
         for s in (0..1_200_u32).step_by(10) {
             let lng = if s < jumps_from_s { 0.0 } else { f64::from(s / 10) };
@@ -231,6 +232,19 @@ fn positions_that_are_rejected_as_jumps_count_as_missing() {
             panic!("{trip:?}")
         };
         assert_eq!((distance_m, measure, doubt), expected, "{jumps_from_s} s");
+    }
+}
+
+#[test]
+fn a_late_end_does_not_hide_that_the_car_is_far_from_the_destination() {
+    // The last position is 1,112 m away, and from the time at which the end arrives.
+    for (age_ms, doubt) in [(6_000, Some(Doubt::TooShort)), (120_000, None)] {
+        let fixed = quote(Tariff { fixed_minor: 2_500, ..tariff() }, ONE_BP, 8_500, 1_200);
+        let mut trip = completed_trip(fixed, Ending::default(), None);
+        let last = trip.meter.anchor.as_mut().unwrap();
+        last.point = Point::from_degrees(last.point.lat() + 0.01, last.point.lng()).unwrap();
+        trip.transitions[1].age_ms = Some(age_ms);
+        assert_eq!(bill(&trip).unwrap().doubt(), doubt, "{age_ms} ms");
     }
 }
 
@@ -259,7 +273,8 @@ fn a_taximeter_is_believed_as_far_as_the_measured_ride_agrees() {
     ];
     for (meter_minor, expected) in rows {
         let quote = quote(Tariff { taximeter: true, ..tariff() }, ONE_BP, 8_500, 1_200);
-        let bill = bill(&driven(quote, Ending { meter_minor, ..Ending::default() }, None)).unwrap();
+        let bill = bill(&completed_trip(quote, Ending { meter_minor, ..Ending::default() }, None))
+            .unwrap();
         assert_eq!((bill.total_minor(), bill.doubt()), expected, "{meter_minor:?}");
     }
 }
@@ -281,7 +296,7 @@ proptest! {
         let plain = quote(chargeable(prices), surge_bp, distance_m, duration_s);
         let extras = toll.map(|minor| Extra { name: "Toll".into(), minor }).into_iter().collect();
         let ending = Ending { extras, meter_minor, ..Ending::default() };
-        let trip = driven(with_total(Quote { agreed_minor, tip_minor, ..plain }), ending, waited_ms);
+        let trip = completed_trip(with_total(Quote { agreed_minor, tip_minor, ..plain }), ending, waited_ms);
         let Some(Bill::Ride { fare: it, .. }) = bill(&trip) else { panic!("{trip:?}") };
 
         let added_minor = u64::from(toll.unwrap_or(0) + tip_minor.unwrap_or(0));
