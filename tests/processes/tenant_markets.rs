@@ -51,7 +51,7 @@ async fn drive(cluster: &Cluster, tenant: &Tenant) -> String {
     })
     .await;
     let trip = operator.try_accept(driver, &offer).await.expect(201).text("trip_id");
-    operator.step(driver, &trip, &["start", "end"]).await;
+    tenant.gateway.step(driver, &trip, &["start", "end"]).await;
     let payment = trip.replace("trp_", "pay_");
     cluster.wait_for_field(&format!("/v1/payments/{payment}"), "status", "PAID").await;
     payment
@@ -199,7 +199,7 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
     }
 
     // Not even the platform gives a booking to the other's driver, and no explanation names them.
-    let booking = amber.operator.book(&amber.rider, SQUARE).await;
+    let booking = amber.gateway.book(&amber.rider, SQUARE).await;
     let offer = cluster.request(1, &format!("POST /v1/bookings/{booking}/offers"));
     offer.json(&json!({ "driver_id": birch.driver })).send().await.problem(404, "DRIVER_NOT_FOUND");
     let mut of_amber = BTreeSet::from([drive(&cluster, &amber).await]);
@@ -208,7 +208,7 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
     assert!(explained.contains(&amber.driver) && !explained.contains(&birch.driver), "{explained}");
 
     // Birch books, and then exceeds its limit. Its ride goes on, and amber notices nothing.
-    birch.operator.book(&birch.rider, SQUARE).await;
+    birch.gateway.book(&birch.rider, SQUARE).await;
     tenants["birch"]["requests_per_second"] = LIMIT.into();
     cluster.at(1).set_document("tenants", 1, &tenants).await.expect(200);
     let refused = Cell::new(0);
@@ -216,7 +216,7 @@ async fn two_tenants_share_a_town_but_no_cars_money_events_or_limits() {
         eventually("birch is refused", async || (refused.get() > 0).then_some(())).await;
         let of_birch = BTreeSet::from([drive(&cluster, &birch).await]);
         for _ in 0..RIDES {
-            amber.operator.book(&amber.rider, SQUARE).await;
+            amber.gateway.book(&amber.rider, SQUARE).await;
             of_amber.insert(drive(&cluster, &amber).await);
         }
         of_birch

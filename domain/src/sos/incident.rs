@@ -83,6 +83,9 @@ pub fn add(incident: &mut Incident, entry: &Entry) -> bool {
             incident.link_generation =
                 Some(incident.link_generation.unwrap_or(0).saturating_add(1));
         }
+        EntryKind::TokenRevoked => {
+            incident.revoked_token_at = incident.revoked_token_at.into_iter().chain([*at]).min();
+        }
         EntryKind::Note { .. } => {}
     }
     true
@@ -129,9 +132,13 @@ pub fn taps(incident: &Incident) -> u32 {
 }
 
 /// Returns the details of the caller. The cluster's records count where they have a value, because
-/// a phone can write anything. The stored contacts come before those of the phone.
+/// a phone can write anything. The stored contacts come before those of the phone. After a revoked
+/// token only they count, or a thief could name themselves, and learn which car the owner is in.
 pub fn caller(incident: &Incident) -> Option<Caller> {
-    let claimed = incident.caller.as_ref().map(|it| it.value.clone());
+    let mut claimed = incident.caller.as_ref().map(|it| it.value.clone());
+    if let Some(claimed) = claimed.as_mut().filter(|_| incident.revoked_token_at.is_some()) {
+        claimed.contacts.clear();
+    }
     let stored = incident.records.as_ref().map(|it| it.value.clone());
     let Some(mut all) = stored.filter(|stored| *stored != Caller::default()) else {
         return claimed;

@@ -55,6 +55,7 @@ fn kind() -> impl Strategy<Value = EntryKind> {
         (0_i32..9).prop_map(|step| EntryKind::Position(fix(step))),
         Just(EntryKind::Note { agent: None, text: Private::default() }),
         Just(EntryKind::Safe),
+        Just(EntryKind::TokenRevoked),
         party,
         delivery,
         (taps.clone(), any::<bool>())

@@ -136,6 +136,7 @@ pub(crate) fn details(
             | EntryKind::Safe
             | EntryKind::Identified { .. }
             | EntryKind::LinksRevoked { .. }
+            | EntryKind::TokenRevoked
             | EntryKind::Records { .. } => {}
         }
     }
@@ -187,6 +188,7 @@ pub(crate) fn point(entry: &Entry) -> Option<api::IncidentPoint> {
         | EntryKind::Delivery(_)
         | EntryKind::Acknowledged { .. }
         | EntryKind::LinksRevoked { .. }
+        | EntryKind::TokenRevoked
         | EntryKind::Closed { .. } => None,
     };
     fix.map(|Fix { point, accuracy_m }| api::IncidentPoint {

@@ -106,6 +106,23 @@ async fn support_is_asked_to_call_a_contact_who_got_no_sms() {
 }
 
 #[tokio::test]
+async fn a_revoked_token_has_only_the_stored_contacts_informed() {
+    let firm = Firm::open("").await;
+    let (operator, thief) = (firm.operator(), firm.user("rider", "ada"));
+    let ada = operator.rider("ada").await;
+    store_contact(&thief, &ada).await;
+    operator.delete(&format!("/v1/logins/{ada}")).await.ok();
+    // The thief names their numbers before they show the token.
+    raise_fake(&firm.node, 1).await;
+    thief.post("/v1/sos/x1", &json!({ "entries": [] })).await.ok();
+    firm.sms(CONTACT, "ada").await;
+    let shown = operator.read("/v1/sos/x1").await;
+    assert_eq!(column(&shown["caller"]["contacts"], "phone"), json!([CONTACT]));
+    assert_eq!(firm.sent.lock().len(), 1);
+    firm.node.stop().await;
+}
+
+#[tokio::test]
 async fn a_tenant_neither_reads_nor_changes_the_emergency_of_another() {
     let firm = Firm::with_two_tenants().await;
     let ada = firm.user_in("amber", "operator", "olga").rider("ada").await;

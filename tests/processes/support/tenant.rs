@@ -9,6 +9,8 @@ use testkit::{Client, SQUARE};
 /// tenants have the same external ids, phone numbers and idempotency keys, but their own names.
 pub(crate) struct Tenant {
     pub(crate) operator: Client,
+    /// Forwards the requests of phones. A bill that staff alone have caused would wait for a review.
+    pub(crate) gateway: Client,
     pub(crate) city: u16,
     pub(crate) rider: String,
     pub(crate) driver: String,
@@ -19,6 +21,8 @@ impl Tenant {
     pub(crate) async fn new(cluster: &Cluster, issuer: &Issuer, name: &str, city: u16) -> Self {
         let token = issuer.sign(&format!("--tenant={name}"), "operator", Some("oli"));
         let operator = cluster.at(1).with_token(&token);
+        let token = issuer.sign(&format!("--tenant={name}"), "gateway", None);
+        let gateway = cluster.at(1).with_token(&token);
         let register = async |what, body, field| {
             operator
                 .request(what)
@@ -42,7 +46,7 @@ impl Tenant {
         assert_eq!(caller, name, "the response is that to another tenant's key");
         operator.go_online(&driver, SQUARE).await;
         cluster.wait_until_found(&driver, SQUARE, "online").await;
-        Self { operator, city, rider, driver }
+        Self { operator, gateway, city, rider, driver }
     }
 
     /// Sends the driver's position again.

@@ -64,6 +64,7 @@ pub fn without_details(entry: &Entry) -> Option<Entry> {
         | EntryKind::Records { .. }
         | EntryKind::Delivery(_)
         | EntryKind::LinksRevoked { .. }
+        | EntryKind::TokenRevoked
         | EntryKind::Acknowledged { .. } => return None,
     };
     Some(Entry { key: entry.key, at: entry.at, kind })

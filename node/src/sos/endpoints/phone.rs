@@ -91,7 +91,8 @@ pub(crate) async fn raise(
     request: Request,
 ) -> Reply {
     let principal = request.extensions().get::<Principal>();
-    let (caller, token) = (principal.and_then(proven_caller), principal.map(Principal::holder));
+    let (caller, token) =
+        (principal.and_then(|it| proven_caller(&app, it)), principal.map(Principal::holder));
     let address = ClientAddress::of(request.extensions(), request.headers(), &app.proxies);
     let holder = token.unwrap_or_else(|| address.holder());
     // A trusted gateway that names nobody sends the requests of many phones.
@@ -109,10 +110,13 @@ pub(crate) async fn raise(
 
 /// Returns the caller whom a principal proves. A tenant can speak only for its own people, so its
 /// token proves nothing unless it names one of them.
-fn proven_caller(principal: &Principal) -> Option<SosCaller> {
+fn proven_caller(app: &SosApp, principal: &Principal) -> Option<SosCaller> {
     let party = principal.identity().party();
     if party.is_some() && !principal.is_forwarded() {
-        party.map(SosCaller::Person)
+        let token = principal.token().zip(app.verifier.as_ref());
+        let is_revoked =
+            token.is_some_and(|(it, verifier)| verifier.check_grant(it.grant).is_err());
+        party.map(if is_revoked { SosCaller::LockedOut } else { SosCaller::Person })
     } else if principal.token().is_none_or(|token| token.scope == Scope::All) {
         Some(SosCaller::Trusted(party))
     } else {

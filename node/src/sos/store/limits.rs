@@ -180,7 +180,7 @@ fn is_below_open_limit(table: &Table, caller: SosCaller) -> bool {
     match caller {
         _ if own > 0 => own < OPEN_PER_PARTY_MAX && of_tenant < TENANT_REPEATS_MAX,
         SosCaller::NamedByTenant(_) => of_tenant < TENANT_NAMED_MAX,
-        SosCaller::Person(_) => of_tenant < TENANT_MAX,
+        SosCaller::Person(_) | SosCaller::LockedOut(_) => of_tenant < TENANT_MAX,
         SosCaller::Trusted(_) => true,
     }
 }

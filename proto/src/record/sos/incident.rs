@@ -115,6 +115,8 @@ pub enum EntryKind {
     },
     /// An agent has ended the tracking links that were made so far.
     LinksRevoked { agent: String },
+    /// A request had a revoked token of the caller. It may come from the thief of their phone.
+    TokenRevoked,
 }
 
 /// A position of the phone.
@@ -333,6 +335,8 @@ pub struct Incident {
     pub deliveries: BTreeMap<(Action, String), Progress>,
     /// How often agents have revoked its tracking links; `None` for never.
     pub link_generation: Option<u32>,
+    /// When a revoked token of the caller was first used for it.
+    pub revoked_token_at: Option<WallMs>,
 }
 
 /// Returns the beginning of a text, at most `max` bytes.
