@@ -95,10 +95,12 @@ const TRIP_TONES = {
 
 /** Returns the bars of the trip. @param {Trip} trip @param {number} now @returns {Bar[]} */
 export function rideBars({ transitions }, now) {
-    return transitions.flatMap(({ to, at_ms }, n) => {
+    // A step that was pressed without a network counts from its press.
+    const steps = transitions.map(({ to, at_ms, age_ms }) => ({ to, at_ms: at_ms - (age_ms ?? 0) }));
+    return steps.flatMap(({ to, at_ms }, n) => {
         const tone = TRIP_TONES[to];
         if (!tone) return [];
-        const end = transitions[n + 1]?.at_ms ?? now;
+        const end = steps[n + 1]?.at_ms ?? now;
         // Without "for", the time would read like one until the arrival.
         const note = `for ${duration((end - at_ms) / 1_000)}`;
         return [{ label: stateText(to), note, from: at_ms, to: end, tone }];

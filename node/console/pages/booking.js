@@ -311,7 +311,7 @@ function steps({ trip_id, transitions }, zone) {
         table(
             'Steps of the trip',
             [
-                { name: 'Time', kind: 'main', cell: (step) => time(step.at_ms, zone) },
+                { name: 'Time', kind: 'main', cell: (step) => time(step.at_ms - (step.age_ms ?? 0), zone) },
                 { name: 'State', cell: (step) => state(step.to) },
                 { name: 'By', cell: (step) => actorText(step.by) },
                 { name: 'Reason', kind: 'wide', cell: (step) => reasonText(step.reason) },

@@ -266,12 +266,4 @@ impl Identity {
         self.require_owner(self == Self::Driver(driver))
     }
 
-    /// Checks whether the identity may see a ride of this rider with these drivers.
-    pub(crate) fn require_participant(
-        self,
-        rider: RiderId,
-        mut drivers: impl Iterator<Item = DriverId>,
-    ) -> Result<(), Refusal> {
-        self.require_owner(self == Self::Rider(rider) || drivers.any(|it| self == Self::Driver(it)))
     }
-}

@@ -1,5 +1,6 @@
 //! The line of a booking's route, for maps. Prices and estimates do not depend on it.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
@@ -55,7 +56,7 @@ pub(crate) async fn route(
     Id(booking): Id<BookingId>,
 ) -> Reply {
     let booking = app.router.send(GetBooking { booking }, call.context()).await.result?;
-    call.identity().require_participant(booking.rider, driver_of(&booking).into_iter())?;
+    call.reader().relation(DataKind::Dispatch, booking.rider, driver_of(&booking))?;
     let (car, stops) = match booking.trip {
         _ if booking.state.is_over() => (None, Vec::new()),
         Some(trip) => {

@@ -1,5 +1,6 @@
 //! Payments of trips: reading, paying again, looking up, late cash, refunds and write-offs.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
@@ -38,7 +39,7 @@ async fn read(app: &App, call: &RequestContext, payment: PaymentId) -> Served<Pa
     let request = GetPayments { slot: payment.slot(), payments: vec![payment] };
     app.router.send(request, call.context()).await.and_then(|found| {
         let found = found.into_iter().next().ok_or(Code::PaymentNotFound)?;
-        call.identity().require_participant(found.payment.payer, std::iter::empty())?;
+        call.reader().relation(DataKind::Accounts, found.payment.payer, None)?;
         Ok(found)
     })
 }

@@ -1,5 +1,6 @@
 //! What a ride and a cancellation cost, for services that know the ride already.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
@@ -148,7 +149,7 @@ pub(crate) async fn cancellation_fee(
 
 async fn fee_of_trip(app: &App, call: &RequestContext, id: TripId) -> Reply {
     let trip = app.router.send(GetTrip { trip: id }, call.context()).await.value()?;
-    call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+    call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
     let fee_minor =
         app.router.send(GetCancellationFee { trip: id }, call.context()).await.value()?;
     let tariff = trip.quote.tariff;

@@ -1,5 +1,6 @@
 //! Bookings: create, read, cancel. [`super::desk`] changes them.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::documents::vehicles;
 use crate::http::Proof;
@@ -175,8 +176,8 @@ pub(crate) async fn booking(
 ) -> Reply {
     let read = (Key::Booking(booking), GetBooking { booking });
     let may = |booking: &record::Booking| {
-        let offered_to = booking.offers.iter().map(|(offer, _)| offer.driver);
-        call.identity().require_participant(booking.rider, offered_to)
+        let offered_to = views::open_offer(call.reader(), booking).map(|offer| offer.driver);
+call.reader().relation(DataKind::Dispatch, booking.rider, offered_to.or(views::driver_of(booking))).map(drop)
     };
     let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {

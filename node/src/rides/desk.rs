@@ -1,6 +1,7 @@
 //! Changes of a booking that exists, and the amounts that people name: an agreed price, a tip, extras and
 //! the reading of a taximeter.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
@@ -135,7 +136,7 @@ pub(crate) async fn extras(
     Id(trip): Id<TripId>,
 ) -> Reply {
     let trip = app.router.send(GetTrip { trip }, call.context()).await.value()?;
-    call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+    call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
     let view = |AllowedExtra { name, max_minor }| api::AllowedExtra { name, max_minor };
     let extras = allowed_extras(&app, &call, &trip).await?.into_iter().map(view).collect();
     Ok(Json(AllowedExtras { extras }).into_response())

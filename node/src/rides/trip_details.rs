@@ -1,5 +1,6 @@
 //! Trips during and after the ride: the active trip, its positions, its trail and its receipt.
 
+use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
@@ -113,7 +114,7 @@ pub(crate) async fn trail(
     let before = page.cursor::<u64>()?.map(WallMs);
     let max = page.limit()?.min(TRAIL_PAGE_SIZE_MAX);
     let read = app.router.send(GetTrip { trip }, call.context()).await.and_then(|trip| {
-        call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+        call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver))?;
         Ok(trip)
     });
     let record = read.value()?;
@@ -151,7 +152,7 @@ pub(crate) async fn receipt(
     };
     let book = app.documents.current().policy.load_full();
     call.respond(StatusCode::OK, served, |reader, trip| {
-        call.identity().require_participant(trip.rider, [trip.driver].into_iter())?;
+        call.reader().relation(DataKind::Accounts, trip.rider, Some(trip.driver))?;
         redirect::check_receipt_region(&app, &trip)?;
         views::receipt(reader, trip, &booking?, paid, book.cities())
     })
@@ -177,7 +178,7 @@ pub(crate) async fn trip(
 ) -> Reply {
     let read = (Key::Trip(trip), GetTrip { trip });
     let may =
-        |trip: &Trip| call.identity().require_participant(trip.rider, [trip.driver].into_iter());
+        |trip: &Trip| call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver)).map(drop);
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
         stale::read_local(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip))

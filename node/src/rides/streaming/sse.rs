@@ -14,7 +14,7 @@ use crate::http::access::access;
 use crate::http::extractors::{Id, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
-use crate::http::reader::Reader;
+use crate::http::reader::{DataKind, Reader};
 use crate::http::response::Reply;
 use crate::http::sse::{HEARTBEAT_INTERVAL, json, random_duration, wait_for_expiry};
 use crate::people::eligibility;
@@ -37,7 +37,6 @@ use proto::rpc::{GetBooking, Mark};
 use proto::{BookingId, MonoMs, RegionId, TripId, WallMs};
 use serde::Deserialize;
 use std::convert::Infallible;
-use std::iter::empty;
 use utoipa::IntoParams;
 
 /// How long riders wait before they reconnect, in milliseconds. It is random, because a node can
@@ -133,7 +132,7 @@ pub(crate) async fn follow(
     };
     let booking = app.router.send(GetBooking { booking }, call.context()).await.value()?;
     // Drivers who only got an offer may read the booking, but not the position of its driver.
-    call.identity().require_participant(booking.rider, empty())?;
+    call.reader().relation(DataKind::Dispatch, booking.rider, None)?;
     if booking.state.is_over() {
         eligibility::check_not_banned(&app, &call).await?;
     }
