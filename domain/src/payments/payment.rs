@@ -28,6 +28,9 @@ use proto::{Code, PaymentId, WallMs};
 /// How long a payment can be refunded, in milliseconds: 120 days, the limit of most disputes about
 /// cards.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
+/// A rider with this many bills in review can't book. Otherwise they could ride on an empty wallet, by booking
+/// short ways and riding far.
+const IN_REVIEW_MAX: usize = 3;
 
 fn total_minor(trip: &Trip) -> u64 {
     trip.bill.as_ref().map_or(0, Bill::total_minor)
@@ -207,11 +210,12 @@ pub fn note_debt(rider: &mut Rider, payment: &Payment) {
 
 /// Returns true if the rider must pay for an earlier ride before the next booking. A payment whose
 /// result is unknown counts only after `grace_ms`, so that riders can book while the provider is
-/// down. One that is in review is not due.
+/// down. Payments in review count from the third on.
 pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
     rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX
         || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).any(counts)
+        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_some()).count() >= IN_REVIEW_MAX
         || wallet::has_debt(&rider.wallet)
 }
 
@@ -291,6 +295,15 @@ pub fn settle_refund(refunds: &mut Refunds, number: u16, refunded: bool) -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_third_bill_in_review_prevents_a_booking() {
+        let payment = PaymentId::of(samples::trip_id(1));
+        let bill = Unpaid { payment, opened_at: WallMs(0), failed: false, in_review: Some(true) };
+        let rider =
+            |count| Rider { unpaid: vec![bill; count], ..samples::rider(samples::ada(), "ada") };
+        assert_eq!([2, 3].map(|count| is_due(&rider(count), 0, WallMs(9))), [false, true]);
+    }
 
     #[test]
     fn a_refund_of_dinars_is_a_multiple_of_ten() {

@@ -151,6 +151,8 @@ struct Model {
     quoted_m: u32,
     /// The fixed price to the current destination, or 0.
     fixed: u32,
+    /// The fixed price of the booking, or 0. A rider who changes the way accepts it as the minimum.
+    booked_fixed: u32,
     /// The highest fixed or agreed price that the rider has chosen.
     chosen: u32,
     /// The price of the rider's own last booking or change.
@@ -257,6 +259,7 @@ impl World {
             fixed: quote.tariff.fixed_minor,
             ..Model::default()
         };
+        self.model.booked_fixed = quote.tariff.fixed_minor;
         match is_by_dispatcher {
             true => quote.accepted_minor = Some(0),
             false => self.model.accept(quote.set_price_minor().unwrap_or(0)),
@@ -376,7 +379,7 @@ impl World {
                     (self.destination_m, self.model.quoted_m, self.model.fixed) =
                         (north_m, distance_m, fixed_minor);
                     if by == Sender::Party {
-                        self.model.accept(fixed_minor);
+                        self.model.accept(fixed_minor.max(self.model.booked_fixed));
                     }
                 }
             }
@@ -475,6 +478,11 @@ fn a_dispatcher_charges_no_fee_and_no_estimate() {
         (false, arrive.clone(), Step::Trip(Dispatcher, TripStep::NoShow)),
         (true, arrive, Step::Trip(Party, TripStep::NoShow)),
         (true, start(Dispatcher), end),
+        (
+            false,
+            start(DispatcherAsParty),
+            Step::End { by: Party, meter_pct: None, toll_minor: 900 },
+        ),
     ] {
         let steps = vec![first, wait.clone(), last];
         let case = Case {
@@ -486,5 +494,29 @@ fn a_dispatcher_charges_no_fee_and_no_estimate() {
         };
         let world = World::play(&case, SeededBugs::default());
         assert_eq!((world.trip().bill.is_some(), world.charged_minor()), (true, 0), "{case:?}");
+    }
+}
+
+#[test]
+fn a_destination_that_is_named_at_the_door_does_not_choose_the_tariff() {
+    use Sender::{Dispatcher, Party};
+    // Who names a place how far north with which base price, on a ride that the desk booked => charged
+    for (price, by, north_m, base_minor, charged_minor) in [
+        (Price::Metered, Dispatcher, 6_000, 9_000, 0),
+        (Price::Metered, Dispatcher, 4_450, 9_000, 0),
+        (Price::Metered, Party, 4_100, 0, 995),
+        (Price::Metered, Party, 6_000, 0, 995),
+        (Price::Fixed(2_500), Party, 4_100, 250, 2_500),
+    ] {
+        let steps = vec![start(Party), Step::Drive { pct: 100, is_seen: true }];
+        let case =
+            Case { method: Method::Card, price, is_by_dispatcher: true, north_m: 4_000, steps };
+        let mut world = World::play(&case, SeededBugs::default());
+        let tariff = Tariff { base_minor, ..samples::quote().tariff };
+        let quote = fare::quote(tariff, 10_000, north_m, north_m / SPEED);
+        let new = NewRoute { version: 0, stops: Vec::new(), destination: north(north_m), quote };
+        assert!(world.step_trip(by, TripStep::Reroute(Box::new(new))));
+        world.take(&Step::End { by: Party, meter_pct: None, toll_minor: 0 });
+        assert_eq!(world.charged_minor(), charged_minor, "{price:?}, {by:?}");
     }
 }

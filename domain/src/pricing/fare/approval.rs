@@ -57,19 +57,25 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let is_payers_quote = quote.accepted_minor.is_none();
     let has_arrived = missed_destination(trip, ended.taken_at()).is_none();
     let driven = Way { distance_mm: u64::from(distance_m) * 1_000, moving_ms, paused_ms };
+    let is_run_by_staff = trip.transitions.iter().any(|step| step.staff.is_some());
     let evidence = match (trip.top_speed_kmh > 0, is_payers_quote) {
         (false, true) => return fare.total_minor, // The policy believes every driver.
         (false, false) => Some(Way::quoted(quote)),
-        (true, true) => Some(driven),
-        // An estimate is no evidence if staff have chosen what is estimated.
-        (true, false) => (measure == Measure::Trail && doubt.is_none()).then_some(driven),
+        (true, true) if !is_run_by_staff => Some(driven),
+        // An estimate is no evidence if staff have chosen the way, or have taken the steps.
+        (true, _) => (measure == Measure::Trail && doubt.is_none()).then_some(driven),
     };
-    let justified =
-        evidence.map_or(0, |way| justified_minor(trip, way, has_arrived, fare.extras_minor));
+    let justified_by = |tariff| {
+        evidence.map_or(0, |way| justified_minor(trip, tariff, way, has_arrived, fare.extras_minor))
+    };
+    // Staff could choose a dearer tariff by moving the destination.
+    let booked = trip.route.booked_tariff.as_deref().filter(|_| !is_payers_quote);
+    let justified = justified_by(&quote.tariff).min(booked.map_or(u64::MAX, justified_by));
     let legs = 1 + u64::from(trip.is_returned());
     let accepted = if has_arrived { legs * quote.accepted_price_minor() } else { 0 };
     // Only the driver's phone says that the ride began earlier. That can't raise its price above the quote.
     let most = match is_start_backdated(trip) {
+        true if measure == Measure::Quote => legs * quote.total_minor,
         true => legs * quote.total_minor + fare.waiting_minor + fare.extras_minor,
         false => u64::MAX,
     };
@@ -98,12 +104,18 @@ impl Way {
 
 /// Returns the total that a driven way justifies, without the tip. It has room either for a detour and extras, or
 /// for a price above the tariff's.
-fn justified_minor(trip: &Trip, driven: Way, has_arrived: bool, extras_minor: u64) -> u64 {
+fn justified_minor(
+    trip: &Trip,
+    tariff: &Tariff,
+    driven: Way,
+    has_arrived: bool,
+    extras_minor: u64,
+) -> u64 {
     let quote = &trip.quote;
     let is_payers_quote = quote.accepted_minor.is_none();
     // The minimum may be the fixed price to a destination that staff chose, and that the car never reached.
-    let minimum_minor = if has_arrived || is_payers_quote { quote.tariff.minimum_minor } else { 0 };
-    let tariff = Tariff { minimum_minor, ..quote.tariff };
+    let minimum_minor = if has_arrived || is_payers_quote { tariff.minimum_minor } else { 0 };
+    let tariff = Tariff { minimum_minor, ..*tariff };
     let metered = |Way { distance_mm, moving_ms, paused_ms }| {
         fare_with_discount(
             &tariff,

@@ -55,16 +55,34 @@ pub(super) fn change(trip: &mut Trip, new: &NewRoute, by: Initiator) -> Result<(
     route.changes += 1;
     route.shortest_m = Some(route.shortest_m.unwrap_or(u32::MAX).min(trip.quote.distance_m));
     trip.destination = new.destination.clone();
-    trip.quote = changed_quote(&trip.quote, &new.quote, by);
+    let quote = changed_quote(trip, &new.quote, by);
+    if quote.tariff != trip.quote.tariff {
+        trip.route.booked_tariff.get_or_insert_with(|| Box::new(trip.quote.tariff));
+    }
+    trip.quote = quote;
     Ok(())
 }
 
 /// Returns the quote of a trip whose way changes. Only the tariff and the estimates come from `new`.
-fn changed_quote(old: &Quote, new: &Quote, by: Initiator) -> Quote {
+fn changed_quote(trip: &Trip, new: &Quote, by: Initiator) -> Quote {
+    let old = &trip.quote;
     let Quote { mut tariff, distance_m, duration_s, .. } = *new;
-    // A rider who has accepted a fixed price pays at least that, or they could move the pin out of its zone.
+    // A rider pays at least the fixed price that was booked, or that they chose later. Otherwise they could move
+    // the pin out of its zone.
     let minimum_minor = without_fixed_price(old.tariff).minimum_minor;
-    if by == Initiator::Rider && old.accepted_minor.is_none() {
+    if by == Initiator::Rider
+        && (old.accepted_minor.is_none() || trip.route.booked_tariff.is_none())
+    {
+        // For the same reason, the rates of a ride under way never fall.
+        let metered = |rates| {
+            fare::quote(Tariff { fixed_minor: 0, ..rates }, old.surge_bp, distance_m, duration_s)
+                .total_minor
+        };
+        if fare::started_at(trip).is_some()
+            && metered(Tariff { minimum_minor, ..tariff }) < metered(old.tariff)
+        {
+            tariff = Tariff { fixed_minor: 0, ..old.tariff };
+        }
         if without_fixed_price(tariff).minimum_minor < minimum_minor {
             tariff.fixed_minor = 0;
         }

@@ -7,7 +7,7 @@ use crate::ids::{BookingId, DriverId, OfferId, RegionId, RiderId, TripId};
 use crate::record::payments::Method;
 use crate::record::people::party::{Phone, Pin, Rating};
 use crate::record::people::vehicle::Vehicle;
-use crate::record::pricing::fare::{Bill, Currency, Doubt, Extra, Quote};
+use crate::record::pricing::fare::{Bill, Currency, Doubt, Extra, Quote, Tariff};
 use crate::record::{Initiator, Place};
 use crate::units::{Point, WallMs};
 use serde::{Deserialize, Serialize};
@@ -233,6 +233,8 @@ pub struct Route {
     pub changes: u8,
     /// The shortest quoted distance before these changes, in metres. `None` if there was no change.
     pub shortest_m: Option<u32>,
+    /// The tariff before these changes, if they have led to another one.
+    pub booked_tariff: Option<Box<Tariff>>,
 }
 
 /// The state of a stop on the way.
