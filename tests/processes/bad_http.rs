@@ -15,10 +15,8 @@ const BODY_MAX: usize = 256 << 10;
 #[expect(clippy::too_many_lines, reason = "a table of requests")]
 async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name() {
     let (cluster, riders) = Cluster::with_riders().await;
-    let rider = &riders[0];
     let expect = async |what: &str, status: u16, code: &str| -> Response {
-        let request = cluster.request(cluster.any(), what).rider(rider);
-        let response = request.send().await;
+        let response = cluster.request(cluster.any(), what).send().await;
         response.problem(status, code);
         response
     };
@@ -35,16 +33,12 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         for step in ["arrive", "start", "pause", "resume", "end", "cancel"] {
             post(&format!("POST /v1/trips/{trip}/{step}"), 404, "TRIP_NOT_FOUND").await;
         }
-        // A request that names a party reaches only the record of that party.
-        let unnamed = async |what: &str, code: &str| {
-            cluster.request(cluster.any(), what).send().await.problem(404, code);
-        };
-        unnamed(&format!("GET /v1/riders/{rider}"), "RIDER_NOT_FOUND").await;
+        expect(&format!("GET /v1/riders/{rider}"), 404, "RIDER_NOT_FOUND").await;
         for path in ["", "/offers"] {
-            unnamed(&format!("GET /v1/drivers/{driver}{path}"), "DRIVER_NOT_FOUND").await;
+            expect(&format!("GET /v1/drivers/{driver}{path}"), 404, "DRIVER_NOT_FOUND").await;
         }
         for duty in ["online", "offline"] {
-            unnamed(&format!("POST /v1/drivers/{driver}/{duty}"), "DRIVER_NOT_FOUND").await;
+            expect(&format!("POST /v1/drivers/{driver}/{duty}"), 404, "DRIVER_NOT_FOUND").await;
         }
         post(&format!("POST /v1/offers/{offer}/decline"), 404, "DRIVER_NOT_FOUND").await;
         let request = cluster.request(cluster.any(), "POST /v1/bookings").rider(&rider);
@@ -67,7 +61,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
     request.json(&json!({ "offer_id": offer })).send().await.problem(404, "OFFER_NOT_FOUND");
     let request = cluster.request(cluster.any(), &format!("POST /v1/offers/{offer}/decline"));
     request.driver(&driver).send().await.problem(404, "OFFER_NOT_FOUND");
-    expect("GET /v1/trips/active", 404, "NO_ACTIVE_TRIP").await;
+    cluster.at(1).as_rider(&riders[0]).get("/v1/trips/active").await.problem(404, "NO_ACTIVE_TRIP");
 
     let booking = unknown(3).booking;
     let cut = &booking[..booking.len() - 1];
@@ -144,9 +138,7 @@ async fn ids_paths_methods_and_parameters_that_make_no_sense_are_refused_by_name
         ("lat=1&lng=1&vehicle_type=PLANE", bad),
         ("lat=1&lng=%ff", bad),
     ] {
-        // A request that names a party does not see other drivers.
-        let nearby = format!("GET /v1/nearby?{query}");
-        cluster.request(cluster.any(), &nearby).send().await.problem(400, code);
+        expect(&format!("GET /v1/nearby?{query}"), 400, code).await;
     }
     for key in ["", "key=", "key=x", "key=91,0", "key=NaN,NaN", "key=1,2,3", "key=bkg_1", "key=%ff"]
     {

@@ -127,10 +127,10 @@ impl Contract {
         self.assert_refused(&card, "IDEMPOTENCY_KEY_REUSED", key).await;
         let paid = by_rider(self.cluster.request(1, &pay)).send().await.expect(200);
         assert_eq!(paid.json["status"], "PAID", "{}", paid.text);
-        for what in [&pay, &write_off] {
-            self.assert_refused(what, "PAYMENT_SETTLED", by_rider).await;
+        self.assert_refused(&pay, "PAYMENT_SETTLED", by_rider).await;
+        for what in [&write_off, &late_cash] {
+            self.assert_refused(what, "PAYMENT_SETTLED", |request| request).await;
         }
-        self.assert_refused(&late_cash, "PAYMENT_SETTLED", |request| request).await;
         let refund = format!("POST /v1/payments/{payment}/refunds");
         let much = json!({ "amount_minor": 1_000_000 });
         self.assert_refused(&refund, "REFUND_TOO_LARGE", |request| request.key("much").json(&much))
