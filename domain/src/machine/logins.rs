@@ -2,11 +2,11 @@
 
 use super::{Effects, Machine};
 use crate::logins;
-use proto::record::command::{Entity, Outcome};
+use proto::record::command::{BookingChanges, Entity, Outcome};
 use proto::record::logins::{Generation, Login, Logins, LoginsChange, Person};
 use proto::record::notifications::ContactsChange;
 use proto::record::people::party::Party;
-use proto::record::{Key, Rider};
+use proto::record::{Booking, Key, Rider};
 use proto::{BookingId, Code, WallMs};
 
 impl Machine {
@@ -34,6 +34,7 @@ impl Machine {
         if let Person::Party(party) = person
             && changed.generation > before
         {
+            self.remove_passenger_phones(party, effects);
             self.revoke_all_links(party, effects);
             // A stolen phone must not get the pushes about its owner's rides either.
             let devices = self.contacts.get(&party).map(|it| it.devices.clone());
@@ -65,6 +66,7 @@ impl Machine {
         if let Person::Party(party) = person
             && logins.generation > before
         {
+            self.remove_passenger_phones(party, effects);
             self.revoke_all_links(party, effects);
         }
     }
@@ -92,6 +94,24 @@ impl Machine {
         let open: Vec<_> = self.riders.get(&id).into_iter().flat_map(Rider::bookings).collect();
         for booking in open {
             let _has_ended = self.revoke_links(booking, effects);
+        }
+    }
+
+    /// Removes the passengers' phone numbers from a rider's open bookings. A thief may have entered their own,
+    /// and would get an SMS with a new link. A business keeps them, because its guests depend on those messages.
+    fn remove_passenger_phones(&mut self, party: Party, effects: &mut Effects) {
+        let Party::Rider(id) = party else { return };
+        let rider = self.riders.get(&id).filter(|rider| !rider.profile.account);
+        let open: Vec<_> = rider.into_iter().flat_map(Rider::bookings).collect();
+        for id in open {
+            if let Some(mut passenger) =
+                self.bookings.get(&id).and_then(Booking::passenger).cloned()
+                && passenger.phone.take().is_some()
+            {
+                let changes =
+                    BookingChanges { passenger: Some(Some(passenger)), ..Default::default() };
+                let _has_ended = self.change_booking(effects.time.at, id, None, changes, effects);
+            }
         }
     }
 

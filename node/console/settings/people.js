@@ -316,7 +316,7 @@ export const accounts = {
                 name: 'phone',
                 label: 'Phone',
                 optional: true,
-                hint: 'The desk finds the account by this number. A new number needs a new invitation.',
+                hint: 'The desk finds the account by this number. After a change, invite them again, and check the passengers’ numbers in their open bookings.',
             }),
             tick({
                 name: 'account',

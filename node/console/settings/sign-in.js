@@ -3,7 +3,7 @@
 import { get, Refusal, request } from '../api.js';
 import { h } from '../dom.js';
 import { time } from '../format.js';
-import { card, change, copy, facts, failure, filled, say } from '../ui.js';
+import { card, change, copy, facts, failure, filled, link as recordLink, say } from '../ui.js';
 import { url } from '../url.js';
 import { notice } from './form.js';
 
@@ -76,7 +76,8 @@ export function signInCard({ id, name, phone }, signal) {
  */
 function detailsToCheck(id, signal) {
     if (!/^(rdr|drv)_/.test(id)) return [];
-    const path = url`/v1/${id.startsWith('rdr_') ? 'riders' : 'drivers'}/${id}`;
+    const isRider = id.startsWith('rdr_');
+    const path = url`/v1/${isRider ? 'riders' : 'drivers'}/${id}`;
     const place = h('div');
     const clear = async () => {
         await change({
@@ -89,10 +90,21 @@ function detailsToCheck(id, signal) {
         await again();
     };
     const again = filled(place, signal, async () => {
-        const [{ name, phone }, { mail, emergency_contacts }] = await Promise.all([
+        const [{ name, phone }, { mail, emergency_contacts }, { bookings }] = await Promise.all([
             get(path, { signal }),
             get(url`${path}/contact`, { signal }),
+            isRider ? get(url`${path}/bookings?limit=50`, { signal }) : { bookings: [] },
         ]);
+        // A passenger gets an SMS with a new tracking link.
+        const open = /** @type {import('../dev/types').Booking[]} */ (bookings)
+            .filter(({ status }) => ['SCHEDULED', 'PENDING', 'ASSIGNED'].includes(status))
+            .map(({ booking_id, passenger }) =>
+                h(
+                    'li',
+                    recordLink(booking_id, 'Open booking'),
+                    passenger?.phone && `, with SMS to ${passenger.phone}`,
+                ),
+            );
         const contacts = emergency_contacts.map((/** @type {any} */ it) => `${it.name}, ${it.phone}`);
         return [
             h('p', h('strong', 'Check these details with the person.'), ' A thief may have changed them.'),
@@ -102,6 +114,8 @@ function detailsToCheck(id, signal) {
                 ['Mail', mail ?? 'none'],
                 ['Emergency contacts', contacts.join('; ') || 'none'],
             ]),
+            open.length > 0 && h('ul', ...open),
+            isRider && h('p', 'If they use a PIN to start rides, they should choose a new one.'),
             (mail || contacts.length > 0) &&
                 h('button', { type: 'button', onclick: clear }, 'Delete mail and contacts'),
         ];

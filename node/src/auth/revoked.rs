@@ -42,11 +42,16 @@ pub(crate) struct Quota(u16);
 
 impl Quota {
     /// The platform's operators, who may fill the whole document.
-    pub(crate) const OPERATORS: Self = Self(0);
+    const OPERATORS: Self = Self(0);
 
-    /// Returns the quota of any other author. A tenant has one for all its staff.
-    pub(crate) fn of(scope: Scope, author: &str) -> Self {
-        let name = json!([scope, (scope == Scope::All).then_some(author)]);
+    /// Returns the quota of an author. A tenant has one for its operators and one for all its other clients, so
+    /// that its support cannot keep its operators from locking them out.
+    pub(crate) fn of(scope: Scope, is_operator: bool, author: &str) -> Self {
+        let name = match scope {
+            Scope::All if is_operator => return Self::OPERATORS,
+            Scope::All => json!(author),
+            Scope::Tenant(_) => json!([scope, is_operator]),
+        };
         let [high, low, ..] = Digest::of(&name.to_string()).0;
         Self(u16::from_be_bytes([high, low]).max(1))
     }
@@ -85,7 +90,7 @@ impl Revoked {
             let author = |quota: Quota| Holder::stranger(&quota.0.to_be_bytes());
             let mut shares = Shares::new(REVOCATIONS_MAX).per_person_max(REVOCATIONS_PER_QUOTA_MAX);
             self.0.values().for_each(|Revocation(.., quota)| shares.add(author(*quota)));
-            (shares.admits(author(quota)), "ask an operator of the platform to revoke them")
+            (shares.admits(author(quota)), "ask an operator, or the platform, to revoke them")
         };
         if has_room {
             return Ok(());
@@ -170,6 +175,14 @@ mod tests {
         for (one, other) in [(&ours, &theirs), (&theirs, &ours), (&both, &ours)] {
             assert_eq!(union(one.clone(), other.clone(), WallMs(10)).unwrap(), both);
         }
+    }
+
+    #[test]
+    fn a_tenant_has_two_quotas_however_many_subjects_it_has() {
+        let amber = Scope::Tenant(proto::Tenant::new(1).unwrap());
+        assert_eq!(Quota::of(amber, false, "sam"), Quota::of(amber, false, "kim"));
+        assert_ne!(Quota::of(amber, false, "sam"), Quota::of(amber, true, "sam"));
+        assert_ne!(Quota::of(amber, true, "sam"), Quota::OPERATORS);
     }
 
     #[test]

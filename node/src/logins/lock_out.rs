@@ -12,11 +12,11 @@ use crate::auth::staff::{Member, Staff};
 use crate::http::extractors::RequestContext;
 use domain::logins::open_invitation;
 use domain::people::profile::is_same_phone;
+use proto::WallMs;
 use proto::code::Refusal;
 use proto::record::Phone;
 use proto::record::logins::{Generation, Logins, LoginsChange, Person};
 use proto::record::people::party::Party;
-use proto::{Scope, WallMs};
 
 /// Returns the generation that all nodes require of a holder. `None` without a revocation in force.
 pub(super) fn min_generation(app: &App, holder: Person) -> Option<Generation> {
@@ -108,10 +108,7 @@ pub(super) async fn publish(
         return Ok(());
     }
     app.tenant_limits.admit_document(call)?;
-    let quota = match (call.identity(), call.scope()) {
-        (Identity::Operator, Scope::All) => Quota::OPERATORS,
-        (_, scope) => Quota::of(scope, call.author()),
-    };
+    let quota = Quota::of(call.scope(), call.identity() == Identity::Operator, call.author());
     let until = app.clock.latest().plus_ms(verifier.token_lifetime_max_ms(holder));
     let new = Revocation(generation, until, quota);
     app.documents.revoke(holder, new, call.author(), app.clock.trusted()).await

@@ -60,10 +60,14 @@ async fn a_lock_out_ends_the_tracking_links_for_good() {
     let links = [link_by(&stolen, &booking).await, firm.link(&booking).await];
     let contact = format!("/v1/riders/{ada}/contact");
     stolen.put(&contact, &json!({ "mail": "thief@example.com" })).await.ok();
+    let path = format!("/v1/bookings/{booking}");
+    stolen.patch(&path, &json!({ "passenger": { "name": "Ada", "phone": THIEF } })).await.ok();
     firm.track(&links[0]).await.expect(200);
 
     firm.lock_out(&ada).await;
     let support = firm.user("support", "sam");
+    let passenger = &firm.operator().read(&path).await["passenger"];
+    assert_eq!(passenger, &json!({ "name": "Ada", "phone": null }), "no new link goes there");
     assert_eq!(support.read(&contact).await["mail"], "thief@example.com");
     assert_eq!(support.delete(&contact).await.ok()["mail"], json!(null));
     let new = link_by(&firm.sign_in(&ada, 2).await, &booking).await;

@@ -1,7 +1,7 @@
 // Sign-in by invitation: from an empty node to the first operator, and two browsers that race for one link.
 
 import assert from 'node:assert/strict';
-import { CITY, eventually, scenario } from '../stage.mjs';
+import { CITY, eventually, PLACES, scenario } from '../stage.mjs';
 
 /** Returns the login that a page has stored. */
 const loginOf = (page, name) => page.run(`return JSON.parse(localStorage['hansom.login.${name}'] ?? 'null')`);
@@ -93,7 +93,17 @@ await scenario({ city: false, sms: true, settings }, async (stage) => {
     await loser.see('open the link of your invitation');
     assert.equal(await devices(), 1);
 
-    await stage.api('DELETE', `/v1/logins/${rider.id}`);
+    // An operator locks the rider out, and is shown what to check.
+    const [pickup, destination] = Object.values(PLACES).map(({ lat, lng }) => ({ lat, lng }));
+    const later = { pickup, destination, pickup_at: new Date(Date.now() + 86_400_000).toISOString() };
+    await stage.api('POST', '/v1/bookings', later, { headers: { 'x-user-id': rider.id } });
+    await loser.open(`/console/#token=${stage.token('operator', 'root')}`);
+    await loser.see('Cluster', '.tabs');
+    await loser.open(`/console/#/settings/accounts?edit=${rider.id}`);
+    await loser.click('Remove devices');
+    await loser.see('Go back', 'dialog');
+    await loser.click('Remove devices');
+    await loser.see('Open booking');
     // The page learns of it at its next request, and can still raise an emergency in the rider's name.
     await winner.run(`fetch('config.json').then((it) => it.json())
         .then(({ build }) => import('/ride/' + build + '/phone/account.js')).then((it) => it.readContacts())`);
