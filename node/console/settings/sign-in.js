@@ -78,7 +78,7 @@ function detailsToCheck(id, signal) {
     if (!/^(rdr|drv)_/.test(id)) return [];
     const isRider = id.startsWith('rdr_');
     const path = url`/v1/${isRider ? 'riders' : 'drivers'}/${id}`;
-    const place = h('div');
+    const place = h('div', { class: 'stack' });
     const clear = async () => {
         await change({
             title: 'Delete the mail address and the emergency contacts?',
@@ -112,7 +112,7 @@ function detailsToCheck(id, signal) {
                 ['Name', name],
                 ['Phone', phone ?? 'none'],
                 ['Mail', mail ?? 'none'],
-                ['Emergency contacts', contacts.join('; ') || 'none'],
+                ['Contacts', contacts.join('; ') || 'none'],
             ]),
             open.length > 0 && h('ul', ...open),
             isRider && h('p', 'If they use a PIN to start rides, they should choose a new one.'),
