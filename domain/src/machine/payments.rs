@@ -306,7 +306,7 @@ impl Machine {
 
     fn note_debt(&mut self, payment: &Payment, effects: &mut Effects) {
         if let Some(rider) = self.riders.get_mut(&payment.payer) {
-            payment::note_debt(rider, payment);
+            payment::note_debt(rider, payment, self.trips.get(&payment.id.trip()));
             effects.changed(Key::Rider(payment.payer), Vec::new());
         }
     }

@@ -29,7 +29,7 @@ use proto::{Code, PaymentId, WallMs};
 /// cards.
 pub const REFUNDABLE_MS: u64 = 120 * 24 * 60 * 60 * 1_000;
 /// A rider with this many bills in review can't book. Otherwise they could ride on an empty wallet, by booking
-/// short ways and riding far.
+/// short ways and riding far. Bills that involve staff do not count, or a dispatcher could lock a rider out.
 const IN_REVIEW_MAX: usize = 3;
 
 fn total_minor(trip: &Trip) -> u64 {
@@ -193,14 +193,15 @@ pub fn record_cash(payment: &mut Payment, intent: Option<&str>, at: WallMs) -> R
 /// Updates the unpaid payments of a rider after a change of one. After a failure, further attempts
 /// do not let the rider book until one succeeds. A payment that is paid enters the rider's outbox
 /// for its driver. A wallet does that by itself, once its balance covers the bill.
-pub fn note_debt(rider: &mut Rider, payment: &Payment) {
+pub fn note_debt(rider: &mut Rider, payment: &Payment, trip: Option<&Trip>) {
     rider.unpaid.retain(|unpaid| unpaid.payment != payment.id);
     if payment.state == PaymentState::Paid && payment.method != Method::Wallet {
         rider.collected.push((payment.id.trip(), payment.payee));
     }
     if !payment.state.is_settled() {
         let failed = payment.attempt > 1 || matches!(payment.state, PaymentState::Failed(_));
-        let in_review = (payment.state == PaymentState::InReview).then_some(true);
+        let in_review = (payment.state == PaymentState::InReview)
+            .then(|| !trip.is_some_and(approval::involves_staff));
         let unpaid =
             Unpaid { payment: payment.id, opened_at: payment.opened_at, failed, in_review };
         let place = rider.unpaid.partition_point(|other| other.opened_at <= unpaid.opened_at);
@@ -215,7 +216,8 @@ pub fn is_due(rider: &Rider, grace_ms: u64, now: WallMs) -> bool {
     let counts = |unpaid: &Unpaid| unpaid.failed || now.since(unpaid.opened_at) > grace_ms;
     rider.unpaid.len() + rider.bookings().count() >= UNPAID_MAX
         || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_none()).any(counts)
-        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review.is_some()).count() >= IN_REVIEW_MAX
+        || rider.unpaid.iter().filter(|unpaid| unpaid.in_review == Some(true)).count()
+            >= IN_REVIEW_MAX
         || wallet::has_debt(&rider.wallet)
 }
 

@@ -19,7 +19,7 @@ use proto::{Code, RiderId, TripId, WallMs};
 use std::collections::BTreeSet;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
-/// How long after the end of its trip a fare can be split, in milliseconds.
+/// How long after its payment a fare can be split, in milliseconds.
 const SPLITTABLE_MS: u64 = DAY_MS;
 /// How long after the split a share can be paid, in milliseconds.
 const PAYABLE_MS: u64 = 3 * DAY_MS;
@@ -54,7 +54,7 @@ pub fn open(
     let share_minor = total_minor / (friends.len() as u64 + 1) / step * step;
     let is_kept = |split: &Split| now.since(split.until) <= RETENTION_MS;
     if payment.state != PaymentState::Paid
-        || now.since(payment.opened_at) > SPLITTABLE_MS
+        || payment.settled_at.is_none_or(|paid_at| now.since(paid_at) > SPLITTABLE_MS)
         || share_minor == 0
         || find(wallet, trip).is_some()
         || wallet.splits.iter().filter(|split| is_kept(split)).count() >= SPLITS_MAX

@@ -520,3 +520,24 @@ fn a_destination_that_is_named_at_the_door_does_not_choose_the_tariff() {
         assert_eq!(world.charged_minor(), charged_minor, "{price:?}, {by:?}");
     }
 }
+
+#[test]
+fn a_tip_for_a_long_way_is_not_charged_for_a_short_one() {
+    let by = Sender::Party;
+    let steps = vec![
+        Step::Tip { minor: 2_500 },
+        Step::Reroute { by, north_m: 900, fixed_minor: 0 },
+        start(by),
+        Step::Drive { pct: 100, is_seen: true },
+        Step::End { by, meter_pct: None, toll_minor: 0 },
+    ];
+    let case = Case {
+        method: Method::Card,
+        price: Price::Metered,
+        is_by_dispatcher: false,
+        north_m: 20_000,
+        steps,
+    };
+    let world = World::play(&case, SeededBugs::default());
+    assert_eq!((world.trip().bill.unwrap().total_minor(), world.charged_minor()), (3_142, 0));
+}

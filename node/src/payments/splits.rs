@@ -22,7 +22,7 @@ use proto::{PaymentId, RiderId, TripId};
 access!(create: RIDER | GATEWAY, Trip);
 /// Splits the fare of a trip with up to three other riders.
 ///
-/// For the booker, once, within a day after the trip, and when they have paid it. Shares are equal, and the
+/// For the booker, once, within a day after they have paid the trip. Shares are equal, and the
 /// booker bears the remainder. Friends are not notified or charged: give them the trip's id, and they have
 /// three days to pay their share into the booker's wallet.
 #[utoipa::path(

@@ -209,7 +209,8 @@ pub struct Unpaid {
     pub opened_at: WallMs,
     /// Whether an attempt has failed.
     pub failed: bool,
-    /// `Some(true)` while it waits for staff, so that the rider owes nothing yet.
+    /// `Some` while it waits for staff, so that the rider owes nothing yet. The value is true if only rider and
+    /// driver have caused the bill.
     pub in_review: Option<bool>,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Drivers, dispatchers and riders each enter parts of a bill, and limits on single fields would multiply. So
 //! [`approve`] checks the whole total, once, when the trip ends. A card or a wallet may pay the larger of two
-//! amounts, and the rider's tip:
+//! amounts, and the rider's tip up to the final quote:
 //!
 //! * The price that the payer accepted, if the car has reached the destination. Staff can't accept for them.
 //! * What the driven way justifies. That is never more than the review threshold of the quote.
@@ -45,6 +45,11 @@ pub fn doubt(trip: &Trip) -> Option<Doubt> {
     trip.bill?.doubt().or(exceeded_limit(trip).map(|_| of_excess))
 }
 
+/// Returns true if staff have set the price or the way of a trip, or have taken one of its steps.
+pub fn involves_staff(trip: &Trip) -> bool {
+    trip.quote.accepted_minor.is_some() || trip.transitions.iter().any(|step| step.staff.is_some())
+}
+
 /// Returns the most that a trip may cost without a release by staff.
 fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let (quote, Some(ended)) = (&trip.quote, trip.transitions.last()) else { return 0 };
@@ -57,11 +62,10 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
     let is_payers_quote = quote.accepted_minor.is_none();
     let has_arrived = missed_destination(trip, ended.taken_at()).is_none();
     let driven = Way { distance_mm: u64::from(distance_m) * 1_000, moving_ms, paused_ms };
-    let is_run_by_staff = trip.transitions.iter().any(|step| step.staff.is_some());
     let evidence = match (trip.top_speed_kmh > 0, is_payers_quote) {
         (false, true) => return fare.total_minor, // The policy believes every driver.
         (false, false) => Some(Way::quoted(quote)),
-        (true, true) if !is_run_by_staff => Some(driven),
+        (true, true) if !involves_staff(trip) => Some(driven),
         // An estimate is no evidence if staff have chosen the way, or have taken the steps.
         (true, _) => (measure == Measure::Trail && doubt.is_none()).then_some(driven),
     };
@@ -79,7 +83,7 @@ fn limit_minor(trip: &Trip, bill: Bill) -> u64 {
         true => legs * quote.total_minor + fare.waiting_minor + fare.extras_minor,
         false => u64::MAX,
     };
-    accepted.max(justified).min(most) + fare.tip_minor
+    accepted.max(justified).min(most) + fare.tip_minor.min(quote.total_minor)
 }
 
 /// The measures that a tariff prices.

@@ -67,26 +67,23 @@ pub(super) fn change(trip: &mut Trip, new: &NewRoute, by: Initiator) -> Result<(
 fn changed_quote(trip: &Trip, new: &Quote, by: Initiator) -> Quote {
     let old = &trip.quote;
     let Quote { mut tariff, distance_m, duration_s, .. } = *new;
-    // A rider pays at least the fixed price that was booked, or that they chose later. Otherwise they could move
-    // the pin out of its zone.
-    let minimum_minor = without_fixed_price(old.tariff).minimum_minor;
-    if by == Initiator::Rider
-        && (old.accepted_minor.is_none() || trip.route.booked_tariff.is_none())
-    {
-        // For the same reason, the rates of a ride under way never fall.
-        let metered = |rates| {
-            fare::quote(Tariff { fixed_minor: 0, ..rates }, old.surge_bp, distance_m, duration_s)
-                .total_minor
-        };
-        if fare::started_at(trip).is_some()
-            && metered(Tariff { minimum_minor, ..tariff }) < metered(old.tariff)
-        {
-            tariff = Tariff { fixed_minor: 0, ..old.tariff };
-        }
-        if without_fixed_price(tariff).minimum_minor < minimum_minor {
+    if by == Initiator::Rider {
+        // A rider pays at least the fixed price that was booked, or that they chose later. Otherwise they could
+        // move the pin out of its zone. For the same reason, the rates of a ride under way never fall.
+        let price =
+            |it: &Tariff| fare::quote(*it, old.surge_bp, distance_m, duration_s).total_minor;
+        let booked = trip.route.booked_tariff.as_deref().filter(|_| old.accepted_minor.is_some());
+        let [before, booked] =
+            [old.tariff, *booked.unwrap_or(&old.tariff)].map(without_fixed_price);
+        let floor = std::cmp::min_by_key(before, booked, price);
+        let rates = |it| price(&Tariff { fixed_minor: 0, minimum_minor: 0, ..it });
+        let minimum_minor = without_fixed_price(tariff).minimum_minor;
+        if fare::started_at(trip).is_some() && rates(tariff) < rates(floor) {
+            tariff = Tariff { minimum_minor, ..floor };
+        } else if minimum_minor < floor.minimum_minor {
             tariff.fixed_minor = 0;
         }
-        tariff.minimum_minor = tariff.minimum_minor.max(minimum_minor);
+        tariff.minimum_minor = tariff.minimum_minor.max(floor.minimum_minor);
     }
     let quote = Quote { tariff, distance_m, duration_s, ..*old };
     // The price that the payer accepted for a long way does not cover a short one.
@@ -126,6 +123,35 @@ pub(super) fn reach(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rider_avoids_no_fixed_price_with_other_rates_or_through_the_desk() {
+        let usual = samples::quote().tariff;
+        let (dear, airport) =
+            (Tariff { base_minor: 600, ..usual }, Tariff { fixed_minor: 2_500, ..usual });
+        // The booked tariff, that after a change by staff, and that of the rider's new destination => price
+        for (booked, by_staff, new, price_minor) in [
+            (dear, None, airport, 2_500),
+            (airport, Some(without_fixed_price(airport)), usual, 2_500),
+            (usual, Some(airport), usual, 642),
+        ] {
+            let mut trip = samples::trip(&samples::nth_offer(1));
+            let stamp =
+                super::super::Stamp { at: proto::WallMs(1), region: proto::RegionId::FIRST };
+            super::super::close(
+                &mut trip,
+                proto::record::TripState::InProgress,
+                "",
+                stamp,
+                &mut Vec::new(),
+            );
+            trip.quote.tariff = by_staff.unwrap_or(booked);
+            trip.quote.accepted_minor = by_staff.map(|_| 642);
+            trip.route.booked_tariff = by_staff.map(|_| Box::new(booked));
+            let new = Quote { tariff: new, ..samples::quote() };
+            assert_eq!(changed_quote(&trip, &new, Initiator::Rider).total_minor, price_minor);
+        }
+    }
 
     #[test]
     fn a_new_way_keeps_the_booked_prices_and_has_a_fixed_one_only_without_a_detour() {
