@@ -118,9 +118,8 @@ async fn support_takes_over_and_closes_an_emergency_on_the_command_line() {
     let mut phone = BackgroundCommand::start(as_role("rider", &ada, raise));
     let said = phone.wait_for_output(&["OPEN, stored on"]).await;
     let id = said.split_whitespace().next().unwrap();
-    let shown = watch
-        .wait_for_output(&[id, "OPEN", "ada [2J", &format!("hansom sos ack {id}")])
-        .await;
+    let shown =
+        watch.wait_for_output(&[id, "OPEN", "ada [2J", &format!("hansom sos ack {id}")]).await;
     assert!(!shown.contains('\u{1b}'), "{shown:?}");
 
     let (status, out, stderr) = run(as_role("rider", &ada, "list")).await;

@@ -30,9 +30,10 @@ impl Field {
             Self::Tier => (DISPATCHER | SUPPORT, "set tier"),
             // Dispatchers send invitations. If they also changed numbers, they could sign in as anyone.
             Self::Phone => (RIDER | GATEWAY | SUPPORT, "change a phone number; ask support"),
-            Self::SignInPhone => {
-                (GATEWAY | SUPPORT, "change the phone number to which invitations go; ask the office")
-            }
+            Self::SignInPhone => (
+                GATEWAY | SUPPORT,
+                "change the phone number to which invitations go; ask the office",
+            ),
             Self::City => (GATEWAY, "change city_id; ask an operator"),
             Self::KycVerified => (GATEWAY, "set kyc_verified"),
             Self::PostedAmount => (ACCOUNTANT, "post amounts, only RELEASE and WITHHOLD"),

@@ -265,5 +265,4 @@ impl Identity {
     pub(crate) fn require_driver_access(self, driver: DriverId) -> Result<(), Refusal> {
         self.require_owner(self == Self::Driver(driver))
     }
-
-    }
+}

@@ -36,7 +36,7 @@ const HEADER_BYTES_MAX: usize = 64 << 10;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The listener for clients. It has a limited number of connections. A further one replaces one
-/// whose client has shown no valid token. If all have, it waits in the operating system's queue.
+/// that no valid token protects.
 /// Each request has the `Arc<ConnectionPermit>` of its connection as an extension.
 pub(crate) struct ClientListener {
     listener: Box<dyn net::Listener>,

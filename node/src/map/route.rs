@@ -1,10 +1,10 @@
 //! The line of a booking's route, for maps. Prices and estimates do not depend on it.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, RequestContext};
 use crate::http::openapi;
+use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::rides::itinerary::approach;
 use crate::rides::views::driver_of;

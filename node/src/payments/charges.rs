@@ -1,11 +1,11 @@
 //! Payments of trips: reading, paying again, looking up, late cash, refunds and write-offs.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::{STAFF, access};
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::payments::{validate, views};
 use crate::router::Served;

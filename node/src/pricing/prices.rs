@@ -1,11 +1,11 @@
 //! What a ride and a cancellation cost, for services that know the ride already.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::input::ride::trip_state;
 use crate::pricing::quotes::tariff;

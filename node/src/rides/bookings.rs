@@ -1,6 +1,5 @@
 //! Bookings: create, read, cancel. [`super::desk`] changes them.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::documents::vehicles;
 use crate::http::Proof;
@@ -9,6 +8,7 @@ use crate::http::app_version::AppVersion;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::payments::{charges, wallets};
@@ -177,7 +177,9 @@ pub(crate) async fn booking(
     let read = (Key::Booking(booking), GetBooking { booking });
     let may = |booking: &record::Booking| {
         let offered_to = views::open_offer(call.reader(), booking).map(|offer| offer.driver);
-call.reader().relation(DataKind::Dispatch, booking.rider, offered_to.or(views::driver_of(booking))).map(drop)
+        call.reader()
+            .relation(DataKind::Dispatch, booking.rider, offered_to.or(views::driver_of(booking)))
+            .map(drop)
     };
     let (mut served, old) = stale::find(&app, &call, freshness, read, may).await;
     if served.result.as_ref().is_ok_and(|booking| booking.state.is_over()) {

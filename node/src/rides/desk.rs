@@ -1,13 +1,13 @@
 //! Changes of a booking that exists, and the amounts that people name: an agreed price, a tip, extras and
 //! the reading of a taximeter.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, RequestContext};
 use crate::http::fields::Field;
 use crate::http::openapi;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::{Json, Reply};
 use crate::rides::{validate, views};
 use api::{AllowedExtras, Booking, BookingChanges, Empty, TripEnd};

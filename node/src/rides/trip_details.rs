@@ -1,12 +1,12 @@
 //! Trips during and after the ride: the active trip, its positions, its trail and its receipt.
 
-use crate::http::reader::DataKind;
 use crate::App;
 use crate::http::access::access;
 use crate::http::extractors::{Id, JsonBody, QueryParams, RequestContext};
 use crate::http::openapi;
 use crate::http::paging::PageQuery;
 use crate::http::problem::Problem;
+use crate::http::reader::DataKind;
 use crate::http::response::Reply;
 use crate::http::stale::{self, Freshness};
 use crate::payments::charges;
@@ -177,8 +177,9 @@ pub(crate) async fn trip(
     QueryParams(freshness): QueryParams<Freshness>,
 ) -> Reply {
     let read = (Key::Trip(trip), GetTrip { trip });
-    let may =
-        |trip: &Trip| call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver)).map(drop);
+    let may = |trip: &Trip| {
+        call.reader().relation(DataKind::Dispatch, trip.rider, Some(trip.driver)).map(drop)
+    };
     // Only its owner adds the driver to an archived trip.
     let freshness = freshness.require_fresh_if(|| {
         stale::read_local(&app, read.0).is_some_and(|trip| history::lacks_driver(&trip))
