@@ -113,7 +113,9 @@ async fn a_drivers_web_app_sends_its_token_as_a_subprotocol_and_no_log_has_it() 
     assert_eq!(open(&cluster, &driver, OTHER, &token).await.err(), Some(403));
     assert_eq!(open(&cluster, &driver, APP, &other).await.err(), Some(403));
     assert_eq!(open(&cluster, &driver, APP, "a.b.c").await.err(), Some(401));
-    let mut socket = open(&cluster, &driver, APP, &token).await.unwrap();
+    let socket = open(&cluster, &driver, APP, &token).await.unwrap();
+    // A heartbeat is a control frame, and may come first.
+    let mut socket = socket.filter(|it| std::future::ready(it.as_ref().unwrap().is_text()));
     let hello = timeout(WAIT_TIMEOUT, socket.next()).await.expect("a message").unwrap().unwrap();
     let hello: Value = serde_json::from_str(hello.to_text().unwrap()).unwrap();
     assert_eq!((&hello["type"], &hello["driver_id"]), (&json!("hello"), &json!(driver)));

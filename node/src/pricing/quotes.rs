@@ -100,9 +100,9 @@ pub(crate) async fn quote(
             requested.push((Need { also, ..need }, policy));
         }
     }
-    let search = requested
-        .iter()
-        .map(|(need, policy)| price_and_pickup_eta(&app, &book, policy, *need, (&way, drive)));
+    let search = requested.iter().map(|(need, policy)| {
+        price_and_pickup_eta(&app, &book, policy, *need, (&way, drive), CAR_SEARCH_TIMEOUT)
+    });
     let found = join_all(search).await;
     let mut currency = book.tariff.currency;
     let mut rides = Vec::new();
@@ -312,20 +312,18 @@ pub(crate) async fn price(
 }
 
 /// Returns the current price of a ride, and the time until a car can be at the pickup, in seconds.
+/// That time is `None` if no car is found within `search_timeout`.
 pub(crate) async fn price_and_pickup_eta(
     app: &App,
     book: &Rulebook,
     policy: &Policy,
     need: Need,
     (way, drive): (&RidePlan, Drive),
+    search_timeout: Duration,
 ) -> (Terms, Option<u32>) {
     let soonest = async {
         let search = app.router.pickup_s(policy, need, (way.pickup, way.destination));
-        if way.pickup_at.is_some() {
-            None
-        } else {
-            timeout(CAR_SEARCH_TIMEOUT, search).await.ok()?
-        }
+        if way.pickup_at.is_some() { None } else { timeout(search_timeout, search).await.ok()? }
     };
     tokio::join!(price(app, book, policy, need, (way, drive)), soonest)
 }

@@ -44,6 +44,9 @@ use tokio::time::timeout;
 const READ_TIMEOUT_MS: u32 = 250;
 /// The time for a part, which may read two records. The whole response takes 400 ms at most.
 const SECTION_TIMEOUT: Duration = Duration::from_millis(350);
+/// The time for finding the nearest car of a ride type. It ends before the time of its part, so a
+/// node that does not respond costs only the pickup time, and not the prices beside it.
+const CAR_SEARCH_TIMEOUT: Duration = SECTION_TIMEOUT.saturating_sub(Duration::from_millis(75));
 /// The number of earlier bookings whose places are shown.
 const RECENT_BOOKINGS: u16 = 10;
 /// How far such a place may be away, in metres.
@@ -215,9 +218,9 @@ async fn ride_type(app: &App, book: &Rulebook, need: Need, here: Point, tier: u8
     let need = Need { also: policy.also_vehicles, ..need };
     // The price of no distance is the lowest price.
     let nowhere = Drive { ms: 0, road_m: 0 };
+    let plan = RidePlan::direct(here, here);
     let (Terms { quote, .. }, pickup_s) =
-        price_and_pickup_eta(app, book, &policy, need, (&RidePlan::direct(here, here), nowhere))
-            .await;
+        price_and_pickup_eta(app, book, &policy, need, (&plan, nowhere), CAR_SEARCH_TIMEOUT).await;
     RideType {
         vehicle_type: need.kind,
         seats: seats_of(app, &policy, need.kind),
