@@ -110,9 +110,11 @@ impl Writer {
             "rings": [ring.map(|[north, east]| [lat + north, lng + east])],
         });
         let methods = ["CARD", "CASH", "WALLET"];
+        // The operator takes all steps, and no car moves. With a top speed, each bill would wait for review.
+        let policy = json!({ "payment_methods": methods, "fresh_ms": 60_000, "top_speed_kmh": 0 });
         let staff = json!({ "members": [{ "id": "ann", "name": "Ann", "role": "dispatcher" }] });
         for (name, body) in [
-            ("policy", json!({ "base": { "payment_methods": methods, "fresh_ms": 60_000 } })),
+            ("policy", json!({ "base": policy })),
             ("city.1", city),
             ("staff", staff),
             ("retention", json!({ "rides_days": 3_660, "trails_days": 3_660 })),
